@@ -102,8 +102,7 @@ impl Node {
             implicit_options: self.implicit_options,
         };
         let mut next = Node::of(parts);
-        next.cached = std::mem::take(&mut self.cached);
-        next.pages_cached_max = self.pages_cached_max;
+        next.page_cache = std::mem::take(&mut self.page_cache);
         next.set_retention(self.retention.retention);
         next.disk_full = self.disk_full;
         *self = next;

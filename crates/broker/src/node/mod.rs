@@ -39,6 +39,7 @@ mod incoming_keys;
 mod lead;
 mod live;
 mod offline;
+mod page_cache;
 mod pending_barriers;
 mod pending_removals;
 mod publish;
@@ -58,12 +59,12 @@ use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::counters::DeadLetterCounters;
 use crate::dispatch::{PendingLoads, Reads, Removal};
 use crate::event::{Effects, Event, LookupCandidate, OrphanedMessages, PageSlot, Records};
-use crate::id::{Index, MessageRef, Millis, Position, QueueId, ShardId};
+use crate::id::{Index, MessageRef, Millis, QueueId, ShardId};
 use crate::per_shard::PerShard;
 use crate::record::MESSAGE_VERSION;
 use crate::refusal::Refusal;
 pub use crate::shard_state::Retention;
-use crate::shard_state::{Fact, PageOwner, SettleReason, entries_from};
+use crate::shard_state::{Fact, SettleReason, entries_from};
 use crate::topology::{
     AddressSpec, ImplicitBindingRule, QueueOptions, Route, Topology, TopologyFact, TopologyLimits,
 };
@@ -71,6 +72,7 @@ use deferred_work::DeferredWork;
 use deleted_targets::DeletedTargets;
 use full_queues::RefusedMessage;
 use history::HistoryCopies;
+use page_cache::PageCache;
 use pending_barriers::PendingBarriers;
 use pending_removals::PendingRemovals;
 use republisher::Republisher;
@@ -79,11 +81,6 @@ use shard::{PendingEntry, Shard};
 use timers::TimerProgress;
 use undelivered::UndeliveredRemovals;
 
-/// The maximum number of pages of the page file that stay in memory: 2 MB.
-const PAGES_CACHED_MAX: usize = 256;
-/// While pages are being loaded, this many times more stay in memory. A queue that needs a page and
-/// a record in the same step must not lose the page while it waits for the record.
-const LOADED_PAGES_FACTOR: usize = 4;
 const STATE_VERSION: u8 = 1;
 
 /// The configuration of a node.
@@ -119,9 +116,7 @@ pub struct Node {
     next_partition: u64,
     /// The route of the last message that the broker published; kept to reuse its memory.
     latest_route: Route,
-    /// Loaded pages that can be evicted, oldest first.
-    cached: VecDeque<(PageOwner, Position)>,
-    pages_cached_max: usize,
+    page_cache: PageCache,
     /// When to check whether a queue has reached its idle limit.
     idle: BTreeSet<(Millis, QueueId)>,
     idle_at: BTreeMap<QueueId, Millis>,
@@ -192,8 +187,7 @@ impl Node {
             history_copies: HistoryCopies::default(),
             next_partition: 0,
             latest_route: Route::default(),
-            cached: VecDeque::new(),
-            pages_cached_max: PAGES_CACHED_MAX,
+            page_cache: PageCache::default(),
             idle: BTreeSet::new(),
             idle_at: BTreeMap::new(),
             retention: RetentionProgress::default(),
@@ -251,28 +245,13 @@ impl Node {
             return self.shards[ShardId::VOLATILE].page_loaded(slot, entries);
         }
         let shard = &mut self.shards[ShardId::LOG];
-        if let Some(owner) = shard.state.page_loaded(slot, entries)? {
-            self.cached.push_back(owner);
-        }
+        let loaded = shard.state.page_loaded(slot, entries)?;
         self.pending_loads.page_loaded(slot);
         shard.dispatch.page_loaded(slot, &shard.state);
-        // The page must stay until the next step uses it, unless far too many are loaded.
-        self.evict_pages(self.pages_cached_max.saturating_mul(LOADED_PAGES_FACTOR));
-        Ok(())
-    }
-
-    /// Sets how many pages of the log shard stay in memory; at least one.
-    pub fn set_cached_pages_max(&mut self, pages_max: usize) {
-        self.pages_cached_max = pages_max.max(1);
-    }
-
-    /// Evicts the oldest pages above the limit.
-    fn evict_pages(&mut self, pages_max: usize) {
-        while self.cached.len() > pages_max
-            && let Some((owner, first)) = self.cached.pop_front()
-        {
-            self.shards[ShardId::LOG].state.evict(owner, first);
+        if let Some(page) = loaded {
+            self.page_cache.loaded(page, &mut shard.state);
         }
+        Ok(())
     }
 
     /// A requested record can be read in the next step. Without this call, it is requested again
@@ -338,7 +317,7 @@ impl Node {
         self.copy_histories(now, records, effects);
         self.fire(now, records, effects);
         self.release_spilled(now, effects);
-        self.evict_pages(self.pages_cached_max);
+        self.page_cache.evict(&mut self.shards[ShardId::LOG].state);
     }
 
     fn apply(
@@ -384,6 +363,11 @@ impl Node {
             }
         }
         let buckets = self.timer_progress.applied(&pending.facts);
+        if source == ShardId::LOG {
+            let heads = pending.heads.iter();
+            let entries = heads.map(|head| head.destinations.as_slice().len());
+            self.page_cache.grown(entries.sum());
+        }
         self.shards[source].apply(pending, effects);
         self.timer_progress
             .drop_removed_buckets(&buckets, &self.shards[ShardId::LOG].state);
@@ -442,12 +426,10 @@ impl Node {
         &mut self,
         write_page: &mut dyn FnMut(Vec<u8>) -> PageSlot,
     ) -> NodeCheckpoint {
-        self.shards[ShardId::LOG].state.close_long_tails();
-        self.cached
-            .extend(self.shards[ShardId::LOG].state.spill(write_page));
-        self.evict_pages(self.pages_cached_max);
-        self.timer_progress.checkpointed();
         let shard_state = &mut self.shards[ShardId::LOG].state;
+        shard_state.close_long_tails();
+        self.page_cache.write(shard_state, write_page);
+        self.timer_progress.checkpointed();
         let freed = shard_state.take_freed();
         let mut state = vec![STATE_VERSION, MESSAGE_VERSION];
         let mut topology = Vec::new();
@@ -461,11 +443,6 @@ impl Node {
             freed,
             low_water: shard_state.index_min(),
         }
-    }
-
-    /// The number of full pages of the log shard in memory.
-    pub fn resident_pages(&self) -> usize {
-        self.shards[ShardId::LOG].state.resident_pages()
     }
 
     /// The shard of a queue.

@@ -14,8 +14,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
+use super::Node;
+use super::page_cache::PAGES_CACHED_MAX;
 use super::shard::Shard;
-use super::{Node, PAGES_CACHED_MAX};
 use crate::bytes::Undecodable;
 use crate::event::{Effects, PageSlot};
 use crate::id::{MessageRef, Millis, Position, ShardId};

@@ -81,6 +81,10 @@ impl ShardState {
         pages.for_each(|(_, pages)| pages.close_tail_of(EARLY_ENTRIES_MIN));
     }
 
+    pub fn queue_count(&self) -> usize {
+        self.queues.len()
+    }
+
     /// Spills every closed page. Returns the pages, so that they can be evicted later.
     pub fn spill(
         &mut self,

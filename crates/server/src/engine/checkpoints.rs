@@ -7,11 +7,15 @@ use store::ShardCheckpoint;
 use super::{BrokerEngine, SHARD, from_store, to_store};
 
 impl BrokerEngine {
+    /// Between two checkpoints, writes only index pages.
     pub fn checkpoint_if_due(&mut self, now: Millis) {
-        let store = &self.records.store;
+        let store = &mut self.records.store;
         let is_wanted = self.node.wants_checkpoint() && store.can_checkpoint();
         if is_wanted || store.needs_checkpoint(store::LogTime(now.0)) {
             self.checkpoint(now);
+        } else {
+            self.node
+                .write_pages_if_due(&mut |page| from_store(store.write_page(&page)));
         }
     }
 

@@ -1,0 +1,93 @@
+//! Limits the index pages of the log shard in memory.
+//!
+//! Closed pages are written to the page file at each checkpoint, and in between if many messages
+//! arrive. Then they can be evicted, like pages that were loaded.
+
+use std::collections::VecDeque;
+
+use super::Node;
+use crate::event::PageSlot;
+use crate::id::{Position, ShardId};
+use crate::shard_state::{PAGE_ENTRIES, PageOwner, ShardState};
+
+/// The maximum number of pages of the page file that stay in memory: 2 MB.
+pub(super) const PAGES_CACHED_MAX: usize = 256;
+/// While pages are being loaded, this many times more stay in memory. A queue that needs a page and
+/// a record in the same step must not lose the page while it waits for the record.
+const LOADED_PAGES_FACTOR: usize = 4;
+/// The search for closed pages visits each queue, so it waits for this many new entries per queue.
+const ENTRIES_PER_QUEUE_MIN: usize = 16;
+
+#[derive(Debug)]
+pub(super) struct PageCache {
+    /// Pages that can be evicted, oldest first.
+    pages: VecDeque<(PageOwner, Position)>,
+    pages_max: usize,
+    /// The number of index entries that were added since pages were last written.
+    new_entries: usize,
+}
+
+impl Default for PageCache {
+    fn default() -> PageCache {
+        PageCache {
+            pages: VecDeque::new(),
+            pages_max: PAGES_CACHED_MAX,
+            new_entries: 0,
+        }
+    }
+}
+
+impl PageCache {
+    pub fn grown(&mut self, entries: usize) {
+        self.new_entries += entries;
+    }
+
+    /// The page stays until the next step has used it, unless far too many are loaded.
+    pub fn loaded(&mut self, page: (PageOwner, Position), state: &mut ShardState) {
+        self.pages.push_back(page);
+        self.evict_above(self.pages_max.saturating_mul(LOADED_PAGES_FACTOR), state);
+    }
+
+    /// Evicts the oldest pages above the limit.
+    pub fn evict(&mut self, state: &mut ShardState) {
+        self.evict_above(self.pages_max, state);
+    }
+
+    fn evict_above(&mut self, pages_max: usize, state: &mut ShardState) {
+        while self.pages.len() > pages_max
+            && let Some((owner, first)) = self.pages.pop_front()
+        {
+            state.evict(owner, first);
+        }
+    }
+
+    /// Passes all closed pages that are not in the page file to `write`.
+    pub fn write(&mut self, state: &mut ShardState, write: &mut dyn FnMut(Vec<u8>) -> PageSlot) {
+        self.new_entries = 0;
+        self.pages.extend(state.spill(write));
+        self.evict(state);
+    }
+}
+
+impl Node {
+    /// Sets how many pages of the log shard stay in memory; at least one.
+    pub fn set_cached_pages_max(&mut self, pages_max: usize) {
+        self.page_cache.pages_max = pages_max.max(1);
+    }
+
+    /// Passes the closed pages of the log shard to `write` if a quarter of the cache could be filled
+    /// with new ones. They need not be durable before the next checkpoint.
+    pub fn write_pages_if_due(&mut self, write: &mut dyn FnMut(Vec<u8>) -> PageSlot) {
+        let (cache, state) = (&mut self.page_cache, &mut self.shards[ShardId::LOG].state);
+        let entries_min = cache.pages_max.saturating_mul(PAGE_ENTRIES) / 4;
+        let entries_min = entries_min.max(state.queue_count() * ENTRIES_PER_QUEUE_MIN);
+        if cache.new_entries >= entries_min && !self.disk_full {
+            cache.write(state, write);
+        }
+    }
+
+    /// The number of full pages of the log shard in memory.
+    pub fn resident_pages(&self) -> usize {
+        self.shards[ShardId::LOG].state.resident_pages()
+    }
+}
