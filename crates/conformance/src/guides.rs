@@ -7,17 +7,21 @@
 //! - `sh download`: the same with a connection to package registries, and without the server.
 //! - `sh follow`: commands that end with Ctrl-C, one on each line. They run beside the later steps, and
 //!   must have printed something when the page ends.
+//! - `sh rabbitmq`: commands for a real RabbitMQ, with its own tools. On a page that has some, it has the
+//!   usual ports instead of the first server.
 //! - `python`: a program.
 //! - `toml`: is added to `troika.toml`.
 //!
-//! Others are for the reader: `text` is no code, and `sh elsewhere` needs what a test does not have,
-//! such as systemd or the broker that is replaced.
+//! `cargo xtask test` executes `sh package` and `sh container` with the packages. `text` is no code.
+//! `sh checkout` installs tools, or builds and tests the project, as each run of the tests has done before.
+//!
+//! Commands do not change the machine: [`MACHINE_PATHS`] are replaced by folders of the reader.
 //!
 //! Blocks in comments of the page are executed, too: they prepare what a reader has.
 //!
 //! A server runs from the beginning. `troika serve` replaces the one that was started in the same
 //! directory. In another directory it starts a second one, and the first one plays the broker that
-//! the guide replaces. `rabbitmqctl` is Troika's own.
+//! the guide replaces. With `--standby`, it starts one more. `rabbitmqctl` is Troika's own.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -37,6 +41,8 @@ const SECONDS_MAX: u64 = 120;
 /// The shell's variables and directory survive in this file from one command to the next.
 const STATE: &str = ".state";
 
+const MACHINE_PATHS: [&str; 3] = ["/usr/local/bin/", "/mnt/shared/", "/srv/"];
+
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Step {
     line: usize,
@@ -47,7 +53,7 @@ pub(crate) struct Step {
 enum StepAction {
     Shell {
         command: String,
-        is_download: bool,
+        place: ShellPlace,
         output: Option<String>,
     },
     Follow(String),
@@ -55,12 +61,26 @@ enum StepAction {
     Configure(String),
 }
 
+/// What a command can reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ShellPlace {
+    Server,
+    /// The package registries.
+    Download,
+    Rabbitmq,
+}
+
 /// Executes the page, which is relative to the checkout.
 pub fn run(binary: &Path, dir: &Path, page: &str) -> Result<String, String> {
     let path = paths::root().join(page);
     let text = fs::read_to_string(&path).map_err(|error| format!("{page}: {error}"))?;
     let mut reader = GuideReader::new(binary, dir)?;
-    let steps = steps(&text)?;
+    let steps = steps(&reader.with_own_paths(text)?)?;
+    let is_for_rabbitmq = |step: &Step| matches!(step.action, StepAction::Shell { place, .. } if place == ShellPlace::Rabbitmq);
+    match steps.iter().any(is_for_rabbitmq) {
+        true => reader.start_rabbitmq()?,
+        false => drop(reader.serve("troika serve")?),
+    }
     for step in &steps {
         let done = reader.execute(&step.action);
         done.map_err(|reason| format!("{page}:{}: {reason}", step.line))?;
@@ -74,6 +94,8 @@ struct GuideReader {
     dir: PathBuf,
     /// By the directory in which each was started.
     servers: BTreeMap<PathBuf, RunningProgram>,
+    /// Standbys, and RabbitMQ.
+    others: Vec<RunningProgram>,
     /// With their commands.
     followers: Vec<(String, RunningProgram)>,
     network: NamespacePair,
@@ -101,14 +123,47 @@ impl GuideReader {
             paths::python_packages().display()
         );
         fs::write(dir.join(STATE), state).map_err(failed)?;
-        let mut reader = GuideReader {
+        Ok(GuideReader {
             dir: dir.into(),
             servers: BTreeMap::new(),
+            others: Vec::new(),
             followers: Vec::new(),
             network: NamespacePair::new()?,
-        };
-        reader.serve("troika serve")?;
-        Ok(reader)
+        })
+    }
+
+    fn with_own_paths(&self, mut text: String) -> Result<String, String> {
+        for path in MACHINE_PATHS {
+            let own = format!("{}/machine{path}", self.dir.display());
+            fs::create_dir_all(&own).map_err(|error| format!("{own}: {error}"))?;
+            for before in [" ", "="] {
+                text = text.replace(&format!("{before}{path}"), &format!("{before}{own}"));
+            }
+        }
+        Ok(text)
+    }
+
+    /// Its processes are in a namespace that ends with the first one.
+    fn start_rabbitmq(&mut self) -> Result<(), String> {
+        let command = "exec unshare --pid --fork --kill-child --mount-proc rabbitmq-server";
+        let server = self.start(command, ShellPlace::Rabbitmq)?;
+        let server = until_line(server, command, "Starting broker... completed")?;
+        self.others.push(server);
+        Ok(())
+    }
+
+    /// Sets the variables for RabbitMQ's programs.
+    fn rabbitmq_environment(&self) -> String {
+        let (installed, own) = (paths::rabbitmq(), self.dir.join("rabbitmq"));
+        format!(
+            "mkdir -p '{1}'\n\
+             export PATH='{0}/usr/lib/rabbitmq/bin:{0}/usr/lib/erlang/bin':\"$PATH\" LANG=C.UTF-8 \
+             RABBITMQ_NODENAME=rabbit@localhost RABBITMQ_CONF_ENV_FILE=/dev/null \
+             RABBITMQ_CONFIG_FILE='{1}/rabbitmq.conf' RABBITMQ_MNESIA_BASE='{1}/data' \
+             RABBITMQ_LOG_BASE='{1}/log' RABBITMQ_ENABLED_PLUGINS_FILE='{1}/plugins'",
+            installed.display(),
+            own.display()
+        )
     }
 
     fn execute(&mut self, action: &StepAction) -> Result<(), String> {
@@ -122,14 +177,15 @@ impl GuideReader {
                     .map_err(|error| format!("troika.toml: {error}"))
             }
             StepAction::Follow(command) => {
-                let running = self.start(&format!("exec {command}"), false)?;
+                let running = self.start(&format!("exec {command}"), ShellPlace::Server)?;
                 self.followers.push((command.clone(), running));
                 Ok(())
             }
             StepAction::Python(text) => {
                 fs::write(self.dir.join("program.py"), text)
                     .map_err(|error| format!("program.py: {error}"))?;
-                self.shell("python3 program.py", false).map(drop)
+                self.shell("python3 program.py", ShellPlace::Server)
+                    .map(drop)
             }
             StepAction::Shell {
                 command, output, ..
@@ -139,10 +195,10 @@ impl GuideReader {
             }
             StepAction::Shell {
                 command,
-                is_download,
+                place,
                 output,
             } => {
-                let said = match (self.shell(command, *is_download), output) {
+                let said = match (self.shell(command, *place), output) {
                     // What fails as described is right.
                     (Ok(said), _) | (Err(said), Some(_)) => said,
                     (Err(said), None) => return Err(format!("{command} failed:\n{said}")),
@@ -152,19 +208,26 @@ impl GuideReader {
         }
     }
 
-    /// Replaces the server, and returns its output until it is ready.
+    /// Replaces the server or adds a standby, and returns its output until it is ready.
     fn serve(&mut self, command: &str) -> Result<String, String> {
         let directory = self.current_directory()?;
-        self.servers.remove(&directory);
-        let mut server = self.start(&format!("exec {command}"), false)?;
-        while let ProgramEvent::Line(line) = server.next_event() {
-            if line.starts_with("troika ready") {
-                let said = server.output.join("\n");
-                self.servers.insert(directory, server);
-                return Ok(said);
-            }
+        let is_standby = command.contains("--standby");
+        if !is_standby {
+            self.servers.remove(&directory);
         }
-        Err(format!("{command} ended:\n{}", server.output.join("\n")))
+        let server = self.start(&format!("exec {command}"), ShellPlace::Server)?;
+        let ready = if is_standby {
+            "troika standby"
+        } else {
+            "troika ready"
+        };
+        let server = until_line(server, command, ready)?;
+        let said = server.output.join("\n");
+        match is_standby {
+            true => self.others.push(server),
+            false => drop(self.servers.insert(directory, server)),
+        }
+        Ok(said)
     }
 
     /// Ends the commands that run until Ctrl-C.
@@ -191,30 +254,55 @@ impl GuideReader {
     }
 
     /// Returns the output, as an error if the command fails.
-    fn shell(&self, command: &str, is_download: bool) -> Result<String, String> {
+    fn shell(&self, command: &str, place: ShellPlace) -> Result<String, String> {
+        // RabbitMQ's variables are not for later commands.
+        if place == ShellPlace::Rabbitmq {
+            return finished(self.start(&format!("set -e -o pipefail\n{command}"), place)?);
+        }
         let script = format!(
             "set -a -e -o pipefail\n{command}\n{{ echo \"cd '$PWD'\"; declare -px; }} > '{}'",
             self.dir.join(STATE).display()
         );
-        let mut running = self.start(&script, is_download)?;
-        let passed = running.finish();
-        let said = running.output.join("\n");
-        if passed { Ok(said) } else { Err(said) }
+        finished(self.start(&script, place)?)
     }
 
-    fn start(&self, script: &str, is_download: bool) -> Result<RunningProgram, String> {
+    fn start(&self, script: &str, place: ShellPlace) -> Result<RunningProgram, String> {
         let mut shell = Command::new("bash");
         let state = self.dir.join(STATE);
-        let script = format!("exec 2>&1 < /dev/null\n. '{}'\n{script}", state.display());
-        shell.args(["-c", &script]);
+        let mut before = format!("exec 2>&1 < /dev/null\n. '{}'", state.display());
+        if place == ShellPlace::Rabbitmq {
+            before = format!("{before}\n{}", self.rabbitmq_environment());
+        }
+        shell.args(["-c", &format!("{before}\n{script}")]);
         // With it, `troika` alone starts a server, as under `cargo run`.
         shell.env_remove("CARGO_MANIFEST_DIR");
-        let shell = match is_download {
-            true => shell,
-            false => self.network.at_server(shell),
+        let shell = match place {
+            ShellPlace::Download => shell,
+            ShellPlace::Server | ShellPlace::Rabbitmq => self.network.at_server(shell),
         };
         RunningProgram::start(shell, Duration::from_secs(SECONDS_MAX))
     }
+}
+
+/// Returns the output, as an error if the program fails.
+fn finished(mut running: RunningProgram) -> Result<String, String> {
+    let passed = running.finish();
+    let said = running.output.join("\n");
+    if passed { Ok(said) } else { Err(said) }
+}
+
+/// Waits until a server prints a line with this text.
+fn until_line(
+    mut server: RunningProgram,
+    command: &str,
+    text: &str,
+) -> Result<RunningProgram, String> {
+    while let ProgramEvent::Line(line) = server.next_event() {
+        if line.contains(text) {
+            return Ok(server);
+        }
+    }
+    Err(format!("{command} ended:\n{}", server.output.join("\n")))
 }
 
 fn expect(expected: Option<&str>, said: &str) -> Result<(), String> {
@@ -258,7 +346,9 @@ pub(crate) fn steps(markdown: &str) -> Result<Vec<Step>, String> {
             .collect();
         let line = at + 2;
         match language {
-            "sh" | "sh download" => shell_steps(line, &block, language != "sh", &mut steps),
+            "sh" => shell_steps(line, &block, ShellPlace::Server, &mut steps),
+            "sh download" => shell_steps(line, &block, ShellPlace::Download, &mut steps),
+            "sh rabbitmq" => shell_steps(line, &block, ShellPlace::Rabbitmq, &mut steps),
             "sh follow" => {
                 let commands = block.iter().enumerate();
                 steps.extend(commands.map(|(at, command)| Step {
@@ -274,21 +364,21 @@ pub(crate) fn steps(markdown: &str) -> Result<Vec<Step>, String> {
                 line,
                 action: StepAction::Configure(block.join("\n")),
             }),
-            "text" | "sh elsewhere" => {}
+            "text" | "sh checkout" | "sh package" | "sh container" => {}
             other => return Err(format!("line {at}: unknown language \"{other}\"")),
         }
     }
     Ok(steps)
 }
 
-fn shell_steps(line: usize, block: &[&str], is_download: bool, steps: &mut Vec<Step>) {
+fn shell_steps(line: usize, block: &[&str], place: ShellPlace, steps: &mut Vec<Step>) {
     let has_prompts = block.first().is_some_and(|first| first.starts_with("$ "));
     if !has_prompts {
         steps.push(Step {
             line,
             action: StepAction::Shell {
                 command: block.join("\n"),
-                is_download,
+                place,
                 output: None,
             },
         });
@@ -302,7 +392,7 @@ fn shell_steps(line: usize, block: &[&str], is_download: bool, steps: &mut Vec<S
             line: line + at,
             action: StepAction::Shell {
                 command: block[at]["$ ".len()..].into(),
-                is_download,
+                place,
                 output: Some(block[at + 1..end].join("\n")),
             },
         });
@@ -331,19 +421,19 @@ mod tests {
 
     #[test]
     fn blocks_are_steps() {
-        let page = "# A\n```sh\n$ ls\na\nb\n$ pwd\n```\n```sh elsewhere\nrm\n```\n\
+        let page = "# A\n```sh\n$ ls\na\nb\n$ pwd\n```\n```sh checkout\nrm\n```\n\
                     ```sh download\nget\n```\n```toml\n[a]\n```\n\
                     ```sh follow\ntail -f a\ntail -f b\n```\n";
         let found = steps(page).unwrap();
-        let shell = |command: &str, is_download, output: Option<&str>| StepAction::Shell {
+        let shell = |command: &str, place, output: Option<&str>| StepAction::Shell {
             command: command.into(),
-            is_download,
+            place,
             output: output.map(str::to_owned),
         };
         let expected = [
-            (3, shell("ls", false, Some("a\nb"))),
-            (6, shell("pwd", false, Some(""))),
-            (12, shell("get", true, None)),
+            (3, shell("ls", ShellPlace::Server, Some("a\nb"))),
+            (6, shell("pwd", ShellPlace::Server, Some(""))),
+            (12, shell("get", ShellPlace::Download, None)),
             (15, StepAction::Configure("[a]".into())),
             (18, StepAction::Follow("tail -f a".into())),
             (19, StepAction::Follow("tail -f b".into())),

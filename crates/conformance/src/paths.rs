@@ -51,6 +51,11 @@ pub fn prometheus() -> PathBuf {
     installed().join("prometheus")
 }
 
+/// The files of Debian's package `rabbitmq-server`, and of its Erlang.
+pub fn rabbitmq() -> PathBuf {
+    installed().join("rabbitmq")
+}
+
 /// The packages whose own tests are run.
 pub fn suites() -> PathBuf {
     installed().join("suites")

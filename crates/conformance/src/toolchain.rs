@@ -43,6 +43,15 @@ const TOOLS: [(&str, &[&str], &str); 16] = [
     ("pkg-config", &["--exists", "openssl"], "libssl-dev pkgconf"),
 ];
 
+const UNPACK: &str = r#"unpack() {
+    apt-get download "$@"
+    for package in *.deb; do dpkg-deb --extract "$package" .; rm "$package"; done
+}"#;
+const PROMETHEUS: &str = "unpack prometheus";
+/// Erlang's launcher has the path of its files.
+const RABBITMQ: &str = r#"unpack rabbitmq-server $(apt-cache depends --recurse --important rabbitmq-server | grep ^erlang-)
+sed -i "s|ROOTDIR=/usr|ROOTDIR='$PWD'/usr|" usr/lib/erlang/bin/erl"#;
+
 /// Installs what the scenarios need, except for the package suites, or returns the command that the
 /// user must run.
 pub fn install_clients() -> Result<(), String> {
@@ -51,7 +60,8 @@ pub fn install_clients() -> Result<(), String> {
     python()?;
     node()?;
     go()?;
-    prometheus()?;
+    unpack("prometheus", &paths::prometheus(), PROMETHEUS)?;
+    unpack("rabbitmq", &paths::rabbitmq(), RABBITMQ)?;
     jars()?;
     classes()
 }
@@ -207,18 +217,20 @@ fn go() -> Result<(), String> {
     })
 }
 
-/// Only unpacked: Debian's package would start a server.
-fn prometheus() -> Result<(), String> {
-    once("prometheus", "", || {
-        let target = paths::prometheus();
-        let _ = fs::remove_dir_all(&target);
-        fs::create_dir_all(&target).map_err(|error| format!("{}: {error}", target.display()))?;
+/// Runs a script that unpacks Debian packages in `target`. Installing them would start their servers.
+fn unpack(name: &str, target: &Path, script: &str) -> Result<(), String> {
+    once(name, script, || {
+        let _ = fs::remove_dir_all(target);
+        fs::create_dir_all(target).map_err(|error| format!("{}: {error}", target.display()))?;
         if is_root() {
             quiet(Command::new("apt-get").arg("update"))?;
         }
-        let script = "apt-get download prometheus && dpkg-deb --extract prometheus_*.deb . && \
-                      rm prometheus_*.deb";
-        quiet(Command::new("sh").args(["-c", script]).current_dir(&target))
+        let script = format!("{UNPACK}\n{script}");
+        quiet(
+            Command::new("sh")
+                .args(["-ec", &script])
+                .current_dir(target),
+        )
     })
 }
 

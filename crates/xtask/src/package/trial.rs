@@ -7,6 +7,7 @@
 //! An emulator runs the packages for another processor. Caveat: it needs more memory than the server, and
 //! it must generate code, so the memory is not measured, and the unit's restriction against that is lifted.
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
@@ -17,7 +18,7 @@ use super::static_binary::Processor;
 use super::{debian, files, image, run, work};
 use crate::peers::install;
 use crate::test::harness;
-use crate::{cargo, target};
+use crate::{cargo, root, target};
 
 /// Part of `cargo xtask test`, under this name.
 pub const NAME: &str = "packages";
@@ -26,6 +27,8 @@ pub const NAME: &str = "packages";
 const BOOT: &str = include_str!("trial/boot.sh");
 /// Runs in the system.
 const ADMINISTRATOR: &str = include_str!("trial/administrator.sh");
+/// Runs the commands of the guide for containers.
+const CONTAINER: &str = include_str!("trial/container.sh");
 const SERVICE: &str = include_str!("trial/trial.service");
 
 /// Messages from clients of each protocol to RocketMQ's, and from those to the others.
@@ -74,6 +77,8 @@ fn debian_package(binary: &Path, processor: &Processor) -> Result<(), String> {
     files::written(&folder.join("boot.sh"), BOOT, 0o755)?;
     files::written(&folder.join("administrator.sh"), ADMINISTRATOR, 0o755)?;
     files::written(&folder.join("trial.service"), SERVICE, 0o644)?;
+    let guide = guide_commands("package")?.replace("amd64", processor.debian);
+    files::written(&folder.join("guide.sh"), &guide, 0o644)?;
     let package = debian::package(binary, processor.debian, &folder)?;
     run(Command::new("unshare")
         .args(["--mount", "sh"])
@@ -93,7 +98,39 @@ fn container(binary: &Path, processor: &Processor) -> Result<(), String> {
     // It may have ended already.
     let _ = run(&mut podman(&["rm", "--force", "--time", "10", &name]));
     run(&mut podman(&["rmi", "--force", &name]))?;
-    outcome
+    outcome?;
+    match processor.emulator() {
+        None => follow_container_guide(binary, processor),
+        Some(_) => Ok(()),
+    }
+}
+
+/// Loads and starts the image as the guide says, in a network of its own.
+fn follow_container_guide(binary: &Path, processor: &Processor) -> Result<(), String> {
+    install::python()?;
+    let folder = work().join("trial");
+    let guide = guide_commands("container")?.replace("x86_64", processor.name);
+    files::written(&folder.join("guide.sh"), &guide, 0o644)?;
+    image::save(binary, processor, &folder)?;
+    let podman = podman(&[]);
+    let mut script = Command::new("unshare");
+    script.args(["--net", "--mount", "bash", "-c", CONTAINER, "container.sh"]);
+    print!(
+        "{}",
+        run(script.args(podman.get_args()).current_dir(folder))?
+    );
+    Ok(())
+}
+
+/// The block of `docs/deploy.md` with this word after its language.
+fn guide_commands(kind: &str) -> Result<String, String> {
+    let path = root().join("docs").join("deploy.md");
+    let failed = |reason: String| format!("{}: {reason}", path.display());
+    let text = fs::read_to_string(&path).map_err(|error| failed(error.to_string()))?;
+    let block = text.split_once(&format!("```sh {kind}\n"));
+    let block = block.and_then(|(_, rest)| rest.split_once("```"));
+    let (commands, _) = block.ok_or_else(|| failed(format!("no block \"sh {kind}\"")))?;
+    Ok(commands.to_owned())
 }
 
 /// The program in the image.

@@ -2,13 +2,12 @@
 must_fail() { if "$@"; then exit 1; fi; }
 trap 'journalctl --no-pager --unit troika | tail -n 40' EXIT
 
-dpkg --install /troika.deb
+. /guide.sh
 systemctl is-active troika
 # Small systems leave out documents, so the one that the settings name is looked for in the package.
 document=$(grep --only-matching '/usr/share/doc/.*' /etc/troika/troika.toml)
 dpkg-deb --contents /troika.deb | grep " \.$document$"
 dpkg-deb --contents /troika.deb | grep " \./usr/share/doc/troika/examples/rabbit.py$"
-troika
 # An idle server needs few megabytes, whatever the binary's allocator is. An emulator needs more.
 server=$(systemctl show --property MainPID --value troika)
 test -e /etc/systemd/system/troika.service.d/emulator.conf ||

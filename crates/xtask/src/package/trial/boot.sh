@@ -12,7 +12,8 @@ rm -f system/usr/sbin/policy-rc.d
 # The index of all manual pages takes seconds.
 rm -f system/var/lib/man-db/auto-update
 cp "$2" system/troika.deb
-cp administrator.sh system/
+cp "$2" system/root/
+cp administrator.sh guide.sh system/
 cp trial.service system/etc/systemd/system/
 if [ $# -gt 3 ]; then
     dpkg --root=system --add-architecture "$3"
