@@ -47,7 +47,7 @@ export interface StoredMessage {
   vhost?: string;
   queue?: string;
   topic?: string;
-  state?: 'ready' | 'delivered' | 'returning' | 'settled' | 'delayed';
+  state?: 'ready' | 'delivered' | 'returning' | 'waiting_dead_letter' | 'settled' | 'delayed';
   /** It is in no queue until then. */
   delayed_until_ms?: number;
   /** Of the consumer that has the message. */
@@ -80,8 +80,8 @@ export interface Staying extends Coded {
   messages: number | null;
 }
 
-/** Persistent messages that were moved to a queue that ends with the server. */
-export interface LostAtRestart {
+/** A queue that has moved messages, and that the server deletes by itself. */
+export interface TemporaryTarget {
   queue: string;
   messages: number;
 }
@@ -90,7 +90,7 @@ export interface Transferred {
   messages: number;
   skipped?: number;
   staying?: Staying[];
-  lost_at_restart?: LostAtRestart[];
+  temporary_targets?: TemporaryTarget[];
   until_ms: number;
   /** The id of the last message that was examined. */
   after: string | null;

@@ -13,7 +13,7 @@ export class Transfer {
   missingQueues = $state.raw<string[]>([]);
   /** One for each reason and queue. */
   staying = $state.raw<Staying[]>([]);
-  /** Queues that lose moved messages when the server restarts. */
+  /** Queues that the server deletes by itself, with the moved messages. */
   temporaryQueues = $state.raw<string[]>([]);
   isFinished = $state(false);
   #isStopped = false;
@@ -43,7 +43,7 @@ export class Transfer {
         this.missingQueues = [...new Set([...this.missingQueues, ...missing_queues])];
         const known = new Map([...this.staying, ...staying].map((reason) => [reason.text, reason]));
         this.staying = [...known.values()];
-        const lost = (result.lost_at_restart ?? []).map(({ queue }) => queue);
+        const lost = (result.temporary_targets ?? []).map(({ queue }) => queue);
         this.temporaryQueues = [...new Set([...this.temporaryQueues, ...lost])];
         if (messages < limit) break;
         // Messages that come back meanwhile are not moved again, and neither are dead letters of

@@ -14,7 +14,7 @@
   import Trouble from '../parts/Trouble.svelte';
 
   interface GroupDetails {
-    group: { members: number; lag: number | null };
+    group: { members: number; lag: number | null; retries: number | null };
     topics: { name: string; lag: number }[];
     consumers: { name: string; client: string; queues: string[] }[];
   }
@@ -50,6 +50,10 @@
       <dt>{t('members')}</dt>
       <dd>{count(data.members)}</dd>
     </div>
+    <div>
+      <dt>{t('retries')}</dt>
+      <dd>{count(data.retries)}</dd>
+    </div>
   </dl>
   <section>
     <h2>{t('kinds.topic')}</h2>
@@ -80,7 +84,13 @@
 {/if}
 
 {#if dialog === 'change'}
-  <ChangeGroup {vhost} {name} onclose={close} />
+  <ChangeGroup
+    {vhost}
+    {name}
+    present={group.data?.group.retries ?? null}
+    onclose={close}
+    ondone={() => group.reload()}
+  />
 {:else if dialog === 'reset'}
   <ResetGroup
     {vhost}

@@ -10,12 +10,13 @@
   interface Props {
     vhost: string;
     name: string;
+    present: number | null;
     onclose: () => void;
+    ondone: () => void;
   }
-  const { vhost, name, onclose }: Props = $props();
+  const { vhost, name, present, onclose, ondone }: Props = $props();
   const action = new Action();
-  /** The API does not return the present number. */
-  let retries = $state<number | null>(null);
+  let retries = $state(present);
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();
@@ -23,6 +24,7 @@
     if (!(await action.run(() => request('PUT', url, { retries })))) return;
     notify(t('saved'));
     onclose();
+    ondone();
   }
 </script>
 

@@ -40,6 +40,8 @@
     queues: Names;
     exchanges: Names;
     no_longer: { queues: Names; exchanges: Names };
+    displaced: Record<'queues' | 'exchanges', { policy: string; objects: Names }[]>;
+    dead_ends: { target: string }[];
     expiring: { queues: Names; messages: number };
     excess: { messages: number; dead_lettered: number; shortened_streams: number };
   }
@@ -162,6 +164,15 @@
             <span class="name">{matches.expiring.queues.names.join(', ')}</span>
           </p>
         {/if}
+        {#each [...matches.displaced.queues, ...matches.displaced.exchanges] as { policy, objects }, at (at)}
+          <p class="loss">
+            {t('policy.matches.displaced', { policy })}
+            <span class="name">{objects.names.join(', ')}</span>
+          </p>
+        {/each}
+        {#each matches.dead_ends as { target } (target)}
+          <p class="loss">{t('policy.matches.dead_end', { target })}</p>
+        {/each}
         <ul class="plain">
           {#each names as one, at (at)}<li class="name">{one || t('exchange.default')}</li>{/each}
         </ul>

@@ -106,7 +106,7 @@
       {/each}
       {#if transfer.temporaryQueues.length > 0}
         <p role="alert">
-          {t('move.lost_at_restart')} <span class="name">{transfer.temporaryQueues.join(', ')}</span>
+          {t('move.temporary')} <span class="name">{transfer.temporaryQueues.join(', ')}</span>
         </p>
       {/if}
       <progress

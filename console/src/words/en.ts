@@ -93,6 +93,7 @@ export const en = {
   'problem.disk_alarm':
     'Publishers are blocked by the disk alarm: {free} are free in {path}, the limit is {limit}',
   'problem.suspended': 'No client can connect: an operator has suspended the listeners',
+  'problem.port_taken': 'A port is closed: {reason}',
   'problem.nothing_acknowledged': [
     'One message waits: its consumers acknowledge nothing',
     '{count} messages wait: its consumers acknowledge nothing',
@@ -106,9 +107,21 @@ export const en = {
   'problem.full_drops': 'The queue is full and removes its oldest messages',
   'problem.full_refuses': 'The queue is full and refuses new messages',
   'problem.dead_letters': ['One dead letter', '{count} dead letters'],
+  'problem.dead_letters_lost': [
+    'One dead letter reached no queue and is lost',
+    '{count} dead letters reached no queue and are lost',
+  ],
+  'problem.dead_letters_wait': [
+    'One dead letter waits: the target is full or missing',
+    '{count} dead letters wait: the target is full or missing',
+  ],
   'problem.no_dead_letter_target': [
     'Its dead letters go to {target}, which does not exist',
     'Dead letters of this and other queues go to {target}, which does not exist',
+  ],
+  'problem.no_dead_letter_binding': [
+    'Its dead letters go to {target}, from where no binding leads to a queue',
+    'Dead letters of this and other queues go to {target}, from where no binding leads to a queue',
   ],
   'problem.group_without_members': ['One message unread: no member', '{count} messages unread: no member'],
   'problem.certificate_broken': 'The next start would fail: {reason}',
@@ -118,6 +131,7 @@ export const en = {
   'advice.disk_alarm':
     'Publishers continue when there is space again: free some on the disk, or purge messages.',
   'advice.suspended': 'Type: troika rabbitmqctl resume_listeners',
+  'advice.port_taken': 'Stop the process that has it. The server then opens it by itself.',
   'advice.nothing_acknowledged': 'Look whether they hang, or forget to acknowledge.',
   'advice.never_acknowledged': 'Look whether it hangs, or close its connection to get the messages back.',
   'advice.slow_consumers': 'Start more consumers, or look why they are slow.',
@@ -125,7 +139,10 @@ export const en = {
   'advice.full_drops': 'Start more consumers, or raise the limit.',
   'advice.full_refuses': 'Start more consumers, or raise the limit.',
   'advice.dead_letters': 'Look at them, then send them back or delete them.',
+  'advice.dead_letters_lost': 'Bind a queue for all their routing keys, or make room in it.',
+  'advice.dead_letters_wait': 'Make room in the target, or declare it. They then move by themselves.',
   'advice.no_dead_letter_target': 'Declare it, or correct the setting of the queue or its policy.',
+  'advice.no_dead_letter_binding': 'Bind a queue to it, or correct the setting of the queue or its policy.',
   'advice.group_without_members': 'Start a consumer of this group.',
   'advice.certificate_broken':
     'Correct the file before you restart the server. Until then, it keeps the old one.',
@@ -304,6 +321,7 @@ export const en = {
   'message.state.ready': 'It waits for a consumer.',
   'message.state.delivered': 'A consumer has it now.',
   'message.state.returning': 'It comes back after a delay.',
+  'message.state.waiting_dead_letter': 'It is a dead letter, and stays here until its target accepts it.',
   'message.state.settled': 'It has just been consumed.',
   'message.delayed': 'It is delayed until {time}.',
   'message.place': 'Place',
@@ -372,8 +390,7 @@ export const en = {
   'move.to': 'To queue',
   'move.to.about':
     'Into a temporary queue, messages can be moved, too, but do not survive a restart of the server there.',
-  'move.lost_at_restart':
-    'Messages will be lost when the server restarts, because these queues are temporary:',
+  'move.temporary': 'These queues are temporary. When they end, the moved messages are lost:',
   'move.rate': 'Messages per second at most',
   'move.progress': ['One of {all} is done', '{count} of {all} are done'],
   'move.done': ['Done: one message', 'Done: {count} messages'],
@@ -492,6 +509,8 @@ export const en = {
     'One stream will delete old messages earlier.',
     '{count} streams will delete old messages earlier.',
   ],
+  'policy.matches.displaced': 'These lose all settings of the policy {policy}:',
+  'policy.matches.dead_end': 'Dead letters go to {target}, and reach no queue from there.',
   'policy.matches.no_longer': 'It will no longer apply to',
   'policy.matches.expiring': [
     'Unused queues will be deleted, with one message:',

@@ -28,6 +28,8 @@ pub enum MessageState {
     Delivered(SessionId),
     /// A consumer returned it. It is ready again later.
     Returning,
+    /// A dead letter that stays in the queue until its targets accept it.
+    Undelivered,
 }
 
 /// Messages from and to clients: of a channel, a connection or a protocol.
@@ -93,6 +95,8 @@ pub struct QueueCounters {
     /// Messages that were sent to the dead-letter address. They also count as rejected, expired or
     /// dropped, except new messages that the full queue refused.
     pub dead_lettered: u64,
+    /// Dead letters that were lost instead, because their address led to no queue that accepted them.
+    pub dead_letters_lost: u64,
 }
 
 /// Messages that queues sent to their dead-letter addresses.
@@ -142,7 +146,9 @@ pub struct QueueReport {
     pub has_waiting_consumer: bool,
     pub held: Option<HeldDeliveries>,
     /// The last period in which the queue was too full.
-    pub overflow: Option<OverflowPeriod>,
+    pub overflow: Option<TroublePeriod>,
+    /// The last period in which its dead letters reached no queue and were lost.
+    pub dead_letter_loss: Option<TroublePeriod>,
 }
 
 /// The deliveries of a queue that have been unsettled for the longest time.
@@ -153,9 +159,9 @@ pub struct HeldDeliveries {
     pub since: Millis,
 }
 
-/// A time in which a queue has dropped or refused messages at its limit again and again.
+/// A time in which a queue has lost or refused messages again and again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct OverflowPeriod {
+pub struct TroublePeriod {
     pub since: Millis,
     last: Millis,
 }
@@ -192,27 +198,25 @@ pub struct CursorReport {
     pub lag: u64,
 }
 
-impl OverflowPeriod {
+impl TroublePeriod {
     /// A period ends with a pause of this length.
     const PAUSE_MS: u64 = 60_000;
-
-    pub(crate) fn new(now: Millis) -> OverflowPeriod {
-        OverflowPeriod {
-            since: now,
-            last: now,
-        }
-    }
 
     pub fn has_ended(&self, now: Millis) -> bool {
         now.since(self.last) >= Self::PAUSE_MS
     }
 
-    /// Adds a message that was dropped or refused.
-    pub(crate) fn extend(&mut self, now: Millis) {
-        if self.has_ended(now) {
-            self.since = now;
+    /// Adds a message to the last period of a queue, or begins a new one.
+    pub(crate) fn extend(period: &mut Option<Box<TroublePeriod>>, now: Millis) {
+        let new = TroublePeriod {
+            since: now,
+            last: now,
+        };
+        let period = period.get_or_insert_with(|| Box::new(new));
+        match period.has_ended(now) {
+            true => **period = new,
+            false => period.last = now,
         }
-        self.last = now;
     }
 }
 
@@ -282,6 +286,7 @@ impl QueueCounters {
         self.expired += more.expired;
         self.dropped += more.dropped;
         self.dead_lettered += more.dead_lettered;
+        self.dead_letters_lost += more.dead_letters_lost;
     }
 }
 
@@ -317,7 +322,7 @@ impl DeliveryMethods {
     pub fn consume(&mut self, mode: AckMode) {
         match mode {
             AckMode::Auto => self.settled += 1,
-            AckMode::Manual | AckMode::Browse => {}
+            AckMode::Manual | AckMode::Browse | AckMode::Inspect => {}
         }
     }
 
@@ -326,7 +331,7 @@ impl DeliveryMethods {
         match mode {
             AckMode::Manual => self.fetched += 1,
             AckMode::Auto => self.fetched_settled += 1,
-            AckMode::Browse => {}
+            AckMode::Browse | AckMode::Inspect => {}
         }
     }
 

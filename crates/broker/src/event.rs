@@ -106,9 +106,8 @@ impl Event {
 pub enum CommandAnswer {
     Done,
     Topology(TopologyAnswer),
-    Deleted {
-        messages: u64,
-    },
+    /// The queue, as it was before its deletion.
+    Deleted(QueueStatus),
     Purged {
         messages: u64,
     },
@@ -155,7 +154,18 @@ pub struct FoundMessage {
 pub struct QueueStatus {
     pub ready: u64,
     pub unsettled: u64,
+    /// Returned messages that are ready again after a delay.
+    pub delayed: u64,
+    /// Dead letters that stay in the queue until their targets accept them.
+    pub undelivered: u64,
     pub consumers: u32,
+}
+
+impl QueueStatus {
+    /// All messages that the queue would lose if it were deleted.
+    pub fn messages(&self) -> u64 {
+        self.ready + self.unsettled + self.delayed + self.undelivered
+    }
 }
 
 /// The first and the next offset of a partition.
@@ -301,7 +311,7 @@ pub struct ReportedChange {
     pub action: ReportedAction,
     /// Whether the object belongs to a session, or is deleted after its last use.
     pub is_temporary: bool,
-    /// Ready messages that were deleted with it.
+    /// Messages that were deleted with it.
     pub messages: u64,
     /// The user as it was before this change of it.
     pub replaced_user: Option<Arc<UserSpec>>,
@@ -311,7 +321,7 @@ pub struct ReportedChange {
 #[derive(Debug)]
 pub enum ReportedAction {
     Change(TopologyChange),
-    /// All ready messages of a queue were deleted.
+    /// All messages of a queue that no consumer held were deleted.
     Purge(Arc<str>),
     /// A queue was deleted because it was not used for its idle limit.
     Expire(Arc<str>),

@@ -255,6 +255,7 @@ async function create_a_group_and_change_its_retries() {
   assert.equal((await reply.json()).group.name, group);
   assert.equal(await retries(), 3);
   await button('Change').click();
+  assert.equal(await dialog().getByLabel('Maximum retries').inputValue(), '3');
   await dialog().getByLabel('Maximum retries').fill('5');
   await button('Save').click();
   await page.getByText('Saved').waitFor();

@@ -17,6 +17,7 @@ use broker::record::Record;
 use broker::topology::{Namespace, Topology, TopologyChange, TopologyFact, TopologyScope};
 
 use crate::access::{Access, Denied, NamespaceAccess, User};
+use crate::refused_change::RefusedChange;
 use crate::report::{
     ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport, TrafficReport,
 };
@@ -282,6 +283,8 @@ pub trait Connections {
     fn set_client(&mut self, _session: SessionId, _user: &str, _client: &str) {}
     /// Sets why the connection ends, for the operator's log. The first reason counts.
     fn set_end_reason(&mut self, _session: SessionId, _reason: &str) {}
+    /// Reports a change that the front end has refused, for the audit log.
+    fn change_refused(&mut self, _session: SessionId, _change: RefusedChange) {}
     /// Who the client is according to its TLS certificate.
     fn tls_identity(&self, _session: SessionId) -> TlsIdentity {
         TlsIdentity::Plain

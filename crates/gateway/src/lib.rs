@@ -36,6 +36,7 @@ pub mod limited_counts;
 pub mod openwire;
 pub mod partition;
 pub mod predeclared;
+pub mod refused_change;
 pub mod report;
 pub mod rocketmq;
 pub mod selector;

@@ -13,6 +13,7 @@ use broker::id::{Millis, NamespaceId, SessionId};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections, Peer, Protocol, TlsIdentity};
 use gateway::limited_counts::LimitedCounts;
+use gateway::refused_change::RefusedChange;
 
 use crate::client_log::ClientLog;
 use crate::config::LimitsConfig;
@@ -80,6 +81,8 @@ pub(crate) struct ConnectionTable {
     client_log: ClientLog,
     /// Of all closed connections.
     pub closed_bytes: TransferredBytes,
+    /// For the audit log, which takes them in each turn.
+    pub refused_changes: Vec<(SessionId, RefusedChange)>,
 }
 
 /// Bytes of connections, before encryption.
@@ -420,6 +423,15 @@ impl Connections for ConnectionTable {
             && let Some(client) = &mut connection.client
         {
             client.set_end_reason(reason);
+        }
+    }
+
+    fn change_refused(&mut self, session: SessionId, change: RefusedChange) {
+        // The HTTP APIs report their own requests.
+        let is_client =
+            |connection: &mut Connection| connection.client.is_some() && !connection.is_local;
+        if self.of(session).is_some_and(is_client) {
+            self.refused_changes.push((session, change));
         }
     }
 

@@ -18,6 +18,7 @@
 //! thread is unexpectedly slow, it delays all clients once. If a peer disconnects while its front
 //! end waits for an answer, the commands behind that one are lost. None of them was answered.
 
+mod changes;
 mod handshakes;
 mod lead;
 mod lingering;
@@ -36,11 +37,11 @@ use mio::{Events, Poll, Token, Waker};
 
 use broker::id::SessionId;
 use gateway::event_loop::{Engine, EventLoop};
-use gateway::frontend::{CloseMode, Connections, Protocol};
+use gateway::frontend::{CloseMode, Connections};
 
 use crate::access::AccessRules;
 use crate::alarm::ResourceMonitor;
-use crate::audit::{AuditLog, ChangeOrigin};
+use crate::audit::AuditLog;
 use crate::clock::Clock;
 use crate::connection::READ_BYTES;
 use crate::connection_table::{ConnectionSlot, ConnectionTable};
@@ -54,6 +55,7 @@ use crate::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::tls::ServerTls;
 use crate::turn_pacer::{TurnPacer, TurnStats};
 use handshakes::HandshakeLimits;
+pub(crate) use ports::PortClosures;
 
 pub(crate) use lead::{CreateFrontends, LeadSettings};
 
@@ -99,10 +101,7 @@ pub(crate) struct Reactor {
     /// They open when this server leads.
     reserved_ports: Vec<ReservedPort>,
     closed_ports: Vec<ClosedPort>,
-    /// When to open the closed ports again that another process had taken.
-    port_retry: Option<Instant>,
-    /// An operator has closed the ports.
-    is_suspended: bool,
+    closures: PortClosures,
     lead: LeadSettings,
     accept_retry: Option<Instant>,
     /// Limits log lines about rejected connections.
@@ -163,8 +162,7 @@ impl Reactor {
             listeners: Vec::new(),
             reserved_ports: ports,
             closed_ports: Vec::new(),
-            port_retry: None,
-            is_suspended: false,
+            closures: PortClosures::default(),
             accept_retry: None,
             rejected_log: LogThrottle::default(),
             foreign: SourceThrottle::default(),
@@ -202,7 +200,7 @@ impl Reactor {
             self.mailbox.answer(
                 &mut self.event_loop,
                 &mut self.monitor,
-                &mut self.is_suspended,
+                &mut self.closures,
                 &mut self.lead.config,
                 &mut self.audit,
             );
@@ -285,7 +283,7 @@ impl Reactor {
             .into_iter()
             .chain(self.lingering.deadline())
             .chain(self.accept_retry)
-            .chain(self.port_retry)
+            .chain(self.closures.retry_at)
             .chain(self.handshakes.deadline())
             .chain(self.monitor.deadline())
             .min();
@@ -331,35 +329,6 @@ impl Reactor {
         // The next read may find that a client has closed its connection.
         self.record_changes();
         Ok(messages.unwrap_or(0))
-    }
-
-    /// Passes the reported changes to the audit log.
-    fn record_changes(&mut self) {
-        let changes = self.event_loop.engine.take_changes();
-        let mut orphaned = self.event_loop.engine.take_orphaned();
-        for change in changes {
-            let origin = match change.session {
-                None => ChangeOrigin::Broker,
-                Some(session) => match Protocol::of(session) {
-                    Some(protocol) => match self.event_loop.connections.of(session) {
-                        Some(connection) => ChangeOrigin::Client(protocol, connection),
-                        None => {
-                            ChangeOrigin::ClosedClient(protocol, self.audit.closed_client(session))
-                        }
-                    },
-                    None => match self.mailbox.author(session) {
-                        Some(author) => ChangeOrigin::HttpApi(author),
-                        None => ChangeOrigin::Operator,
-                    },
-                },
-            };
-            let topology = self.event_loop.engine.topology();
-            self.audit.record(&change, origin, topology, &mut orphaned);
-        }
-        for messages in &orphaned {
-            let topology = self.event_loop.engine.topology();
-            self.audit.record_orphaned(messages, topology);
-        }
     }
 
     /// Submits the remaining commands and commits the log.

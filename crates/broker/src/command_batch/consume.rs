@@ -49,6 +49,18 @@ pub enum AckMode {
     /// Never: the message stays in the queue, and is read even if it is delivered to another
     /// consumer. Ends with `BrowseEnded`.
     Browse,
+    /// Like `Browse`, for operators: it also reads dead letters that wait for their targets.
+    Inspect,
+}
+
+impl AckMode {
+    /// Whether messages are only read.
+    pub fn browses(self) -> bool {
+        match self {
+            AckMode::Browse | AckMode::Inspect => true,
+            AckMode::Manual | AckMode::Auto => false,
+        }
+    }
 }
 
 /// Which other consumers may share the queue.

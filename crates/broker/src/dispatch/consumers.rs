@@ -6,7 +6,7 @@ use super::consumer_list::{ConsumerRank, ListMembership};
 use super::parked::ConsumerFilter;
 use super::{Dispatch, OutstandingState, PendingGet};
 use crate::band::Frontier;
-use crate::command_batch::{AckMode, ConsumerOptions, Credit, Exclusivity, StreamStart, TakeOver};
+use crate::command_batch::{ConsumerOptions, Credit, Exclusivity, StreamStart, TakeOver};
 use crate::id::{ConsumerId, Millis, Position, QueueId, SessionId};
 use crate::refusal::{Refusal, ResourceKind};
 use crate::shard_state::{QueueState, ShardState};
@@ -77,7 +77,7 @@ pub(super) struct Consumer {
 
 impl Consumer {
     pub fn browses(&self) -> bool {
-        self.options.ack_mode == AckMode::Browse
+        self.options.ack_mode.browses()
     }
 
     /// A browser that starts at an offset has passed all messages before it.
@@ -404,7 +404,8 @@ impl Dispatch {
             } => *holder == session,
             OutstandingState::Settling
             | OutstandingState::Returning { .. }
-            | OutstandingState::Delayed => false,
+            | OutstandingState::Delayed
+            | OutstandingState::Undelivered => false,
         };
         let outstanding = state.outstanding.iter().filter(|(_, out)| is_held(out));
         let mut held: Vec<_> = outstanding.map(|(position, _)| *position).collect();

@@ -30,6 +30,7 @@ mod pending_loads;
 mod queue;
 mod reads;
 mod ready_bytes;
+mod reports;
 mod returned;
 mod rewinds;
 mod selection;
@@ -40,8 +41,8 @@ mod stream;
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::counters::{MessageState, QueueCounters, QueueReport, StoredCounters};
-use crate::event::{Effects, Event, PageSlot, QueueStatus, Records};
+use crate::counters::{QueueCounters, StoredCounters};
+use crate::event::{Effects, Event, PageSlot, Records};
 use crate::filter::Predicate;
 use crate::id::{ConsumerId, MessageRef, Millis, Position, QueueId, SessionId, ShardId};
 use crate::map::IdMap;
@@ -223,90 +224,6 @@ impl Dispatch {
         }
     }
 
-    pub fn status(&self, queue: QueueId, shard_state: &ShardState) -> Option<QueueStatus> {
-        let known = shard_state.queue(queue)?;
-        let Some(state) = self.queues.get(&queue) else {
-            return Some(QueueStatus {
-                ready: known.message_count(),
-                ..QueueStatus::default()
-            });
-        };
-        Some(QueueStatus {
-            ready: state.ready(known),
-            unsettled: state.leases.total(),
-            consumers: u32::try_from(state.consumers.receivers()).unwrap_or(u32::MAX),
-        })
-    }
-
-    pub fn queue_report(&self, queue: QueueId, shard_state: &ShardState) -> Option<QueueReport> {
-        let status = self.status(queue, shard_state)?;
-        let known = shard_state.queue(queue)?;
-        let state = self.queues.get(&queue);
-        let counters = state.map(|state| state.counters);
-        Some(QueueReport {
-            status,
-            counters: QueueCounters {
-                stored: known.stored(),
-                ..counters.unwrap_or_default()
-            },
-            has_waiting_consumer: state
-                .is_some_and(|state| state.consumers.has_waiting_receivers()),
-            held: state.and_then(|state| state.leases.oldest()),
-            overflow: state.and_then(|state| state.overflow.as_deref().copied()),
-        })
-    }
-
-    /// The sessions of the consumers of a queue, each once.
-    pub fn consuming_sessions(&self, queue: QueueId) -> BTreeSet<SessionId> {
-        let state = self.queues.get(&queue);
-        let consumers = state.into_iter().flat_map(|state| state.consumers.ids());
-        consumers.map(|id| self.consumers[&id].session).collect()
-    }
-
-    pub fn message_state(
-        &self,
-        queue: QueueId,
-        position: Position,
-        shard_state: &ShardState,
-    ) -> MessageState {
-        let known = shard_state.queue(queue);
-        if !known.is_some_and(|known| known.is_live(position)) {
-            return MessageState::Settled;
-        }
-        let Some(state) = self.queues.get(&queue) else {
-            return MessageState::Ready;
-        };
-        match state.outstanding.get(&position) {
-            None if state.is_free(position) => MessageState::Ready,
-            // It is being purged.
-            None => MessageState::Settled,
-            Some(OutstandingState::Settling) => MessageState::Settled,
-            Some(OutstandingState::Leased { session, .. }) => MessageState::Delivered(*session),
-            Some(OutstandingState::Returning { .. } | OutstandingState::Delayed) => {
-                MessageState::Returning
-            }
-        }
-    }
-
-    /// The counters of all deleted queues together.
-    pub fn removed_counters(&self) -> &QueueCounters {
-        &self.removed
-    }
-
-    /// A message was removed from this queue and sent to the dead-letter address.
-    pub fn dead_lettered(&mut self, queue: QueueId) {
-        if let Some(state) = self.queues.get_mut(&queue) {
-            state.counters.dead_lettered += 1;
-        }
-    }
-
-    /// A message was not stored in this queue, because the queue has received it before.
-    pub fn duplicate_dropped(&mut self, queue: QueueId, shard_state: &ShardState) {
-        if let Some((state, _)) = Self::queue(&mut self.queues, queue, shard_state) {
-            state.counters.dropped += 1;
-        }
-    }
-
     /// Whether a queue has a message that is not being settled or removed.
     pub fn holds(&self, queue: QueueId, position: Position, shard_state: &ShardState) -> bool {
         let known = shard_state.queue(queue);
@@ -315,7 +232,7 @@ impl Dispatch {
                 .queues
                 .get(&queue)
                 .is_none_or(|state| match state.outstanding.get(&position) {
-                    Some(OutstandingState::Settling) => false,
+                    Some(OutstandingState::Settling | OutstandingState::Undelivered) => false,
                     Some(_) => true,
                     None => state.is_free(position),
                 })

@@ -14,7 +14,7 @@ use super::rewinds::Rewinds;
 use super::stream::StreamReaders;
 use crate::band::Frontier;
 use crate::command_batch::AckMode;
-use crate::counters::{OverflowPeriod, QueueCounters};
+use crate::counters::{QueueCounters, TroublePeriod};
 use crate::event::PageSlot;
 use crate::id::{ConsumerId, MessageRef, Millis, Position, SessionId, Token};
 use crate::index_entry::{EntryFlags, IndexEntry};
@@ -34,8 +34,12 @@ pub(super) struct QueueDispatch {
     pub outstanding: IdMap<Position, OutstandingState>,
     /// The outstanding positions that are leased.
     pub leases: LeaseAges,
+    /// The number of outstanding positions that are undelivered dead letters.
+    pub undelivered: u64,
     /// Since when it drops or refuses messages at its limit.
-    pub overflow: Option<Box<OverflowPeriod>>,
+    pub overflow: Option<Box<TroublePeriod>>,
+    /// Since when its dead letters reach no queue and are lost.
+    pub dead_letter_loss: Option<Box<TroublePeriod>>,
     pub marks: DeliveryMarks,
     pub consumers: ConsumerList,
     pub rewinds: Rewinds,
@@ -88,6 +92,8 @@ pub(super) enum OutstandingState {
     },
     /// Returned, and free again later.
     Delayed,
+    /// A dead letter that its targets have not accepted. The node tries it again.
+    Undelivered,
 }
 
 impl OutstandingState {
@@ -224,7 +230,8 @@ impl QueueDispatch {
             Some(
                 OutstandingState::Settling
                 | OutstandingState::Returning { .. }
-                | OutstandingState::Delayed,
+                | OutstandingState::Delayed
+                | OutstandingState::Undelivered,
             ) => None,
             None => (known.is_live(position) && self.is_free(position)).then_some(Settleable::Free),
         }
@@ -293,15 +300,14 @@ impl QueueDispatch {
         if let Some(OutstandingState::Leased { generation, .. }) = was {
             self.leases.remove(generation);
         }
+        self.undelivered += u64::from(out == Some(OutstandingState::Undelivered));
+        self.undelivered -= u64::from(was == Some(OutstandingState::Undelivered));
         was
     }
 
     /// A message was dropped or refused because the queue is full.
     pub fn overflowed(&mut self, now: Millis) {
-        match &mut self.overflow {
-            Some(period) => period.extend(now),
-            None => self.overflow = Some(Box::new(OverflowPeriod::new(now))),
-        }
+        TroublePeriod::extend(&mut self.overflow, now);
     }
 
     /// Makes an outstanding position free again.

@@ -6,6 +6,7 @@ use super::delivery_step::DeliveryStep;
 use super::message_groups::MessageRequester;
 use super::{OutstandingState, QueueDispatch, RemovalReason, StallReason, matches_filter};
 use crate::band::{Band, Frontier};
+use crate::command_batch::AckMode;
 use crate::id::{ConsumerId, Position};
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::message_group::MessageGroup;
@@ -173,14 +174,14 @@ impl<'a> DeliveryStep<'a> {
             let Some(bytes) = self.record(queue, position, entry) else {
                 return NextMessage::Stalled;
             };
-            let settling = matches!(
-                queue.outstanding.get(&position),
-                Some(OutstandingState::Settling)
-            );
-            if !settling
-                && !entry.has_expired(self.now)
-                && filter.is_none_or(|filter| matches_filter(filter, bytes, self.records))
-            {
+            let is_shown = match queue.outstanding.get(&position) {
+                Some(OutstandingState::Settling) => false,
+                Some(OutstandingState::Undelivered) => {
+                    consumer.options.ack_mode == AckMode::Inspect
+                }
+                Some(_) | None => !entry.has_expired(self.now),
+            };
+            if is_shown && filter.is_none_or(|filter| matches_filter(filter, bytes, self.records)) {
                 return NextMessage::Found(FreeMessage {
                     position,
                     entry,

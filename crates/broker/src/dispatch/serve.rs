@@ -228,7 +228,7 @@ impl DeliveryStep<'_> {
         let redelivered = again.unwrap_or_else(|| self.known.marked_before().contains(position));
         queue.marks.delivered(self.now);
         match mode {
-            AckMode::Browse => {}
+            AckMode::Browse | AckMode::Inspect => {}
             AckMode::Manual => {
                 let delivery = (position, session, consumer);
                 let lease = ack_timeout_ms.map_or(0, |timeout_ms| {
@@ -267,7 +267,7 @@ impl DeliveryStep<'_> {
             in_message_group: in_group,
         };
         // A browsed message stays, so its queue has delivered nothing.
-        if mode != AckMode::Browse {
+        if !mode.browses() {
             queue.counters.deliveries.count(&delivery);
         }
         delivery

@@ -201,20 +201,23 @@ impl Dispatch {
         }
     }
 
-    /// Removes all ready messages from a queue, with those that are about to return, and returns their
-    /// number.
+    /// Removes all ready messages from a queue, with those that are about to return and the undelivered
+    /// dead letters, and returns their number.
     pub fn purge(&mut self, queue: QueueId, shard_state: &ShardState) -> u64 {
         let Some((state, known)) = Self::queue(&mut self.queues, queue, shard_state) else {
             return 0;
         };
         state.delayed.clear();
         let outstanding = state.outstanding.iter();
-        let returning = outstanding.filter(|(_, state)| state.is_returning());
-        let mut returning: Vec<Position> = returning.map(|(position, _)| *position).collect();
-        returning.sort_unstable();
-        for position in &returning {
-            state.set_outstanding(*position, Some(OutstandingState::Settling));
-            if let Some(groups) = &mut state.message_groups {
+        let waiting = outstanding
+            .filter(|(_, state)| state.is_returning() || **state == OutstandingState::Undelivered);
+        let mut waiting: Vec<Position> = waiting.map(|(position, _)| *position).collect();
+        waiting.sort_unstable();
+        for position in &waiting {
+            let was = state.set_outstanding(*position, Some(OutstandingState::Settling));
+            if let Some(groups) = &mut state.message_groups
+                && was.is_some_and(OutstandingState::is_returning)
+            {
                 groups.settled(*position, true);
             }
             let range = *position..position.next();
@@ -247,7 +250,7 @@ impl Dispatch {
             bytes.clear(known);
         }
         state.purging += ready;
-        ready + returning.len() as u64
+        ready + waiting.len() as u64
     }
 
     /// A range was settled in the shard state.
@@ -320,8 +323,31 @@ impl Dispatch {
     }
 
     /// The target of a removed message is decided.
-    pub fn removal_decided(&mut self, serial: u64) {
-        self.pending_facts.decided(serial);
+    pub fn removal_decided(&mut self, removal: &Removal) {
+        self.pending_facts.decided(removal.serial);
+        if self.is_undelivered(removal)
+            && let Some(state) = self.queues.get_mut(&removal.queue)
+        {
+            state.set_outstanding(removal.position, Some(OutstandingState::Settling));
+        }
+    }
+
+    /// No target has accepted a dead letter, so its message stays. No command waits for it any longer.
+    pub fn keep_undelivered(&mut self, removal: &Removal) {
+        self.pending_facts.decided(removal.serial);
+        if let Some(state) = self.queues.get_mut(&removal.queue)
+            && state.outstanding.contains_key(&removal.position)
+        {
+            state.set_outstanding(removal.position, Some(OutstandingState::Undelivered));
+        }
+    }
+
+    pub fn is_undelivered(&self, removal: &Removal) -> bool {
+        let state = self.queues.get(&removal.queue);
+        state.is_some_and(|state| {
+            state.undelivered > 0
+                && state.outstanding.get(&removal.position) == Some(&OutstandingState::Undelivered)
+        })
     }
 
     /// A removed message could not be forwarded, so it is free again.
@@ -331,7 +357,7 @@ impl Dispatch {
         redelivered: bool,
         shard_state: &ShardState,
     ) {
-        self.removal_decided(removal.serial);
+        self.removal_decided(removal);
         if let Some((state, known)) = Self::queue(&mut self.queues, removal.queue, shard_state) {
             match redelivered {
                 true => state.requeue(known, removal.position, true),
@@ -343,7 +369,7 @@ impl Dispatch {
 
     /// A removed message has no target at the moment, so it is free again at this time.
     pub fn postpone_removal(&mut self, removal: &Removal, until: Millis, shard_state: &ShardState) {
-        self.removal_decided(removal.serial);
+        self.removal_decided(removal);
         if let Some(state) = self.queues.get_mut(&removal.queue) {
             state.set_outstanding(removal.position, Some(OutstandingState::Delayed));
             state.delayed.insert((until, removal.position));

@@ -78,7 +78,7 @@ impl Node {
             action: ReportedAction::Change(change),
             is_temporary,
             messages: match &result {
-                Ok(CommandAnswer::Deleted { messages }) => *messages,
+                Ok(CommandAnswer::Deleted(status)) => status.messages(),
                 _ => 0,
             },
             replaced_user: None,

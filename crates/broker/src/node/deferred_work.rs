@@ -438,7 +438,7 @@ impl Node {
     ) {
         let shard = self.shard(queue);
         let status = shard.dispatch.status(queue, &shard.state);
-        let messages = status.map_or(0, |status| status.ready);
+        let messages = status.map_or(0, |status| status.messages());
         if messages > 0 {
             let (by, action) = (Some(session), ReportedAction::AutoDelete);
             self.report_deletion(by, queue, messages, action, context.effects);

@@ -5,7 +5,7 @@ use super::batch_context::{BatchContext, BatchTransaction, ShardWrites};
 use super::pending_barriers::AfterRemovals;
 use super::queues::no_queue;
 use crate::band::Frontier;
-use crate::command_batch::{AckMode, Command, CommandBatch, DeliveryOutcome, Positions};
+use crate::command_batch::{Command, CommandBatch, DeliveryOutcome, Positions};
 use crate::dispatch::PendingGet;
 use crate::event::{CommandAnswer, Effects, Event, Records, ReportedAction, ReportedChange};
 use crate::id::{Millis, PartitionId, Position, QueueId, SessionId, ShardId, Token};
@@ -171,8 +171,7 @@ impl Node {
                 condition,
             } => self.delete_on_request(session, token, namespace, name, condition, context),
             Command::Purge { token, queue } => {
-                let shard = self.shard(queue);
-                let messages = shard.dispatch.purge(queue, &shard.state);
+                let messages = self.purge(queue);
                 self.take_facts(context);
                 let (by, action) = (Some(session), ReportedAction::Purge);
                 self.report_deletion(by, queue, messages, action, context.effects);
@@ -193,7 +192,7 @@ impl Node {
                 options,
             } => {
                 // Browsing is no use: else operators who look at a queue would keep it.
-                let is_use = options.ack_mode != AckMode::Browse;
+                let is_use = !options.ack_mode.browses();
                 let result = self.attach(session, consumer, queue, options);
                 if is_use {
                     self.watch_idle(queue, context.now);
@@ -398,7 +397,7 @@ impl Node {
                 continue;
             }
             let shard = self.shard(queue);
-            shard.dispatch.removal_decided(removal.serial);
+            shard.dispatch.removal_decided(&removal);
             shard.dispatch.settle_now(&removal, removal.reason.reason());
         }
     }

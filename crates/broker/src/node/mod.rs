@@ -289,9 +289,7 @@ impl Node {
     /// Settles a removed message in its queue.
     fn removal_decided(&mut self, removal: &Removal, reason: SettleReason) {
         self.republisher.settled(removal, reason);
-        self.shard(removal.queue)
-            .dispatch
-            .removal_decided(removal.serial);
+        self.shard(removal.queue).dispatch.removal_decided(removal);
     }
 
     /// Applies durable log entries, fires delayed messages and delivers messages. Call it after

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Node;
 use super::batch_context::BatchContext;
 use crate::command_batch::{ConsumerOptions, DeleteCondition};
-use crate::event::{CommandAnswer, Effects, OrphanedMessages, ReportedAction};
+use crate::event::{CommandAnswer, Effects, OrphanedMessages, QueueStatus, ReportedAction};
 use crate::id::{AddressId, ConsumerId, Durability, Millis, NamespaceId, QueueId, SessionId};
 use crate::refusal::{Refusal, ResourceKind};
 use crate::shard_state::Fact;
@@ -75,7 +75,7 @@ impl Node {
         context: &mut BatchContext<'_>,
     ) -> Result<CommandAnswer, Refusal> {
         let Some(queue) = self.planned.scope(namespace).queue(name).cloned() else {
-            return Ok(CommandAnswer::Deleted { messages: 0 });
+            return Ok(CommandAnswer::Deleted(QueueStatus::default()));
         };
         if queue.spec.owner.is_some_and(|owner| owner != session) {
             return Err(Refusal::Locked { name: name.into() });
@@ -92,7 +92,7 @@ impl Node {
             });
         }
         if condition.if_empty
-            && (status.ready > 0
+            && (status.ready + status.delayed > 0
                 || self.has_incoming(queue.id, context)
                 || self.has_undelivered(queue.id))
         {
@@ -100,9 +100,7 @@ impl Node {
         }
         let name = queue.spec.name.clone();
         self.change(namespace, &TopologyChange::DeleteQueue { name }, context)?;
-        Ok(CommandAnswer::Deleted {
-            messages: status.ready,
-        })
+        Ok(CommandAnswer::Deleted(status))
     }
 
     /// Whether a message is about to enter a queue: stored there by a decision that is not applied
@@ -173,7 +171,7 @@ impl Node {
             if status.consumers > 0 {
                 self.watch_idle(id, now);
             } else {
-                self.report_deletion(None, id, status.ready, ReportedAction::Expire, effects);
+                self.report_deletion(None, id, status.messages(), ReportedAction::Expire, effects);
                 self.plan(namespace, &TopologyChange::DeleteQueue { name });
             }
         }

@@ -381,9 +381,12 @@ impl Node {
         if must_arrive && !(is_routed && self.accept_all(&envelope, &targets.destinations)) {
             return false;
         }
+        let from = queue.shard();
         self.admit_republished(&envelope, native, &mut targets.destinations);
+        if targets.is_empty() && !targets.found.is_duplicate() {
+            self.shards[from].dispatch.dead_letter_lost(queue, now);
+        }
         if !targets.is_empty() {
-            let from = queue.shard();
             self.shards[from].dispatch.dead_lettered(queue);
             let counters = match queue_type {
                 QueueType::Quorum if must_arrive => &mut self.dead_letters.kept,

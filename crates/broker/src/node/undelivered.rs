@@ -76,11 +76,26 @@ impl Node {
                 .dispatch
                 .postpone_removal(removal, until, &shard.state);
         }
-        // Nobody waits for it any longer.
-        shard.dispatch.removal_decided(removal.serial);
+        shard.dispatch.keep_undelivered(removal);
         self.undelivered.waiting.push_back(removal.clone());
         let retry_at = &mut self.undelivered.retry_at;
         retry_at.get_or_insert(now.plus(RETRY_MS));
+    }
+
+    /// Removes all messages of a queue that no consumer holds, and returns their number.
+    pub(super) fn purge(&mut self, queue: QueueId) -> u64 {
+        let shard = &mut self.shards[queue.shard()];
+        let status = shard.dispatch.status(queue, &shard.state);
+        if status.is_some_and(|status| status.undelivered > 0) {
+            let is_purged = |removal: &Removal| {
+                removal.queue == queue && shard.dispatch.is_undelivered(removal)
+            };
+            self.undelivered
+                .waiting
+                .retain(|removal| !is_purged(removal));
+            self.pending_removals.take(is_purged);
+        }
+        shard.dispatch.purge(queue, &shard.state)
     }
 
     pub(super) fn retry_undelivered(&mut self, now: Millis) {

@@ -13,9 +13,9 @@ fn a_step_frees_some_of_them() {
     world.perform("cancel c1");
     world.world.tick(1000);
     world.take_lines();
-    for ready in [1024, 2048, 2500] {
+    for (ready, delayed) in [(1024, " delayed=1476"), (2048, " delayed=452"), (2500, "")] {
         world.perform("status jobs");
-        let expected = format!("status ready={ready} unsettled=0 consumers=0\n");
+        let expected = format!("status ready={ready} unsettled=0 consumers=0{delayed}\n");
         assert_eq!(world.take_lines(), expected);
     }
 }

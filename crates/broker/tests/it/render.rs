@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 
 use broker::counters::{HeldDeliveries, QueueCounters, QueueReport, QueueSizes};
 use broker::event::{
-    CommandAnswer, DelayedMessage, Delivery, Event, ReadOutcome, ReportedAction, ReportedChange,
+    CommandAnswer, DelayedMessage, Delivery, Event, QueueStatus, ReadOutcome, ReportedAction,
+    ReportedChange,
 };
 use broker::id::{ConsumerId, Millis};
 use broker::message_group::InMessageGroup;
@@ -57,6 +58,7 @@ pub fn counters(report: Option<QueueReport>) -> String {
         expired,
         dropped,
         dead_lettered,
+        dead_letters_lost,
     } = report.counters;
     let mut out = String::from("counters");
     for (name, count) in [
@@ -72,6 +74,7 @@ pub fn counters(report: Option<QueueReport>) -> String {
         ("expired", expired),
         ("dropped", dropped),
         ("dead-lettered", dead_lettered),
+        ("dead-letters-lost", dead_letters_lost),
     ] {
         if count > 0 {
             write!(out, " {name}={count}").expect("a string");
@@ -192,12 +195,9 @@ impl ScriptWorld {
                     Ok(CommandAnswer::Topology(_)) => None,
                     Ok(CommandAnswer::Done) if what.starts_with("consume") => None,
                     Ok(CommandAnswer::Done) => Some(format!("done {what}")),
-                    Ok(CommandAnswer::Deleted { messages }) => Some(format!("deleted {messages}")),
+                    Ok(CommandAnswer::Deleted(status)) => Some(format!("deleted {}", status.ready)),
                     Ok(CommandAnswer::Purged { messages }) => Some(format!("purged {messages}")),
-                    Ok(CommandAnswer::Status(status)) => Some(format!(
-                        "status ready={} unsettled={} consumers={}",
-                        status.ready, status.unsettled, status.consumers
-                    )),
+                    Ok(CommandAnswer::Status(status)) => Some(status_line(status)),
                     Ok(CommandAnswer::Bounds(bounds)) => {
                         let earliest = bounds.earliest.map(|m| self.world.message_name(m));
                         let earliest = earliest.unwrap_or("none".into());
@@ -288,4 +288,20 @@ impl ScriptWorld {
         self.held.insert((consumer, name), held);
         line
     }
+}
+
+fn status_line(status: QueueStatus) -> String {
+    let mut line = format!(
+        "status ready={} unsettled={} consumers={}",
+        status.ready, status.unsettled, status.consumers
+    );
+    for (name, count) in [
+        ("delayed", status.delayed),
+        ("undelivered", status.undelivered),
+    ] {
+        if count > 0 {
+            line += &format!(" {name}={count}");
+        }
+    }
+    line
 }

@@ -264,9 +264,10 @@ fn named_refusal(queue: &str, refusal: Refusal) -> AmqpError {
 
 fn count(answer: &CommandAnswer) -> u32 {
     match answer {
-        CommandAnswer::Deleted { messages } | CommandAnswer::Purged { messages } => {
-            u32::try_from(*messages).unwrap_or(u32::MAX)
-        }
+        CommandAnswer::Deleted(QueueStatus {
+            ready: messages, ..
+        })
+        | CommandAnswer::Purged { messages } => u32::try_from(*messages).unwrap_or(u32::MAX),
         CommandAnswer::Done
         | CommandAnswer::Topology(_)
         | CommandAnswer::Status(_)

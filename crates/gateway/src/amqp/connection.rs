@@ -188,6 +188,7 @@ impl AmqpConnection {
             self.channel_method(channel.0, method, scope)
         };
         if let Err(error) = done {
+            self.report_refused(method, &error, scope);
             self.fail(channel.0, method.ids(), error, scope);
         }
     }

@@ -47,7 +47,7 @@ impl AmqpConsumer {
         prefetch: u16,
     ) -> AmqpConsumer {
         let ack_mode = match mode {
-            AckMode::Auto | AckMode::Browse => AmqpAckMode::Automatic,
+            AckMode::Auto | AckMode::Browse | AckMode::Inspect => AmqpAckMode::Automatic,
             AckMode::Manual => AmqpAckMode::Manual {
                 prefetch,
                 unsettled: 0,

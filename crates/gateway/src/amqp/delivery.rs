@@ -89,7 +89,7 @@ impl AmqpConnection {
         let counters = [&mut channel.counters, delivered];
         let tag = match pending.continuation {
             AmqpContinuation::Get {
-                mode: AckMode::Auto | AckMode::Browse,
+                mode: AckMode::Auto | AckMode::Browse | AckMode::Inspect,
                 ..
             } => {
                 for counters in counters {

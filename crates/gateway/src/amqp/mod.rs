@@ -58,6 +58,7 @@ mod pending;
 mod publish;
 mod queue;
 mod queue_type;
+mod refused_change;
 mod rendering;
 mod report;
 mod sasl;

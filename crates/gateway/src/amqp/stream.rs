@@ -132,9 +132,9 @@ pub(super) fn check_consumer(queue: &str, mode: AckMode, prefetch: u16) -> Resul
     }
     match mode {
         AckMode::Manual => Ok(()),
-        AckMode::Auto | AckMode::Browse => Err(AmqpError::not_implemented(format!(
-            "automatic acknowledgement not supported by stream {thing}"
-        ))),
+        AckMode::Auto | AckMode::Browse | AckMode::Inspect => Err(AmqpError::not_implemented(
+            format!("automatic acknowledgement not supported by stream {thing}"),
+        )),
     }
 }
 

@@ -169,8 +169,12 @@ impl OpenwireConnection {
             OpenwireCommand::ConsumerInfo(info) => self.open_consumer(info, scope),
             OpenwireCommand::RemoveInfo(info) => self.remove(&info, scope),
             OpenwireCommand::SessionInfo(info) => self.open_session(&info, scope),
-            OpenwireCommand::DestinationInfo(info) => self.manage_destination(&info, scope),
-            OpenwireCommand::RemoveSubscriptionInfo(info) => self.remove_subscription(&info, scope),
+            OpenwireCommand::DestinationInfo(info) => self
+                .manage_destination(&info, scope)
+                .inspect_err(|error| self.report_refused_destination(&info, error, scope)),
+            OpenwireCommand::RemoveSubscriptionInfo(info) => self
+                .remove_subscription(&info, scope)
+                .inspect_err(|error| self.report_refused_unsubscribe(&info, error, scope)),
             OpenwireCommand::ConsumerControl(control) => self.control_consumer(&control, scope),
             _ => Err(OpenwireError::networks()),
         }

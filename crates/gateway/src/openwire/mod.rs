@@ -67,6 +67,7 @@ mod open_consumer;
 mod open_producer;
 mod produce;
 mod pull;
+mod refused_change;
 mod registrations;
 mod removal;
 mod report;

@@ -7,7 +7,7 @@ use super::creation::RequestError;
 use super::deferred::{DeferredPayload, DeferredRequest};
 use super::error::RocketmqError;
 use super::responder::Responder;
-use super::topic;
+use super::{refused_change, topic};
 use crate::access::{Action, Denied, Resource};
 use crate::frontend::EntryRefusal;
 
@@ -93,7 +93,11 @@ impl RocketmqConnection {
                     command,
                     refused: &refused,
                 };
-                self.dispatch(&request, scope)
+                let result = self.dispatch(&request, scope);
+                if let Err(RequestError::Refused(error)) = &result {
+                    refused_change::report(&request, error, scope.cx);
+                }
+                result
             }
             None => Err(unsupported(command.code).into()),
         };

@@ -76,6 +76,12 @@ pub fn declare(
     Ok(TopologyChange::SetGroup(spec))
 }
 
+/// How often the messages of a group are retried, unless its consumers ask for another number.
+pub fn retries(group: &ConsumerGroupSpec) -> i32 {
+    let config: Option<SubscriptionGroupConfig> = from_slice(&group.config).ok();
+    config.unwrap_or_default().retry_max_times
+}
+
 /// Finds the group of a request, or returns what must be created first.
 pub fn find<'t>(
     names: TopologyScope<'t>,

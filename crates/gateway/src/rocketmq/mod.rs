@@ -64,6 +64,7 @@ mod pending;
 mod pull;
 mod query;
 mod recent_totals;
+mod refused_change;
 mod reply;
 mod report;
 mod resend;
@@ -98,7 +99,7 @@ use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::TopologyFact;
 use remoting::header::offset::ResetClientOffset;
 
-pub use group::{declare as declare_group, is_internal_group};
+pub use group::{declare as declare_group, is_internal_group, retries as group_retries};
 pub use resend::ResentMessage;
 pub use settings::{RocketmqSettings, TransactionSettings, configured_topics, predeclared};
 pub use topic::{

@@ -22,6 +22,7 @@ use gateway::event_loop::{ConnectionBuffers, Engine, EventLoop};
 use gateway::frontend::{
     Alarms, CloseMode, Connections, Frontend, MovedOffsets, Peer, Protocol, TlsIdentity,
 };
+use gateway::refused_change::RefusedChange;
 use gateway::report::TrafficReport;
 
 use crate::harness_access::HarnessAccess;
@@ -81,6 +82,7 @@ struct HarnessConnection {
     /// The peer does not read: output stays unsent.
     is_stuck: bool,
     tls_identity: TlsIdentity,
+    refused_changes: Vec<RefusedChange>,
 }
 
 impl GatewayHarness {
@@ -225,6 +227,14 @@ impl GatewayHarness {
     /// How the front end asked to close the connection, if it did.
     pub fn closing(&self, session: SessionId) -> Option<CloseMode> {
         self.connection(session)?.closing
+    }
+
+    /// What the front ends have reported for the audit log since the last call.
+    pub fn take_refused_changes(&mut self) -> Vec<RefusedChange> {
+        let connections = self.event_loop.connections.0.values_mut();
+        connections
+            .flat_map(|one| std::mem::take(&mut one.refused_changes))
+            .collect()
     }
 
     /// The messages of all clients of a protocol.
@@ -532,6 +542,12 @@ impl HarnessConnections {
 }
 
 impl Connections for HarnessConnections {
+    fn change_refused(&mut self, session: SessionId, change: RefusedChange) {
+        if let Some(connection) = self.of(session) {
+            connection.refused_changes.push(change);
+        }
+    }
+
     fn set_namespace(
         &mut self,
         session: SessionId,

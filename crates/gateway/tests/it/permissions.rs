@@ -338,6 +338,17 @@ fn each_operation_needs_all_of_its_permissions_and_no_others() {
             "{} with {permissions:?}: {answer}",
             row.0
         );
+        let changes = [
+            "declare", "create", "delete", "remove", "bind", "purge", "reset",
+        ];
+        let is_change = row.0.split(' ').any(|word| changes.contains(&word));
+        let audited = world.take_refused_changes();
+        assert_eq!(
+            audited.len(),
+            usize::from(is_change && !is_permitted),
+            "{}: {audited:?}",
+            row.0
+        );
         if answer.contains("channel.close") {
             let reopen = [Method::ChannelCloseOk, Method::ChannelOpen];
             clients.amqp.call(&mut world, 1, &reopen);

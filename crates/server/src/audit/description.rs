@@ -3,45 +3,52 @@
 use broker::event::{ReportedAction, ReportedChange};
 use broker::topology::{BindingTargetName, TopologyChange, UserSpec};
 use gateway::predeclared::GENERATED_PREFIX;
+use gateway::refused_change::{ChangeKind, binding_name};
 use serde_json::{Map, Value, json};
 
 use super::AuditedAction;
 use crate::rabbitmq::policy::PolicyDefinition;
 
-pub(crate) const DELETE_ADDRESS: &str = "delete exchange or topic";
+pub(crate) const DELETE_ADDRESS: &str = ChangeKind::DeleteAddress.name();
 
 /// What an operator calls the change, the name of the object, and what was set. `None` for work of
 /// the broker.
 pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
     let change = match &reported.action {
         ReportedAction::Change(change) => change,
-        ReportedAction::Purge(queue) => return Some(named("purge queue", queue)),
+        ReportedAction::Purge(queue) => return Some(named(ChangeKind::PurgeQueue.name(), queue)),
         ReportedAction::Expire(queue) => return Some(named("delete expired queue", queue)),
         ReportedAction::AutoDelete(queue) => return Some(named("delete unused queue", queue)),
     };
     Some(match change {
         TopologyChange::DeclareAddress(spec) => match spec.partitions {
-            Some(_) => named("declare topic", &spec.name),
-            None => named("declare exchange", &spec.name),
+            Some(_) => named(ChangeKind::DeclareTopic.name(), &spec.name),
+            None => named(ChangeKind::DeclareExchange.name(), &spec.name),
         },
-        TopologyChange::SetPartitions(spec) => named("declare topic", &spec.name),
+        TopologyChange::SetPartitions(spec) => named(ChangeKind::DeclareTopic.name(), &spec.name),
         TopologyChange::DeleteAddress { name, .. } => named(DELETE_ADDRESS, name),
-        TopologyChange::DeclareQueue(spec) => named("declare queue", &spec.name),
-        TopologyChange::DeleteQueue { name } => named("delete queue", name),
+        TopologyChange::DeclareQueue(spec) => named(ChangeKind::DeclareQueue.name(), &spec.name),
+        TopologyChange::DeleteQueue { name } => named(ChangeKind::DeleteQueue.name(), name),
         TopologyChange::Bind {
             source,
             target,
             key,
             ..
-        } => named("bind", &binding_name(source, target_name(target), key)),
+        } => named(
+            ChangeKind::Bind.name(),
+            &binding_name(source, target_name(target), key),
+        ),
         TopologyChange::Unbind {
             source,
             target,
             key,
             ..
-        } => named("unbind", &binding_name(source, target_name(target), key)),
-        TopologyChange::SetGroup(spec) => named("set group", &spec.name),
-        TopologyChange::DeleteGroup { name } => named("delete group", name),
+        } => named(
+            ChangeKind::Unbind.name(),
+            &binding_name(source, target_name(target), key),
+        ),
+        TopologyChange::SetGroup(spec) => named(ChangeKind::SetGroup.name(), &spec.name),
+        TopologyChange::DeleteGroup { name } => named(ChangeKind::DeleteGroup.name(), name),
         TopologyChange::SetUser(spec) => AuditedAction {
             value: changed_fields(spec, reported.replaced_user.as_deref()),
             ..named("set user", &spec.name)
@@ -140,11 +147,6 @@ pub(super) fn named(action: &'static str, name: &str) -> AuditedAction {
         name: name.to_owned(),
         ..AuditedAction::default()
     }
-}
-
-/// What operators see as the name of a binding.
-pub(crate) fn binding_name(source: &str, target: &str, key: &str) -> String {
-    format!("{target} to {source} with key {key:?}")
 }
 
 /// Whether the object belongs to no virtual host.

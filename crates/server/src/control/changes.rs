@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use broker::command_batch::{Command, DeleteCondition};
-use broker::event::CommandAnswer;
+use broker::event::{CommandAnswer, QueueStatus};
 use broker::id::{NamespaceId, SessionId};
 use broker::topology::{NamespaceSpec, Queue, QueueType, TopologyChange, TopologyScope};
 use gateway::amqp::DefinedQueue;
@@ -48,13 +48,13 @@ pub(super) fn refuse_reserved(name: &str) -> Result<(), ControlError> {
     Ok(())
 }
 
-/// Returns the number of deleted messages.
+/// Returns what the queue had.
 pub(super) fn delete_queue(
     handle: &ControlHandle,
     vhost: &str,
     name: &str,
     condition: DeleteCondition,
-) -> Result<u64, ControlError> {
+) -> Result<QueueStatus, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
     let (namespace, name) = (scope.namespace(), Arc::clone(&find(scope, name)?.spec.name));
@@ -64,7 +64,10 @@ pub(super) fn delete_queue(
         name,
         condition,
     })?;
-    Ok(removed(&answer))
+    match answer {
+        CommandAnswer::Deleted(status) => Ok(status),
+        other => unreachable!("{other:?} answers no deletion"),
+    }
 }
 
 /// Returns the number of removed messages.
@@ -75,14 +78,9 @@ pub(super) fn purge_queue(
 ) -> Result<u64, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let queue = find_emptiable(scope(&topology, vhost)?, name)?.id;
-    let answer = execute(handle, |token| Command::Purge { token, queue })?;
-    Ok(removed(&answer))
-}
-
-fn removed(answer: &CommandAnswer) -> u64 {
-    match answer {
-        CommandAnswer::Deleted { messages } | CommandAnswer::Purged { messages } => *messages,
-        other => unreachable!("{other:?} answers no removal"),
+    match execute(handle, |token| Command::Purge { token, queue })? {
+        CommandAnswer::Purged { messages } => Ok(messages),
+        other => unreachable!("{other:?} answers no purge"),
     }
 }
 

@@ -63,7 +63,7 @@ pub(super) fn diagnose(
     sort(&mut found);
     let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
     found.truncate(FINDINGS_MAX);
-    found.extend(queues::missing_dead_letter_targets(&topology));
+    found.extend(queues::dead_ends(&topology));
     found.extend(certificates(tls));
     found.extend(blocked(handle, data_dir)?);
     sort(&mut found);
@@ -123,6 +123,13 @@ fn blocked(handle: &ControlHandle, data_dir: &Path) -> Result<Vec<Finding>, Cont
             "text": "the server accepts no connections: an operator has suspended its listeners",
         }));
     }
+    found.extend(overview.port_failures.iter().map(|failure| {
+        json!({
+            "code": "port_taken",
+            "text": format!("a port is closed: {failure}"),
+            "reason": failure,
+        })
+    }));
     let finding = |row| Finding {
         harm: Harm::ClientsBlocked,
         row,

@@ -269,7 +269,12 @@ fn groups(
     emit_page(request, &groups, emit, |slice| {
         let rows = slice.iter();
         Ok(rows
-            .map(|(name, (lag, group))| rows::group(name, *lag, *group))
+            .map(|(name, (lag, group))| {
+                let retries = scope
+                    .group(name)
+                    .map(|stored| rocketmq::group_retries(&stored.spec));
+                rows::group(name, *lag, retries, *group)
+            })
             .collect())
     })
 }

@@ -22,7 +22,7 @@ use crate::alarm::ResourceMonitor;
 use crate::audit::AuditLog;
 use crate::config::ServerConfig;
 use crate::control::local_client::LocalClient;
-use crate::reactor::ServerEventLoop;
+use crate::reactor::{PortClosures, ServerEventLoop};
 
 /// Queries answered in one turn of the event loop.
 const QUERIES_MAX: usize = 4;
@@ -43,8 +43,7 @@ pub(crate) trait LoopQuery: Send + 'static {
 pub(crate) struct LoopView<'a> {
     pub event_loop: &'a mut ServerEventLoop,
     pub monitor: &'a mut ResourceMonitor,
-    /// Whether an operator has closed the ports.
-    pub is_suspended: &'a mut bool,
+    pub ports: &'a mut PortClosures,
     pub sessions: &'a mut ControlSessions,
     /// Connections that the reactor adds after the queries.
     pub local_clients: &'a mut Vec<LocalClient>,
@@ -181,7 +180,7 @@ impl ControlMailbox {
         &mut self,
         event_loop: &mut ServerEventLoop,
         monitor: &mut ResourceMonitor,
-        is_suspended: &mut bool,
+        ports: &mut PortClosures,
         config: &mut ServerConfig,
         audit: &mut AuditLog,
     ) {
@@ -194,7 +193,7 @@ impl ControlMailbox {
             let answer = query(&mut LoopView {
                 event_loop,
                 monitor,
-                is_suspended,
+                ports,
                 sessions: &mut self.sessions,
                 local_clients: &mut self.local_clients,
                 config,

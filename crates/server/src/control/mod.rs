@@ -50,6 +50,7 @@ pub(crate) mod operations;
 pub(crate) mod page;
 pub(crate) mod parameters;
 mod policies;
+mod policy_preview;
 pub(crate) mod queries;
 pub(crate) mod report;
 pub(crate) mod request;

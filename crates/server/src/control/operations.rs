@@ -4,13 +4,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use gateway::refused_change::{ChangeKind, binding_name};
 use serde_json::{Value, json};
 
 use super::mailbox::{ControlAuthor, ControlHandle, LoopQuery, LoopView};
 use super::messages::request::SelectedMessages;
 use super::object_request::BindingChange;
 use super::request::{AlarmResource, ChangeRequest, ControlError, UserChange, VhostChange};
-use crate::audit::description::{DELETE_ADDRESS, binding_name};
+use crate::audit::description::DELETE_ADDRESS;
 use crate::audit::{AuditedAction, ChangeOrigin};
 
 /// `begun` is when the request arrived.
@@ -114,7 +115,7 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
         ChangeRequest::ResetGroup(reset) => AuditedAction {
             vhost: Some(reset.vhost.clone()),
             value: json!({ "topic": reset.topic, "start": reset.start }),
-            ..done("reset group", &reset.group)
+            ..done(ChangeKind::ResetGroup.name(), &reset.group)
         },
         ChangeRequest::SetAlarmLimit { resource, bytes } => AuditedAction {
             value: json!({ "bytes": bytes }),
@@ -182,17 +183,35 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         ChangeRequest::DeleteTopicPermission { vhost, user, .. } => {
             within(vhost, "delete topic permission", user)
         }
-        ChangeRequest::DeclareQueue { vhost, name, .. } => within(vhost, "declare queue", name),
-        ChangeRequest::DeleteQueue { vhost, name, .. } => within(vhost, "delete queue", name),
-        ChangeRequest::PurgeQueue { vhost, name } => within(vhost, "purge queue", name),
-        ChangeRequest::DeclareExchange(new) => within(&new.vhost, "declare exchange", &new.name),
+        ChangeRequest::DeclareQueue { vhost, name, .. } => {
+            within(vhost, ChangeKind::DeclareQueue.name(), name)
+        }
+        ChangeRequest::DeleteQueue { vhost, name, .. } => {
+            within(vhost, ChangeKind::DeleteQueue.name(), name)
+        }
+        ChangeRequest::PurgeQueue { vhost, name } => {
+            within(vhost, ChangeKind::PurgeQueue.name(), name)
+        }
+        ChangeRequest::DeclareExchange(new) => {
+            within(&new.vhost, ChangeKind::DeclareExchange.name(), &new.name)
+        }
         ChangeRequest::DeleteExchange { vhost, name, .. }
         | ChangeRequest::DeleteTopic { vhost, name, .. } => within(vhost, DELETE_ADDRESS, name),
-        ChangeRequest::Bind(change) => within(&change.vhost, "bind", &binding(change)),
-        ChangeRequest::Unbind(change) => within(&change.vhost, "unbind", &binding(change)),
-        ChangeRequest::DeclareTopic(new) => within(&new.vhost, "declare topic", &new.name),
-        ChangeRequest::DeclareGroup { vhost, name, .. } => within(vhost, "set group", name),
-        ChangeRequest::DeleteGroup { vhost, name, .. } => within(vhost, "delete group", name),
+        ChangeRequest::Bind(change) => {
+            within(&change.vhost, ChangeKind::Bind.name(), &binding(change))
+        }
+        ChangeRequest::Unbind(change) => {
+            within(&change.vhost, ChangeKind::Unbind.name(), &binding(change))
+        }
+        ChangeRequest::DeclareTopic(new) => {
+            within(&new.vhost, ChangeKind::DeclareTopic.name(), &new.name)
+        }
+        ChangeRequest::DeclareGroup { vhost, name, .. } => {
+            within(vhost, ChangeKind::SetGroup.name(), name)
+        }
+        ChangeRequest::DeleteGroup { vhost, name, .. } => {
+            within(vhost, ChangeKind::DeleteGroup.name(), name)
+        }
         ChangeRequest::SetParameter { name, .. } => global("set parameter", name),
         ChangeRequest::DeleteParameter { name } => global("delete parameter", name),
         ChangeRequest::Send(_)

@@ -354,6 +354,8 @@ pub(crate) struct Overview {
     pub usage: ResourceUsage,
     /// No connections are accepted.
     pub is_suspended: bool,
+    /// The errors of the ports that could not be opened again.
+    pub port_failures: Vec<String>,
     pub connections: usize,
     pub connections_max: usize,
     /// Since the start, with those that are open.
@@ -378,7 +380,8 @@ impl LoopQuery for TakeOverview {
             alarms_since: view.monitor.raised_since(),
             limits: view.monitor.limits(),
             usage: view.monitor.measure(),
-            is_suspended: *view.is_suspended,
+            is_suspended: view.ports.is_suspended,
+            port_failures: view.ports.failures.clone(),
             connections: view.event_loop.connections.len(),
             connections_max: view.config.limits.connections,
             connections_opened: view.event_loop.connections.opened(),

@@ -58,6 +58,8 @@ pub(super) fn queue(queue: &Queue, report: Option<QueueReport>) -> Value {
         "consumer_timeout_ms": options.ack_timeout_ms,
         "ready": status.ready,
         "unacknowledged": status.unsettled,
+        "delayed": status.delayed,
+        "waiting_dead_letters": status.undelivered,
         "consumers": status.consumers,
         "published": counters.stored.messages,
         "published_bytes": counters.stored.bytes,
@@ -65,6 +67,7 @@ pub(super) fn queue(queue: &Queue, report: Option<QueueReport>) -> Value {
         "expired": counters.expired,
         "dropped": counters.dropped,
         "dead_lettered": counters.dead_lettered,
+        "dead_letters_lost": counters.dead_letters_lost,
     });
     joined(row, deliveries(&counters.deliveries))
 }
@@ -167,12 +170,18 @@ pub(super) fn jms_topic(topic: &TopicReport) -> Value {
 }
 
 /// `lag` is unknown if the group has never consumed.
-pub(super) fn group(name: &str, lag: Option<u64>, connected: Option<&GroupReport>) -> Value {
+pub(super) fn group(
+    name: &str,
+    lag: Option<u64>,
+    retries: Option<i32>,
+    connected: Option<&GroupReport>,
+) -> Value {
     json!({
         "name": name,
         "members": connected.map_or(0, |group| group.members.len()),
         "topics": connected.map_or_else(Vec::new, GroupReport::topics),
         "lag": lag,
+        "retries": retries,
     })
 }
 

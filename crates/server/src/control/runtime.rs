@@ -2,8 +2,23 @@
 
 use gateway::frontend::Protocol;
 
-use super::mailbox::{LoopQuery, LoopView};
+use super::mailbox::{ControlHandle, LoopQuery, LoopView};
+use super::queries::TakeOverview;
+use super::request::ControlError;
 use crate::alarm::AlarmChange;
+use crate::reactor::PortClosures;
+
+/// Opens the ports again. Fails if another process has taken one; the others are open then.
+pub(super) fn resume_listeners(handle: &ControlHandle) -> Result<(), ControlError> {
+    handle.ask(SuspendListeners(false))?;
+    match &handle.ask(TakeOverview)?.port_failures[..] {
+        [] => Ok(()),
+        failures => Err(ControlError::Refused(format!(
+            "{}; the server tries it again until it is free",
+            failures.join("; ")
+        ))),
+    }
+}
 
 pub(super) struct ChangeAlarm(pub AlarmChange);
 
@@ -22,7 +37,10 @@ impl LoopQuery for SuspendListeners {
     type Answer = ();
 
     fn answer(self, view: &mut LoopView<'_>) {
-        *view.is_suspended = self.0;
+        *view.ports = PortClosures {
+            is_suspended: self.0,
+            ..PortClosures::default()
+        };
     }
 }
 

@@ -20,7 +20,7 @@ use super::messages::{dead_letters, explain, follow, send, show, transfer};
 use super::page::EmitRow;
 use super::queries::{TakeOverview, TakeTopology};
 use super::request::{AnswerLine, ChangeRequest, ControlError, ControlRequest, FieldNames};
-use super::runtime::{ChangeAlarm, SetChannelMax, SuspendListeners};
+use super::runtime::{ChangeAlarm, SetChannelMax, SuspendListeners, resume_listeners};
 use super::{
     addresses, backups, bindings, changes, definitions, details, diagnosis, group_offsets, groups,
     lists, operations, parameters, policies, rights, rows, socket, totals, users,
@@ -328,7 +328,8 @@ impl ControlState {
                     if_unused: *if_unused,
                     if_empty: *if_empty,
                 };
-                changes::delete_queue(handle, vhost, name, condition).map(messages)
+                let had = changes::delete_queue(handle, vhost, name, condition)?;
+                Ok(json!({ "messages": had.messages(), "ready": had.ready }))
             }
             ChangeRequest::PurgeQueue { vhost, name } => {
                 changes::purge_queue(handle, vhost, name).map(messages)
@@ -369,7 +370,7 @@ impl ControlState {
                 Ok(done(handle.ask(ChangeAlarm(change))?))
             }
             ChangeRequest::SuspendListeners => Ok(done(handle.ask(SuspendListeners(true))?)),
-            ChangeRequest::ResumeListeners => Ok(done(handle.ask(SuspendListeners(false))?)),
+            ChangeRequest::ResumeListeners => resume_listeners(handle).map(done),
             ChangeRequest::SetLogLevel { level } => {
                 if !LEVELS.contains(&&**level) {
                     let text = format!("the log has no level \"{level}\"");

@@ -143,7 +143,7 @@ fn queue_row(request: &ApiRequest, vhost: &str, queue: &Queue, status: QueueStat
         "name": *spec.name,
         "type": spec.queue_type.name(),
         "policy": policies.and_then(|policies| policies.applied.user.as_deref()),
-        "messages": status.ready + status.unsettled,
+        "messages": status.messages(),
         "messages_ready": status.ready,
         "messages_unacknowledged": status.unsettled,
         "consumers": status.consumers,

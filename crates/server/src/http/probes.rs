@@ -47,6 +47,9 @@ fn is_alive(node: &ApiNode) -> Result<(), &'static str> {
 fn is_ready(node: &ApiNode) -> Result<(), &'static str> {
     match node.control.handle.ask(TakeOverview) {
         Ok(overview) if overview.is_suspended => Err("an operator has closed the ports"),
+        Ok(overview) if !overview.port_failures.is_empty() => {
+            Err("another process has taken a port")
+        }
         Ok(_) => Ok(()),
         Err(LoopEnded) => Err("the server is stopping, or does not lead"),
     }

@@ -54,7 +54,7 @@ fn status_rows(
         json!({
             "vhost": vhost,
             "name": *queue.spec.name,
-            "messages": status.ready + status.unsettled,
+            "messages": status.messages(),
             "messages_ready": status.ready,
             "messages_unacknowledged": status.unsettled,
             "consumers": status.consumers,

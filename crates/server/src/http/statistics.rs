@@ -65,11 +65,7 @@ const CHURN_FIELDS: [&str; 7] = [
 
 fn queue_counters(report: &QueueReport) -> [u64; QUEUE_COUNTERS] {
     let status = &report.status;
-    let lengths = [
-        status.ready + status.unsettled,
-        status.ready,
-        status.unsettled,
-    ];
+    let lengths = [status.messages(), status.ready, status.unsettled];
     let mut counters = [0; QUEUE_COUNTERS];
     let stats = QUEUE_STATS.iter().map(|(_, value)| value(&report.counters));
     let values = lengths.into_iter().chain(stats);

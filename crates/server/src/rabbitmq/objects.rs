@@ -58,6 +58,7 @@ pub(crate) fn queue(
         has_waiting_consumer,
         held: _,
         overflow: _,
+        dead_letter_loss: _,
     } = report;
     let spec = &queue.spec;
     let capacity = f64::from(u8::from(*has_waiting_consumer));
@@ -84,7 +85,7 @@ pub(crate) fn queue(
         "operator_policy": applied.and_then(|applied| applied.operator.as_deref()),
         "effective_policy_definition": effective_definition(applied, spec.namespace, topology),
         "consumers": status.consumers,
-        "messages": status.ready + status.unsettled,
+        "messages": status.messages(),
         "messages_ready": status.ready,
         "messages_unacknowledged": status.unsettled,
         "memory": sizes.memory_bytes,
@@ -98,6 +99,10 @@ pub(crate) fn queue(
     if spec.queue_type == QueueType::Stream {
         row["readers"] = json!({NODE_NAME: status.consumers});
         return row;
+    }
+    if spec.queue_type == QueueType::Quorum {
+        row["messages_delayed"] = status.delayed.into();
+        row["messages_dlx"] = status.undelivered.into();
     }
     row["consumer_capacity"] = capacity.into();
     row["consumer_utilisation"] = capacity.into();

@@ -14,6 +14,17 @@ use crate::listeners::{ClosedPort, Listener};
 /// Between two attempts to open a port that another process has taken.
 const PORT_RETRY: Duration = Duration::from_secs(1);
 
+/// Why ports are closed.
+#[derive(Default)]
+pub(crate) struct PortClosures {
+    /// An operator has closed all ports.
+    pub is_suspended: bool,
+    /// The errors of the ports that could not be opened again.
+    pub failures: Vec<String>,
+    /// When these are tried again.
+    pub retry_at: Option<Instant>,
+}
+
 impl Reactor {
     /// Accepts connections from now on.
     pub fn open_ports(&mut self) -> Result<(), ServerError> {
@@ -45,6 +56,7 @@ impl Reactor {
 
     /// Opens the closed ports that no other process has taken.
     pub(super) fn reopen_ports(&mut self) -> Result<(), ServerError> {
+        self.closures.failures.clear();
         for mut port in std::mem::take(&mut self.closed_ports) {
             match port.open() {
                 Ok(listener) => self.add_listener(listener)?,
@@ -52,7 +64,7 @@ impl Reactor {
             }
         }
         let is_complete = self.closed_ports.is_empty();
-        self.port_retry = (!is_complete).then(|| Instant::now() + PORT_RETRY);
+        self.closures.retry_at = (!is_complete).then(|| Instant::now() + PORT_RETRY);
         Ok(())
     }
 
@@ -61,19 +73,20 @@ impl Reactor {
             tracing::error!("{error}; the server tries it again until it is free");
             port.is_reported = true;
         }
+        self.closures.failures.push(error.to_string());
         self.closed_ports.push(port);
     }
 
     /// Does what an operator has requested last.
     pub(super) fn suspend_or_resume(&mut self) -> Result<(), ServerError> {
-        if self.is_suspended {
-            self.port_retry = None;
+        if self.closures.is_suspended {
+            self.closures.retry_at = None;
             if !self.listeners.is_empty() {
                 self.close_ports();
             }
             return Ok(());
         }
-        let is_due = self.port_retry.is_none_or(|at| at <= Instant::now());
+        let is_due = self.closures.retry_at.is_none_or(|at| at <= Instant::now());
         match !self.closed_ports.is_empty() && is_due {
             true => self.reopen_ports(),
             false => Ok(()),

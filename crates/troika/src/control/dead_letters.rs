@@ -235,8 +235,8 @@ pub struct TransferTotals {
     missing_queues: BTreeSet<String>,
     /// Why messages stay that were to be moved, with their numbers as far as they are known.
     staying: BTreeMap<String, Option<u64>>,
-    /// Persistent messages that are now in queues that end with the server, by queue.
-    lost_at_restart: BTreeMap<String, u64>,
+    /// Messages that are now in temporary queues, by queue and by what ends it.
+    temporary_targets: BTreeMap<(String, String), u64>,
     /// The id of the last message that was sent, if the originals stay where they are.
     sent_up_to: Option<String>,
 }
@@ -257,8 +257,9 @@ impl TransferTotals {
                 .zip(reason["messages"].as_u64())
                 .map(|(a, b)| a + b);
         }
-        for lost in result["lost_at_restart"].as_array().into_iter().flatten() {
-            let known = self.lost_at_restart.entry(shown(&lost["queue"]));
+        for lost in result["temporary_targets"].as_array().into_iter().flatten() {
+            let target = (shown(&lost["queue"]), shown(&lost["end"]));
+            let known = self.temporary_targets.entry(target);
             *known.or_default() += lost["messages"].as_u64().unwrap_or(0);
         }
         if result["originals_stay"] == true {
@@ -360,7 +361,9 @@ impl TransferTotals {
             "skipped": self.skipped,
             "missing_queues": self.missing_queues,
             "staying": self.staying,
-            "lost_at_restart": self.lost_at_restart,
+            "temporary_targets": Vec::from_iter(self.temporary_targets.iter().map(
+                |((queue, end), messages)| json!({ "queue": queue, "end": end, "messages": messages })
+            )),
             "sent_up_to": self.sent_up_to,
         }));
     }
@@ -375,10 +378,16 @@ impl TransferTotals {
                 argument(&queue.as_str().into())
             );
         }
-        for (queue, messages) in &self.lost_at_restart {
+        for ((queue, end), messages) in &self.temporary_targets {
+            let (when, what) = match &**end {
+                "connection" => ("when its connection closes", "message"),
+                "last_consumer" => ("when its last consumer ends", "message"),
+                "unused" => ("when it is not used for some time", "message"),
+                _ => ("when the server restarts", "persistent message"),
+            };
+            let messages = count(*messages, what);
             complain(format_args!(
-                "warning: queue {queue} does not survive a restart, and neither do {} in it",
-                count(*messages, "persistent message")
+                "warning: queue {queue} is deleted {when}, and with it {messages}"
             ));
         }
         if let Some(place) = &self.sent_up_to {

@@ -82,6 +82,7 @@ fn advice(finding: &Value) -> Option<String> {
         "disk_alarm" => "troika status".to_owned(),
         "certificate_broken" | "certificate_expires" => "troika list certificates".to_owned(),
         "suspended" => "troika rabbitmqctl resume_listeners".to_owned(),
+        "port_taken" => "ss -ltnp".to_owned(),
         "no_consumer" => format!("troika queue peek {queue}{vhost}"),
         "dead_letters" => format!("troika dead-letters peek {queue}{vhost}"),
         "nothing_acknowledged"
@@ -89,6 +90,9 @@ fn advice(finding: &Value) -> Option<String> {
         | "slow_consumers"
         | "full_drops"
         | "full_refuses"
+        | "dead_letters_lost"
+        | "dead_letters_wait"
+        | "no_dead_letter_binding"
         | "no_dead_letter_target" => format!("troika queue show {queue}{vhost}"),
         "group_without_members" => format!("troika group show {group}{vhost}"),
         _ => return None,

@@ -7,6 +7,7 @@ use serde_json::Value;
 use server::{ChangeRequest, ControlRequest, PolicyChange};
 
 use super::ServerOptions;
+use super::explain::rows;
 use super::list::{ListFilter, list_objects};
 use super::output::{OutputFormat, count, print_json, shown};
 use super::vhost::VhostOption;
@@ -138,6 +139,22 @@ fn print_preview(found: &Value) {
         if let Some(names) = listed(&found["no_longer"][kind]) {
             say!("{kind} to which it no longer applies: {names}");
         }
+    }
+    for kind in ["queues", "exchanges"] {
+        for other in rows(&found["displaced"][kind]) {
+            let (policy, names) = (shown(&other["policy"]), listed(&other["objects"]));
+            say!(
+                "{kind} that lose all options of policy {policy}: {}",
+                names.unwrap_or_default()
+            );
+        }
+    }
+    for end in rows(&found["dead_ends"]) {
+        let (target, names) = (shown(&end["text"]), listed(&end["queues"]));
+        say!(
+            "dead letters go to {target}; queues: {}",
+            names.unwrap_or_default()
+        );
     }
     let excess = |name: &str| found["excess"][name].as_u64().unwrap_or(0);
     let (messages, dead_letters) = (excess("messages"), excess("dead_lettered"));

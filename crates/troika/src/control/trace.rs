@@ -156,6 +156,9 @@ fn print_place(row: &Value) {
             field("connection")
         ),
         Some("returning") => ": returned by its consumer, waits for the next attempt".to_owned(),
+        Some("waiting_dead_letter") => {
+            ": dead-lettered, stays here until its dead-letter target accepts it".to_owned()
+        }
         Some(_) => format!(": {}", field("state")),
     };
     say!("{place} in {}{state}", field("vhost"));

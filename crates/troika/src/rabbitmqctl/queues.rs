@@ -56,7 +56,7 @@ fn delete(call: &Call) -> Result<Answer, CtlError> {
         AskError::Refused(text) => CtlError::new(ExitStatus::Usage, &text),
         error => call.failure(error),
     })?;
-    let messages = &deleted["messages"];
+    let messages = &deleted["ready"];
     Ok(Answer::Text(format!(
         "Queue was successfully deleted with {messages} ready messages"
     )))

@@ -62,7 +62,7 @@ fn scripts_get_the_object_that_was_changed() {
     done(dir, "send events a.b --body one");
     assert_eq!(
         shown(dir, "queue delete orders"),
-        json!({ "vhost": "/", "name": "orders", "deleted": true, "messages": 1 })
+        json!({ "vhost": "/", "name": "orders", "deleted": true, "messages": 1, "ready": 1 })
     );
     server.process.end();
 }

@@ -13,6 +13,7 @@ mod deploy;
 mod holding_consumer;
 mod http;
 mod log;
+mod losses;
 mod messages;
 mod metrics;
 mod password;

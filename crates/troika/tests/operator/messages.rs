@@ -61,7 +61,7 @@ pub fn ids(messages: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn a_move_warns_of_queues_that_end_with_the_server() {
+fn a_move_warns_of_queues_that_the_server_deletes() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let (mut server, api) = start(dir);
@@ -86,8 +86,18 @@ fn a_move_warns_of_queues_that_end_with_the_server() {
     );
     assert_eq!(
         run("queue move lasting temporary --limit 1"),
-        "moved messages: 1\ntroika: warning: queue temporary does not survive a restart, and neither \
-         do 1 persistent message in it\n"
+        "moved messages: 1\ntroika: warning: queue temporary is deleted when the server restarts, \
+         and with it 1 persistent message\n"
+    );
+    let auto_delete = r#"{"durable": true, "auto_delete": true}"#;
+    assert_eq!(
+        call(api, GUEST, "PUT", "/queues/%2F/fleeting", auto_delete).status,
+        201
+    );
+    assert_eq!(
+        run("queue move other fleeting"),
+        "moved messages: 1\ntroika: warning: queue fleeting is deleted when its last consumer \
+         ends, and with it 1 message\n"
     );
     let path = "/troika/messages/%2F/lasting/move";
     let moved = call(
@@ -97,8 +107,8 @@ fn a_move_warns_of_queues_that_end_with_the_server() {
         path,
         r#"{"to": "temporary", "all": true}"#,
     );
-    let lost = json!([{ "queue": "temporary", "messages": 1 }]);
-    assert_eq!(moved.json()["lost_at_restart"], lost, "{}", moved.body);
+    let lost = json!([{ "queue": "temporary", "end": "restart", "messages": 1 }]);
+    assert_eq!(moved.json()["temporary_targets"], lost, "{}", moved.body);
     // There, they would be lost, too.
     let path = "/troika/messages/%2F/temporary/move";
     assert_eq!(
@@ -106,7 +116,12 @@ fn a_move_warns_of_queues_that_end_with_the_server() {
         201
     );
     let moved = call(api, GUEST, "POST", path, r#"{"to": "brief", "all": true}"#);
-    assert_eq!(moved.json()["lost_at_restart"], json!([]), "{}", moved.body);
+    assert_eq!(
+        moved.json()["temporary_targets"],
+        json!([]),
+        "{}",
+        moved.body
+    );
     server.process.end();
 }
 

@@ -10,7 +10,10 @@ use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 
+use crate::holding_consumer::listener;
+use crate::http::send;
 use crate::server::{OperatorServer, command, refusal};
+use crate::verdict::finding;
 use crate::{control, http};
 
 /// The words of a line; quoted ones can contain blanks.
@@ -176,15 +179,23 @@ fn the_server_can_be_closed_to_clients_and_stopped() {
 fn a_port_that_was_taken_meanwhile_is_opened_later() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let mut server = OperatorServer::start(dir, "log", &[]);
-    let address = server.ready();
-    let answer = |line: &str| rendered(&run(dir, &words(line)));
-    answer("rabbitmqctl suspend_listeners");
+    let (mut server, api) = crate::http::start(dir);
+    let address = listener(dir, "amqp");
+    let ready = || send(api, b"GET /health/ready HTTP/1.0\r\n\r\n").status;
+    run(dir, &words("rabbitmqctl suspend_listeners"));
     let other = TcpListener::bind(address).unwrap();
-    answer("rabbitmqctl resume_listeners");
+    let resumed = run(dir, &words("rabbitmqctl resume_listeners"));
+    let said = String::from_utf8_lossy(&resumed.stderr);
+    assert!(
+        !resumed.status.success() && said.contains(&address.to_string()),
+        "{resumed:?}"
+    );
+    finding(dir, "port_taken");
+    assert_eq!(ready(), 503);
     server.says("the server tries it again until it is free");
     drop(other);
     server.process.listens_at(address);
+    assert_eq!(ready(), 200);
     server.process.end();
 }
 

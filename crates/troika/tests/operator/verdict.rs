@@ -16,7 +16,7 @@ use crate::server::{DEADLINE, OperatorServer};
 const TO_DEFAULT: &str = "--argument x-dead-letter-exchange= --argument x-dead-letter-routing-key";
 
 /// The finding with this code.
-fn finding(dir: &Path, code: &str) -> Value {
+pub fn finding(dir: &Path, code: &str) -> Value {
     let diagnosis = &shown(dir, "status")["diagnosis"];
     let mut findings = diagnosis["findings"].as_array().unwrap().iter();
     let found = findings.find(|finding| finding["code"] == code);
@@ -80,6 +80,9 @@ fn queues_that_lose_messages_are_named() {
     ];
     assert_eq!(codes[..expected.len()], expected);
     done(dir, "exchange declare dlx --type fanout");
+    let unbound = "send their dead letters to exchange dlx, from where no binding leads to a queue";
+    assert!(done(dir, "status").contains(unbound));
+    done(dir, "binding add dlx calm");
     assert!(!done(dir, "status").contains("dlx"));
     server.process.end();
 }
@@ -207,7 +210,7 @@ fn a_new_password_is_no_change_of_tags() {
 }
 
 /// A request of RocketMQ's tools, in JSON.
-fn ask_rocketmq(socket: &mut TcpStream, code: u32, fields: &Value) {
+fn ask_rocketmq(socket: &mut TcpStream, code: u32, fields: &Value) -> String {
     let header = json!({
         "code": code, "flag": 0, "language": "JAVA", "version": 477, "opaque": 1,
         "extFields": fields,
@@ -224,8 +227,7 @@ fn ask_rocketmq(socket: &mut TcpStream, code: u32, fields: &Value) {
     socket.read_exact(&mut length).unwrap();
     let mut answer = vec![0; u32::from_be_bytes(length) as usize];
     socket.read_exact(&mut answer).unwrap();
-    let answer = String::from_utf8_lossy(&answer);
-    assert!(answer.contains("\"code\":0"), "{answer}");
+    String::from_utf8_lossy(&answer).into_owned()
 }
 
 #[test]
@@ -234,15 +236,31 @@ fn changes_of_rocketmq_clients_have_an_author() {
     let dir = dir.path();
     let (mut server, address) = start_at(dir, "remoting");
     let mut socket = TcpStream::connect(address).unwrap();
-    let topic = json!({
+    let mut topic = json!({
         "topic": "prices", "defaultTopic": "TBW102", "readQueueNums": "4", "writeQueueNums": "4",
         "perm": "6", "topicFilterType": "SINGLE_TAG", "topicSysFlag": "0", "order": "false",
     });
-    ask_rocketmq(&mut socket, 17, &topic);
+    let answer = ask_rocketmq(&mut socket, 17, &topic);
+    assert!(answer.contains("\"code\":0"), "{answer}");
     let change = &shown(dir, "changes --name prices")[0];
     assert_eq!(fields(change, "way action"), ["RocketMQ", "declare topic"]);
     assert_eq!(change["address"], socket.local_addr().unwrap().to_string());
     assert!(change["user"].is_string(), "{change}");
+    // The front end refuses this, not the broker.
+    (topic["topic"], topic["perm"]) = ("rates".into(), "99".into());
+    ask_rocketmq(&mut socket, 17, &topic);
+    let refused = shown(dir, "changes --name rates");
+    assert_eq!(refused.as_array().map(Vec::len), Some(1), "{refused}");
+    assert_eq!(
+        fields(&refused[0], "way vhost action refused"),
+        [
+            "RocketMQ",
+            "/",
+            "declare topic",
+            "the permission 99 does not exist"
+        ]
+    );
+    assert_eq!(refused[0]["address"], change["address"]);
     server.process.end();
 }
 

@@ -125,6 +125,7 @@ mod tests {
                 ready: 5,
                 unsettled,
                 consumers: 1,
+                ..QueueStatus::default()
             },
             counters: QueueCounters {
                 deliveries,

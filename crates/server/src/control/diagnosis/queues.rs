@@ -12,7 +12,7 @@ use serde_json::json;
 use super::pauses::SettlementPauses;
 use super::{FINDINGS_MAX, Finding, Harm};
 use crate::control::mailbox::ControlHandle;
-use crate::control::messages::dead_letter_path::missing_target;
+use crate::control::messages::dead_letter_path::{DeadEnd, DeadEnds};
 use crate::control::messages::dead_letters::{FirstMessage, first_messages};
 use crate::control::queries::{ReportQueues, SLICE_MAX, TakeTime};
 use crate::control::request::ControlError;
@@ -32,6 +32,10 @@ struct NotableQueue<'t> {
 enum Trouble {
     /// It drops or refuses messages at its limit, since this time.
     Full(Millis),
+    /// Its dead letters reach no queue and are lost, since this time.
+    LostDeadLetters(Millis),
+    /// It keeps these dead letters, because their targets do not accept them.
+    Undelivered,
     /// A consumer neither acknowledges nor rejects these messages.
     Held(Millis),
     /// Messages wait behind those that the consumers hold, and do not settle since this time.
@@ -103,9 +107,12 @@ impl Trouble {
                 Overflow::DropHead => Harm::MessagesLost,
                 Overflow::Refuse | Overflow::RefuseAndDeadLetter => Harm::ClientsRefused,
             },
-            Trouble::Held(_) | Trouble::Hang { .. } | Trouble::Slow(_) | Trouble::NoConsumer => {
-                Harm::MessagesWait
-            }
+            Trouble::LostDeadLetters(_) => Harm::MessagesLost,
+            Trouble::Undelivered
+            | Trouble::Held(_)
+            | Trouble::Hang { .. }
+            | Trouble::Slow(_)
+            | Trouble::NoConsumer => Harm::MessagesWait,
         }
     }
 }
@@ -119,6 +126,15 @@ fn judge(report: &QueueReport, now: Millis, hang_since: Option<Millis>) -> Vec<(
         && !overflow.has_ended(now)
     {
         troubles.push((ready, Trouble::Full(overflow.since)));
+    }
+    if let Some(loss) = report.dead_letter_loss
+        && !loss.has_ended(now)
+    {
+        let lost = report.counters.dead_letters_lost;
+        troubles.push((lost, Trouble::LostDeadLetters(loss.since)));
+    }
+    if report.status.undelivered > 0 {
+        troubles.push((report.status.undelivered, Trouble::Undelivered));
     }
     let waiting = match report.status.consumers {
         _ if ready == 0 => None,
@@ -142,6 +158,7 @@ fn backlog(report: &QueueReport, hang_since: Option<Millis>) -> Option<Trouble> 
         ready,
         unsettled: held,
         consumers,
+        ..
     } = report.status;
     match hang_since {
         // A consumer that can take another message has not got it yet.
@@ -177,6 +194,16 @@ fn finding(
                 }
             };
             (code, format!("is full and {text}"), Some(since))
+        }
+        Trouble::LostDeadLetters(since) => {
+            let lost = counted(messages, "dead letter");
+            let text = format!("has lost {lost} that reached no other queue");
+            ("dead_letters_lost", text, Some(since))
+        }
+        Trouble::Undelivered => {
+            let kept = counted(messages, "dead letter");
+            let text = format!("keeps {kept}: the target is full or missing");
+            ("dead_letters_wait", text, None)
         }
         Trouble::Held(since) => {
             let held = counted(messages, "message");
@@ -233,19 +260,18 @@ fn counted(number: u64, noun: &str) -> String {
     }
 }
 
-/// A finding for each exchange or queue that should get dead letters and does not exist.
-/// Until then, those messages are lost.
-pub(super) fn missing_dead_letter_targets(topology: &Topology) -> Vec<Finding> {
+/// A finding for each target of dead letters that does not exist, or that leads to no queue.
+pub(super) fn dead_ends(topology: &Topology) -> Vec<Finding> {
+    let mut ends = DeadEnds::new(topology);
     let mut missing: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for queue in all(topology) {
         let spec = &queue.spec;
-        let scope = topology.scope(spec.namespace);
-        if let Some(target) = missing_target(scope, spec.effective_options()) {
-            let queues = missing.entry((spec.namespace, target)).or_default();
+        if let Some(end) = ends.of(spec.namespace, spec.effective_options()) {
+            let queues = missing.entry((spec.namespace, end.clone())).or_default();
             queues.push(&spec.name);
         }
     }
-    let finding = |((namespace, target), queues): ((NamespaceId, String), Vec<&str>)| {
+    let finding = |((namespace, end), queues): ((NamespaceId, DeadEnd), Vec<&str>)| {
         let senders = match queues[..] {
             [queue] => format!("queue {queue} sends its dead letters"),
             _ => format!(
@@ -255,12 +281,15 @@ pub(super) fn missing_dead_letter_targets(topology: &Topology) -> Vec<Finding> {
             ),
         };
         let row = json!({
-            "code": "no_dead_letter_target",
-            "text": format!("{senders} to {target}, which does not exist"),
+            "code": match end {
+                DeadEnd::Missing(_) => "no_dead_letter_target",
+                DeadEnd::Unbound(_) => "no_dead_letter_binding",
+            },
+            "text": format!("{senders} to {end}"),
             "vhost": topology.namespace_name(namespace),
             "queue": queues[0],
             "queues": queues.len(),
-            "target": target,
+            "target": end.target(),
         });
         Finding {
             harm: Harm::MessagesLost,
@@ -287,6 +316,7 @@ mod tests {
                 ready,
                 unsettled: 2,
                 consumers: 1,
+                ..QueueStatus::default()
             },
             held: Some(HeldDeliveries {
                 messages: 2,

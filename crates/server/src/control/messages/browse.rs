@@ -318,7 +318,7 @@ impl LoopQuery for AttachBrowsers {
 
     fn answer(self, view: &mut LoopView<'_>) -> Vec<ConsumerId> {
         let options = ConsumerOptions {
-            ack_mode: AckMode::Browse,
+            ack_mode: AckMode::Inspect,
             exclusivity: Exclusivity::Shared,
             priority: 0,
             filter: None,

@@ -5,11 +5,13 @@
 //!
 //! Caveat: it follows a message only as long as each queue sends it to one other queue.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
 
-use broker::id::QueueId;
+use broker::id::{NamespaceId, QueueId};
 use broker::record::Record;
-use broker::topology::{AddressVisit, Queue, QueueOptions, Topology, TopologyScope};
+use broker::topology::{AddressVisit, DeadLetter, Queue, QueueOptions, Topology};
 
 pub(super) struct DeadLetterPath<'a> {
     pub topology: &'a Topology,
@@ -25,15 +27,70 @@ struct DeadLetterTargets<'a> {
     key: &'a str,
 }
 
-/// Names the exchange or queue to which a queue sends its dead letters, if it does not exist.
-pub(crate) fn missing_target(scope: TopologyScope<'_>, options: &QueueOptions) -> Option<String> {
-    let to = options.dead_letter.as_ref()?;
-    if scope.address(&to.address).is_none() {
-        return Some(format!("exchange {}", to.address));
+/// Why no dead letter of a queue can reach another one.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum DeadEnd {
+    /// This exchange or queue does not exist.
+    Missing(String),
+    /// This exchange, named with the key of the dead letters, has no binding for them.
+    Unbound(String),
+}
+
+impl DeadEnd {
+    fn of(topology: &Topology, namespace: NamespaceId, to: &DeadLetter) -> Option<DeadEnd> {
+        let Some(address) = topology.scope(namespace).address(&to.address) else {
+            return Some(DeadEnd::Missing(format!("exchange {}", to.address)));
+        };
+        let key = to.key.as_deref();
+        if to.create_queue || topology.can_route(address, key) {
+            return None;
+        }
+        Some(match key {
+            Some(key) if address.is_default() => DeadEnd::Missing(format!("queue {key}")),
+            Some(key) => DeadEnd::Unbound(format!("exchange {} with key {key:?}", to.address)),
+            None => DeadEnd::Unbound(format!("exchange {}", to.address)),
+        })
     }
-    let key = to.key.as_deref()?;
-    let is_missing = to.address.is_empty() && !to.create_queue && scope.queue(key).is_none();
-    is_missing.then(|| format!("queue {key}"))
+
+    pub fn target(&self) -> &str {
+        let (DeadEnd::Missing(target) | DeadEnd::Unbound(target)) = self;
+        target
+    }
+}
+
+impl fmt::Display for DeadEnd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            DeadEnd::Missing(target) => write!(f, "{target}, which does not exist"),
+            DeadEnd::Unbound(target) => {
+                write!(f, "{target}, from where no binding leads to a queue")
+            }
+        }
+    }
+}
+
+/// The dead ends of the dead-letter targets that were asked for. Many queues have the same target.
+pub(crate) struct DeadEnds<'t> {
+    topology: &'t Topology,
+    known: BTreeMap<DeadLetterKey, Option<DeadEnd>>,
+}
+
+/// The namespace, the address and the key of dead letters.
+type DeadLetterKey = (NamespaceId, Arc<str>, Option<Arc<str>>);
+
+impl<'t> DeadEnds<'t> {
+    pub fn new(topology: &'t Topology) -> DeadEnds<'t> {
+        let known = BTreeMap::new();
+        DeadEnds { topology, known }
+    }
+
+    /// `None` if a queue with these options has no dead letters, or if they can reach another queue.
+    pub fn of(&mut self, namespace: NamespaceId, options: &QueueOptions) -> Option<&DeadEnd> {
+        let to = options.dead_letter.as_ref()?;
+        let key = (namespace, Arc::clone(&to.address), to.key.clone());
+        let find = || DeadEnd::of(self.topology, namespace, to);
+        self.known.entry(key).or_insert_with(find).as_ref()
+    }
 }
 
 impl<'a> DeadLetterPath<'a> {
@@ -47,8 +104,9 @@ impl<'a> DeadLetterPath<'a> {
             true => "kept",
             false => "dropped",
         };
-        let scope = self.topology.scope(queue.spec.namespace);
-        if let Some(missing) = missing_target(scope, options) {
+        if let Some(DeadEnd::Missing(missing)) =
+            DeadEnd::of(self.topology, queue.spec.namespace, to)
+        {
             return format!("{end}, because there is no {missing}");
         }
         let exchange = &to.address;
@@ -120,11 +178,9 @@ impl<'a> DeadLetterPath<'a> {
 
 #[cfg(test)]
 mod tests {
-    use broker::id::{Durability, Millis, NamespaceId};
+    use broker::id::{Durability, Millis};
     use broker::record::Envelope;
-    use broker::topology::{
-        AddressSpec, DeadLetter, QueueSpec, Router, TopologyChange, TopologyLimits,
-    };
+    use broker::topology::{AddressSpec, QueueSpec, Router, TopologyChange, TopologyLimits};
     use gateway::language::StoredLanguage;
 
     use super::*;

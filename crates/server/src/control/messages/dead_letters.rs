@@ -73,7 +73,7 @@ fn dead_letter_queues<'t>(
         let reports = handle.ask(ReportQueues(ids))?;
         let counts = reports.into_iter().map(|report| {
             let status = report.map(|report| report.status);
-            status.map_or(0, |status| status.ready + status.unsettled)
+            status.map_or(0, |status| status.messages())
         });
         let found = slice.iter().copied().zip(counts);
         filled.extend(found.filter(|(_, messages)| *messages > 0));

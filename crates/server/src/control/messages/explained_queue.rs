@@ -150,6 +150,8 @@ mod tests {
     const IDLE: QueueStatus = QueueStatus {
         ready: 0,
         unsettled: 0,
+        delayed: 0,
+        undelivered: 0,
         consumers: 0,
     };
     const CONSUMED: QueueStatus = QueueStatus {

@@ -213,7 +213,7 @@ impl LoopQuery for FindFilled {
         let is_filled = |store: MessageStore| match store {
             MessageStore::Queue(queue) => node.queue_report(queue).is_some_and(|report| {
                 let status = report.status;
-                status.ready + status.unsettled > 0
+                status.messages() > 0
             }),
             MessageStore::Partition(partition) => {
                 let report = node.partition_report(partition);
@@ -249,6 +249,7 @@ fn add_state(
         MessageState::Settled => "settled",
         MessageState::Ready => "ready",
         MessageState::Returning => "returning",
+        MessageState::Undelivered => "waiting_dead_letter",
         MessageState::Delivered(session) => {
             row["connection"] = format!("{:x}", session.0).into();
             if let Some(connection) = handle.ask(ReportConnection(session))? {

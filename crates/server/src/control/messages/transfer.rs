@@ -174,7 +174,7 @@ impl QueueTransfer<'_> {
             "messages": self.transferred.moved,
             "skipped": self.transferred.skipped,
             "staying": self.transferred.staying(has_all, self.topology),
-            "lost_at_restart": self.transferred.lost_at_restart(self.source, self.topology),
+            "temporary_targets": self.transferred.temporary_targets(self.source, self.topology),
             "until_ms": reader.until_ms(),
             "after": reader.after(),
         }))
@@ -206,8 +206,8 @@ impl QueueTransfer<'_> {
                 let (target, is_persistent) = targets[token.0 as usize];
                 let target = target.expect("each message has a queue");
                 let is_moved = self.transferred.answered(answer, target, self.topology)?;
-                if is_moved && is_persistent {
-                    self.transferred.moved_persistent(target);
+                if is_moved {
+                    self.transferred.moved_to(target, is_persistent);
                 }
             }
         }

@@ -8,6 +8,7 @@ use broker::event::Event;
 use broker::id::{Durability, QueueId};
 use broker::refusal::Refusal;
 use broker::topology::{QueueSpec, Topology};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::control::mailbox::{ControlHandle, LoopEnded};
@@ -21,10 +22,45 @@ pub(super) struct TransferredMessages {
     /// No dead letters, those whose queue is missing, and damaged messages.
     pub skipped: u64,
     refusing: BTreeMap<QueueId, RefusingQueue>,
-    /// Moved persistent messages by their queue.
-    persistent: BTreeMap<QueueId, u64>,
+    /// Moved messages by their queue.
+    targets: BTreeMap<QueueId, MovedCounts>,
     /// The alarm that ended the request.
     alarm: Option<StayReason>,
+}
+
+#[derive(Default)]
+struct MovedCounts {
+    messages: u64,
+    persistent: u64,
+}
+
+/// When the broker deletes a queue by itself.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum QueueEnd {
+    Connection,
+    LastConsumer,
+    /// It was not used for its idle limit.
+    Unused,
+    Restart,
+}
+
+impl QueueEnd {
+    const ALL: [QueueEnd; 4] = [
+        QueueEnd::Connection,
+        QueueEnd::LastConsumer,
+        QueueEnd::Unused,
+        QueueEnd::Restart,
+    ];
+
+    fn applies_to(self, spec: &QueueSpec) -> bool {
+        match self {
+            QueueEnd::Connection => spec.owner.is_some(),
+            QueueEnd::LastConsumer => spec.auto_delete,
+            QueueEnd::Unused => spec.effective_options().idle_ms.is_some(),
+            QueueEnd::Restart => spec.durability == Durability::Volatile,
+        }
+    }
 }
 
 struct RefusingQueue {
@@ -100,24 +136,28 @@ impl TransferredMessages {
         self.alarm = Some(alarm);
     }
 
-    pub fn moved_persistent(&mut self, queue: QueueId) {
-        *self.persistent.entry(queue).or_default() += 1;
+    pub fn moved_to(&mut self, queue: QueueId, is_persistent: bool) {
+        let counts = self.targets.entry(queue).or_default();
+        counts.messages += 1;
+        counts.persistent += u64::from(is_persistent);
     }
 
-    /// Persistent messages from a queue that outlives a restart, which are now in one that does not.
-    pub fn lost_at_restart(&self, source: QueueId, topology: &Topology) -> Vec<Value> {
+    /// The queues that now have moved messages and end in a way in which the source does not.
+    pub fn temporary_targets(&self, source: QueueId, topology: &Topology) -> Vec<Value> {
         let spec = |queue: QueueId| topology.queue_by_id(queue).map(|known| &known.spec);
-        let is_lasting =
-            |spec: &&QueueSpec| spec.durability == Durability::Durable && spec.owner.is_none();
-        if !spec(source).is_some_and(|spec| is_lasting(&spec)) {
-            return Vec::new();
-        }
-        let moved = self.persistent.iter();
-        let lost = moved.filter_map(|(queue, messages)| {
-            let spec = spec(*queue).filter(|spec| !is_lasting(spec))?;
-            Some(json!({ "queue": *spec.name, "messages": messages }))
-        });
-        lost.collect()
+        let row = |(queue, counts): (&QueueId, &MovedCounts)| {
+            let (source, target) = (spec(source)?, spec(*queue)?);
+            let mut ends = QueueEnd::ALL.into_iter();
+            let end = ends.find(|end| end.applies_to(target) && !end.applies_to(source))?;
+            let messages = match end {
+                // Other messages need not survive it.
+                QueueEnd::Restart => counts.persistent,
+                QueueEnd::Connection | QueueEnd::LastConsumer | QueueEnd::Unused => counts.messages,
+            };
+            (messages > 0)
+                .then(|| json!({ "queue": *target.name, "end": end, "messages": messages }))
+        };
+        self.targets.iter().filter_map(row).collect()
     }
 
     /// Counts the answer to a message for this queue. Returns whether the message was moved.

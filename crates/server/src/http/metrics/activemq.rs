@@ -32,7 +32,7 @@ static QUEUE_ATTRIBUTES: [QueueAttribute; 7] = [
         name: "QueueSize",
         short_name: "queue_size",
         help: "Messages in the queue, with those that are dispatched and not acknowledged",
-        value: |queue| queue.status.ready + queue.status.unsettled,
+        value: |queue| queue.status.messages(),
     },
     QueueAttribute {
         name: ENQUEUE_COUNT,

@@ -151,7 +151,7 @@ pub(super) static QUEUES: &[MetricFamily<QueueReport>] = &[
             gauge(
                 "queue_messages",
                 "Sum of ready and unacknowledged messages - total queue depth",
-                |queue| (queue.status.ready + queue.status.unsettled) as f64,
+                |queue| queue.status.messages() as f64,
             ),
         ],
     },

@@ -188,7 +188,7 @@ impl SimScenario {
                 })?;
                 self.queues.settled_durably(&keys)
             }
-            (SimRequest::Delete { condition, held }, Ok(CommandAnswer::Deleted { .. })) => {
+            (SimRequest::Delete { condition, held }, Ok(CommandAnswer::Deleted(_))) => {
                 self.counters.count("deleted");
                 let waits = |key: &&SimMessageKey| {
                     // A message that is also in other queues may have arrived after the deletion.

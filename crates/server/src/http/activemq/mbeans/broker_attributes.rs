@@ -221,7 +221,7 @@ pub(super) static BROKER: [BrokerAttribute; 35] = [
         JavaType::Long,
         "Messages in all queues",
         |_, server| {
-            let messages = sum(server, |one| one.status.ready + one.status.unsettled)?;
+            let messages = sum(server, |one| one.status.messages())?;
             Ok(messages.into())
         },
     ),

@@ -86,7 +86,7 @@ static QUEUE: [DestinationAttribute; 14] = [
         "Messages in the queue, with those that consumers have not acknowledged yet",
         |mbean, server| {
             let status = report(mbean, server)?.status;
-            Ok((status.ready + status.unsettled).into())
+            Ok(status.messages().into())
         },
     ),
     attribute(

@@ -389,7 +389,7 @@ impl OperationCall<'_> {
         let mbean = self.destination();
         let queue = mbean.queue().expect("an operation of a queue");
         let status = self.server.report(queue.id)?.status;
-        let selection = selection.at_most(status.ready + status.unsettled);
+        let selection = selection.at_most(status.messages());
         let source = self.openwire()?;
         let work = take(self.server.user, &source, selection, target.as_ref());
         Ok(Handle::current().block_on(work)?)

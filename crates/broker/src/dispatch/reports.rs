@@ -1,0 +1,107 @@
+//! The counters of queues, and the reports that contain them.
+
+use std::collections::BTreeSet;
+
+use super::{Dispatch, OutstandingState};
+use crate::counters::{MessageState, QueueCounters, QueueReport, TroublePeriod};
+use crate::event::QueueStatus;
+use crate::id::{Millis, Position, QueueId, SessionId};
+use crate::shard_state::ShardState;
+
+impl Dispatch {
+    pub fn status(&self, queue: QueueId, shard_state: &ShardState) -> Option<QueueStatus> {
+        let known = shard_state.queue(queue)?;
+        let Some(state) = self.queues.get(&queue) else {
+            return Some(QueueStatus {
+                ready: known.message_count(),
+                ..QueueStatus::default()
+            });
+        };
+        Some(QueueStatus {
+            ready: state.ready(known),
+            unsettled: state.leases.total(),
+            delayed: state.delayed.len() as u64,
+            undelivered: state.undelivered,
+            consumers: u32::try_from(state.consumers.receivers()).unwrap_or(u32::MAX),
+        })
+    }
+
+    pub fn queue_report(&self, queue: QueueId, shard_state: &ShardState) -> Option<QueueReport> {
+        let status = self.status(queue, shard_state)?;
+        let known = shard_state.queue(queue)?;
+        let state = self.queues.get(&queue);
+        let counters = state.map(|state| state.counters);
+        Some(QueueReport {
+            status,
+            counters: QueueCounters {
+                stored: known.stored(),
+                ..counters.unwrap_or_default()
+            },
+            has_waiting_consumer: state
+                .is_some_and(|state| state.consumers.has_waiting_receivers()),
+            held: state.and_then(|state| state.leases.oldest()),
+            overflow: state.and_then(|state| state.overflow.as_deref().copied()),
+            dead_letter_loss: state.and_then(|state| state.dead_letter_loss.as_deref().copied()),
+        })
+    }
+
+    /// The sessions of the consumers of a queue, each once.
+    pub fn consuming_sessions(&self, queue: QueueId) -> BTreeSet<SessionId> {
+        let state = self.queues.get(&queue);
+        let consumers = state.into_iter().flat_map(|state| state.consumers.ids());
+        consumers.map(|id| self.consumers[&id].session).collect()
+    }
+
+    pub fn message_state(
+        &self,
+        queue: QueueId,
+        position: Position,
+        shard_state: &ShardState,
+    ) -> MessageState {
+        let known = shard_state.queue(queue);
+        if !known.is_some_and(|known| known.is_live(position)) {
+            return MessageState::Settled;
+        }
+        let Some(state) = self.queues.get(&queue) else {
+            return MessageState::Ready;
+        };
+        match state.outstanding.get(&position) {
+            None if state.is_free(position) => MessageState::Ready,
+            // It is being purged.
+            None => MessageState::Settled,
+            Some(OutstandingState::Settling) => MessageState::Settled,
+            Some(OutstandingState::Undelivered) => MessageState::Undelivered,
+            Some(OutstandingState::Leased { session, .. }) => MessageState::Delivered(*session),
+            Some(OutstandingState::Returning { .. } | OutstandingState::Delayed) => {
+                MessageState::Returning
+            }
+        }
+    }
+
+    /// The counters of all deleted queues together.
+    pub fn removed_counters(&self) -> &QueueCounters {
+        &self.removed
+    }
+
+    /// A message was removed from this queue and sent to the dead-letter address.
+    pub fn dead_lettered(&mut self, queue: QueueId) {
+        if let Some(state) = self.queues.get_mut(&queue) {
+            state.counters.dead_lettered += 1;
+        }
+    }
+
+    /// A dead letter of this queue reached no other one.
+    pub fn dead_letter_lost(&mut self, queue: QueueId, now: Millis) {
+        if let Some(state) = self.queues.get_mut(&queue) {
+            state.counters.dead_letters_lost += 1;
+            TroublePeriod::extend(&mut state.dead_letter_loss, now);
+        }
+    }
+
+    /// A message was not stored in this queue, because the queue has received it before.
+    pub fn duplicate_dropped(&mut self, queue: QueueId, shard_state: &ShardState) {
+        if let Some((state, _)) = Self::queue(&mut self.queues, queue, shard_state) {
+            state.counters.dropped += 1;
+        }
+    }
+}

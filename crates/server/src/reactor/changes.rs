@@ -1,0 +1,53 @@
+//! Passes changes to the audit log, with those who requested them.
+
+use gateway::frontend::Protocol;
+
+use super::Reactor;
+use crate::audit::{AuditedAction, ChangeOrigin};
+
+impl Reactor {
+    pub(super) fn record_changes(&mut self) {
+        let changes = self.event_loop.engine.take_changes();
+        let mut orphaned = self.event_loop.engine.take_orphaned();
+        let topology = self.event_loop.engine.topology();
+        let connections = &mut self.event_loop.connections;
+        for change in changes {
+            let origin = match change.session {
+                None => ChangeOrigin::Broker,
+                Some(session) => match (Protocol::of(session), connections.of(session)) {
+                    (Some(protocol), Some(connection)) => {
+                        ChangeOrigin::Client(protocol, connection)
+                    }
+                    (Some(protocol), None) => {
+                        ChangeOrigin::ClosedClient(protocol, self.audit.closed_client(session))
+                    }
+                    (None, _) => match self.mailbox.author(session) {
+                        Some(author) => ChangeOrigin::HttpApi(author),
+                        None => ChangeOrigin::Operator,
+                    },
+                },
+            };
+            self.audit.record(&change, origin, topology, &mut orphaned);
+        }
+        for messages in &orphaned {
+            self.audit.record_orphaned(messages, topology);
+        }
+        // A connection that was closed in this turn is still there.
+        for (session, change) in std::mem::take(&mut connections.refused_changes) {
+            if let Some(connection) = connections.of(session) {
+                let vhost = connection
+                    .namespace
+                    .map(|id| topology.namespace_name(id).to_owned());
+                let refused = AuditedAction {
+                    action: change.kind.name(),
+                    vhost,
+                    name: change.name,
+                    refused: Some(change.reason),
+                    ..AuditedAction::default()
+                };
+                let origin = ChangeOrigin::Client(connection.peer.protocol, connection);
+                self.audit.write(refused, origin);
+            }
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Messages that are lost, or about to be: operators are told, with the right numbers.
+
+use std::path::Path;
+use std::time::Instant;
+
+use serde_json::{Value, json};
+
+use crate::control::{done, fails, fields, json as shown};
+use crate::holding_consumer::HoldingConsumer;
+use crate::http::{GUEST, call, start};
+use crate::server::DEADLINE;
+use crate::verdict::finding;
+
+/// Waits until a field of a queue has this value, and returns the queue.
+fn queue_with(dir: &Path, queue: &str, field: &str, value: u64) -> Value {
+    let limit = Instant::now() + DEADLINE;
+    loop {
+        let row = shown(dir, &format!("queue show {queue}"))["queue"].take();
+        if row[field] == value {
+            return row;
+        }
+        assert!(Instant::now() < limit, "{field} is not {value}: {row}");
+    }
+}
+
+#[test]
+fn dead_letters_that_wait_for_their_target_are_counted_and_found() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    let refusing = "--argument x-overflow=reject-publish";
+    done(
+        dir,
+        &format!("queue declare dead {refusing} --argument x-max-length=1"),
+    );
+    done(
+        dir,
+        &format!(
+            "queue declare jobs {refusing} --argument x-queue-type=quorum \
+             --argument x-dead-letter-exchange= --argument x-dead-letter-routing-key=dead \
+             --argument x-dead-letter-strategy=at-least-once"
+        ),
+    );
+    for body in ["first", "second", "third"] {
+        done(dir, &format!("send queue://jobs --body {body}"));
+    }
+    let mut consumer = HoldingConsumer::hold(dir, "jobs", 3);
+    consumer.reject();
+    queue_with(dir, "jobs", "waiting_dead_letters", 2);
+    let queue = call(api, GUEST, "GET", "/queues/%2F/jobs", "").json();
+    assert_eq!(
+        fields(&queue, "messages messages_ready messages_dlx"),
+        [2, 0, 2]
+    );
+    let waiting = finding(dir, "dead_letters_wait");
+    assert_eq!(
+        json!(fields(&waiting, "queue messages")),
+        json!(["jobs", 2])
+    );
+    let found = shown(dir, "trace third");
+    assert_eq!(
+        fields(&found[0], "queue state"),
+        ["jobs", "waiting_dead_letter"]
+    );
+
+    // Neither they nor those that a consumer holds are ready.
+    done(dir, "send queue://jobs --body fourth");
+    queue_with(dir, "jobs", "unacknowledged", 1);
+    assert_eq!(done(dir, "queue delete jobs"), "deleted messages: 3\n");
+    let changes = shown(dir, "changes --name jobs");
+    let deletion = changes.as_array().unwrap().last().unwrap();
+    assert_eq!(
+        json!(fields(deletion, "action messages")),
+        json!(["delete queue", 3])
+    );
+    server.process.end();
+}
+
+#[test]
+fn dead_letters_that_match_no_binding_are_counted() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, _) = start(dir);
+    done(dir, "exchange declare dlx --type direct");
+    done(dir, "queue declare dead");
+    done(dir, "binding add dlx dead --key other");
+    done(
+        dir,
+        "queue declare jobs --argument x-dead-letter-exchange=dlx --argument x-max-length=0",
+    );
+    // Messages with the key `other` would arrive.
+    assert_eq!(shown(dir, "status")["diagnosis"]["findings"], json!([]));
+    fails(dir, "send queue://jobs --body lost", 1);
+    let queue = queue_with(dir, "jobs", "dead_letters_lost", 1);
+    assert_eq!(queue["dead_lettered"], 0);
+    let text = &finding(dir, "dead_letters_lost")["text"];
+    assert_eq!(
+        text,
+        "queue jobs has lost 1 dead letter that reached no other queue"
+    );
+    server.process.end();
+}
+
+#[test]
+fn a_preview_names_displaced_policies_and_dead_letters_without_a_queue() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, _) = start(dir);
+    for words in [
+        "queue declare jobs",
+        "queue declare dead",
+        "exchange declare dlx --type topic",
+        "binding add dlx dead --key dead.*",
+        "send queue://jobs --body one",
+        "send queue://jobs --body two",
+        r#"policy set old ^jobs {"message-ttl":3600000}"#,
+    ] {
+        done(dir, words);
+    }
+    let preview = |key: &str| {
+        let options = format!(r#""dead-letter-exchange":"dlx","dead-letter-routing-key":"{key}""#);
+        done(
+            dir,
+            &format!(r#"policy set new ^jobs {{"max-length":1,{options}}} --priority 1 --dry-run"#),
+        )
+    };
+    let displaced =
+        "queues: 1: jobs\nexchanges: 0\nqueues that lose all options of policy old: 1: jobs\n";
+    let dropped = "above the new limits, dropped at once: 1 message";
+    assert_eq!(
+        preview("dead.jobs"),
+        format!("{displaced}{dropped}; dead letters: 1\n")
+    );
+    let dead_end = "dead letters go to exchange dlx with key \"jobs\", from where no binding leads to a \
+                    queue; queues: 1: jobs";
+    assert_eq!(
+        preview("jobs"),
+        format!("{displaced}{dead_end}\n{dropped}\n")
+    );
+    server.process.end();
+}
