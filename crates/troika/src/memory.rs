@@ -1,5 +1,5 @@
 //! Returns memory to the kernel that the process no longer needs: free parts of the heap, and
-//! machine code that only ran at the start.
+//! parts of the program that only the start has used.
 //!
 //! By default, glibc returns only free memory at the end of the heap. It also raises the size above
 //! which blocks are mapped one by one, up to 32 MB, each time such a block is freed. So memory from
@@ -7,7 +7,8 @@
 //! size is fixed.
 //!
 //! The kernel maps the pages around each used page of the program, too. After the start, nearly the
-//! whole program is resident, five times as much as an idle server uses.
+//! whole program is resident, five times as much as an idle server uses. For the same reason,
+//! `build.rs` links the functions of a busy server next to each other.
 //!
 //! A thread checks whether the process has grown, and then releases all holes and all code. It does
 //! so every two seconds at most, sooner only after a large growth: with glibc's own thresholds at
@@ -15,7 +16,7 @@
 //! again from the page cache, which takes less than a millisecond in all.
 //!
 //! Caveats: while holes are released, other threads may wait for memory for some milliseconds. Other
-//! C libraries than glibc keep holes as they like. A debugger's breakpoints vanish with the code.
+//! C libraries than glibc keep holes as they like.
 
 // There is no safe interface to these functions. The environment variables would work for the heap,
 // too, but they belong to the operator.
@@ -103,23 +104,41 @@ impl ProcessSize {
 }
 
 fn release_code() {
-    let mappings = fs::read_to_string("/proc/self/maps").unwrap_or_default();
-    for (start, end) in mappings.lines().filter_map(code_range) {
+    let mappings = fs::read_to_string("/proc/self/smaps").unwrap_or_default();
+    for (start, end) in unchanged_ranges(&mappings) {
         let address = std::ptr::without_provenance_mut(start);
-        // SAFETY: the range is code in a file. Nobody can have changed it in memory, so the kernel
-        // reads the same bytes from the file when it is used again.
+        // SAFETY: the range is a read-only part of a file without changed pages, so the kernel reads
+        // the same bytes from the file when it is used again.
         unsafe { libc::madvise(address, end - start, libc::MADV_DONTNEED) };
     }
 }
 
-/// The addresses of a mapping, if it is executable, read-only and from a file: a line like
+/// The addresses of the read-only mappings of files that have no changed page. The loader changes
+/// some pages before it protects them, and so does a debugger.
+fn unchanged_ranges(mappings: &str) -> Vec<(usize, usize)> {
+    let mut ranges = Vec::new();
+    let mut unchanged = None;
+    for line in mappings.lines() {
+        let mut words = line.split_ascii_whitespace();
+        match (words.next(), words.next()) {
+            (Some("Anonymous:" | "Swap:"), size) if size != Some("0") => unchanged = None,
+            // The last line about a mapping.
+            (Some("VmFlags:"), _) => ranges.extend(unchanged.take()),
+            (Some(first), _) if !first.ends_with(':') => unchanged = read_only_range(line),
+            _ => {}
+        }
+    }
+    ranges
+}
+
+/// The addresses of a mapping, if it is read-only and from a file: a line like
 /// `55d0c8a00000-55d0c9a00000 r-xp 00400000 fe:00 1234  /usr/bin/troika`.
-fn code_range(mapping: &str) -> Option<(usize, usize)> {
+fn read_only_range(mapping: &str) -> Option<(usize, usize)> {
     let mut words = mapping.split_ascii_whitespace();
     let (start, end) = words.next()?.split_once('-')?;
-    let is_code = words.next()? == "r-xp" && words.nth(3)?.starts_with('/');
+    let is_wanted = matches!(words.next()?, "r-xp" | "r--p") && words.nth(3)?.starts_with('/');
     let address = |text| usize::from_str_radix(text, 16).ok();
-    address(start).zip(address(end)).filter(|_| is_code)
+    address(start).zip(address(end)).filter(|_| is_wanted)
 }
 
 #[cfg(target_env = "gnu")]
@@ -166,19 +185,24 @@ mod heap {
 
 #[cfg(test)]
 mod tests {
-    use super::code_range;
+    use super::unchanged_ranges;
 
     #[test]
-    fn only_code_from_files_is_released() {
-        let code = "55d0c8a00000-55d0c9a00000 r-xp 00400000 fe:00 1234   /usr/bin/troika";
-        assert_eq!(code_range(code), Some((0x55d0c8a00000, 0x55d0c9a00000)));
-        for other in [
-            "55d0c9a00000-55d0c9b00000 r--p 01400000 fe:00 1234   /usr/bin/troika",
-            "55d0c9b00000-55d0c9c00000 rw-p 01500000 fe:00 1234   /usr/bin/troika",
-            "7ffc0a1f2000-7ffc0a1f4000 r-xp 00000000 00:00 0   [vdso]",
-            "7f0000000000-7f0000001000 r-xp 00000000 00:00 0",
+    fn only_unchanged_parts_of_files_are_released() {
+        for (mapping, anonymous, swapped, is_released) in [
+            ("r-xp 00400000 fe:00 1234   /usr/bin/troika", 0, 0, true),
+            ("r--p 00000000 fe:00 1234   /usr/bin/troika", 0, 0, true),
+            ("r--p 01400000 fe:00 1234   /usr/bin/troika", 572, 0, false),
+            ("r--p 01400000 fe:00 1234   /usr/bin/troika", 0, 572, false),
+            ("rw-p 01500000 fe:00 1234   /usr/bin/troika", 0, 0, false),
+            ("r-xp 00000000 00:00 0   [vdso]", 0, 0, false),
+            ("r-xp 00000000 00:00 0", 0, 0, false),
         ] {
-            assert_eq!(code_range(other), None, "{other}");
+            let text = format!(
+                "a000-c000 {mapping}\nRss: 8 kB\nAnonymous: {anonymous} kB\nSwap: {swapped} kB\nVmFlags: rd\n"
+            );
+            let expected = Vec::from_iter(is_released.then_some((0xa000, 0xc000)));
+            assert_eq!(unchanged_ranges(&text), expected, "{text}");
         }
     }
 }

@@ -7,11 +7,12 @@
 //! Nothing is skipped silently: a missing toolchain is installed (as root, from Debian packages), or
 //! the run ends with the command to install it.
 //! `bench` compares the speed with the original brokers, `differential` the answers. `dist` makes the
-//! packages of a release.
+//! packages of a release. `hot-functions` updates a list for the linker.
 
 mod bench;
 mod console;
 mod differential;
+mod hot_functions;
 mod package;
 mod peers;
 mod slowest;
@@ -23,12 +24,14 @@ use std::process::{Command, ExitCode};
 
 const USAGE: &str = "usage: cargo xtask check
        cargo xtask test [--long] [--filter TEXT] [--jobs N]
+       cargo xtask hot-functions
 
 check   cargo fmt --check, clippy with warnings denied, tidy
 test    the Rust tests, the console, the packages, and the scenarios with foreign clients
         --long       more kill rounds, thousands of simulated nodes
         --filter X   only what has X in its name: tests, scenarios, \"console build\", \"packages\"
-        --jobs N     scenarios side by side";
+        --jobs N     scenarios side by side
+hot-functions   lists the functions of a busy server, which are linked next to each other";
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
@@ -38,6 +41,7 @@ fn main() -> ExitCode {
         Some((&"test", rest)) => test::run(rest),
         Some((&"bench", rest)) => bench::run(rest),
         Some((&"differential", rest)) => differential::run(rest),
+        Some((&"hot-functions", [])) => hot_functions::update(),
         Some((&"dist", rest)) => package::dist(rest),
         _ => Err(format!(
             "{USAGE}\n\n{}\n{}\n\n{}\n{}\n\n{}\n{}",

@@ -6,12 +6,13 @@ use std::process::{Command, Stdio};
 use std::thread;
 
 use crate::slowest::TestTimes;
-use crate::{USAGE, bench, cargo, console, package, root, target, tidy};
+use crate::{USAGE, bench, cargo, console, hot_functions, package, root, target, tidy};
 
 type Check = fn() -> Result<(), String>;
 
 /// Parts without single tests, and their names for the filter.
-const CHECKS: [(&str, Check); 2] = [
+const CHECKS: [(&str, Check); 3] = [
+    (hot_functions::NAME, hot_functions::check),
     (console::NAME, console::check),
     (package::NAME, package::check),
 ];

@@ -7,7 +7,7 @@
 //! protocols send messages through them. Those for another processor run in an emulator.
 
 mod debian;
-mod files;
+pub mod files;
 mod image;
 mod licences;
 mod static_binary;

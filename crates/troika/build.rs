@@ -1,0 +1,29 @@
+//! Links the functions of a busy server next to each other: see `docs/decisions/allocator.md`.
+
+use std::env;
+use std::fs;
+use std::path::PathBuf;
+
+const LIST: &str = "hot-functions.txt";
+/// These linkers cannot add a script to their own layout.
+const OTHER_LINKERS: [&str; 3] = ["mold", "gold", "wild"];
+
+fn main() -> Result<(), String> {
+    println!("cargo::rerun-if-changed={LIST}");
+    let variable = |name| env::var(name).unwrap_or_default();
+    let linker = variable("CARGO_ENCODED_RUSTFLAGS") + &variable("RUSTC_LINKER");
+    let is_wanted = variable("PROFILE") == "release" && variable("CARGO_CFG_TARGET_OS") == "linux";
+    if !is_wanted || OTHER_LINKERS.iter().any(|name| linker.contains(name)) {
+        return Ok(());
+    }
+    let list = fs::read_to_string(LIST).map_err(|error| format!("{LIST}: {error}"))?;
+    let mut script = String::from("SECTIONS { .text.hot : {\n");
+    for prefix in list.lines().filter(|line| !line.starts_with('#')) {
+        script += &format!("*(.text.{prefix}* .text.unlikely.{prefix}*)\n");
+    }
+    script += "} } INSERT BEFORE .text;\n";
+    let path = PathBuf::from(variable("OUT_DIR")).join("hot-functions.ld");
+    fs::write(&path, script).map_err(|error| format!("{}: {error}", path.display()))?;
+    println!("cargo::rustc-link-arg-bins=-T{}", path.display());
+    Ok(())
+}
