@@ -11,6 +11,7 @@
 pub(crate) mod backup;
 mod checkpoints;
 mod compaction;
+mod eviction;
 mod lead;
 mod lookup;
 pub(crate) mod progress;
@@ -70,6 +71,8 @@ pub(crate) struct BrokerEngine {
     /// Log entries that are not known to be synced, with their size in bytes.
     unsynced: VecDeque<(Index, usize)>,
     unsynced_bytes: usize,
+    /// When this many more are appended, settled log entries leave the cache.
+    bytes_until_eviction: usize,
     /// The last entry that is part of the newest checkpoint.
     checkpointed: Index,
     /// Buffer that is reused for the metadata of each record.
@@ -206,6 +209,7 @@ impl BrokerEngine {
             searches: HashMap::new(),
             unsynced: VecDeque::new(),
             unsynced_bytes: 0,
+            bytes_until_eviction: 0,
             checkpointed,
             meta: Vec::new(),
             taps: MessageTaps::default(),
@@ -273,6 +277,7 @@ impl BrokerEngine {
         let bytes = finished.memory_bytes();
         self.unsynced.push_back((entry.index, bytes));
         self.unsynced_bytes += bytes;
+        self.bytes_until_eviction = self.bytes_until_eviction.saturating_sub(bytes);
         // The node relies on this log entry; perhaps it was created before the node learned that
         // the disk is full.
         let class = if entry.essential || self.records.store.disk_full() {
@@ -497,6 +502,7 @@ impl Engine for BrokerEngine {
         }
         self.records.loaded.clear();
         self.records.volatile.trim();
+        self.evict_settled();
     }
 
     fn commit(&mut self) -> bool {

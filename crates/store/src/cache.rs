@@ -63,6 +63,19 @@ impl TailCache {
         }
     }
 
+    /// Evicts the entries of a shard before this one, which must be durable.
+    pub fn evict_before(&mut self, shard: LogShard, kept: LogIndex) {
+        if let Some(entries) = self.shards.get_mut(shard.number() as usize) {
+            while let Some(gone) = entries.pop_front_if(|entry| entry.index() < kept) {
+                self.bytes -= gone.memory_bytes();
+            }
+        }
+    }
+
+    pub fn first(&self, shard: LogShard) -> Option<LogIndex> {
+        Some(self.shards.get(shard.number() as usize)?.front()?.index())
+    }
+
     pub fn entry(&self, shard: LogShard, index: LogIndex) -> Option<&LogEntry> {
         let entries = self.shards.get(shard.number() as usize)?;
         let first = entries.front()?.index();
@@ -159,6 +172,11 @@ mod tests {
         assert_eq!(held(&tail), (8..15).collect::<Vec<_>>());
         tail.trim(&|_| LogIndex::new(14));
         assert_eq!(held(&tail), [13, 14]);
+        tail.evict_before(LogShard::new(0), LogIndex::new(14));
+        assert_eq!(
+            (held(&tail), tail.bytes()),
+            (vec![14], entry(14).memory_bytes())
+        );
         tail.push(entry(18));
         assert_eq!(held(&tail), [18]);
     }

@@ -312,6 +312,20 @@ impl Store {
             .trim(&|shard| shards[shard.number() as usize].synced);
     }
 
+    /// Evicts the durable entries of a shard that nobody will read. `first_needed` gets the oldest cached
+    /// entry, and returns the first one to keep.
+    pub fn evict_unneeded(
+        &mut self,
+        shard: LogShard,
+        first_needed: impl FnOnce(LogIndex) -> LogIndex,
+    ) {
+        if let Some(oldest) = self.tail.first(shard) {
+            let unsynced = self.shards[shard.number() as usize].synced.next();
+            self.tail
+                .evict_before(shard, first_needed(oldest).min(unsynced));
+        }
+    }
+
     /// A cached record.
     pub fn record(&self, id: RecordId) -> Option<&[u8]> {
         self.tail

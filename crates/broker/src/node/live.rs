@@ -1,11 +1,16 @@
-//! Reports the live messages of the log to compaction.
+//! Reports the live messages of the log to compaction and to the cache of the log.
 
 use super::Node;
 use crate::bytes::Undecodable;
 use crate::id::{Index, MessageRef, ShardId};
-use crate::shard_state::{LiveWalk, LiveWalkStep, SpanWalk, entries_from};
+use crate::shard_state::{LiveIndexEstimate, LiveWalk, LiveWalkStep, SpanWalk, entries_from};
 
 impl Node {
+    /// Estimates the first log entry from `from` on that has a live message.
+    pub fn first_live_index(&self, from: Index) -> LiveIndexEstimate {
+        self.shards[ShardId::LOG].state.first_live_index(from)
+    }
+
     /// One step of estimating the live bytes per range of log entries; `false` at the end.
     pub fn live_spans(
         &self,

@@ -85,6 +85,13 @@ pub struct ShardState {
     streams: BTreeSet<QueueId>,
 }
 
+/// The result of [`ShardState::first_live_index`].
+pub struct LiveIndexEstimate {
+    pub index: Index,
+    /// The cost of the search: the number of queues, partitions and timer buckets.
+    pub visited: usize,
+}
+
 #[derive(Default)]
 struct PartitionState {
     pages: IndexPages,
@@ -271,5 +278,22 @@ impl ShardState {
             .chain(prepared)
             .min()
             .unwrap_or(self.applied.next())
+    }
+
+    /// Estimates the first log entry from `from` on that has a live message, for a cache.
+    pub fn first_live_index(&self, from: Index) -> LiveIndexEstimate {
+        let prepared = self.prepared.values().flatten().map(|(index, ..)| *index);
+        let prepared = prepared.filter(|index| *index >= from).min();
+        let mut estimate = LiveIndexEstimate {
+            index: prepared.unwrap_or(self.applied.next()),
+            visited: 0,
+        };
+        for pages in self.all_pages() {
+            estimate.visited += 1;
+            estimate.index = estimate
+                .index
+                .min(pages.first_live_index(from).unwrap_or(estimate.index));
+        }
+        estimate
     }
 }

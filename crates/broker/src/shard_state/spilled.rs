@@ -125,12 +125,16 @@ impl ShardState {
     /// The number of closed pages whose entries are in memory. Visits every page; for tests and
     /// diagnostics.
     pub fn resident_pages(&self) -> usize {
+        self.all_pages().map(IndexPages::resident).sum()
+    }
+
+    /// The pages of all queues, partitions and timer buckets.
+    pub(super) fn all_pages(&self) -> impl Iterator<Item = &IndexPages> {
         let queues = self.queues.values().flat_map(|queue| queue.pages.iter());
         let queues = queues.map(|(_, pages)| pages);
         let partitions = self.partitions.values().map(|partition| &partition.pages);
         let timers = self.timers.all().map(|(_, pages)| pages);
-        let all = queues.chain(partitions).chain(timers);
-        all.map(IndexPages::resident).sum()
+        queues.chain(partitions).chain(timers)
     }
 
     /// Takes the slots of pages that are no longer used, since the last call.

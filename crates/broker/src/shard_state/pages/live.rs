@@ -30,6 +30,22 @@ impl IndexPage {
 }
 
 impl IndexPages {
+    /// The first log entry from `from` on that may have a live message. Looks only at the newest pages,
+    /// so it can miss the messages of a transaction that was open for long.
+    pub fn first_live_index(&self, from: Index) -> Option<Index> {
+        let closed = self.closed.values().rev();
+        let closed = closed.take_while(|page| page.index_max >= from);
+        closed
+            .last()
+            .map(|page| page.index_min.max(from))
+            .or_else(|| {
+                let older = self.tail.partition_point(|entry| entry.index() < from);
+                let at = (older < self.tail.len()).then(|| self.tail_settled.first_clear(older))?;
+                let live = self.tail.get(at)?;
+                Some(live.index().max(from))
+            })
+    }
+
     /// Reports for each page the first and last log entry of its messages and the estimated size of
     /// its live records. Examines at most `looks` pages, and reads no entry of a closed page.
     pub(in crate::shard_state) fn live_spans(

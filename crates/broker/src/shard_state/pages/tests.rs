@@ -79,3 +79,18 @@ fn pages_agree_with_a_set() {
     }
     assert!(!freed.is_empty() && !disk.is_empty());
 }
+
+#[test]
+fn old_messages_do_not_hide_that_newer_ones_are_settled() {
+    let mut pages = IndexPages::default();
+    for number in 0..1100 {
+        pages.push(entry(number), Millis(0));
+    }
+    let first = |pages: &IndexPages, from| pages.first_live_index(Index(from)).map(|index| index.0);
+    assert_eq!(first(&pages, 600), Some(600));
+    pages.settle_range(Position(1)..Position(1050), &mut Vec::new());
+    assert_eq!(first(&pages, 0), Some(0));
+    assert_eq!(first(&pages, 600), Some(1050));
+    assert_eq!(first(&pages, 1060), Some(1060));
+    assert_eq!(first(&pages, 1100), None);
+}
