@@ -93,6 +93,13 @@ groups:
         annotations:
           summary: "{{ $labels.queue }} has {{ $value }} messages and grows"
 
+      - alert: TroikaDeadLettersLost
+        expr: increase(troika_queue_dead_letters_lost_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} loses dead letters that no queue accepts"
+          description: "`troika list queues --sort=-dead_letters_lost` shows of which queues."
+
       - alert: TroikaConsumerGroupLag
         expr: rocketmq_group_diff > 10000 and deriv(rocketmq_group_diff[15m]) > 0
         for: 15m

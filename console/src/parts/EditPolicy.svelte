@@ -43,7 +43,12 @@
     displaced: Record<'queues' | 'exchanges', { policy: string; objects: Names }[]>;
     dead_ends: { target: string }[];
     expiring: { queues: Names; messages: number };
-    excess: { messages: number; dead_lettered: number; shortened_streams: number };
+    excess: {
+      messages: number;
+      dead_lettered: number;
+      waiting_dead_letters: number;
+      shortened_streams: number;
+    };
   }
 
   const action = new Action();
@@ -154,6 +159,9 @@
         </p>
         {#if matches.excess.messages > 0}
           <p class="loss">{t('policy.matches.excess', { count: matches.excess.messages })}</p>
+        {/if}
+        {#if matches.excess.waiting_dead_letters > 0}
+          <p class="loss">{t('policy.matches.waiting', { count: matches.excess.waiting_dead_letters })}</p>
         {/if}
         {#if matches.excess.shortened_streams > 0}
           <p class="loss">{t('policy.matches.streams', { count: matches.excess.shortened_streams })}</p>

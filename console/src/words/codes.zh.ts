@@ -23,6 +23,7 @@ export const staying: Record<string, string> = {
   queue_full: '队列 {queue} 已满',
   queue_keeps_nothing: '队列 {queue} 不保留消息：消息会立即过期',
   queue_deleted: '队列 {queue} 已被删除',
+  waiting: '它们正在等待下一次投递或死信目标',
   same_queue: '它们就是在 {queue} 中成为死信的，且仍在该队列中',
   memory_alarm: notes.memory_alarm!,
   disk_alarm: notes.disk_alarm!,

@@ -505,6 +505,10 @@ export const en = {
     'One message is above the new limits. The queue drops it at once.',
     '{count} messages are above the new limits. The queues drop them at once.',
   ],
+  'policy.matches.waiting': [
+    'One dead letter waits for its target, and will not be kept.',
+    '{count} dead letters wait for their target, and will not be kept.',
+  ],
   'policy.matches.streams': [
     'One stream will delete old messages earlier.',
     '{count} streams will delete old messages earlier.',

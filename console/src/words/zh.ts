@@ -454,6 +454,7 @@ export const zh: Record<keyof typeof en, string> = {
   'policy.matches.queues': '{count} 个队列',
   'policy.matches.exchanges': '{count} 个交换机',
   'policy.matches.excess': '有 {count} 条消息超出新的限制，保存后会立即被丢弃。',
+  'policy.matches.waiting': '有 {count} 条死信正在等待目标，之后将不再保留。',
   'policy.matches.streams': '{count} 个流会更早删除旧消息。',
   'policy.matches.displaced': '以下对象将失去策略 {policy} 的所有设置：',
   'policy.matches.dead_end': '死信将发往 {target}，但无法到达任何队列。',

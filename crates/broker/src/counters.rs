@@ -173,6 +173,8 @@ pub struct QueueSizes {
     pub body_bytes: u64,
     /// Of those that were delivered and are not settled.
     pub unsettled_bytes: u64,
+    /// Of the dead letters that wait for their targets.
+    pub undelivered_bytes: u64,
     /// Messages that their publishers marked as persistent.
     pub persistent: u64,
     pub persistent_bytes: u64,

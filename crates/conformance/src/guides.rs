@@ -76,7 +76,10 @@ pub fn run(binary: &Path, dir: &Path, page: &str) -> Result<String, String> {
     let text = fs::read_to_string(&path).map_err(|error| format!("{page}: {error}"))?;
     let mut reader = GuideReader::new(binary, dir)?;
     let steps = steps(&reader.with_own_paths(text)?)?;
-    let is_for_rabbitmq = |step: &Step| matches!(step.action, StepAction::Shell { place, .. } if place == ShellPlace::Rabbitmq);
+    let is_for_rabbitmq = |step: &Step| match step.action {
+        StepAction::Shell { place, .. } => place == ShellPlace::Rabbitmq,
+        _ => false,
+    };
     match steps.iter().any(is_for_rabbitmq) {
         true => reader.start_rabbitmq()?,
         false => drop(reader.serve("troika serve")?),

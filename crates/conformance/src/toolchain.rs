@@ -49,7 +49,8 @@ const UNPACK: &str = r#"unpack() {
 }"#;
 const PROMETHEUS: &str = "unpack prometheus";
 /// Erlang's launcher has the path of its files.
-const RABBITMQ: &str = r#"unpack rabbitmq-server $(apt-cache depends --recurse --important rabbitmq-server | grep ^erlang-)
+const RABBITMQ: &str = r#"needed=$(apt-cache depends --recurse --important rabbitmq-server)
+unpack rabbitmq-server $(echo "$needed" | grep ^erlang-)
 sed -i "s|ROOTDIR=/usr|ROOTDIR='$PWD'/usr|" usr/lib/erlang/bin/erl"#;
 
 /// Installs what the scenarios need, except for the package suites, or returns the command that the

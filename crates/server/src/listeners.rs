@@ -35,7 +35,7 @@ pub(crate) struct ReservedPort {
 /// A port that was closed while the server runs. Another process can take it.
 pub(crate) struct ClosedPort {
     name: ListenerName,
-    at: SocketAddr,
+    pub at: SocketAddr,
     expects_proxy_header: bool,
     tls: Option<TlsMode>,
     only_v6: bool,

@@ -405,7 +405,7 @@ impl Dispatch {
             OutstandingState::Settling
             | OutstandingState::Returning { .. }
             | OutstandingState::Delayed
-            | OutstandingState::Undelivered => false,
+            | OutstandingState::Undelivered { .. } => false,
         };
         let outstanding = state.outstanding.iter().filter(|(_, out)| is_held(out));
         let mut held: Vec<_> = outstanding.map(|(position, _)| *position).collect();

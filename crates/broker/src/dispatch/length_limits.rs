@@ -206,7 +206,9 @@ impl Dispatch {
             return false;
         };
         let mut totals = queue.ready_totals(known).plus(earlier);
-        let is_full = |mut totals: MessageTotals| {
+        let undelivered = queue.undelivered;
+        let is_full = |totals: MessageTotals| {
+            let mut totals = totals.plus(undelivered);
             totals.add(body_size);
             limits.is_exceeded_by(totals)
         };

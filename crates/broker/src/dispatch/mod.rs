@@ -232,7 +232,9 @@ impl Dispatch {
                 .queues
                 .get(&queue)
                 .is_none_or(|state| match state.outstanding.get(&position) {
-                    Some(OutstandingState::Settling | OutstandingState::Undelivered) => false,
+                    Some(OutstandingState::Settling | OutstandingState::Undelivered { .. }) => {
+                        false
+                    }
                     Some(_) => true,
                     None => state.is_free(position),
                 })

@@ -7,6 +7,7 @@ use super::ack_deadlines::AckDeadlines;
 use super::consumer_list::ConsumerList;
 use super::delivery_marks::DeliveryMarks;
 use super::lease_ages::{LeaseAges, LeaseGeneration};
+use super::length_limits::MessageTotals;
 use super::message_groups::MessageGroups;
 use super::ready_bytes::ReadyBytes;
 use super::returned::ReturnedMessages;
@@ -34,8 +35,8 @@ pub(super) struct QueueDispatch {
     pub outstanding: IdMap<Position, OutstandingState>,
     /// The outstanding positions that are leased.
     pub leases: LeaseAges,
-    /// The number of outstanding positions that are undelivered dead letters.
-    pub undelivered: u64,
+    /// The outstanding positions that are undelivered dead letters.
+    pub undelivered: MessageTotals,
     /// Since when it drops or refuses messages at its limit.
     pub overflow: Option<Box<TroublePeriod>>,
     /// Since when its dead letters reach no queue and are lost.
@@ -93,10 +94,16 @@ pub(super) enum OutstandingState {
     /// Returned, and free again later.
     Delayed,
     /// A dead letter that its targets have not accepted. The node tries it again.
-    Undelivered,
+    Undelivered {
+        body_size: u32,
+    },
 }
 
 impl OutstandingState {
+    pub fn is_undelivered(self) -> bool {
+        matches!(self, OutstandingState::Undelivered { .. })
+    }
+
     /// Whether the message will be free again. Until then, its message group waits.
     pub fn is_returning(self) -> bool {
         matches!(
@@ -231,7 +238,7 @@ impl QueueDispatch {
                 OutstandingState::Settling
                 | OutstandingState::Returning { .. }
                 | OutstandingState::Delayed
-                | OutstandingState::Undelivered,
+                | OutstandingState::Undelivered { .. },
             ) => None,
             None => (known.is_live(position) && self.is_free(position)).then_some(Settleable::Free),
         }
@@ -300,8 +307,13 @@ impl QueueDispatch {
         if let Some(OutstandingState::Leased { generation, .. }) = was {
             self.leases.remove(generation);
         }
-        self.undelivered += u64::from(out == Some(OutstandingState::Undelivered));
-        self.undelivered -= u64::from(was == Some(OutstandingState::Undelivered));
+        if let Some(OutstandingState::Undelivered { body_size }) = out {
+            self.undelivered.add(body_size);
+        }
+        if let Some(OutstandingState::Undelivered { body_size }) = was {
+            self.undelivered.messages -= 1;
+            self.undelivered.body_bytes -= u64::from(body_size);
+        }
         was
     }
 

@@ -21,7 +21,7 @@ impl Dispatch {
             ready: state.ready(known),
             unsettled: state.leases.total(),
             delayed: state.delayed.len() as u64,
-            undelivered: state.undelivered,
+            undelivered: state.undelivered.messages,
             consumers: u32::try_from(state.consumers.receivers()).unwrap_or(u32::MAX),
         })
     }
@@ -70,7 +70,7 @@ impl Dispatch {
             // It is being purged.
             None => MessageState::Settled,
             Some(OutstandingState::Settling) => MessageState::Settled,
-            Some(OutstandingState::Undelivered) => MessageState::Undelivered,
+            Some(OutstandingState::Undelivered { .. }) => MessageState::Undelivered,
             Some(OutstandingState::Leased { session, .. }) => MessageState::Delivered(*session),
             Some(OutstandingState::Returning { .. } | OutstandingState::Delayed) => {
                 MessageState::Returning

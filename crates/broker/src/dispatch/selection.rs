@@ -176,7 +176,7 @@ impl<'a> DeliveryStep<'a> {
             };
             let is_shown = match queue.outstanding.get(&position) {
                 Some(OutstandingState::Settling) => false,
-                Some(OutstandingState::Undelivered) => {
+                Some(OutstandingState::Undelivered { .. }) => {
                     consumer.options.ack_mode == AckMode::Inspect
                 }
                 Some(_) | None => !entry.has_expired(self.now),

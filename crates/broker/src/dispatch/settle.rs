@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::queue::Settleable;
 use super::{Dispatch, OutstandingState, Removal, RemovalReason};
 use crate::command_batch::DeliveryOutcome;
-use crate::id::{Millis, Position, QueueId, SessionId};
+use crate::id::{Position, QueueId, SessionId};
 use crate::record::DeathReason;
 use crate::shard_state::{Fact, SettleReason, SettledRange, ShardState};
 
@@ -209,8 +209,8 @@ impl Dispatch {
         };
         state.delayed.clear();
         let outstanding = state.outstanding.iter();
-        let waiting = outstanding
-            .filter(|(_, state)| state.is_returning() || **state == OutstandingState::Undelivered);
+        let waiting =
+            outstanding.filter(|(_, state)| state.is_returning() || state.is_undelivered());
         let mut waiting: Vec<Position> = waiting.map(|(position, _)| *position).collect();
         waiting.sort_unstable();
         for position in &waiting {
@@ -333,20 +333,23 @@ impl Dispatch {
     }
 
     /// No target has accepted a dead letter, so its message stays. No command waits for it any longer.
-    pub fn keep_undelivered(&mut self, removal: &Removal) {
+    pub fn keep_undelivered(&mut self, removal: &Removal, body_size: u32) {
         self.pending_facts.decided(removal.serial);
         if let Some(state) = self.queues.get_mut(&removal.queue)
             && state.outstanding.contains_key(&removal.position)
         {
-            state.set_outstanding(removal.position, Some(OutstandingState::Undelivered));
+            state.set_outstanding(
+                removal.position,
+                Some(OutstandingState::Undelivered { body_size }),
+            );
         }
     }
 
     pub fn is_undelivered(&self, removal: &Removal) -> bool {
         let state = self.queues.get(&removal.queue);
         state.is_some_and(|state| {
-            state.undelivered > 0
-                && state.outstanding.get(&removal.position) == Some(&OutstandingState::Undelivered)
+            let outstanding = || state.outstanding.get(&removal.position);
+            state.undelivered.messages > 0 && outstanding().is_some_and(|out| out.is_undelivered())
         })
     }
 
@@ -362,19 +365,6 @@ impl Dispatch {
             match redelivered {
                 true => state.requeue(known, removal.position, true),
                 false => state.put_back(removal.position),
-            }
-        }
-        self.mark_dirty(removal.queue, shard_state);
-    }
-
-    /// A removed message has no target at the moment, so it is free again at this time.
-    pub fn postpone_removal(&mut self, removal: &Removal, until: Millis, shard_state: &ShardState) {
-        self.removal_decided(removal);
-        if let Some(state) = self.queues.get_mut(&removal.queue) {
-            state.set_outstanding(removal.position, Some(OutstandingState::Delayed));
-            state.delayed.insert((until, removal.position));
-            if let Some(groups) = &mut state.message_groups {
-                groups.returning(removal.position);
             }
         }
         self.mark_dirty(removal.queue, shard_state);

@@ -19,10 +19,13 @@ impl Dispatch {
         let (persistent, persistent_bytes) = measurement.persistent();
         let body_bytes = measurement.body_bytes();
         let unsettled_bytes = state.map_or(0, |state| state.unsettled_bytes(known));
+        let unsettled_bytes = unsettled_bytes.min(body_bytes);
+        let undelivered_bytes = state.map_or(0, |state| state.undelivered.body_bytes);
         let dispatch_bytes = state.map_or(0, QueueDispatch::memory_bytes);
         Some(QueueSizes {
             body_bytes,
-            unsettled_bytes: unsettled_bytes.min(body_bytes),
+            unsettled_bytes,
+            undelivered_bytes: undelivered_bytes.min(body_bytes - unsettled_bytes),
             persistent,
             persistent_bytes,
             memory_bytes: size_of::<QueueState>() as u64

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use super::batch_context::BatchContext;
-use super::republisher::DeathOrigin;
+use super::dead_letters::DeathOrigin;
 use crate::command_batch::{BatchSlot, Command, Destination, MessageHead, record_ranges};
 use crate::dispatch::MessageTotals;
 use crate::event::Records;

@@ -28,6 +28,7 @@
 
 mod batch_context;
 mod change_reports;
+mod dead_letters;
 mod deduplication;
 mod deferred_work;
 mod deleted_targets;

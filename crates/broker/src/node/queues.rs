@@ -92,9 +92,9 @@ impl Node {
             });
         }
         if condition.if_empty
-            && (status.ready + status.delayed > 0
+            && (status.ready + status.delayed + status.undelivered > 0
                 || self.has_incoming(queue.id, context)
-                || self.has_undelivered(queue.id))
+                || self.is_removing_from(queue.id))
         {
             return Err(Refusal::NotEmpty { name: name.into() });
         }

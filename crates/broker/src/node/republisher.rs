@@ -2,32 +2,27 @@
 //! messages. Each gets a new record (a new envelope with the unchanged native bytes) in the same
 //! log entry as the fact that settles the original.
 
-use std::sync::Arc;
-
 use super::Node;
+use super::dead_letters::DeathOrigin;
 use super::deduplication::MessageKeys;
 use super::queues::no_queue;
 use super::routing::RepublishTargets;
 use super::shard::EntryDraft;
 use crate::bytes::Undecodable;
 use crate::command_batch::{Destination, Destinations, ForwardOptions, IndexSummary, MessageBatch};
-use crate::dispatch::{MessageTotals, Removal, RemovalReason};
+use crate::dispatch::{Removal, RemovalReason};
 use crate::event::{CommandAnswer, Effects, Event, Records};
 use crate::id::{Durability, Millis, QueueId, SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
-use crate::record::{CopyKeys, Death, DeathReason, Envelope, Record};
+use crate::record::{CopyKeys, DeathReason, Envelope, Record};
 use crate::refusal::{Refusal, ResourceKind};
 use crate::shard_state::{Fact, SettleReason};
-use crate::topology::{DeadLetter, QueueOptions, QueueSpec, QueueType, TopologyChange};
+use crate::topology::DeadLetter;
 
 /// One step publishes at most this many messages.
 const REPUBLISHED_MAX: usize = 512;
 /// One step decides about at most this many removals.
 const DECISIONS_MAX: usize = 4096;
-/// The maximum number of deaths in an envelope; the oldest are dropped.
-const DEATHS_MAX: usize = 32;
-/// The maximum number of routing keys in a death.
-const DEATH_KEYS_MAX: usize = 256;
 
 /// Messages and facts for the next log entries.
 #[derive(Debug, Default)]
@@ -142,14 +137,6 @@ impl Republisher {
     }
 }
 
-/// Where and why a message is dead-lettered.
-pub(super) struct DeathOrigin {
-    pub queue: QueueId,
-    pub reason: DeathReason,
-    /// The text of the consumer that rejected it.
-    pub cause: Option<Box<str>>,
-}
-
 impl Node {
     /// Creates log entries from the prepared messages and facts.
     pub(super) fn flush_republished(&mut self, now: Millis, effects: &mut Effects) {
@@ -200,6 +187,11 @@ impl Node {
                 break;
             };
             if !self.needs_record(&removal) {
+                // A policy has removed the target for which it waited.
+                let dispatch = &mut self.shard(removal.queue).dispatch;
+                if dispatch.is_undelivered(&removal) {
+                    dispatch.dead_letter_lost(removal.queue, now);
+                }
                 self.removal_decided(&removal, removal.reason.reason());
                 continue;
             }
@@ -277,10 +269,10 @@ impl Node {
                     reason: *reason,
                     cause: cause.clone(),
                 };
-                if self.dead_letter(origin, &dead_letter, record, now, records) {
-                    self.removal_decided(removal, removal.reason.reason());
-                } else {
-                    self.keep_undelivered(removal, now);
+                let body_size = record.envelope.body.end - record.envelope.body.start;
+                match self.dead_letter(origin, &dead_letter, record, now, records) {
+                    Ok(()) => self.removal_decided(removal, removal.reason.reason()),
+                    Err(obstacle) => self.keep_undelivered(removal, obstacle, body_size, now),
                 }
             }
             RemovalReason::Forward {
@@ -289,154 +281,6 @@ impl Node {
                 self.forward(removal, options, *session, record, now, records, effects);
             }
         }
-    }
-
-    /// Sends a message to its dead-letter address. Returns false if it must stay in its queue because
-    /// no target accepts it.
-    pub(super) fn dead_letter(
-        &mut self,
-        origin: DeathOrigin,
-        dead_letter: &DeadLetter,
-        record: Record<'_>,
-        now: Millis,
-        records: &dyn Records,
-    ) -> bool {
-        let DeathOrigin {
-            queue,
-            reason,
-            cause,
-        } = origin;
-        let Record {
-            mut envelope,
-            native,
-        } = record;
-        let mut source = Arc::default();
-        let (mut must_arrive, mut queue_type) = (false, QueueType::default());
-        if let Some(queue) = self.visible.queue_by_id(queue) {
-            source = Arc::clone(&queue.spec.name);
-            envelope.namespace = queue.spec.namespace;
-            must_arrive = queue.spec.effective_options().keeps_dead_letters();
-            queue_type = queue.spec.queue_type;
-        }
-        if dead_letter.persistent_only && !envelope.persistent {
-            return true;
-        }
-        let key = dead_letter.key.as_deref().unwrap_or(envelope.key);
-        let namespace = envelope.namespace;
-        if dead_letter.create_queue && self.planned.scope(namespace).queue(key).is_none() {
-            let options = QueueOptions::default();
-            let change = TopologyChange::DeclareQueue(QueueSpec {
-                implicit: true,
-                options,
-                ..QueueSpec::new(key, Durability::Durable)
-            });
-            self.plan(namespace, &change);
-        }
-        // An implicitly created dead-letter queue does not dead-letter into itself.
-        if dead_letter.create_queue && dead_letter.address.is_empty() && *key == *source {
-            return true;
-        }
-        let shown = envelope.copy_keys.cc.iter();
-        let keys = std::iter::once(&envelope.key).chain(shown);
-        let keys = keys.take(DEATH_KEYS_MAX).copied();
-        let expires = envelope.expires.take();
-        let mut death = Death {
-            queue: &source,
-            reason,
-            count: 1,
-            time: now,
-            address: envelope.address,
-            keys: keys.collect(),
-            last_address: envelope.address,
-            expires,
-            cause: cause.as_deref(),
-        };
-        let same = |d: &Death<'_>| d.queue == death.queue && d.reason == death.reason;
-        if let Some(at) = envelope.deaths.iter().position(same) {
-            let earlier = envelope.deaths.remove(at);
-            death = Death {
-                count: earlier.count + 1,
-                last_address: death.last_address,
-                expires: death.expires,
-                cause: death.cause,
-                ..earlier
-            };
-        }
-        envelope.deaths.insert(0, death);
-        envelope.deaths.truncate(DEATHS_MAX);
-        envelope.received = now;
-        envelope.partition = None;
-        envelope.attempts = 0;
-        envelope.address = &dead_letter.address;
-        envelope.key = key;
-        // A dead-letter key configured on the queue replaces all keys of the sender.
-        if dead_letter.key.is_some() {
-            envelope.copy_keys = CopyKeys::default();
-        }
-        let mut targets = self.route(&envelope, native, records);
-        self.break_cycles(&envelope, reason, &mut targets.destinations);
-        // Targets that have received the message before need not accept it. If all targets form a
-        // cycle, there is none.
-        let is_routed = !targets.is_empty() || targets.found.is_duplicate();
-        if must_arrive && !(is_routed && self.accept_all(&envelope, &targets.destinations)) {
-            return false;
-        }
-        let from = queue.shard();
-        self.admit_republished(&envelope, native, &mut targets.destinations);
-        if targets.is_empty() && !targets.found.is_duplicate() {
-            self.shards[from].dispatch.dead_letter_lost(queue, now);
-        }
-        if !targets.is_empty() {
-            self.shards[from].dispatch.dead_lettered(queue);
-            let counters = match queue_type {
-                QueueType::Quorum if must_arrive => &mut self.dead_letters.kept,
-                QueueType::Quorum => &mut self.dead_letters.quorum,
-                QueueType::Classic | QueueType::Stream => &mut self.dead_letters.classic,
-            };
-            counters.count(reason);
-            self.store_republished(from, &envelope, native, targets, None);
-        }
-        true
-    }
-
-    /// Whether none of the destinations is full.
-    fn accept_all(&mut self, envelope: &Envelope<'_>, destinations: &[Destination]) -> bool {
-        let body_size = envelope.body.end - envelope.body.start;
-        destinations.iter().all(|destination| match *destination {
-            Destination::Queue(queue) => !self.refuses(queue, MessageTotals::default(), body_size),
-            Destination::Partition(_) | Destination::Timer(_) => true,
-        })
-    }
-
-    /// Prevents dead-letter cycles: a message that was not rejected does not return to a queue
-    /// where it has already been dead-lettered, unless a consumer rejected it since.
-    fn break_cycles(
-        &self,
-        envelope: &Envelope<'_>,
-        reason: DeathReason,
-        destinations: &mut Vec<Destination>,
-    ) {
-        if reason == DeathReason::Rejected {
-            return;
-        }
-        destinations.retain(|destination| match destination {
-            Destination::Queue(id) => {
-                let Some(queue) = self.planned.queue_by_id(*id) else {
-                    return false;
-                };
-                let Some(at) = envelope
-                    .deaths
-                    .iter()
-                    .position(|d| *d.queue == *queue.spec.name)
-                else {
-                    return true;
-                };
-                envelope.deaths[..=at]
-                    .iter()
-                    .any(|d| d.reason == DeathReason::Rejected)
-            }
-            Destination::Partition(_) | Destination::Timer(_) => true,
-        });
     }
 
     fn forward(

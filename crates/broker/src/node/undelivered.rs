@@ -1,85 +1,158 @@
 //! Dead letters that no queue accepts at the moment, although their queue must not lose them. Their
-//! messages stay where they are, and are tried again.
+//! messages stay where they are.
 //!
-//! Caveat: after a crash, such a message is delivered again by its queue instead.
+//! They wait by their obstacle, so that no record is read before it may be gone: until a full target
+//! has room, or until the topology changes. Then they are tried in the order of their removal.
+//!
+//! Caveats: each needs some 130 bytes of memory. After a restart, such a message is delivered again by
+//! its queue instead. New dead letters can overtake it.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::Node;
-use crate::dispatch::Removal;
-use crate::id::{Millis, QueueId};
+use crate::dispatch::{MessageTotals, Removal, RemovalReason};
+use crate::id::{MessageRef, Millis, Position, QueueId};
 
-const RETRY_MS: u64 = 1000;
-/// One retry tries at most this many messages.
+/// Between two checks of the obstacles.
+const CHECK_MS: u64 = 1000;
+/// The same while targets accept dead letters.
+const CONTINUE_MS: u64 = 10;
+/// One retry tries twice as many dead letters as the last one delivered, within these limits.
+const RETRIED_MIN: usize = 16;
 const RETRIED_MAX: usize = 1024;
-/// Above this number, messages return to their queues after a while. They expire or are rejected
-/// again.
-const UNDELIVERED_MAX: usize = 100_000;
-const RETURN_MS: u64 = 60_000;
 
-#[derive(Debug)]
-pub(super) struct UndeliveredRemovals {
-    waiting: VecDeque<Removal>,
-    waiting_max: usize,
-    retry_at: Option<Millis>,
+/// Why a dead letter cannot be delivered.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Obstacle {
+    /// It reaches no queue.
+    NoRoute,
+    Full(QueueId),
 }
 
-impl Default for UndeliveredRemovals {
-    fn default() -> UndeliveredRemovals {
-        UndeliveredRemovals {
-            waiting: VecDeque::new(),
-            waiting_max: UNDELIVERED_MAX,
-            retry_at: None,
-        }
-    }
+#[derive(Debug, Default)]
+pub(super) struct UndeliveredRemovals {
+    waiting: BTreeMap<Obstacle, WaitingLetters>,
+    check_at: Option<Millis>,
+    /// How many dead letters the last retry has tried, and how many of them wait again.
+    retried: usize,
+    refused: usize,
+    /// Most dead letters have the same reason, and share it.
+    last_reason: Option<Arc<RemovalReason>>,
+}
+
+/// The serial number of a removal, and its queue.
+type LetterKey = (u64, QueueId);
+
+#[derive(Debug, Default)]
+struct WaitingLetters {
+    letters: BTreeMap<LetterKey, WaitingLetter>,
+    /// None of them was last tried with an older topology, except those from `next` on.
+    version: u64,
+    next: Option<LetterKey>,
+}
+
+#[derive(Debug)]
+struct WaitingLetter {
+    position: Position,
+    message: MessageRef,
+    size: u32,
+    body_size: u32,
+    reason: Arc<RemovalReason>,
 }
 
 impl UndeliveredRemovals {
     pub fn deadline(&self) -> Option<Millis> {
-        self.retry_at
+        self.check_at
     }
 
-    /// The removals to try again now.
-    fn take_due(&mut self, now: Millis) -> impl Iterator<Item = Removal> + '_ {
-        let is_due = self.retry_at.is_some_and(|at| at <= now);
-        let count = match is_due {
-            true => self.waiting.len().min(RETRIED_MAX),
-            false => 0,
+    fn insert(&mut self, obstacle: Obstacle, version: u64, removal: &Removal, body_size: u32) {
+        let same = self
+            .last_reason
+            .take()
+            .filter(|last| **last == removal.reason);
+        let reason = same.unwrap_or_else(|| Arc::new(removal.reason.clone()));
+        self.last_reason = Some(Arc::clone(&reason));
+        let letter = WaitingLetter {
+            position: removal.position,
+            message: removal.message,
+            size: removal.size,
+            body_size,
+            reason,
         };
-        if is_due {
-            self.retry_at = (self.waiting.len() > count).then(|| now.plus(RETRY_MS));
+        let new = || WaitingLetters {
+            version,
+            ..WaitingLetters::default()
+        };
+        let waiting = self.waiting.entry(obstacle).or_insert_with(new);
+        waiting
+            .letters
+            .insert((removal.serial, removal.queue), letter);
+    }
+
+    fn remove_queue(&mut self, queue: QueueId) {
+        self.waiting.retain(|_, waiting| {
+            waiting.letters.retain(|(_, of), _| *of != queue);
+            !waiting.letters.is_empty()
+        });
+    }
+}
+
+impl WaitingLetters {
+    /// Takes the next dead letters that were not tried with this topology.
+    fn take_untried(&mut self, version: u64, count: usize) -> Vec<Removal> {
+        if self.next.is_none() && self.version != version {
+            self.version = version;
+            self.next = self.letters.keys().next().copied();
         }
-        self.waiting.drain(..count)
+        let Some(from) = self.next else {
+            return Vec::new();
+        };
+        self.next = self.letters.range(from..).nth(count).map(|(key, _)| *key);
+        self.take(from, count)
+    }
+
+    fn take(&mut self, from: LetterKey, count: usize) -> Vec<Removal> {
+        let taken = self.letters.extract_if(from.., |_, _| true).take(count);
+        let removal = |((serial, queue), letter): (LetterKey, WaitingLetter)| Removal {
+            serial,
+            queue,
+            position: letter.position,
+            message: letter.message,
+            size: letter.size,
+            reason: RemovalReason::clone(&letter.reason),
+        };
+        taken.map(removal).collect()
     }
 }
 
 impl Node {
-    /// Sets how many dead letters without a target are kept before others return to their queues.
-    pub fn set_undelivered_max(&mut self, messages_max: usize) {
-        self.undelivered.waiting_max = messages_max;
-    }
-
-    /// Whether a queue still has messages that are to be sent elsewhere. A retry takes them off the
-    /// waiting ones before their targets are decided.
-    pub(super) fn has_undelivered(&self, queue: QueueId) -> bool {
-        let waiting = self.undelivered.waiting.iter();
-        let mut removals = waiting.chain(self.pending_removals.iter());
+    /// Whether a queue has messages whose targets are not decided yet.
+    pub(super) fn is_removing_from(&self, queue: QueueId) -> bool {
+        let mut removals = self.pending_removals.iter();
         removals.any(|removal| removal.queue == queue)
     }
 
-    /// Keeps a removal whose message reaches no target.
-    pub(super) fn keep_undelivered(&mut self, removal: &Removal, now: Millis) {
-        let shard = &mut self.shards[removal.queue.shard()];
-        if self.undelivered.waiting.len() >= self.undelivered.waiting_max {
-            let until = now.plus(RETURN_MS);
-            return shard
-                .dispatch
-                .postpone_removal(removal, until, &shard.state);
-        }
-        shard.dispatch.keep_undelivered(removal);
-        self.undelivered.waiting.push_back(removal.clone());
-        let retry_at = &mut self.undelivered.retry_at;
-        retry_at.get_or_insert(now.plus(RETRY_MS));
+    /// Routes use the planned topology, options the visible one.
+    fn topology_version(&self) -> u64 {
+        self.planned.version() + self.visible.version()
+    }
+
+    /// Keeps a dead letter in its queue.
+    pub(super) fn keep_undelivered(
+        &mut self,
+        removal: &Removal,
+        obstacle: Obstacle,
+        body_size: u32,
+        now: Millis,
+    ) {
+        let version = self.topology_version();
+        let dispatch = &mut self.shards[removal.queue.shard()].dispatch;
+        self.undelivered.refused += usize::from(dispatch.is_undelivered(removal));
+        dispatch.keep_undelivered(removal, body_size);
+        self.undelivered
+            .insert(obstacle, version, removal, body_size);
+        self.undelivered.check_at.get_or_insert(now.plus(CHECK_MS));
     }
 
     /// Removes all messages of a queue that no consumer holds, and returns their number.
@@ -87,18 +160,66 @@ impl Node {
         let shard = &mut self.shards[queue.shard()];
         let status = shard.dispatch.status(queue, &shard.state);
         if status.is_some_and(|status| status.undelivered > 0) {
-            let is_purged = |removal: &Removal| {
-                removal.queue == queue && shard.dispatch.is_undelivered(removal)
-            };
-            self.undelivered
-                .waiting
-                .retain(|removal| !is_purged(removal));
-            self.pending_removals.take(is_purged);
+            self.undelivered.remove_queue(queue);
+            let dispatch = &shard.dispatch;
+            self.pending_removals
+                .take(|removal| removal.queue == queue && dispatch.is_undelivered(removal));
         }
         shard.dispatch.purge(queue, &shard.state)
     }
 
+    /// Tries those dead letters again whose obstacles may be gone.
     pub(super) fn retry_undelivered(&mut self, now: Millis) {
-        self.pending_removals.extend(self.undelivered.take_due(now));
+        if self.undelivered.check_at.is_none_or(|at| now < at) {
+            return;
+        }
+        let is_retried = |removal: &Removal| {
+            self.shards[removal.queue.shard()]
+                .dispatch
+                .is_undelivered(removal)
+        };
+        if self.pending_removals.iter().any(is_retried) {
+            self.undelivered.check_at = Some(now.plus(CONTINUE_MS));
+            return;
+        }
+        let retried = std::mem::take(&mut self.undelivered.retried);
+        let delivered = retried.saturating_sub(std::mem::take(&mut self.undelivered.refused));
+        match (retried, delivered) {
+            (0, _) => self.retry(RETRIED_MAX),
+            (_, 0) => {}
+            (_, _) => self.retry((2 * delivered).clamp(RETRIED_MIN, RETRIED_MAX)),
+        }
+        let undelivered = &mut self.undelivered;
+        undelivered.check_at = match undelivered.retried {
+            0 if undelivered.waiting.is_empty() => None,
+            0 => Some(now.plus(CHECK_MS)),
+            _ => Some(now.plus(CONTINUE_MS)),
+        };
+    }
+
+    /// The obstacles share `count`.
+    fn retry(&mut self, count: usize) {
+        let version = self.topology_version();
+        let mut all = std::mem::take(&mut self.undelivered.waiting);
+        let count = count.div_ceil(all.len().max(1)).max(RETRIED_MIN);
+        for (obstacle, waiting) in &mut all {
+            let Some((&first, letter)) = waiting.letters.first_key_value() else {
+                continue;
+            };
+            let has_room = match *obstacle {
+                Obstacle::NoRoute => false,
+                Obstacle::Full(target) => {
+                    !self.refuses(target, MessageTotals::default(), letter.body_size)
+                }
+            };
+            let removals = match has_room {
+                true => waiting.take(first, count),
+                false => waiting.take_untried(version, count),
+            };
+            self.undelivered.retried += removals.len();
+            self.pending_removals.extend(removals);
+        }
+        all.retain(|_, waiting| !waiting.letters.is_empty());
+        self.undelivered.waiting = all;
     }
 }

@@ -91,6 +91,7 @@ pub fn sizes(sizes: Option<QueueSizes>) -> String {
     let QueueSizes {
         body_bytes,
         unsettled_bytes,
+        undelivered_bytes: _,
         persistent,
         persistent_bytes,
         memory_bytes,

@@ -359,10 +359,6 @@ impl ScriptWorld {
             "checkpoint" => self.world.checkpoint(),
             "hold-loads" => self.world.held_loads = Some(Vec::new()),
             "load" => self.world.load_held(),
-            "undelivered-max" => {
-                let messages_max = plain[1].parse().expect("a number");
-                self.world.node.set_undelivered_max(messages_max);
-            }
             "cold" => self.world.records.resident = Some(Default::default()),
             "retain" => self.world.retain(Retention {
                 age_ms: words.time("age"),

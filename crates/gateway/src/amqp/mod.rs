@@ -88,6 +88,7 @@ use connection::{AmqpConnection, AmqpScope};
 use consumer_timeout::OverdueDeliveries;
 use coordinator::AmqpCoordinator;
 use input::AmqpInput;
+pub(crate) use rendering::death_headers;
 
 pub use arguments::{dead_letter_strategy, delayed_returns};
 pub use deduplication::queued_deduplication;

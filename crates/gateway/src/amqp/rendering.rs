@@ -137,20 +137,26 @@ fn add_deaths<'a>(
     deaths: &'a [Death<'a>],
     history: &'a EncodedArray,
 ) {
-    let (Some(last), Some(first)) = (deaths.first(), first_death(deaths)) else {
+    let Some(summary) = death_headers(deaths) else {
         return;
     };
-    for (key, value) in [
+    for (key, value) in summary {
+        headers.set(key, text(value));
+    }
+    headers.set("x-death", AmqpValueRef::Array(history.as_array()));
+}
+
+/// The headers about the first and the last death; `None` if the message is no dead letter.
+pub(crate) fn death_headers<'a>(deaths: &[Death<'a>]) -> Option<[(&'static str, &'a str); 6]> {
+    let (last, first) = (deaths.first()?, first_death(deaths)?);
+    Some([
         ("x-first-death-queue", first.queue),
         ("x-first-death-reason", death_reason(first.reason)),
         ("x-first-death-exchange", first.address),
         ("x-last-death-queue", last.queue),
         ("x-last-death-reason", death_reason(last.reason)),
         ("x-last-death-exchange", last.last_address),
-    ] {
-        headers.set(key, text(value));
-    }
-    headers.set("x-death", AmqpValueRef::Array(history.as_array()));
+    ])
 }
 
 /// The earliest death; if times are equal, the one further back in the list.

@@ -117,13 +117,13 @@ fn blocked(handle: &ControlHandle, data_dir: &Path) -> Result<Vec<Finding>, Cont
             "limit_bytes": limit,
         }));
     }
-    if overview.is_suspended {
+    if overview.ports.is_suspended {
         found.push(json!({
             "code": "suspended",
             "text": "the server accepts no connections: an operator has suspended its listeners",
         }));
     }
-    found.extend(overview.port_failures.iter().map(|failure| {
+    found.extend(overview.ports.failures.values().map(|failure| {
         json!({
             "code": "port_taken",
             "text": format!("a port is closed: {failure}"),

@@ -124,7 +124,10 @@ fn dead_ends(queues: &[(&Queue, QueueOptions)], ends: &mut DeadEnds<'_>) -> Vec<
                 .add(&queue.spec.name);
         }
     }
-    let row = |(end, queues): (DeadEnd, _)| json!({ "target": end.target(), "text": end.to_string(), "queues": queues });
+    let row = |(end, queues): (DeadEnd, _)| {
+        let text = end.to_string();
+        json!({ "target": end.target(), "text": text, "queues": queues })
+    };
     senders
         .into_iter()
         .take(PreviewedNames::NAMES_MAX)
@@ -177,6 +180,8 @@ struct ExcessMessages {
     messages: u64,
     /// Those that become dead letters.
     dead_lettered: u64,
+    /// Dead letters that wait for their targets, and would not be kept any longer.
+    waiting_dead_letters: u64,
     /// The number of streams that would delete old messages earlier.
     shortened_streams: u64,
 }
@@ -195,6 +200,17 @@ impl ExcessMessages {
             let is_shorter = is_lower(options.body_bytes_max, old.body_bytes_max)
                 || is_lower(options.age_ms_max, old.age_ms_max);
             excess.shortened_streams += u64::from(is_shorter);
+        }
+        let keeps =
+            |options: &QueueOptions| options.keeps_dead_letters() && options.dead_letter.is_some();
+        let ceasing = queues
+            .iter()
+            .filter(|(queue, options)| keeps(queue.spec.effective_options()) && !keeps(options));
+        let ceasing: Vec<QueueId> = ceasing.map(|(queue, _)| queue.id).collect();
+        for slice in ceasing.chunks(SLICE_MAX) {
+            for report in handle.ask(ReportQueues(slice.to_vec()))?.iter().flatten() {
+                excess.waiting_dead_letters += report.status.undelivered;
+            }
         }
         // Full queues of the other kinds refuse new messages and keep the old ones.
         let drops = |options: &QueueOptions| {

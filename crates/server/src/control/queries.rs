@@ -21,6 +21,7 @@ use crate::alarm::{AlarmLimits, AlarmTimes};
 use crate::connection_table::{ConnectionSlot, TransferredBytes};
 use crate::engine::progress::LogProgress;
 use crate::rabbitmq::tls::TlsDetails;
+use crate::reactor::PortClosures;
 use crate::usage::ResourceUsage;
 
 /// Objects that one query looks at.
@@ -352,10 +353,7 @@ pub(crate) struct Overview {
     pub alarms_since: AlarmTimes,
     pub limits: AlarmLimits,
     pub usage: ResourceUsage,
-    /// No connections are accepted.
-    pub is_suspended: bool,
-    /// The errors of the ports that could not be opened again.
-    pub port_failures: Vec<String>,
+    pub ports: PortClosures,
     pub connections: usize,
     pub connections_max: usize,
     /// Since the start, with those that are open.
@@ -380,8 +378,7 @@ impl LoopQuery for TakeOverview {
             alarms_since: view.monitor.raised_since(),
             limits: view.monitor.limits(),
             usage: view.monitor.measure(),
-            is_suspended: view.ports.is_suspended,
-            port_failures: view.ports.failures.clone(),
+            ports: view.ports.clone(),
             connections: view.event_loop.connections.len(),
             connections_max: view.config.limits.connections,
             connections_opened: view.event_loop.connections.opened(),

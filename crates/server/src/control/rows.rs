@@ -355,7 +355,7 @@ pub(super) fn overview(overview: &Overview, topology: &Topology) -> Value {
         "usable_memory_bytes": usable_memory_bytes(),
         "disk_free_bytes": usage.disk.map(|disk| disk.free_bytes),
         "disk_free_limit_bytes": limits.disk_free_bytes,
-        "is_suspended": overview.is_suspended,
+        "is_suspended": overview.ports.is_suspended,
         "connections": overview.connections,
         "vhosts": topology.namespace_count(),
         "queues": topology.queue_count(),

@@ -11,7 +11,8 @@ use crate::reactor::PortClosures;
 /// Opens the ports again. Fails if another process has taken one; the others are open then.
 pub(super) fn resume_listeners(handle: &ControlHandle) -> Result<(), ControlError> {
     handle.ask(SuspendListeners(false))?;
-    match &handle.ask(TakeOverview)?.port_failures[..] {
+    let failures = handle.ask(TakeOverview)?.ports.failures;
+    match &Vec::from_iter(failures.into_values())[..] {
         [] => Ok(()),
         failures => Err(ControlError::Refused(format!(
             "{}; the server tries it again until it is free",

@@ -425,7 +425,10 @@ impl ControlState {
         status["process"] = std::process::id().into();
         status["data_dir"] = self.data_dir.to_string_lossy().into();
         let listeners = self.listeners.iter().map(|(name, address)| {
-            json!({ "name": name.to_string(), "address": address.ip(), "port": address.port() })
+            let is_open = overview.ports.is_open(*name, address.port());
+            json!({
+                "name": name.to_string(), "address": address.ip(), "port": address.port(), "is_open": is_open,
+            })
         });
         status["rabbitmq_version"] = self.rabbitmq_version.as_str().into();
         status["cluster_name"] = rabbitmq::parameters::cluster_name(&topology).into();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::node::ApiListener;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 use crate::clock::since_1970;
@@ -19,7 +20,30 @@ pub(super) fn of_running(_: &ApiRequest) -> ApiResult {
     passed()
 }
 
-/// The same in a virtual host.
+/// Clients can connect.
+pub(super) fn of_serving(request: &ApiRequest) -> ApiResult {
+    match request
+        .node
+        .control
+        .handle
+        .ask(TakeOverview)?
+        .ports
+        .reason()
+    {
+        None => passed(),
+        Some(reason) => Ok(ApiReply::failed(
+            &json!({ "status": "failed", "reason": reason }),
+        )),
+    }
+}
+
+fn open_listeners(request: &ApiRequest) -> Result<impl Iterator<Item = ApiListener>, ApiError> {
+    let ports = request.node.control.handle.ask(TakeOverview)?.ports;
+    let listeners = request.node.listeners();
+    Ok(listeners.filter(move |listener| ports.is_open(listener.name, listener.port)))
+}
+
+/// A virtual host works.
 pub(super) fn of_vhost(request: &ApiRequest) -> ApiResult {
     request.scope().ok_or_else(ApiError::no_object)?;
     passed()
@@ -51,9 +75,7 @@ pub(super) fn quorum(_: &ApiRequest) -> ApiResult {
 pub(super) fn port_listener(request: &ApiRequest) -> ApiResult {
     let port = request.path("port").parse::<u16>();
     let port = port.map_err(|_| ApiError::bad_request("Invalid port"))?;
-    let mut ports: Vec<_> = request
-        .node
-        .listeners()
+    let mut ports: Vec<_> = open_listeners(request)?
         .map(|listener| listener.port)
         .collect();
     ports.dedup();
@@ -64,7 +86,7 @@ pub(super) fn port_listener(request: &ApiRequest) -> ApiResult {
 }
 
 pub(super) fn protocol_listener(request: &ApiRequest) -> ApiResult {
-    let mut protocols: Vec<_> = request.node.listeners().map(|one| one.protocol).collect();
+    let mut protocols: Vec<_> = open_listeners(request)?.map(|one| one.protocol).collect();
     protocols.dedup();
     let wanted = request.path("protocols").split(',').map(str::trim);
     let missing: Vec<_> = wanted.filter(|name| !protocols.contains(name)).collect();

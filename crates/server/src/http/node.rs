@@ -37,6 +37,7 @@ const TLS_PROTOCOLS: [&str; 3] = ["https", "amqp/ssl", "openwire/ssl"];
 
 /// A listener as RabbitMQ names its protocol.
 pub(super) struct ApiListener {
+    pub name: ListenerName,
     pub protocol: &'static str,
     pub address: std::net::IpAddr,
     pub port: u16,
@@ -115,6 +116,7 @@ impl ApiNode {
             .listeners
             .iter()
             .map(|(name, address)| ApiListener {
+                name: *name,
                 protocol: match name {
                     ListenerName::Management => "http",
                     ListenerName::ManagementTls => "https",

@@ -116,7 +116,7 @@ fn node_row(request: &ApiRequest) -> Result<Value, ApiError> {
         "name": NODE_NAME,
         "type": "disc",
         "running": true,
-        "being_drained": overview.is_suspended,
+        "being_drained": overview.ports.is_suspended,
         "partitions": [],
         "os_pid": std::process::id().to_string(),
         "uptime": node.control.started.elapsed().as_millis() as u64,

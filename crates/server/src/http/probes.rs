@@ -46,11 +46,7 @@ fn is_alive(node: &ApiNode) -> Result<(), &'static str> {
 /// The server leads and its ports are open. An alarm does not count: it blocks publishers only.
 fn is_ready(node: &ApiNode) -> Result<(), &'static str> {
     match node.control.handle.ask(TakeOverview) {
-        Ok(overview) if overview.is_suspended => Err("an operator has closed the ports"),
-        Ok(overview) if !overview.port_failures.is_empty() => {
-            Err("another process has taken a port")
-        }
-        Ok(_) => Ok(()),
+        Ok(overview) => overview.ports.reason().map_or(Ok(()), Err),
         Err(LoopEnded) => Err("the server is stopping, or does not lead"),
     }
 }

@@ -291,9 +291,9 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         get(Management, health::quorum, "Queues survive a stop of this node");
     "/health/checks/certificate-expiration/{within}/{unit}":
         get(Management, health::certificates, "No certificate expires soon");
-    "/health/checks/is-in-service": get(Anyone, health::of_running, "The node serves clients");
+    "/health/checks/is-in-service": get(Anyone, health::of_serving, "The node serves clients");
     "/health/checks/ready-to-serve-clients":
-        get(Anyone, health::of_running, "The node serves clients");
+        get(Anyone, health::of_serving, "The node serves clients");
     "/health/checks/below-node-connection-limit":
         get(Anyone, health::connection_limit, "The node accepts connections");
     "/health/checks/reached-target-cluster-size":

@@ -65,6 +65,12 @@ pub(super) fn put(request: &ApiRequest) -> ApiResult {
 
 /// Without a password, a user cannot log in with one: RabbitMQ removes that of a known user, too.
 fn new_password(fields: &Map<String, Value>) -> Result<NewPassword, ApiError> {
+    if fields
+        .get("password")
+        .is_some_and(|value| value.is_array() || value.is_object())
+    {
+        return Err(ApiError::bad_request("the password must be a text"));
+    }
     if let Some(password) = text(fields, "password") {
         return Ok(NewPassword::Clear(ClearPassword(password)));
     }

@@ -103,11 +103,13 @@ pub(crate) fn queue(
     if spec.queue_type == QueueType::Quorum {
         row["messages_delayed"] = status.delayed.into();
         row["messages_dlx"] = status.undelivered.into();
+        row["message_bytes_dlx"] = sizes.undelivered_bytes.into();
     }
     row["consumer_capacity"] = capacity.into();
     row["consumer_utilisation"] = capacity.into();
     row["message_bytes"] = sizes.body_bytes.into();
-    row["message_bytes_ready"] = (sizes.body_bytes - sizes.unsettled_bytes).into();
+    row["message_bytes_ready"] =
+        (sizes.body_bytes - sizes.unsettled_bytes - sizes.undelivered_bytes).into();
     row["message_bytes_unacknowledged"] = sizes.unsettled_bytes.into();
     // In other queues, RabbitMQ writes no message to disk for its sender.
     let (persistent, bytes) = match spec.durability {

@@ -3,11 +3,13 @@
 //! While a port is closed, another process can take it. That is an error at the start, but later
 //! the other ports still work: the server opens them, and tries this one again.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mio::{Interest, Token};
 
 use super::{ActiveListener, LISTENERS, Reactor};
+use crate::config::ListenerName;
 use crate::error::ServerError;
 use crate::listeners::{ClosedPort, Listener};
 
@@ -15,14 +17,30 @@ use crate::listeners::{ClosedPort, Listener};
 const PORT_RETRY: Duration = Duration::from_secs(1);
 
 /// Why ports are closed.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct PortClosures {
     /// An operator has closed all ports.
     pub is_suspended: bool,
-    /// The errors of the ports that could not be opened again.
-    pub failures: Vec<String>,
+    /// The ports that could not be opened again, with their errors.
+    pub failures: BTreeMap<u16, String>,
     /// When these are tried again.
     pub retry_at: Option<Instant>,
+}
+
+impl PortClosures {
+    /// Why some clients cannot connect.
+    pub fn reason(&self) -> Option<&'static str> {
+        match (self.is_suspended, self.failures.is_empty()) {
+            (true, _) => Some("an operator has closed the ports"),
+            (false, false) => Some("another process has taken a port"),
+            (false, true) => None,
+        }
+    }
+
+    /// The ports for HTTP are always open.
+    pub fn is_open(&self, name: ListenerName, port: u16) -> bool {
+        name.is_http() || !(self.is_suspended || self.failures.contains_key(&port))
+    }
 }
 
 impl Reactor {
@@ -73,7 +91,9 @@ impl Reactor {
             tracing::error!("{error}; the server tries it again until it is free");
             port.is_reported = true;
         }
-        self.closures.failures.push(error.to_string());
+        self.closures
+            .failures
+            .insert(port.at.port(), error.to_string());
         self.closed_ports.push(port);
     }
 

@@ -24,6 +24,7 @@ mod rates;
 mod remote;
 mod send;
 mod show;
+mod snippet;
 mod status;
 mod trace;
 mod user;
@@ -61,6 +62,7 @@ pub use parameter::{ParameterVerb, change_parameter};
 pub use permission::{PermissionVerb, change_permission};
 pub use policy::{PolicyVerb, change_policy};
 pub use send::{SendOptions, send};
+pub use snippet::{SnippetOptions, snippet};
 pub use status::{StatusOptions, status};
 pub use trace::{TraceOptions, trace};
 pub use user::{UserVerb, change_user};
@@ -176,7 +178,17 @@ impl ServerOptions {
         if self.format() != OutputFormat::Json {
             say!("{done} messages: {}", shown(&result["messages"]));
         }
-        self.print_change(object, result)
+        let waiting = result["waiting"].as_u64().unwrap_or(0);
+        self.print_change(object, result)?;
+        match waiting {
+            0 => Ok(()),
+            _ => Err(format!(
+                "{} not {done}: they wait for their next attempt, or for their dead-letter target; \
+                 `troika queue purge` without a selection removes them",
+                output::count(waiting, "message")
+            )
+            .into()),
+        }
     }
 
     fn print_change(

@@ -166,6 +166,13 @@ fn print_preview(found: &Value) {
         let messages = count(messages, "message");
         say!("above the new limits, dropped at once: {messages}{kept}");
     }
+    match excess("waiting_dead_letters") {
+        0 => {}
+        waiting => say!(
+            "waiting for their target, and no longer kept: {}",
+            count(waiting, "dead letter")
+        ),
+    }
     match excess("shortened_streams") {
         0 => {}
         streams => say!(

@@ -117,6 +117,11 @@ impl ServerProfile {
 }
 
 impl RemoteServer {
+    pub fn host(&self) -> String {
+        let uri = self.url.parse::<ureq::http::Uri>().unwrap_or_default();
+        uri.host().unwrap_or_default().to_owned()
+    }
+
     pub fn of_profile(name: &str) -> Result<RemoteServer, CommandFailure> {
         let profile = ServerProfile::find(name)?;
         let tls = TlsConfig::builder()

@@ -115,7 +115,10 @@ pub(super) fn listeners(status: &Value) -> Vec<ListenerRow> {
         }
     };
     let listeners = status["listeners"].as_array();
-    listeners.into_iter().flatten().map(row).collect()
+    let open = listeners.into_iter().flatten();
+    open.filter(|one| one["is_open"] != false)
+        .map(row)
+        .collect()
 }
 
 impl ListenerRow {

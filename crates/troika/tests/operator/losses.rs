@@ -63,6 +63,21 @@ fn dead_letters_that_wait_for_their_target_are_counted_and_found() {
         ["jobs", "waiting_dead_letter"]
     );
 
+    assert_eq!(
+        fields(&queue, "message_bytes_ready message_bytes_dlx"),
+        [0, 11]
+    );
+    for words in ["queue move jobs dead", "queue purge jobs --text third"] {
+        let said = fails(dir, words, 1);
+        assert!(said.contains("or for their dead-letter target"), "{said}");
+    }
+    let policy =
+        r#"policy set at-most-once ^jobs {"dead-letter-strategy":"at-most-once"} --dry-run"#;
+    assert!(
+        !done(dir, policy).contains("no longer kept"),
+        "the argument prevails"
+    );
+
     // Neither they nor those that a consumer holds are ready.
     done(dir, "send queue://jobs --body fourth");
     queue_with(dir, "jobs", "unacknowledged", 1);
@@ -137,5 +152,29 @@ fn a_preview_names_displaced_policies_and_dead_letters_without_a_queue() {
         preview("jobs"),
         format!("{displaced}{dead_end}\n{dropped}\n")
     );
+    server.process.end();
+}
+
+#[test]
+fn waiting_dead_letters_do_not_end_with_their_policy_unnoticed() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, _) = start(dir);
+    done(dir, "queue declare jobs --argument x-queue-type=quorum");
+    let keep = json!({
+        "dead-letter-exchange": "none", "dead-letter-strategy": "at-least-once", "overflow": "reject-publish",
+    });
+    done(dir, &format!("policy set keep ^jobs {keep}"));
+    done(dir, "send queue://jobs --body one");
+    let mut consumer = HoldingConsumer::hold(dir, "jobs", 1);
+    consumer.reject();
+    queue_with(dir, "jobs", "waiting_dead_letters", 1);
+    let preview = done(dir, "policy delete keep --dry-run");
+    assert!(
+        preview.ends_with("and no longer kept: 1 dead letter\n"),
+        "{preview}"
+    );
+    done(dir, "policy delete keep");
+    queue_with(dir, "jobs", "dead_letters_lost", 1);
     server.process.end();
 }

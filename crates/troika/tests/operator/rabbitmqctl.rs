@@ -11,7 +11,7 @@ use std::process::{Command, Output};
 use serde_json::{Value, json};
 
 use crate::holding_consumer::listener;
-use crate::http::send;
+use crate::http::{GUEST, call, send};
 use crate::server::{OperatorServer, command, refusal};
 use crate::verdict::finding;
 use crate::{control, http};
@@ -192,6 +192,16 @@ fn a_port_that_was_taken_meanwhile_is_opened_later() {
     );
     finding(dir, "port_taken");
     assert_eq!(ready(), 503);
+    let port = address.port();
+    for check in ["ready-to-serve-clients", &format!("port-listener/{port}")] {
+        let reply = call(api, GUEST, "GET", &format!("/health/checks/{check}"), "");
+        assert_eq!(reply.status, 503, "{check}");
+    }
+    let checked = run(
+        dir,
+        &words(&format!("rabbitmq-diagnostics check_port_listener {port}")),
+    );
+    assert!(!checked.status.success(), "{checked:?}");
     server.says("the server tries it again until it is free");
     drop(other);
     server.process.listens_at(address);

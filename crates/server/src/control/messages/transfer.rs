@@ -187,6 +187,8 @@ impl QueueTransfer<'_> {
         batch: Vec<(Position, (ForwardOptions, bool))>,
     ) -> Result<u64, ControlError> {
         let queue = self.source;
+        let positions = batch.iter().map(|(position, _)| *position).collect();
+        self.transferred.waiting += self.handle.ask(CountWaiting { queue, positions })?;
         let targets = batch.iter();
         let targets: Vec<_> = targets
             .map(|(_, (options, is_persistent))| (options.queue, *is_persistent))
@@ -225,16 +227,21 @@ pub(crate) fn delete_messages(
     let session = ControlSession::open(handle)?;
     session.wait_for_dead_letters()?;
     let mut reader = SelectionReader::open(handle, queue, messages)?;
-    let mut deleted = 0u64;
+    let (mut deleted, mut waiting) = (0u64, 0u64);
     loop {
         let batch = reader.next_batch(&mut |_| Some(()))?;
         if batch.is_empty() {
             break;
         }
+        let positions: Vec<_> = batch.into_iter().map(|(position, ())| position).collect();
+        waiting += handle.ask(CountWaiting {
+            queue,
+            positions: positions.clone(),
+        })?;
         let count = handle.ask(DeleteReady {
             session: session.id(),
             queue,
-            positions: batch.into_iter().map(|(position, ())| position).collect(),
+            positions,
         })?;
         // Waits until the deletion is durable.
         session.settle(Vec::new())?;
@@ -243,9 +250,29 @@ pub(crate) fn delete_messages(
     }
     Ok(json!({
         "messages": deleted,
+        "waiting": waiting,
         "until_ms": reader.until_ms(),
         "after": reader.after(),
     }))
+}
+
+/// Counts those of these messages that are neither ready nor held by a consumer.
+struct CountWaiting {
+    queue: QueueId,
+    positions: Vec<Position>,
+}
+
+impl LoopQuery for CountWaiting {
+    type Answer = u64;
+
+    fn answer(self, view: &mut LoopView<'_>) -> u64 {
+        let node = view.event_loop.engine.node();
+        let waits = |position: &&Position| {
+            let state = node.message_state(self.queue, **position);
+            matches!(state, MessageState::Returning | MessageState::Undelivered)
+        };
+        self.positions.iter().filter(waits).count() as u64
+    }
 }
 
 /// Deletes those of these messages that no consumer has, and returns their number. Nothing is

@@ -24,6 +24,8 @@ pub(super) struct TransferredMessages {
     refusing: BTreeMap<QueueId, RefusingQueue>,
     /// Moved messages by their queue.
     targets: BTreeMap<QueueId, MovedCounts>,
+    /// Messages that are neither ready nor held by a consumer.
+    pub waiting: u64,
     /// The alarm that ended the request.
     alarm: Option<StayReason>,
 }
@@ -202,7 +204,11 @@ impl TransferredMessages {
             row(&refusing.reason, name, messages)
         });
         let alarm = self.alarm.iter().map(|alarm| row(alarm, None, None));
-        queues.chain(alarm).collect()
+        let text = "they wait for their next attempt, or for their dead-letter target";
+        let messages = Some(self.waiting).filter(|_| has_all);
+        let waiting =
+            (self.waiting > 0).then(|| row(&StayReason::new("waiting", text), None, messages));
+        queues.chain(waiting).chain(alarm).collect()
     }
 }
 

@@ -236,6 +236,11 @@ pub(super) static REMOVALS: &[MetricFamily<QueueReport>] = &[MetricFamily {
             "Messages that a queue sent to its dead-letter exchange",
             |queue| queue.counters.dead_lettered as f64,
         ),
+        counter(
+            "queue_dead_letters_lost_total",
+            "Dead letters of a queue that no other queue accepted",
+            |queue| queue.counters.dead_letters_lost as f64,
+        ),
     ],
 }];
 

@@ -1,0 +1,185 @@
+//! Makes a dead letter of a message, and finds its targets.
+
+use std::sync::Arc;
+
+use super::Node;
+use super::undelivered::Obstacle;
+use crate::command_batch::Destination;
+use crate::dispatch::MessageTotals;
+use crate::event::Records;
+use crate::id::{Durability, Millis, QueueId};
+use crate::record::{CopyKeys, Death, DeathReason, Envelope, Record};
+use crate::topology::{DeadLetter, QueueOptions, QueueSpec, QueueType, TopologyChange};
+
+/// The maximum number of deaths in an envelope; the oldest are dropped.
+const DEATHS_MAX: usize = 32;
+/// The maximum number of routing keys in a death.
+const DEATH_KEYS_MAX: usize = 256;
+
+/// Where and why a message is dead-lettered.
+pub(super) struct DeathOrigin {
+    pub queue: QueueId,
+    pub reason: DeathReason,
+    /// The text of the consumer that rejected it.
+    pub cause: Option<Box<str>>,
+}
+
+impl Node {
+    /// Sends a message to its dead-letter address. Fails if it must stay in its queue.
+    pub(super) fn dead_letter(
+        &mut self,
+        origin: DeathOrigin,
+        dead_letter: &DeadLetter,
+        record: Record<'_>,
+        now: Millis,
+        records: &dyn Records,
+    ) -> Result<(), Obstacle> {
+        let DeathOrigin {
+            queue,
+            reason,
+            cause,
+        } = origin;
+        let Record {
+            mut envelope,
+            native,
+        } = record;
+        let mut source = Arc::default();
+        let (mut must_arrive, mut queue_type) = (false, QueueType::default());
+        if let Some(queue) = self.visible.queue_by_id(queue) {
+            source = Arc::clone(&queue.spec.name);
+            envelope.namespace = queue.spec.namespace;
+            must_arrive = queue.spec.effective_options().keeps_dead_letters();
+            queue_type = queue.spec.queue_type;
+        }
+        if dead_letter.persistent_only && !envelope.persistent {
+            return Ok(());
+        }
+        let key = dead_letter.key.as_deref().unwrap_or(envelope.key);
+        let namespace = envelope.namespace;
+        if dead_letter.create_queue && self.planned.scope(namespace).queue(key).is_none() {
+            let options = QueueOptions::default();
+            let change = TopologyChange::DeclareQueue(QueueSpec {
+                implicit: true,
+                options,
+                ..QueueSpec::new(key, Durability::Durable)
+            });
+            self.plan(namespace, &change);
+        }
+        // An implicitly created dead-letter queue does not dead-letter into itself.
+        if dead_letter.create_queue && dead_letter.address.is_empty() && *key == *source {
+            return Ok(());
+        }
+        let shown = envelope.copy_keys.cc.iter();
+        let keys = std::iter::once(&envelope.key).chain(shown);
+        let keys = keys.take(DEATH_KEYS_MAX).copied();
+        let expires = envelope.expires.take();
+        let mut death = Death {
+            queue: &source,
+            reason,
+            count: 1,
+            time: now,
+            address: envelope.address,
+            keys: keys.collect(),
+            last_address: envelope.address,
+            expires,
+            cause: cause.as_deref(),
+        };
+        let same = |d: &Death<'_>| d.queue == death.queue && d.reason == death.reason;
+        if let Some(at) = envelope.deaths.iter().position(same) {
+            let earlier = envelope.deaths.remove(at);
+            death = Death {
+                count: earlier.count + 1,
+                last_address: death.last_address,
+                expires: death.expires,
+                cause: death.cause,
+                ..earlier
+            };
+        }
+        envelope.deaths.insert(0, death);
+        envelope.deaths.truncate(DEATHS_MAX);
+        envelope.received = now;
+        envelope.partition = None;
+        envelope.attempts = 0;
+        envelope.address = &dead_letter.address;
+        envelope.key = key;
+        // A dead-letter key configured on the queue replaces all keys of the sender.
+        if dead_letter.key.is_some() {
+            envelope.copy_keys = CopyKeys::default();
+        }
+        let mut targets = self.route(&envelope, native, records);
+        self.break_cycles(&envelope, reason, &mut targets.destinations);
+        // Targets that have received the message before need not accept it. If all targets form a
+        // cycle, there is none.
+        let is_routed = !targets.is_empty() || targets.found.is_duplicate();
+        if must_arrive {
+            if !is_routed {
+                return Err(Obstacle::NoRoute);
+            }
+            self.accept_all(&envelope, &targets.destinations)?;
+        }
+        let from = queue.shard();
+        self.admit_republished(&envelope, native, &mut targets.destinations);
+        if targets.is_empty() && !targets.found.is_duplicate() {
+            self.shards[from].dispatch.dead_letter_lost(queue, now);
+        }
+        if !targets.is_empty() {
+            self.shards[from].dispatch.dead_lettered(queue);
+            let counters = match queue_type {
+                QueueType::Quorum if must_arrive => &mut self.dead_letters.kept,
+                QueueType::Quorum => &mut self.dead_letters.quorum,
+                QueueType::Classic | QueueType::Stream => &mut self.dead_letters.classic,
+            };
+            counters.count(reason);
+            self.store_republished(from, &envelope, native, targets, None);
+        }
+        Ok(())
+    }
+
+    /// Fails if one of the destinations is full.
+    fn accept_all(
+        &mut self,
+        envelope: &Envelope<'_>,
+        destinations: &[Destination],
+    ) -> Result<(), Obstacle> {
+        let body_size = envelope.body.end - envelope.body.start;
+        for destination in destinations {
+            if let Destination::Queue(queue) = *destination
+                && self.refuses(queue, MessageTotals::default(), body_size)
+            {
+                return Err(Obstacle::Full(queue));
+            }
+        }
+        Ok(())
+    }
+
+    /// Prevents dead-letter cycles: a message that was not rejected does not return to a queue
+    /// where it has already been dead-lettered, unless a consumer rejected it since.
+    fn break_cycles(
+        &self,
+        envelope: &Envelope<'_>,
+        reason: DeathReason,
+        destinations: &mut Vec<Destination>,
+    ) {
+        if reason == DeathReason::Rejected {
+            return;
+        }
+        destinations.retain(|destination| match destination {
+            Destination::Queue(id) => {
+                let Some(queue) = self.planned.queue_by_id(*id) else {
+                    return false;
+                };
+                let Some(at) = envelope
+                    .deaths
+                    .iter()
+                    .position(|d| *d.queue == *queue.spec.name)
+                else {
+                    return true;
+                };
+                envelope.deaths[..=at]
+                    .iter()
+                    .any(|d| d.reason == DeathReason::Rejected)
+            }
+            Destination::Partition(_) | Destination::Timer(_) => true,
+        });
+    }
+}
