@@ -48,10 +48,10 @@ const UNPACK: &str = r#"unpack() {
     for package in *.deb; do dpkg-deb --extract "$package" .; rm "$package"; done
 }"#;
 const PROMETHEUS: &str = "unpack prometheus";
-/// Erlang's launcher has the path of its files.
+/// Erlang's launchers have the path of its files.
 const RABBITMQ: &str = r#"needed=$(apt-cache depends --recurse --important rabbitmq-server)
 unpack rabbitmq-server $(echo "$needed" | grep ^erlang-)
-sed -i "s|ROOTDIR=/usr|ROOTDIR='$PWD'/usr|" usr/lib/erlang/bin/erl"#;
+sed -i "s|ROOTDIR=/usr|ROOTDIR='$PWD'/usr|" usr/lib/erlang/bin/erl usr/lib/erlang/erts-*/bin/erl"#;
 
 /// Installs what the scenarios need, except for the package suites, or returns the command that the
 /// user must run.

@@ -91,7 +91,16 @@ impl<'a> PlanContext<'a> {
     }
 }
 
+/// RabbitMQ 3 writes some tables without entries as empty lists.
 fn read<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
+    let mut object = object.clone();
+    for name in ["arguments", "definition", "limits", "metadata"] {
+        if let Some(table) = object.get_mut(name)
+            && table.as_array().is_some_and(Vec::is_empty)
+        {
+            *table = Map::new().into();
+        }
+    }
     T::deserialize(object).map_err(|error| error.to_string())
 }
 

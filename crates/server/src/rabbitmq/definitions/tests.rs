@@ -240,3 +240,15 @@ fn a_preview_says_what_the_import_would_do() {
     import(&mut topology, &document, None);
     assert_eq!(preview(&topology, &definitions).0, []);
 }
+
+#[test]
+fn an_empty_list_of_rabbitmq_3_is_an_empty_table() {
+    let document = json!({
+        "vhosts": [{ "name": "old", "limits": [], "metadata": { "description": "", "tags": [] } }],
+        "queues": [{ "vhost": "old", "name": "q", "durable": true, "auto_delete": false, "arguments": [] }],
+    });
+    let mut topology = started();
+    import(&mut topology, &document, None);
+    let namespace = topology.namespace("old").unwrap().id;
+    assert!(topology.scope(namespace).queue("q").is_some());
+}
