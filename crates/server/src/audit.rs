@@ -14,6 +14,7 @@
 //! counted and not written. Without a file, the lines of before a restart are lost.
 
 pub(crate) mod description;
+mod refused_changes;
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
@@ -40,6 +41,7 @@ use crate::control::session::WORDS;
 use crate::error::ServerError;
 use crate::recent_lines::RecentLines;
 use description::{DELETE_ADDRESS, describe, has_generated_name, is_global, named};
+pub(crate) use refused_changes::RefusedChanges;
 
 /// Who requested a change.
 pub(crate) enum ChangeOrigin<'a> {

@@ -15,6 +15,7 @@ use gateway::frontend::{CloseMode, Connections, Peer, Protocol, TlsIdentity};
 use gateway::limited_counts::LimitedCounts;
 use gateway::refused_change::RefusedChange;
 
+use crate::audit::RefusedChanges;
 use crate::client_log::ClientLog;
 use crate::config::LimitsConfig;
 use crate::connection::{Connection, PendingClose};
@@ -82,7 +83,7 @@ pub(crate) struct ConnectionTable {
     /// Of all closed connections.
     pub closed_bytes: TransferredBytes,
     /// For the audit log, which takes them in each turn.
-    pub refused_changes: Vec<(SessionId, RefusedChange)>,
+    pub refused_changes: RefusedChanges,
 }
 
 /// Bytes of connections, before encryption.
@@ -428,10 +429,11 @@ impl Connections for ConnectionTable {
 
     fn change_refused(&mut self, session: SessionId, change: RefusedChange) {
         // The HTTP APIs report their own requests.
-        let is_client =
-            |connection: &mut Connection| connection.client.is_some() && !connection.is_local;
-        if self.of(session).is_some_and(is_client) {
-            self.refused_changes.push((session, change));
+        let client = self
+            .of(session)
+            .filter(|one| one.client.is_some() && !one.is_local);
+        if let Some(peer) = client.map(|connection| connection.peer) {
+            self.refused_changes.add(session, &peer, change, self.now);
         }
     }
 

@@ -256,7 +256,7 @@ impl FromIterator<PageFileSlot> for PageSlotSet {
 #[derive(Debug, Default)]
 pub(crate) struct PageAllocator {
     free: Vec<PageFileSlot>,
-    /// Freed by the owner, but still used by a checkpoint.
+    /// Freed by the owner, but still used by a checkpoint or a read.
     held: Vec<PageFileSlot>,
     next: u32,
     /// The pages of the kept checkpoints, older first.
@@ -268,6 +268,9 @@ pub(crate) struct PageAllocator {
     /// Pages that the log thread has not written yet, with the number of pending writes to the
     /// slot.
     unwritten: HashMap<PageFileSlot, (Arc<[u8]>, u32)>,
+    /// The slot of each read that is not answered yet. The owner would take its result for the next page
+    /// in that slot.
+    reading: Vec<PageFileSlot>,
 }
 
 impl PageAllocator {
@@ -316,8 +319,18 @@ impl PageAllocator {
         self.unwritten.get(&slot).map(|(bytes, _)| bytes)
     }
 
+    pub fn read_begun(&mut self, slot: PageFileSlot) {
+        self.reading.push(slot);
+    }
+
+    pub fn read_ended(&mut self, slot: PageFileSlot) {
+        if let Some(at) = self.reading.iter().position(|read| *read == slot) {
+            self.reading.swap_remove(at);
+        }
+    }
+
     pub fn free(&mut self, slot: PageFileSlot) {
-        if self.is_named(slot) {
+        if self.is_named(slot) || self.reading.contains(&slot) {
             self.held.push(slot)
         } else {
             self.free.push(slot)
@@ -410,6 +423,19 @@ mod tests {
             slots.checkpoint_done();
         }
         assert_eq!(slots.take(page(4)), a);
+    }
+
+    #[test]
+    fn a_slot_that_is_being_read_gets_no_other_page() {
+        let mut slots = PageAllocator::default();
+        let a = slots.take(page(1));
+        slots.read_begun(a);
+        slots.free(a);
+        slots.checkpoint_failed();
+        assert_ne!(slots.take(page(2)), a);
+        slots.read_ended(a);
+        slots.checkpoint_failed();
+        assert_eq!(slots.take(page(3)), a);
     }
 
     #[test]

@@ -357,6 +357,7 @@ impl Store {
 
     /// Reads a page; answered by [`Completion::PageLoaded`].
     pub fn load_page(&mut self, slot: PageFileSlot, tag: u64) {
+        self.pages.read_begun(slot);
         match self.pages.unwritten(slot) {
             Some(page) => {
                 let page = Ok(page.clone());
@@ -366,7 +367,7 @@ impl Store {
         }
     }
 
-    /// Frees a page; its slot is reused when no kept checkpoint lists it.
+    /// Frees a page; its slot is reused when no kept checkpoint lists it, and nobody reads it.
     pub fn free_page(&mut self, slot: PageFileSlot) {
         self.pages.free(slot);
     }
@@ -481,6 +482,7 @@ impl Store {
                     completions.push(Completion::Loaded { tag, records });
                 }
                 StoreEvent::PageLoaded { tag, slot, page } => {
+                    self.pages.read_ended(slot);
                     completions.push(Completion::PageLoaded { tag, slot, page });
                 }
                 StoreEvent::Found { tag, found } => {

@@ -113,7 +113,7 @@ impl Node {
         let is_routed = !targets.is_empty() || targets.found.is_duplicate();
         if must_arrive {
             if !is_routed {
-                return Err(Obstacle::NoRoute);
+                return Err(Obstacle::Topology);
             }
             self.accept_all(&envelope, &targets.destinations)?;
         }
@@ -146,7 +146,14 @@ impl Node {
             if let Destination::Queue(queue) = *destination
                 && self.refuses(queue, MessageTotals::default(), body_size)
             {
-                return Err(Obstacle::Full(queue));
+                let spec = self.visible.queue_by_id(queue).map(|queue| &queue.spec);
+                let bytes_max = spec.and_then(|spec| spec.effective_options().body_bytes_max);
+                return Err(
+                    match bytes_max.is_some_and(|max| max < u64::from(body_size)) {
+                        true => Obstacle::Topology,
+                        false => Obstacle::Full(queue),
+                    },
+                );
             }
         }
         Ok(())

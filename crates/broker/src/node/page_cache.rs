@@ -15,7 +15,8 @@ pub(super) const PAGES_CACHED_MAX: usize = 256;
 /// While pages are being loaded, this many times more stay in memory. A queue that needs a page and
 /// a record in the same step must not lose the page while it waits for the record.
 const LOADED_PAGES_FACTOR: usize = 4;
-/// The search for closed pages visits each queue, so it waits for this many new entries per queue.
+/// The search for closed pages visits each queue and each page, so it waits for this many new entries
+/// per queue, and for one per page.
 const ENTRIES_PER_QUEUE_MIN: usize = 16;
 
 #[derive(Debug)]
@@ -76,14 +77,20 @@ impl Node {
     }
 
     /// Passes the closed pages of the log shard to `write` if a quarter of the cache could be filled
-    /// with new ones. They need not be durable before the next checkpoint.
-    pub fn write_pages_if_due(&mut self, write: &mut dyn FnMut(Vec<u8>) -> PageSlot) {
+    /// with new ones. They need not be durable before the next checkpoint. Then returns the slots that
+    /// are no longer used, so that the page file does not grow with pages that live for a moment.
+    pub fn write_pages_if_due(
+        &mut self,
+        write: &mut dyn FnMut(Vec<u8>) -> PageSlot,
+    ) -> Vec<PageSlot> {
         let (cache, state) = (&mut self.page_cache, &mut self.shards[ShardId::LOG].state);
         let entries_min = cache.pages_max.saturating_mul(PAGE_ENTRIES) / 4;
-        let entries_min = entries_min.max(state.queue_count() * ENTRIES_PER_QUEUE_MIN);
-        if cache.new_entries >= entries_min && !self.disk_full {
-            cache.write(state, write);
+        let search_cost = state.queue_count() * ENTRIES_PER_QUEUE_MIN + state.spilled_count();
+        if cache.new_entries < entries_min.max(search_cost) || self.disk_full {
+            return Vec::new();
         }
+        cache.write(state, write);
+        state.take_freed()
     }
 
     /// The number of full pages of the log shard in memory.

@@ -5,7 +5,8 @@
 //! has room, or until the topology changes. Then they are tried in the order of their removal.
 //!
 //! Caveats: each needs some 130 bytes of memory. After a restart, such a message is delivered again by
-//! its queue instead. New dead letters can overtake it.
+//! its queue instead. New dead letters can overtake it. After a change of the topology, dead letters that
+//! still reach no queue are passed at [`RETRIED_MAX`] per second.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +26,8 @@ const RETRIED_MAX: usize = 1024;
 /// Why a dead letter cannot be delivered.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Obstacle {
-    /// It reaches no queue.
-    NoRoute,
+    /// It reaches no queue, or one whose limit is below its size.
+    Topology,
     Full(QueueId),
 }
 
@@ -207,7 +208,7 @@ impl Node {
                 continue;
             };
             let has_room = match *obstacle {
-                Obstacle::NoRoute => false,
+                Obstacle::Topology => false,
                 Obstacle::Full(target) => {
                     !self.refuses(target, MessageTotals::default(), letter.body_size)
                 }

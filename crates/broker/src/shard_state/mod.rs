@@ -75,7 +75,7 @@ pub struct ShardState {
     applied: Index,
     /// Never decreases.
     time: Millis,
-    /// Slots of pages without live messages, since the last checkpoint.
+    /// Slots of pages without live messages, since they were last taken.
     freed: Vec<PageSlot>,
     /// The owner and first position of each page in the page file.
     spilled: BTreeMap<PageSlot, (PageOwner, Position)>,

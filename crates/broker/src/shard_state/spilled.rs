@@ -85,6 +85,10 @@ impl ShardState {
         self.queues.len()
     }
 
+    pub fn spilled_count(&self) -> usize {
+        self.spilled.len()
+    }
+
     /// Spills every closed page. Returns the pages, so that they can be evicted later.
     pub fn spill(
         &mut self,

@@ -14,8 +14,10 @@ impl BrokerEngine {
         if is_wanted || store.needs_checkpoint(store::LogTime(now.0)) {
             self.checkpoint(now);
         } else {
-            self.node
-                .write_pages_if_due(&mut |page| from_store(store.write_page(&page)));
+            let write = &mut |page: Vec<u8>| from_store(store.write_page(&page));
+            for slot in self.node.write_pages_if_due(write) {
+                store.free_page(to_store(slot));
+            }
         }
     }
 

@@ -33,18 +33,12 @@ impl Reactor {
             self.audit.record_orphaned(messages, topology);
         }
         // A connection that was closed in this turn is still there.
-        for (session, change) in std::mem::take(&mut connections.refused_changes) {
+        for (session, refused) in connections.refused_changes.take() {
             if let Some(connection) = connections.of(session) {
                 let vhost = connection
                     .namespace
                     .map(|id| topology.namespace_name(id).to_owned());
-                let refused = AuditedAction {
-                    action: change.kind.name(),
-                    vhost,
-                    name: change.name,
-                    refused: Some(change.reason),
-                    ..AuditedAction::default()
-                };
+                let refused = AuditedAction { vhost, ..refused };
                 let origin = ChangeOrigin::Client(connection.peer.protocol, connection);
                 self.audit.write(refused, origin);
             }

@@ -261,6 +261,14 @@ fn changes_of_rocketmq_clients_have_an_author() {
         ]
     );
     assert_eq!(refused[0]["address"], change["address"]);
+    for _ in 0..300 {
+        ask_rocketmq(&mut socket, 17, &topic);
+    }
+    let recorded = shown(dir, "changes --name rates --limit 1000");
+    assert!(
+        recorded.as_array().unwrap().len() <= 200,
+        "a flood is left out"
+    );
     server.process.end();
 }
 
