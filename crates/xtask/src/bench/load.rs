@@ -17,6 +17,8 @@ use crate::peers::usage::UsageDelta;
 const GRACE_S: u64 = 60;
 /// A broker that builds or drains a backlog more slowly is given up.
 const BACKLOG_PER_SECOND_MIN: u64 = 4000;
+/// The lowest rate at which a broker is expected to declare queues and delete them again.
+const QUEUES_PER_SECOND_MIN: u64 = 20;
 /// The topic for Apache's classes and for `troika bench`.
 pub const TOPIC: &str = "BenchT8";
 
@@ -236,10 +238,11 @@ fn generate(
         | BenchSubject::Routing
         | BenchSubject::Instructions => ("amqp", running.ports.amqp(), "guest", "guest"),
     };
-    let grace_s = match pace {
-        GeneratorPace::FullSpeed | GeneratorPace::Rate(_) => GRACE_S,
-        GeneratorPace::Backlog(messages) => GRACE_S + messages / BACKLOG_PER_SECOND_MIN,
+    let backlog_s = match pace {
+        GeneratorPace::FullSpeed | GeneratorPace::Rate(_) => 0,
+        GeneratorPace::Backlog(messages) => messages / BACKLOG_PER_SECOND_MIN,
     };
+    let grace_s = GRACE_S + backlog_s + u64::from(shape.queues) / QUEUES_PER_SECOND_MIN;
     // The original broker may block on a slow disk; `timeout` ends the generator in any case.
     let mut command = Command::new("timeout");
     command
