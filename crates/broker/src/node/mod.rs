@@ -53,6 +53,7 @@ mod shard;
 mod spill;
 mod timers;
 mod undelivered;
+mod unsynced_records;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -236,6 +237,7 @@ impl Node {
     pub fn synced(&mut self, index: Index) {
         let shard = &mut self.shards[ShardId::LOG];
         shard.synced = shard.synced.max(index);
+        shard.unsynced.synced(index);
     }
 
     /// A requested page was loaded.

@@ -8,6 +8,7 @@ use super::deduplication::MessageKeys;
 use super::queues::no_queue;
 use super::routing::RepublishTargets;
 use super::shard::EntryDraft;
+use super::unsynced_records::EntryOrigin;
 use crate::bytes::Undecodable;
 use crate::command_batch::{Destination, Destinations, ForwardOptions, IndexSummary, MessageBatch};
 use crate::dispatch::{Removal, RemovalReason};
@@ -56,6 +57,11 @@ impl Republisher {
     /// Adds a fact to the next entry of the log.
     pub fn fact(&mut self, fact: Fact) {
         self.0[ShardId::LOG].facts.push(fact);
+    }
+
+    /// The size of the records for the next entry of the log.
+    pub(super) fn log_bytes(&self) -> usize {
+        self.0[ShardId::LOG].batch.records.len()
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -156,11 +162,14 @@ impl Node {
                 .iter()
                 .filter_map(Fact::topology)
                 .any(|change| change.durability() == Durability::Durable);
-            let must_sync = changes || batch.heads.iter().any(|head| shard.must_sync(head));
+            let must_sync = changes
+                || shard.unsynced.needs_sync_with(batch.records.len())
+                || batch.heads.iter().any(|head| shard.must_sync(head));
             let mut numbered = shard.number(&sources);
             numbered.extend(facts);
             let draft = EntryDraft {
                 batch,
+                origin: EntryOrigin::Republisher,
                 facts: numbered,
                 must_sync,
                 stored,
@@ -180,7 +189,7 @@ impl Node {
     ) {
         let mut needs_records = false;
         for _ in 0..DECISIONS_MAX {
-            if self.republisher.is_full() {
+            if !self.can_republish() {
                 break;
             }
             let Some(removal) = self.pending_removals.pop() else {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::incoming_keys::IncomingKeys;
 use super::spill::SpillProgress;
+use super::unsynced_records::{EntryOrigin, UnsyncedRecords};
 use crate::bytes::{ByteReader, Undecodable};
 use crate::command_batch::{Destination, MessageBatch, MessageHead};
 use crate::deduplication_key::KeyInQueue;
@@ -27,6 +28,7 @@ pub struct Shard {
     pub dispatch: Dispatch,
     /// All log entries up to this one are durable.
     pub synced: Index,
+    pub unsynced: UnsyncedRecords,
     pending: VecDeque<PendingEntry>,
     next: Index,
     /// The time of the last log entry; never decreases.
@@ -74,6 +76,7 @@ impl PendingEntry {
 #[derive(Debug, Default)]
 pub struct EntryDraft {
     pub batch: MessageBatch,
+    pub origin: EntryOrigin,
     pub facts: Vec<Fact>,
     pub must_sync: bool,
     /// Create a log entry even if it is empty.
@@ -122,6 +125,7 @@ impl Shard {
             state: ShardState::new(id),
             dispatch: Dispatch::new(id),
             synced: Index(0),
+            unsynced: UnsyncedRecords::default(),
             pending: VecDeque::new(),
             next: Index(1),
             time: Millis(0),
@@ -230,6 +234,7 @@ impl Shard {
         }
         let EntryDraft {
             batch,
+            origin,
             facts,
             must_sync,
             needs_entry,
@@ -245,6 +250,7 @@ impl Shard {
             self.next = index.next();
             let mut encoded = Vec::new();
             if self.has_log() {
+                self.unsynced.add(index, origin, batch.records.len());
                 facts
                     .iter()
                     .filter(|f| is_logged(f))

@@ -200,7 +200,7 @@ impl Node {
         while let Some((due, timer_position)) = self.timer_progress.ready.first_key_value()
             && due.at < before
             && self.timer_progress.fired < FIRED_MAX
-            && !self.republisher.is_full()
+            && self.can_republish()
         {
             let (due, timer_position) = (*due, *timer_position);
             let Some(bytes) = records.record(due.message()) else {

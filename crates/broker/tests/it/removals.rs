@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use broker::command_batch::Destination;
 use broker::id::{QueueId, SessionId};
+use broker::record::{Envelope, Language};
 use broker::topology::{DeadLetter, QueueOptions, QueueSpec};
 
-use super::test_node::{TestNode, queue};
+use super::test_node::{SyncMode, TestNode, queue};
 
 const SESSION: SessionId = SessionId(1);
 
@@ -50,4 +51,39 @@ fn queues_with_expired_messages_take_turns() {
     assert_eq!(targets.len(), QUEUES.len() * MESSAGES);
     let first_half: BTreeSet<_> = targets[..targets.len() / 2].iter().collect();
     assert_eq!(first_half.len(), QUEUES.len(), "some waited for others");
+}
+
+/// Dead letters and due messages are in memory until they are synced.
+#[test]
+fn a_stalled_disk_pauses_what_the_broker_publishes() {
+    const MESSAGES: usize = 200;
+    let body = "m".repeat(100_000);
+    for (is_delayed, is_persistent) in [(false, true), (false, false), (true, true)] {
+        let mut world = TestNode::new();
+        let queue = world.fill_queue(SESSION, expiring("q"), 0, "");
+        let mut envelope = Envelope::new(Language(1), "", "q", world.now);
+        envelope.persistent = is_persistent;
+        let destination = match is_delayed {
+            true => Destination::Timer(world.now.plus(60_000)),
+            false => Destination::Queue(queue),
+        };
+        for _ in 0..MESSAGES {
+            world.publish(SESSION, None, &envelope, &[destination], &body);
+        }
+        world.run();
+        let before = world.entries.len();
+        let republished = |world: &TestNode| -> usize {
+            let entries = world.entries[before..].iter();
+            entries.map(|entry| entry.heads.len()).sum()
+        };
+        world.durability = SyncMode::OnRequest;
+        world.tick(60_000);
+        let waiting = republished(&world);
+        assert!((1..MESSAGES / 8).contains(&waiting), "{waiting} wait");
+        let last = world.entries.last().expect("some were republished");
+        assert!(last.must_sync, "nothing would end the pause");
+        world.durability = SyncMode::Immediate;
+        world.run();
+        assert_eq!(republished(&world), MESSAGES);
+    }
 }

@@ -357,7 +357,8 @@ impl SimNode {
         length > 0
     }
 
-    /// Small limits, so that pages are often read back and large jobs run in slices.
+    /// Small limits, so that pages are often read back, large jobs run in slices, and dead letters wait
+    /// for syncs.
     fn set_node_limits(&mut self) {
         let pages_max = 4 + self.rng.below(4) as usize;
         let is_sliced = !self.generation.is_multiple_of(2);
@@ -365,6 +366,7 @@ impl SimNode {
         node.set_cached_pages_max(pages_max);
         if is_sliced {
             node.set_slice_limits(1, 64);
+            node.set_republished_bytes_max(256);
         }
     }
 
