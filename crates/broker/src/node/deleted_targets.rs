@@ -1,22 +1,32 @@
 //! Queues and addresses whose deletion is decided but not applied. Front ends still route messages
-//! to them.
+//! to them. The deletion of a queue is applied after its earlier dead letters are sent, because they need
+//! its options and its records.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::Node;
+use super::shard::Shard;
 use crate::command_batch::{Destination, Destinations};
-use crate::id::{AddressId, QueueId};
+use crate::dispatch::Removal;
+use crate::id::{AddressId, QueueId, ShardId};
+use crate::per_shard::PerShard;
+use crate::shard_state::Fact;
 use crate::topology::{BindingTarget, TopologyFact};
 
 #[derive(Debug, Default)]
 pub(super) struct DeletedTargets {
-    queues: BTreeSet<QueueId>,
+    /// Each with the serial number of the last removal before its deletion.
+    queues: BTreeMap<QueueId, u64>,
     addresses: BTreeSet<AddressId>,
 }
 
 impl DeletedTargets {
-    pub fn decided(&mut self, fact: &TopologyFact) {
+    pub fn decided(&mut self, fact: &TopologyFact, shards: &PerShard<Shard>) {
         match fact.removed_target() {
-            Some(BindingTarget::Queue(id)) => self.queues.insert(id),
+            Some(BindingTarget::Queue(id)) => {
+                let last_removal = shards[id.shard()].dispatch.last_removal();
+                self.queues.insert(id, last_removal).is_none()
+            }
             Some(BindingTarget::Address(id)) => self.addresses.insert(id),
             None => false,
         };
@@ -24,7 +34,7 @@ impl DeletedTargets {
 
     pub fn applied(&mut self, fact: &TopologyFact) {
         match fact.removed_target() {
-            Some(BindingTarget::Queue(id)) => self.queues.remove(&id),
+            Some(BindingTarget::Queue(id)) => self.queues.remove(&id).is_some(),
             Some(BindingTarget::Address(id)) => self.addresses.remove(&id),
             None => false,
         };
@@ -36,7 +46,7 @@ impl DeletedTargets {
             return;
         }
         let is_removed = |destination: &Destination| match destination {
-            Destination::Queue(id) => self.queues.contains(id),
+            Destination::Queue(id) => self.queues.contains_key(id),
             Destination::Partition(id) => self.addresses.contains(&id.address),
             Destination::Timer(_) => false,
         };
@@ -47,5 +57,36 @@ impl DeletedTargets {
                 .filter(|one| !is_removed(one));
             *destinations = Destinations::Many(rest.copied().collect());
         }
+    }
+}
+
+impl Node {
+    /// Whether the next entry of the log deletes a queue whose earlier removals are not decided.
+    pub(super) fn is_deletion_held(&self) -> bool {
+        let deleted = &self.deleted_targets.queues;
+        if deleted.is_empty() {
+            return false;
+        }
+        let entry = self.shards[ShardId::LOG].first_durable();
+        let facts = entry.into_iter().flat_map(|entry| &entry.facts);
+        let queue_of = |fact: &Fact| match fact.topology()?.removed_target()? {
+            BindingTarget::Queue(id) => Some((id, *deleted.get(&id)?)),
+            BindingTarget::Address(_) => None,
+        };
+        let queues: BTreeMap<QueueId, u64> = facts.filter_map(queue_of).collect();
+        // Dead letters that no target accepts are deleted with their queue.
+        let is_earlier = |removal: &Removal| {
+            let dispatch = &self.shards[removal.queue.shard()].dispatch;
+            let last = queues.get(&removal.queue);
+            last.is_some_and(|last| removal.serial <= *last) && !dispatch.is_undelivered(removal)
+        };
+        !queues.is_empty() && self.pending_removals.iter().any(is_earlier)
+    }
+
+    /// Whether the removals for which a deletion was held are decided.
+    pub(super) fn is_deletion_released(&self) -> bool {
+        !self.deleted_targets.queues.is_empty()
+            && self.shards[ShardId::LOG].first_durable().is_some()
+            && !self.is_deletion_held()
     }
 }

@@ -73,7 +73,7 @@ impl Node {
         records: &dyn Records,
         effects: &mut Effects,
     ) {
-        while self.can_republish()
+        while !self.republisher.is_full()
             && let Some(mut copy) = self.history_copies.0.pop_front()
         {
             let target = self.visible.binding(copy.binding);
@@ -98,7 +98,7 @@ impl Node {
         effects: &mut Effects,
     ) -> bool {
         let Some(target) = target else { return true };
-        while self.can_republish() {
+        while !self.republisher.is_full() {
             match self.next_of_history(copy, now, effects) {
                 HistoryStep::Done => return true,
                 HistoryStep::Loading => return false,

@@ -298,8 +298,11 @@ impl Node {
     /// Applies durable log entries, fires delayed messages and delivers messages. Call it after
     /// each of the other methods. While [`Node::has_work`], call [`Node::handle`] again.
     pub fn advance(&mut self, now: Millis, records: &dyn Records, effects: &mut Effects) {
+        self.take_removals();
         for shard in ShardId::ALL {
-            while let Some(pending) = self.shards[shard].next_to_apply() {
+            while (shard != ShardId::LOG || !self.is_deletion_held())
+                && let Some(pending) = self.shards[shard].next_to_apply()
+            {
                 self.apply(pending, shard, now, effects);
             }
         }
@@ -309,16 +312,21 @@ impl Node {
         self.trim(now);
         for shard in self.shards.values_mut() {
             shard.dispatch.advance(&shard.state, now, records, effects);
-            let wanted = shard.dispatch.take_removals();
-            self.pending_removals.extend(wanted);
         }
+        self.take_removals();
+        self.copy_histories(now, records, effects);
         self.retry_undelivered(now);
         self.process_removals(now, records, effects);
         self.process_refused(now, records);
-        self.copy_histories(now, records, effects);
         self.fire(now, records, effects);
         self.release_spilled(now, effects);
         self.page_cache.evict(&mut self.shards[ShardId::LOG].state);
+    }
+
+    fn take_removals(&mut self) {
+        for shard in self.shards.values_mut() {
+            self.pending_removals.extend(shard.dispatch.take_removals());
+        }
     }
 
     fn apply(
@@ -379,6 +387,7 @@ impl Node {
             || !self.republisher.is_empty()
             || !self.refused.is_empty()
             || self.pending_barriers.is_ready(&self.shards)
+            || self.is_deletion_released()
     }
 
     /// Whether messages that were removed from their queues have not reached their targets yet.

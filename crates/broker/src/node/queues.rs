@@ -34,7 +34,7 @@ impl Node {
             self.note_orphaned(*id);
         }
         self.planned.apply(fact);
-        self.deleted_targets.decided(fact);
+        self.deleted_targets.decided(fact, &self.shards);
         if let TopologyFact::NamespaceClosed { id } = fact {
             self.empty_namespace(*id);
         }

@@ -302,14 +302,15 @@ impl Shard {
     }
 
     /// The next log entry, if it and all entries before it are as durable as they must be.
-    pub fn next_to_apply(&mut self) -> Option<PendingEntry> {
+    pub fn first_durable(&self) -> Option<&PendingEntry> {
         let first = self.pending.front()?;
         let waits = first.must_sync && first.index.is_some_and(|index| index > self.synced);
-        if waits {
-            None
-        } else {
-            self.pending.pop_front()
-        }
+        (!waits).then_some(first)
+    }
+
+    pub fn next_to_apply(&mut self) -> Option<PendingEntry> {
+        self.first_durable()?;
+        self.pending.pop_front()
     }
 
     pub fn has_pending(&self) -> bool {

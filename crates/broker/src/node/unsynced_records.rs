@@ -75,7 +75,7 @@ impl Node {
         self.shards[ShardId::LOG].unsynced.republished_bytes_max = bytes_max.max(1);
     }
 
-    /// Whether another stored message may be published again in this step.
+    /// Whether another removed or due message may be published in this step.
     pub(super) fn can_republish(&self) -> bool {
         let unsynced = &self.shards[ShardId::LOG].unsynced;
         !self.republisher.is_full() && !unsynced.is_at_limit_with(self.republisher.log_bytes())

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use broker::command_batch::Destination;
-use broker::id::{QueueId, SessionId};
+use broker::command_batch::{AckMode, Command, DeliveryOutcome, Destination, Positions};
+use broker::id::{ConsumerId, Durability, NamespaceId, Position, QueueId, SessionId};
 use broker::record::{Envelope, Language};
-use broker::topology::{DeadLetter, QueueOptions, QueueSpec};
+use broker::topology::{DeadLetter, QueueOptions, QueueSpec, TopologyChange};
 
 use super::test_node::{SyncMode, TestNode, queue};
 
@@ -85,5 +85,39 @@ fn a_stalled_disk_pauses_what_the_broker_publishes() {
         world.durability = SyncMode::Immediate;
         world.run();
         assert_eq!(republished(&world), MESSAGES);
+    }
+}
+
+/// More than may wait for a sync.
+#[test]
+fn messages_that_are_rejected_before_their_queue_is_deleted_are_dead_lettered() {
+    const MESSAGES: usize = 100;
+    let body = "m".repeat(100_000);
+    for durability in [Durability::Durable, Durability::Volatile] {
+        let mut world = TestNode::new();
+        let spec = QueueSpec {
+            options: expiring("q").options,
+            ..QueueSpec::new("q", durability)
+        };
+        let queue = world.fill_queue(SESSION, spec, MESSAGES, &body);
+        world.attach(SESSION, ConsumerId(1), queue, AckMode::Manual);
+        world.run();
+        let before = world.entries.len();
+        world.ask(SESSION, |_| Command::Settle {
+            queue,
+            positions: Positions::Many((0..MESSAGES as u64).map(Position).collect()),
+            outcome: DeliveryOutcome::Reject {
+                fallback: None,
+                cause: None,
+            },
+        });
+        let change = TopologyChange::DeleteQueue { name: "q".into() };
+        let deleted = world.done(SESSION, |token| {
+            Command::change(token, NamespaceId::DEFAULT, change)
+        });
+        assert!(matches!(deleted, Some(Ok(_))), "{deleted:?}");
+        let entries = world.entries[before..].iter();
+        let dead_letters: usize = entries.map(|entry| entry.heads.len()).sum();
+        assert_eq!(dead_letters, MESSAGES, "{durability:?}");
     }
 }
