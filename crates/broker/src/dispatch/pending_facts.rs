@@ -155,6 +155,12 @@ impl PendingFacts {
         self.unread_removals.iter().map(|unread| unread.slot)
     }
 
+    /// The queue and the serial number of each removal that waits for a page.
+    pub fn unread_removals(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
+        let unread = self.unread_removals.iter();
+        unread.map(|unread| (unread.queue, unread.serial))
+    }
+
     /// A page was loaded, or no longer exists.
     pub fn page_loaded(&mut self, slot: PageSlot, shard_state: &ShardState) {
         for unread in self

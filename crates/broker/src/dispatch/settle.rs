@@ -322,6 +322,11 @@ impl Dispatch {
         self.pending_facts.is_undecided_up_to(serial)
     }
 
+    /// The queue and the serial number of each removal that waits for a page.
+    pub fn unread_removals(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
+        self.pending_facts.unread_removals()
+    }
+
     /// The target of a removed message is decided.
     pub fn removal_decided(&mut self, removal: &Removal) {
         self.pending_facts.decided(removal.serial);

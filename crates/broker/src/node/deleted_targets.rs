@@ -1,13 +1,14 @@
 //! Queues and addresses whose deletion is decided but not applied. Front ends still route messages
 //! to them. The deletion of a queue is applied after its earlier dead letters are sent, because they need
 //! its options and its records.
+//!
+//! Caveat: these dead letters follow the deletion in the log, so a crash between the two loses them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use super::shard::Shard;
 use crate::command_batch::{Destination, Destinations};
-use crate::dispatch::Removal;
 use crate::id::{AddressId, QueueId, ShardId};
 use crate::per_shard::PerShard;
 use crate::shard_state::Fact;
@@ -63,30 +64,48 @@ impl DeletedTargets {
 impl Node {
     /// Whether the next entry of the log deletes a queue whose earlier removals are not decided.
     pub(super) fn is_deletion_held(&self) -> bool {
-        let deleted = &self.deleted_targets.queues;
-        if deleted.is_empty() {
+        let queues = self.next_deleted_queues();
+        if queues.is_empty() {
             return false;
         }
-        let entry = self.shards[ShardId::LOG].first_durable();
-        let facts = entry.into_iter().flat_map(|entry| &entry.facts);
-        let queue_of = |fact: &Fact| match fact.topology()?.removed_target()? {
-            BindingTarget::Queue(id) => Some((id, *deleted.get(&id)?)),
-            BindingTarget::Address(_) => None,
-        };
-        let queues: BTreeMap<QueueId, u64> = facts.filter_map(queue_of).collect();
         // Dead letters that no target accepts are deleted with their queue.
-        let is_earlier = |removal: &Removal| {
+        let pending = self.pending_removals.iter().filter(|removal| {
             let dispatch = &self.shards[removal.queue.shard()].dispatch;
-            let last = queues.get(&removal.queue);
-            last.is_some_and(|last| removal.serial <= *last) && !dispatch.is_undelivered(removal)
-        };
-        !queues.is_empty() && self.pending_removals.iter().any(is_earlier)
+            queues.contains_key(&removal.queue) && !dispatch.is_undelivered(removal)
+        });
+        let shards = self.shards.values();
+        pending
+            .map(|removal| (removal.queue, removal.serial))
+            .chain(shards.flat_map(|shard| shard.dispatch.unread_removals()))
+            .any(|(queue, serial)| queues.get(&queue).is_some_and(|last| serial <= *last))
     }
 
     /// Whether the removals for which a deletion was held are decided.
     pub(super) fn is_deletion_released(&self) -> bool {
-        !self.deleted_targets.queues.is_empty()
-            && self.shards[ShardId::LOG].first_durable().is_some()
-            && !self.is_deletion_held()
+        !self.next_deleted_queues().is_empty() && !self.is_deletion_held()
+    }
+
+    /// All later log entries wait for a held deletion, so its removals do not wait for other queues.
+    pub(super) fn prefer_held_removals(&mut self) {
+        let queues = self.next_deleted_queues();
+        if !queues.is_empty() {
+            self.pending_removals
+                .prefer(|removal| queues.contains_key(&removal.queue));
+        }
+    }
+
+    /// The queues that the next entry of the log deletes, each with its last earlier removal.
+    fn next_deleted_queues(&self) -> BTreeMap<QueueId, u64> {
+        let deleted = &self.deleted_targets.queues;
+        if deleted.is_empty() {
+            return BTreeMap::new();
+        }
+        let queue_of = |fact: &Fact| match fact.topology()?.removed_target()? {
+            BindingTarget::Queue(id) => Some((id, *deleted.get(&id)?)),
+            BindingTarget::Address(_) => None,
+        };
+        let entry = self.shards[ShardId::LOG].first_durable();
+        let facts = entry.into_iter().flat_map(|entry| &entry.facts);
+        facts.filter_map(queue_of).collect()
     }
 }

@@ -316,6 +316,7 @@ impl Node {
         self.take_removals();
         self.copy_histories(now, records, effects);
         self.retry_undelivered(now);
+        self.prefer_held_removals();
         self.process_removals(now, records, effects);
         self.process_refused(now, records);
         self.fire(now, records, effects);
@@ -387,6 +388,7 @@ impl Node {
             || !self.republisher.is_empty()
             || !self.refused.is_empty()
             || self.pending_barriers.is_ready(&self.shards)
+            || self.pending_removals.needs_step
             || self.is_deletion_released()
     }
 

@@ -19,6 +19,8 @@ pub(super) struct PendingRemovals {
     /// This many of the first removals were considered for reading ahead.
     ahead: usize,
     ahead_bytes: u32,
+    /// The last step has made as many decisions as it may.
+    pub needs_step: bool,
 }
 
 impl PendingRemovals {
@@ -59,6 +61,15 @@ impl PendingRemovals {
         }
         (self.ahead, self.ahead_bytes) = (0, 0);
         taken
+    }
+
+    /// Moves some removals to the front, in their order, unless one of them is there.
+    pub fn prefer(&mut self, is_preferred: impl Fn(&Removal) -> bool) {
+        if self.removals.iter().position(&is_preferred) > Some(0) {
+            for removal in self.take(is_preferred).into_iter().rev() {
+                self.removals.push_front(removal);
+            }
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Removal> {

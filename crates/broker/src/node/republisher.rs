@@ -188,10 +188,9 @@ impl Node {
         effects: &mut Effects,
     ) {
         let mut needs_records = false;
-        for _ in 0..DECISIONS_MAX {
-            if !self.can_republish() {
-                break;
-            }
+        let mut decisions = 0;
+        while decisions < DECISIONS_MAX && self.can_republish() {
+            decisions += 1;
             let Some(removal) = self.pending_removals.pop() else {
                 break;
             };
@@ -222,6 +221,7 @@ impl Node {
                 self.removal_decided(&removal, removal.reason.reason());
             }
         }
+        self.pending_removals.needs_step = decisions == DECISIONS_MAX;
         if needs_records {
             self.load_removed_records(now, records, effects);
         }

@@ -88,36 +88,77 @@ fn a_stalled_disk_pauses_what_the_broker_publishes() {
     }
 }
 
-/// More than may wait for a sync.
+/// Declares a queue whose messages are all delivered and not settled.
+fn fill_and_deliver(world: &mut TestNode, spec: QueueSpec, messages: usize, body: &str) -> QueueId {
+    let queue = world.fill_queue(SESSION, spec, messages, body);
+    world.attach(SESSION, ConsumerId(queue.0), queue, AckMode::Manual);
+    world.run();
+    queue
+}
+
+fn reject(world: &mut TestNode, queue: QueueId, messages: usize) {
+    world.ask(SESSION, |_| Command::Settle {
+        queue,
+        positions: Positions::Many((0..messages as u64).map(Position).collect()),
+        outcome: DeliveryOutcome::Reject {
+            fallback: None,
+            cause: None,
+        },
+    });
+}
+
+/// Deletes the queue `q`, and returns how many messages were logged until the answer.
+fn delete_and_count(world: &mut TestNode) -> usize {
+    let before = world.entries.len();
+    let change = TopologyChange::DeleteQueue { name: "q".into() };
+    let deleted = world.done(SESSION, |token| {
+        Command::change(token, NamespaceId::DEFAULT, change)
+    });
+    assert!(matches!(deleted, Some(Ok(_))), "{deleted:?}");
+    let entries = world.entries[before..].iter();
+    entries.map(|entry| entry.heads.len()).sum()
+}
+
+/// More bytes than may wait for a sync.
 #[test]
 fn messages_that_are_rejected_before_their_queue_is_deleted_are_dead_lettered() {
-    const MESSAGES: usize = 100;
-    let body = "m".repeat(100_000);
     for durability in [Durability::Durable, Durability::Volatile] {
         let mut world = TestNode::new();
         let spec = QueueSpec {
             options: expiring("q").options,
             ..QueueSpec::new("q", durability)
         };
-        let queue = world.fill_queue(SESSION, spec, MESSAGES, &body);
-        world.attach(SESSION, ConsumerId(1), queue, AckMode::Manual);
-        world.run();
-        let before = world.entries.len();
-        world.ask(SESSION, |_| Command::Settle {
-            queue,
-            positions: Positions::Many((0..MESSAGES as u64).map(Position).collect()),
-            outcome: DeliveryOutcome::Reject {
-                fallback: None,
-                cause: None,
-            },
-        });
-        let change = TopologyChange::DeleteQueue { name: "q".into() };
-        let deleted = world.done(SESSION, |token| {
-            Command::change(token, NamespaceId::DEFAULT, change)
-        });
-        assert!(matches!(deleted, Some(Ok(_))), "{deleted:?}");
-        let entries = world.entries[before..].iter();
-        let dead_letters: usize = entries.map(|entry| entry.heads.len()).sum();
-        assert_eq!(dead_letters, MESSAGES, "{durability:?}");
+        let queue = fill_and_deliver(&mut world, spec, 100, &"m".repeat(100_000));
+        reject(&mut world, queue, 100);
+        assert_eq!(delete_and_count(&mut world), 100, "{durability:?}");
     }
+}
+
+#[test]
+fn a_deletion_waits_for_the_pages_of_rejected_messages() {
+    let mut world = TestNode::new();
+    world.node.set_cached_pages_max(1);
+    let queue = fill_and_deliver(&mut world, expiring("q"), 20_000, "m");
+    world.checkpoint();
+    world.publish_many(SESSION, queue, 1, "m");
+    let loads = world.loads;
+    reject(&mut world, queue, 10);
+    assert_eq!(delete_and_count(&mut world), 10);
+    assert!(world.loads > loads, "the page was in memory");
+}
+
+#[test]
+fn a_deletion_does_not_wait_for_the_dead_letters_of_other_queues() {
+    let mut world = TestNode::new();
+    let other = fill_and_deliver(&mut world, expiring("other"), 100, &"m".repeat(100_000));
+    let queue = fill_and_deliver(&mut world, expiring("q"), 1, "m");
+    reject(&mut world, other, 100);
+    reject(&mut world, queue, 1);
+    let before = world.entries.len();
+    assert_eq!(delete_and_count(&mut world), 101);
+    let target = world.queue("dead-q");
+    let entries = world.entries[before..].iter();
+    let mut heads = entries.flat_map(|entry| entry.heads.iter());
+    let at = heads.position(|head| head.destinations.as_slice() == [Destination::Queue(target)]);
+    assert!(at.is_some_and(|at| at < 50), "{at:?}");
 }
