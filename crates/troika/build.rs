@@ -12,7 +12,8 @@ fn main() -> Result<(), String> {
     println!("cargo::rerun-if-changed={LIST}");
     let variable = |name| env::var(name).unwrap_or_default();
     let linker = variable("CARGO_ENCODED_RUSTFLAGS") + &variable("RUSTC_LINKER");
-    let is_wanted = variable("PROFILE") == "release" && variable("CARGO_CFG_TARGET_OS") == "linux";
+    // The static binary is linked by zig, which was not tried with a script.
+    let is_wanted = variable("PROFILE") == "release" && variable("TARGET").ends_with("linux-gnu");
     if !is_wanted || OTHER_LINKERS.iter().any(|name| linker.contains(name)) {
         return Ok(());
     }
