@@ -80,6 +80,24 @@ def dead_letter(s):
     s.ok("death counts over a retry loop")
 
 
+def dead_letters_of_a_deleted_queue(s):
+    connection = s.open()
+    channel = connection.channel()
+    dead = channel.queue_declare("", exclusive=True).method.queue
+    arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
+    for durable in (True, False):
+        work = channel.queue_declare(s.name("last"), durable, exclusive=not durable, arguments=arguments).method.queue
+        for _ in range(100):
+            channel.basic_publish("", work, bytes(100_000), pika.BasicProperties(delivery_mode=2))
+        tags = [s.get(channel, work)[0].delivery_tag for _ in range(100)]
+        channel.basic_nack(tags[-1], multiple=True, requeue=False)
+        channel.queue_delete(work)
+        s.until("all dead letters", 30, lambda: s.ready(channel, dead) == 100)
+        channel.queue_purge(dead)
+    connection.close()
+    s.ok("rejected just before the queue is deleted")
+
+
 def queue_expiry(s):
     connection = s.open()
     channel = connection.channel()
@@ -92,4 +110,4 @@ def queue_expiry(s):
     s.ok("queue expiry")
 
 
-run(ttl, dead_letter, queue_expiry)
+run(ttl, dead_letter, dead_letters_of_a_deleted_queue, queue_expiry)
