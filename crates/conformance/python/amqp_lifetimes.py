@@ -86,7 +86,8 @@ def dead_letters_of_a_deleted_queue(s):
     dead = channel.queue_declare("", exclusive=True).method.queue
     arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
     for durable in (True, False):
-        work = channel.queue_declare(s.name("last"), durable, exclusive=not durable, arguments=arguments).method.queue
+        work = s.name("last")
+        channel.queue_declare(work, durable=durable, exclusive=not durable, arguments=arguments)
         for _ in range(100):
             channel.basic_publish("", work, bytes(100_000), pika.BasicProperties(delivery_mode=2))
         tags = [s.get(channel, work)[0].delivery_tag for _ in range(100)]
