@@ -38,8 +38,8 @@ use broker::record::Record;
 use broker::topology::Topology;
 use gateway::event_loop::Engine;
 use store::{
-    AppendDurability, Completion, Disk, EntryClass, LogEntryBuilder, LogShard, NodeId, RecordId,
-    RecoveredStore, Store, StoreOptions, Term,
+    AppendDurability, Completion, Disk, EntryClass, LoadedRecord, LogEntryBuilder, LogShard,
+    NodeId, RecordId, RecoveredStore, Store, StoreOptions, Term,
 };
 
 pub(crate) use repair::rebuild as rebuild_pages;
@@ -86,7 +86,7 @@ pub(crate) struct StoredRecords {
     volatile: VolatileRecords,
     /// Records that were read back. They stay until the node had one step to use them, whatever the
     /// budgets of the caches.
-    loaded: HashMap<MessageRef, Arc<[u8]>>,
+    loaded: HashMap<MessageRef, LoadedRecord>,
 }
 
 impl Records for StoredRecords {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use crate::error::{LoadError, StoreError};
 use crate::ids::{LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId};
-use crate::log_thread::{LoadedRecords, StoreWaker};
+use crate::loaded_record::LoadedRecords;
+use crate::log_thread::StoreWaker;
 use crate::replay::LogReplay;
 
 #[derive(Clone)]

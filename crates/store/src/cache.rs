@@ -1,10 +1,10 @@
 //! Two caches of records, each with its own budget in bytes: the newest log entries, for consumers
 //! that keep up, and records read from disk, for those that lag behind.
 
-use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::ids::{LogIndex, LogShard, RecordId};
+use crate::loaded_record::LoadedRecord;
 use crate::log_entry::LogEntry;
 
 /// The newest entries of every shard, contiguous per shard.
@@ -91,47 +91,73 @@ impl TailCache {
     }
 }
 
-/// Overhead of a cached record: map entry, queue entry, reference counts.
-const RECORD_OVERHEAD_BYTES: usize = 80;
+/// Overhead of a cached run: map entry, queue entry, reference counts, allocations.
+const RUN_OVERHEAD_BYTES: usize = 144;
 
-/// Records that were read from disk; the oldest is evicted first.
+/// Records that were read from disk; the oldest are evicted first.
 pub(crate) struct ReadCache {
-    records: HashMap<RecordId, Arc<[u8]>>,
+    /// By the id of their first record. They do not overlap.
+    runs: BTreeMap<RecordId, RecordRun>,
     order: VecDeque<RecordId>,
     bytes: usize,
     bytes_max: usize,
 }
 
+/// Records with consecutive ids in one buffer; at least one.
+struct RecordRun(Vec<LoadedRecord>);
+
+impl RecordRun {
+    /// The whole buffer counts, even if the run has only some of its records.
+    fn memory_bytes(&self) -> usize {
+        self.0[0].buffer_bytes() + size_of_val(self.0.as_slice()) + RUN_OVERHEAD_BYTES
+    }
+}
+
 impl ReadCache {
     pub fn new(bytes_max: usize) -> ReadCache {
         ReadCache {
-            records: HashMap::new(),
+            runs: BTreeMap::new(),
             order: VecDeque::new(),
             bytes: 0,
             bytes_max,
         }
     }
 
-    pub fn insert(&mut self, id: RecordId, record: Arc<[u8]>) {
-        let bytes = record.len() + RECORD_OVERHEAD_BYTES;
-        if bytes > self.bytes_max || self.records.contains_key(&id) {
-            return;
-        }
-        self.records.insert(id, record);
-        self.order.push_back(id);
-        self.bytes += bytes;
-        while self.bytes > self.bytes_max {
-            let Some(oldest) = self.order.pop_front() else {
-                break;
-            };
-            if let Some(gone) = self.records.remove(&oldest) {
-                self.bytes -= gone.len() + RECORD_OVERHEAD_BYTES;
-            }
+    /// Adds the records of a load, except those that are cached.
+    pub fn insert<'r>(&mut self, records: impl Iterator<Item = (RecordId, &'r LoadedRecord)>) {
+        let mut new: Vec<_> = records
+            .filter(|(id, _)| self.record(*id).is_none())
+            .collect();
+        new.sort_by_key(|(id, _)| *id);
+        new.dedup_by_key(|(id, _)| *id);
+        let runs = new.chunk_by(|(id, record), (next_id, next)| {
+            id.number() + 1 == next_id.number() && record.shares_buffer_with(next)
+        });
+        for run in runs {
+            let records = run.iter().map(|(_, record)| (*record).clone());
+            self.insert_run(run[0].0, RecordRun(records.collect()));
         }
     }
 
-    pub fn record(&self, id: RecordId) -> Option<&Arc<[u8]>> {
-        self.records.get(&id)
+    fn insert_run(&mut self, first: RecordId, run: RecordRun) {
+        if run.memory_bytes() > self.bytes_max {
+            return;
+        }
+        self.bytes += run.memory_bytes();
+        self.runs.insert(first, run);
+        self.order.push_back(first);
+        while self.bytes > self.bytes_max
+            && let Some(oldest) = self.order.pop_front()
+            && let Some(gone) = self.runs.remove(&oldest)
+        {
+            self.bytes -= gone.memory_bytes();
+        }
+    }
+
+    pub fn record(&self, id: RecordId) -> Option<&LoadedRecord> {
+        let (first, run) = self.runs.range(..=id).next_back()?;
+        run.0
+            .get(usize::try_from(id.number() - first.number()).ok()?)
     }
 
     pub fn bytes(&self) -> usize {
@@ -141,6 +167,8 @@ impl ReadCache {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
     use crate::ids::{LogTime, RecordSlot, Term};
     use crate::log_entry::LogEntryBuilder;
@@ -181,16 +209,44 @@ mod tests {
         assert_eq!(held(&tail), [18]);
     }
 
+    fn id(index: u64, slot: u16) -> RecordId {
+        RecordId::new(
+            LogShard::new(0),
+            LogIndex::new(index),
+            RecordSlot::new(slot),
+        )
+    }
+
     #[test]
     fn the_read_cache_forgets_the_oldest() {
-        let mut cache = ReadCache::new(3 * (100 + RECORD_OVERHEAD_BYTES));
-        let id = |n| RecordId::new(LogShard::new(0), LogIndex::new(n), RecordSlot::new(0));
+        let each = 100 + size_of::<LoadedRecord>() + RUN_OVERHEAD_BYTES;
+        let mut cache = ReadCache::new(3 * each);
         for n in 0..5 {
-            cache.insert(id(n), Arc::from(vec![n as u8; 100]));
-            cache.insert(id(n), Arc::from(vec![n as u8; 100]));
+            let record = LoadedRecord::from(&[n as u8; 100][..]);
+            cache.insert([(id(n, 0), &record), (id(n, 0), &record)].into_iter());
+            cache.insert([(id(n, 0), &record)].into_iter());
         }
-        let held: Vec<_> = (0..5).filter(|n| cache.record(id(*n)).is_some()).collect();
-        assert_eq!(held, [2, 3, 4]);
-        assert_eq!(cache.bytes(), 3 * (100 + RECORD_OVERHEAD_BYTES));
+        let held = (0..5).filter(|n| cache.record(id(*n, 0)).is_some());
+        assert_eq!(held.collect::<Vec<_>>(), [2, 3, 4]);
+        assert_eq!(cache.bytes(), 3 * each);
+    }
+
+    #[test]
+    fn loads_that_overlap_are_cached_completely_and_count_their_whole_buffers() {
+        let mut cache = ReadCache::new(1 << 20);
+        let mut load = |slots: std::ops::Range<u16>| {
+            let buffer = Arc::new((0..=255).collect::<Vec<u8>>());
+            let record = |at| LoadedRecord::new(buffer.clone(), at..at + 1);
+            let records: Vec<_> = slots.clone().map(|slot| record(slot.into())).collect();
+            cache.insert(slots.map(|slot| id(1, slot)).zip(&records));
+        };
+        load(4..6);
+        load(1..9);
+        let held: Vec<_> = (0..12)
+            .filter_map(|slot| Some((slot, cache.record(id(1, slot))?[0])))
+            .collect();
+        assert_eq!(held, (1..9).map(|n| (n, n as u8)).collect::<Vec<_>>());
+        assert!(cache.record(id(2, 0)).is_none());
+        assert!(cache.bytes() > 2 * 256);
     }
 }

@@ -1,6 +1,6 @@
 //! Reads a segment through a moving buffer and finds log entries in it.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
 use crate::disk::DiskFile;
@@ -11,6 +11,9 @@ use crate::format::{
 use crate::ids::{NodeId, SegmentKey};
 use crate::log_entry::{LOG_ENTRY_MESSAGES_MAX, verify};
 
+/// To copy this much twice costs more than a system call.
+const DIRECT_READ_BYTES_MIN: usize = 8 << 10;
+
 /// A buffered part of a file.
 pub(crate) struct FileWindow {
     file: Arc<dyn DiskFile>,
@@ -19,6 +22,7 @@ pub(crate) struct FileWindow {
     filled: usize,
     start: u64,
     chunk_bytes: usize,
+    chunk_bytes_max: usize,
     /// Bytes read from the file so far.
     pub read_bytes: u64,
 }
@@ -26,21 +30,30 @@ pub(crate) struct FileWindow {
 impl FileWindow {
     /// Reads at least `chunk_bytes` at a time.
     pub fn new(file: Arc<dyn DiskFile>, name: String, chunk_bytes: usize) -> FileWindow {
+        FileWindow::growing(file, name, chunk_bytes..=chunk_bytes)
+    }
+
+    /// Reads the least of `chunk_bytes` first, then twice as much each time.
+    pub fn growing(
+        file: Arc<dyn DiskFile>,
+        name: String,
+        chunk_bytes: RangeInclusive<usize>,
+    ) -> FileWindow {
         FileWindow {
             file,
             name,
             buffer: Vec::new(),
             filled: 0,
             start: 0,
-            chunk_bytes,
+            chunk_bytes: *chunk_bytes.start(),
+            chunk_bytes_max: *chunk_bytes.end(),
             read_bytes: 0,
         }
     }
 
     /// `None` if the file ends before.
     pub fn bytes(&mut self, offset: u64, count: usize) -> Result<Option<&[u8]>, StoreError> {
-        let held = self.start..self.start + self.filled as u64;
-        if offset < held.start || offset + count as u64 > held.end {
+        if !self.holds(offset, count) {
             let length = self
                 .file
                 .len()
@@ -57,9 +70,29 @@ impl FileWindow {
             self.filled = read.map_err(StoreError::io(&self.name, "read"))?;
             self.read_bytes += self.filled as u64;
             self.start = offset;
+            self.chunk_bytes = self.chunk_bytes_max.min(self.chunk_bytes * 2);
         }
         let from = (offset - self.start) as usize;
         Ok(self.buffer[..self.filled].get(from..from + count))
+    }
+
+    /// These bytes in a buffer of their own; fewer if the file ends before. Many bytes are read
+    /// directly into it, and the window stays where it is.
+    pub fn copy(&mut self, offset: u64, count: usize) -> Result<Vec<u8>, StoreError> {
+        if (count < DIRECT_READ_BYTES_MIN || self.holds(offset, count))
+            && let Some(bytes) = self.bytes(offset, count)?
+        {
+            return Ok(bytes.to_vec());
+        }
+        let mut bytes = vec![0; count];
+        let read = self.file.read_at(&mut bytes, offset);
+        bytes.truncate(read.map_err(StoreError::io(&self.name, "read"))?);
+        self.read_bytes += bytes.len() as u64;
+        Ok(bytes)
+    }
+
+    fn holds(&self, offset: u64, count: usize) -> bool {
+        offset >= self.start && offset + count as u64 <= self.start + self.filled as u64
     }
 }
 

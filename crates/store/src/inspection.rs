@@ -12,6 +12,7 @@ use crate::checkpoint_files::{node_id, segment_files};
 use crate::disk::Disk;
 use crate::error::{LoadError, StoreError};
 use crate::ids::{LogIndex, LogShard, NodeId, PageFileSlot, RecordId, SegmentKey};
+use crate::loaded_record::LoadedRecord;
 use crate::lock::DataDirLock;
 use crate::page_file::{PageFile, PageSlotSet};
 use crate::record_reader::RecordReader;
@@ -294,7 +295,7 @@ impl Inspection {
     pub fn records(
         &self,
         ids: &[RecordId],
-        deliver: impl FnMut(RecordId, Result<Arc<[u8]>, LoadError>),
+        deliver: impl FnMut(RecordId, Result<LoadedRecord, LoadError>),
     ) {
         let table = self.scan.as_ref().map(|scan| scan.table.clone());
         let table = Arc::new(Mutex::new(table.unwrap_or_default()));

@@ -83,6 +83,7 @@ mod compaction_choice;
 mod file_window;
 mod inspection;
 mod key_index;
+mod loaded_record;
 mod lock;
 mod locked_disk;
 mod log_queue;
@@ -118,13 +119,14 @@ pub use ids::{
 pub use inspection::{
     CheckpointRow, CheckpointSummary, Inspection, PagesRow, SegmentRow, SegmentState, inspect,
 };
+pub use loaded_record::{LoadedRecord, LoadedRecords};
 pub use lock::{DataDirLock, LockSuperseded};
 pub use locked_disk::LockedDisk;
 pub use log_entry::{
     LOG_ENTRY_BYTES_GOAL, LOG_ENTRY_BYTES_MAX, LOG_ENTRY_MESSAGES_MAX, LogEntry, LogEntryBuilder,
     LogEntryFull, RECORD_BYTES_MAX, RecordHead, RecordHeads,
 };
-pub use log_thread::{LoadedRecords, StoreWaker};
+pub use log_thread::StoreWaker;
 pub use page_file::PAGE_BYTES;
 pub use page_file_repair::{back_up_page_file, replace_page_file};
 pub use replay::LogReplay;

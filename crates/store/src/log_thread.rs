@@ -9,8 +9,9 @@ use std::time::Instant;
 use crate::api::{SearchError, SearchHit};
 use crate::checkpoint::{CheckpointFile, CheckpointShard};
 use crate::error::{LoadError, StoreError};
-use crate::ids::{LogIndex, LogShard, PageFileSlot, RecordId};
+use crate::ids::{LogIndex, LogShard, PageFileSlot};
 use crate::key_index::KeyIndexRequest;
+use crate::loaded_record::LoadedRecords;
 use crate::log_queue::{IdleWork, LogJob, LogQueue, WakeReason};
 use crate::log_writer::LogWriter;
 use crate::page_file::{PageFile, PageSlotSet};
@@ -20,9 +21,6 @@ use crate::tasks::{StoreTask, StoreTasks};
 
 /// Called from a thread of the store when there are events to poll.
 pub type StoreWaker = Arc<dyn Fn() + Send + Sync>;
-
-/// Records in the requested order.
-pub type LoadedRecords = Vec<(RecordId, Result<Arc<[u8]>, LoadError>)>;
 
 /// Events from the store's threads to its owner.
 pub(crate) enum StoreEvent {

@@ -12,8 +12,9 @@ use crate::disk::{Disk, remove_in_pieces};
 use crate::error::{LoadError, StoreError};
 use crate::ids::{NodeId, RecordId, SegmentKey};
 use crate::key_index::{KeyIndexRequest, remove_block};
+use crate::loaded_record::{LoadedRecord, LoadedRecords};
 use crate::log_queue::LogQueue;
-use crate::log_thread::{LoadedRecords, StoreEvent, StoreEvents};
+use crate::log_thread::{StoreEvent, StoreEvents};
 use crate::page_file::PageFile;
 use crate::record_reader::RecordReader;
 use crate::segment::{LogSegment, SegmentTable};
@@ -180,7 +181,7 @@ impl StorePool {
         }
     }
 
-    fn load(&self, wanted: Vec<(RecordId, Option<Arc<[u8]>>)>) -> LoadedRecords {
+    fn load(&self, wanted: Vec<(RecordId, Option<LoadedRecord>)>) -> LoadedRecords {
         let missing: Vec<_> = wanted
             .iter()
             .filter(|(_, held)| held.is_none())

@@ -1,9 +1,10 @@
 //! Reads records from the log, for consumers that lag behind.
 //!
-//! Nearby records of one load share their reads: a backlog read in order costs one `pread` per 64
-//! KB, not one per message.
+//! Nearby records of one load share their reads, and neighbours in a log entry share a buffer: a backlog
+//! read in order costs one `pread` and one allocation per 64 KB, not one per message.
 
 use std::cmp::Ordering;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 
 use crate::disk::{Disk, DiskFile};
@@ -11,10 +12,14 @@ use crate::error::{LoadError, REMEDY_LOG, StoreError};
 use crate::file_window::{FileWindow, LogEntryError, SegmentLocation};
 use crate::format::{LOG_ENTRY_HEADER_BYTES, LogEntryHeader, crc};
 use crate::ids::{LogIndex, LogShard, NodeId, RecordId, SegmentKey};
+use crate::loaded_record::LoadedRecord;
 use crate::log_entry::RecordHeads;
 use crate::segment::{SeekPoint, SegmentTable};
 
-const WINDOW_BYTES: usize = 64 << 10;
+/// The first read of a load is small: in a large log entry, only header and heads are needed of it.
+const WINDOW_BYTES: RangeInclusive<usize> = 16 << 10..=64 << 10;
+/// Neighbours share a buffer of at most this size.
+const SHARED_BUFFER_BYTES_MAX: usize = 64 << 10;
 /// Segment files kept open for reading.
 const FILES_MAX: usize = 32;
 
@@ -31,11 +36,44 @@ struct FoundLogEntry {
     index: u64,
     /// The offset after the entry.
     next: u64,
-    /// (slot, offset in file, length, CRC), ascending.
-    records: Vec<(u16, u64, u32, u32)>,
+    /// By ascending slot, without gaps between them.
+    records: Vec<RecordExtent>,
 }
 
-type LoadedRecord = Result<Arc<[u8]>, LoadError>;
+/// Where a record is in its file.
+struct RecordExtent {
+    slot: u16,
+    offset: u64,
+    bytes: usize,
+    crc: u32,
+}
+
+impl FoundLogEntry {
+    fn has(&self, id: RecordId) -> bool {
+        self.shard == id.shard() && self.index == id.index().number()
+    }
+
+    /// The first of `ids`, and those after it that can share its buffer. Empty if the entry lacks
+    /// the first.
+    fn neighbours(&self, ids: &[RecordId]) -> &[RecordExtent] {
+        let slot = ids[0].slot().number();
+        let Ok(first) = self
+            .records
+            .binary_search_by_key(&slot, |record| record.slot)
+        else {
+            return &[];
+        };
+        let records = &self.records[first..];
+        let mut bytes = records[0].bytes;
+        let more = records.iter().zip(ids).skip(1).take_while(|(record, id)| {
+            bytes += record.bytes;
+            self.has(**id) && id.slot().number() == record.slot && bytes <= SHARED_BUFFER_BYTES_MAX
+        });
+        &records[..1 + more.count()]
+    }
+}
+
+type LoadOutcome = Result<LoadedRecord, LoadError>;
 
 impl RecordReader {
     pub fn new(disk: Arc<dyn Disk>, node: NodeId, table: Arc<Mutex<SegmentTable>>) -> RecordReader {
@@ -48,7 +86,7 @@ impl RecordReader {
     }
 
     /// Reads the records in the requested order; ascending order is fastest.
-    pub fn load(&self, ids: &[RecordId], mut deliver: impl FnMut(RecordId, LoadedRecord)) {
+    pub fn load(&self, ids: &[RecordId], mut deliver: impl FnMut(RecordId, LoadOutcome)) {
         let mut rest = ids;
         while let Some(first) = rest.first() {
             let Some(point) = self.find(*first) else {
@@ -77,14 +115,17 @@ impl RecordReader {
             };
             // All following records in the same segment use this window.
             let name = point.segment.file();
-            let mut window = FileWindow::new(file, name, WINDOW_BYTES);
+            let mut window = FileWindow::growing(file, name, WINDOW_BYTES);
             let mut found = None;
             while let Some(id) = rest.first() {
                 match self.find(*id) {
                     Some(here) if here.segment == point.segment => {
-                        let record = self.record(&mut window, here, *id, &mut found);
-                        deliver(*id, record);
-                        rest = &rest[1..];
+                        let read = self.read(&mut window, here, rest, &mut found, &mut deliver);
+                        let count = read.unwrap_or_else(|error| {
+                            deliver(*id, Err(error));
+                            1
+                        });
+                        rest = &rest[count..];
                     }
                     Some(_) | None => break,
                 }
@@ -125,20 +166,23 @@ impl RecordReader {
         files.retain(|(key, _)| !gone.contains(key));
     }
 
-    fn record(
+    /// Delivers the first of `ids` and its neighbours, and returns their number. An error concerns the
+    /// first; then nothing was delivered.
+    fn read(
         &self,
         window: &mut FileWindow,
         point: SeekPoint,
-        id: RecordId,
+        ids: &[RecordId],
         found: &mut Option<FoundLogEntry>,
-    ) -> LoadedRecord {
+        deliver: &mut impl FnMut(RecordId, LoadOutcome),
+    ) -> Result<usize, LoadError> {
+        let id = ids[0];
         let at = SegmentLocation {
             node: self.node,
             key: point.segment,
             base: point.base,
         };
-        let here = |f: &FoundLogEntry| f.shard == id.shard() && f.index == id.index().number();
-        if !found.as_ref().is_some_and(here) {
+        if !found.as_ref().is_some_and(|entry| entry.has(id)) {
             let start = match found.as_ref() {
                 Some(before)
                     if before.shard == id.shard() && before.index < id.index().number() =>
@@ -149,30 +193,26 @@ impl RecordReader {
             };
             *found = walk(&at, window, start, point.end, id).map_err(LoadError::Failed)?;
         }
-        let Some(entry) = found.as_ref() else {
-            return Err(LoadError::Gone(id));
-        };
-        let slot = id.slot().number();
-        let Ok(n) = entry.records.binary_search_by_key(&slot, |record| record.0) else {
-            return Err(LoadError::Gone(id));
-        };
-        let (_, offset, length, sum) = entry.records[n];
-        let bytes = window
-            .bytes(offset, length as usize)
-            .map_err(LoadError::Failed)?;
-        match bytes {
-            Some(bytes) if crc(bytes) == sum => Ok(Arc::from(bytes)),
-            Some(_) => Err(LoadError::Failed(corrupt(
-                &at,
-                offset,
-                "the checksum of a record is wrong",
-            ))),
-            None => Err(LoadError::Failed(corrupt(
-                &at,
-                offset,
-                "the file ends inside a record",
-            ))),
+        let records = found
+            .as_ref()
+            .map_or(&[][..], |entry| entry.neighbours(ids));
+        let start = records.first().ok_or(LoadError::Gone(id))?.offset;
+        let bytes = records.iter().map(|record| record.bytes).sum();
+        let buffer = Arc::new(window.copy(start, bytes).map_err(LoadError::Failed)?);
+        for (id, record) in ids.iter().zip(records) {
+            let from = (record.offset - start) as usize;
+            let range = from..from + record.bytes;
+            let checked = match buffer.get(range.clone()) {
+                Some(bytes) if crc(bytes) == record.crc => {
+                    Ok(LoadedRecord::new(buffer.clone(), range))
+                }
+                Some(_) => Err("the checksum of a record is wrong"),
+                None => Err("the file ends inside a record"),
+            };
+            let failed = |what| LoadError::Failed(corrupt(&at, record.offset, what));
+            deliver(*id, checked.map_err(failed));
         }
+        Ok(records.len())
     }
 }
 
@@ -228,7 +268,7 @@ fn heads(
     window: &mut FileWindow,
     offset: u64,
     header: &LogEntryHeader,
-) -> Result<Vec<(u16, u64, u32, u32)>, StoreError> {
+) -> Result<Vec<RecordExtent>, StoreError> {
     let start = offset + LOG_ENTRY_HEADER_BYTES as u64;
     let bytes = window.bytes(start, header.heads_bytes as usize)?;
     let Some(bytes) = bytes.filter(|bytes| crc(bytes) == header.heads_crc) else {
@@ -241,12 +281,12 @@ fn heads(
     let mut record = start + u64::from(header.heads_bytes) + u64::from(header.facts_bytes);
     let mut records = Vec::with_capacity(header.messages as usize);
     for head in (RecordHeads { rest: bytes }) {
-        records.push((
-            head.slot.number(),
-            record,
-            head.record_bytes,
-            head.record_crc,
-        ));
+        records.push(RecordExtent {
+            slot: head.slot.number(),
+            offset: record,
+            bytes: head.record_bytes as usize,
+            crc: head.record_crc,
+        });
         record += u64::from(head.record_bytes);
     }
     Ok(records)

@@ -45,6 +45,7 @@ struct SimDiskState {
     unsynced: Vec<NameChange>,
     steps: u64,
     syncs: u64,
+    read_bytes: u64,
     cut_at_step: Option<u64>,
     full_from_step: Option<u64>,
     off: bool,
@@ -195,6 +196,11 @@ impl SimDisk {
     /// The number of syncs of file contents so far.
     pub fn syncs(&self) -> u64 {
         self.lock_state().syncs
+    }
+
+    /// The number of bytes read so far.
+    pub fn read_bytes(&self) -> u64 {
+        self.lock_state().read_bytes
     }
 
     /// This step and all later ones fail; a write at this step is torn. Steps count from 1 over the
@@ -565,11 +571,12 @@ impl DiskFile for SimFileHandle {
     }
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        let state = self.disk.lock_state();
+        let mut state = self.disk.lock_state();
         let data = &state.files[self.file].data;
         let from = (offset as usize).min(data.len());
         let count = buf.len().min(data.len() - from);
         buf[..count].copy_from_slice(&data[from..from + count]);
+        state.read_bytes += count as u64;
         Ok(count)
     }
 

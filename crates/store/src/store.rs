@@ -22,6 +22,7 @@ use crate::error::{AppendError, StoreError};
 use crate::format::SEGMENT_HEADER_BYTES;
 use crate::ids::{LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId, Term};
 use crate::key_index::KeyIndex;
+use crate::loaded_record::LoadedRecord;
 use crate::locked_disk::LockedDisk;
 use crate::log_entry::LogEntry;
 use crate::log_queue::{JobPriority, LogJob, LogQueue};
@@ -337,7 +338,7 @@ impl Store {
     pub fn load(&mut self, ids: Vec<RecordId>, tag: u64) {
         let held = |id: RecordId| match self.reads.record(id) {
             Some(record) => Some(record.clone()),
-            None => self.tail.record(id).map(Arc::from),
+            None => self.tail.record(id).map(LoadedRecord::from),
         };
         let wanted: Vec<_> = ids.into_iter().map(|id| (id, held(id))).collect();
         self.tasks.push(StoreTask::Load { tag, wanted });
@@ -472,13 +473,11 @@ impl Store {
                     slots.into_iter().for_each(|slot| self.pages.written(slot));
                 }
                 StoreEvent::Loaded { tag, records } => {
-                    for (id, record) in &records {
-                        if let Ok(record) = record
-                            && self.tail.record(*id).is_none()
-                        {
-                            self.reads.insert(*id, record.clone());
-                        }
-                    }
+                    let read = records
+                        .iter()
+                        .filter(|(id, _)| self.tail.record(*id).is_none())
+                        .filter_map(|(id, record)| Some((*id, record.as_ref().ok()?)));
+                    self.reads.insert(read);
                     completions.push(Completion::Loaded { tag, records });
                 }
                 StoreEvent::PageLoaded { tag, slot, page } => {

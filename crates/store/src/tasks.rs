@@ -2,19 +2,20 @@
 //! time works for the key index.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use crate::checkpoint::CheckpointFile;
 use crate::compaction::SegmentCompaction;
 use crate::ids::{PageFileSlot, RecordId, SegmentKey};
 use crate::key_index::{KeyIndex, KeyIndexRequest};
+use crate::loaded_record::LoadedRecord;
 
 /// Work that reads or takes long.
 pub(crate) enum StoreTask {
     Load {
         tag: u64,
-        wanted: Vec<(RecordId, Option<Arc<[u8]>>)>,
+        wanted: Vec<(RecordId, Option<LoadedRecord>)>,
     },
     Page {
         tag: u64,

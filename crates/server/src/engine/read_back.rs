@@ -1,10 +1,8 @@
 //! Reads records and pages back that are no longer in memory, and passes them to the node.
 
-use std::sync::Arc;
-
 use broker::event::{Load, PageSlot};
 use broker::id::{MessageRef, ShardId};
-use store::{LoadError, RecordId};
+use store::{LoadError, LoadedRecord, RecordId};
 
 use super::{BrokerEngine, to_store};
 use crate::error::ServerError;
@@ -41,7 +39,7 @@ impl BrokerEngine {
     pub(super) fn record_loaded(
         &mut self,
         id: RecordId,
-        record: Result<Arc<[u8]>, LoadError>,
+        record: Result<LoadedRecord, LoadError>,
     ) -> Result<(), ServerError> {
         let message = MessageRef::from_u64(id.number());
         let message = message.expect("the store names messages as the broker does");

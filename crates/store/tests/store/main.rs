@@ -37,6 +37,7 @@ mod flips;
 mod full;
 mod inspection;
 mod keys;
+mod loads;
 mod real_disk;
 mod spill;
 mod takeover;
