@@ -261,7 +261,7 @@ impl AddressId {
         }
     }
 
-    /// Whether the address exists in every namespace, and is stored in no log and no checkpoint.
+    /// Whether the address exists in every namespace, and is stored only if a policy changes it.
     pub fn is_predeclared(self) -> bool {
         self.0 < Self::FIRST_DECLARED.0 || self.0 >= Self::PREDECLARED
     }

@@ -108,4 +108,21 @@ def alternate(s):
     channel.exchange_delete(exchange)
 
 
-run(expiry, length, operator, alternate)
+def predeclared(s):
+    """A policy for all names also changes the predeclared exchanges of a virtual host, and survives a kill."""
+    vhost = s.name("policy-all")
+    s.rabbitmqctl("add_vhost", vhost)
+    s.rabbitmqctl("set_permissions", "-p", vhost, "guest", ".*", ".*", ".*")
+    s.rabbitmqctl("set_policy", "-p", vhost, "all", ".*", json.dumps({"alternate-exchange": "amq.fanout"}))
+    channel = s.open(virtual_host=vhost).channel()
+    channel.queue_declare("spare", durable=True)
+    channel.queue_bind("spare", "amq.fanout")
+    s.kill_server()
+    channel = s.open(virtual_host=vhost).channel()
+    channel.confirm_delivery()
+    channel.basic_publish("amq.direct", "nobody", b"caught", mandatory=True)
+    s.equal([b"caught"], s.bodies(channel, "spare", 1), "by the alternate exchange, after a kill")
+    s.rabbitmqctl("delete_vhost", vhost)
+
+
+run(expiry, length, operator, alternate, predeclared)

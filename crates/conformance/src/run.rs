@@ -229,6 +229,13 @@ fn one(
     };
     let verdict = match verdict {
         Ok(_) if !server.alive() => Err("the server ended by itself".into()),
+        // Whatever clients have left in the log, a start must be able to read it.
+        Ok(note)
+            if matches!(case.kind, CaseKind::Program(_) | CaseKind::Suite(_))
+                && options.peer.is_none() =>
+        {
+            server.kill_and_restart().map(|()| note)
+        }
         other => other,
     };
     verdict.map_err(|reason| {

@@ -33,6 +33,9 @@ impl Node {
         if let TopologyFact::AddressRemoved { id, .. } = fact {
             self.note_orphaned(*id);
         }
+        if fact.durability() == Durability::Durable {
+            debug_assert_eq!(self.planned.would_read(fact), Ok(()), "{fact:?}");
+        }
         self.planned.apply(fact);
         self.deleted_targets.decided(fact, &self.shards);
         if let TopologyFact::NamespaceClosed { id } = fact {

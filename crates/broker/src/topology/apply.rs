@@ -23,15 +23,25 @@ impl Topology {
         Ok(())
     }
 
+    /// Whether a start would accept this fact, if it were the next one in the log.
+    pub(crate) fn would_read(&self, fact: &TopologyFact) -> Result<(), Undecodable> {
+        let mut bytes = Vec::new();
+        fact.encode(&mut bytes);
+        self.check(&TopologyFact::decode(&bytes)?)
+    }
+
     /// Rejects a fact that no node can have written.
     fn check(&self, fact: &TopologyFact) -> Result<(), Undecodable> {
         match fact {
             TopologyFact::AddressSet { id, spec } => {
-                let known = self.addresses.get(id);
-                if known.is_some_and(|known| known.spec.router != spec.router) {
-                    return Err(Undecodable("router"));
+                match self.addresses.get(id) {
+                    Some(known) if known.spec.router != spec.router => {
+                        return Err(Undecodable("router"));
+                    }
+                    // A policy also changes predeclared addresses; only their creation is not logged.
+                    Some(_) => {}
+                    None => check_id(id.0, AddressId::PREDECLARED)?,
                 }
-                check_id(id.0, AddressId::PREDECLARED)?;
                 self.check_namespace(spec.namespace)
             }
             TopologyFact::QueueSet { id, spec } => {

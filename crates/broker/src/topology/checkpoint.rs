@@ -110,7 +110,7 @@ impl Topology {
         let addresses = self
             .addresses
             .values()
-            .filter(|address| !address.id.is_predeclared())
+            .filter(|address| !address.id.is_predeclared() || address.spec.policies.is_some())
             .map(|address| TopologyFact::AddressSet {
                 id: address.id,
                 spec: AddressSpec::clone(&address.spec),

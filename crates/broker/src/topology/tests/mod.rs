@@ -7,6 +7,7 @@ mod model;
 mod namespaces;
 mod permissions;
 mod queues;
+mod replay;
 mod routing;
 mod rules;
 mod scale;
@@ -119,6 +120,14 @@ fn run(topology: &mut Topology, change: &TopologyChange) -> Result<TopologyAnswe
         topology.apply(fact);
     }
     Ok(plan.answer)
+}
+
+/// What a checkpoint of the topology gives.
+fn restored(topology: &Topology) -> Topology {
+    let mut bytes = Vec::new();
+    topology.encode_checkpoint(&mut bytes);
+    let limits = TopologyLimits::default();
+    Topology::decode_checkpoint(&bytes, &reserved(), implicit_binding, limits).unwrap()
 }
 
 fn make(topology: &mut Topology, changes: &[TopologyChange]) {

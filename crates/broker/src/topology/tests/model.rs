@@ -123,7 +123,7 @@ struct ModelRoute {
     partitioned: BTreeSet<AddressId>,
 }
 
-fn change(rng: &mut TopologyRng) -> TopologyChange {
+pub(super) fn change(rng: &mut TopologyRng) -> TopologyChange {
     let name = |rng: &mut TopologyRng| format!("n{}", rng.below(8));
     let target = |rng: &mut TopologyRng| {
         if rng.below(3) == 0 {

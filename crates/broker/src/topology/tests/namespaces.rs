@@ -23,13 +23,6 @@ fn run_in(
     Ok(plan.answer)
 }
 
-fn restored(topology: &Topology) -> Topology {
-    let mut bytes = Vec::new();
-    topology.encode_checkpoint(&mut bytes);
-    let limits = TopologyLimits::default();
-    Topology::decode_checkpoint(&bytes, &reserved(), implicit_binding, limits).unwrap()
-}
-
 /// A deleted namespace with some queues, an address with a binding, and a group.
 fn closed() -> (Topology, NamespaceId) {
     let mut topology = fresh();

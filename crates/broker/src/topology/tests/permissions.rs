@@ -46,13 +46,6 @@ fn access(topology: &Topology, user: &str, name: &str) -> String {
     }
 }
 
-fn restored(topology: &Topology) -> Topology {
-    let mut bytes = Vec::new();
-    topology.encode_checkpoint(&mut bytes);
-    let limits = TopologyLimits::default();
-    Topology::decode_checkpoint(&bytes, &reserved(), implicit_binding, limits).unwrap()
-}
-
 #[test]
 fn patterns_match_anywhere_in_a_name() {
     let mut topology = fresh();

@@ -72,7 +72,8 @@ impl SimHarness {
     }
 
     /// Limits a queue by a policy; `None` ends it. If the queue is full, it refuses messages. The change
-    /// takes effect in between the commands of the clients.
+    /// takes effect in between the commands of the clients. The policy also applies to the predeclared
+    /// exchanges, so that they change, too.
     pub fn limit(&mut self, queue: ScenarioQueue, messages_max: Option<u64>) {
         let (layer, name) = (PolicyLayer::User, "limit");
         let change = match messages_max {
@@ -83,14 +84,14 @@ impl SimHarness {
             Some(_) => TopologyChange::SetPolicy(PolicySpec {
                 targets: PolicyTargets {
                     queues: true,
-                    addresses: false,
+                    addresses: true,
                 },
                 options: PolicyOptions {
                     messages_max,
                     overflow: Some(Overflow::Refuse),
                     ..PolicyOptions::default()
                 },
-                ..PolicySpec::new(name, layer, &format!("^{}$", queue.name()))
+                ..PolicySpec::new(name, layer, &format!("^{}$|^amq\\.", queue.name()))
             }),
         };
         let command = Command::change(Token(0), NAMESPACE, change);
