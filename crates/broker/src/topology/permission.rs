@@ -11,10 +11,10 @@ use std::sync::{Arc, OnceLock};
 
 use fancy_regex::Regex;
 
+use super::name_pattern::compile_pattern;
 use super::namespace::Names;
 use super::options::UnknownOption;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
-use super::policy::compile_pattern;
 use super::spec::TopologyFact;
 use super::{Topology, TopologyScope};
 use crate::id::NamespaceId;

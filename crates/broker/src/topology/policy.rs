@@ -3,13 +3,13 @@
 //! Patterns are evaluated only when a change is planned. The facts contain the result, so every
 //! replay gives the same options, whatever a later version thinks of the pattern.
 
-use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use fancy_regex::{Regex, RegexBuilder};
+use fancy_regex::Regex;
 
 use super::deduplication::DeduplicationSpec;
+use super::name_pattern::compile_pattern;
 use super::namespace::Namespace;
 use super::options::UnknownOption;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room};
@@ -126,36 +126,6 @@ pub struct AppliedPolicies {
 pub struct Policy {
     pub spec: PolicySpec,
     pattern: Option<Regex>,
-}
-
-/// Why a text is not a pattern.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct InvalidPattern(Box<str>);
-
-impl fmt::Display for InvalidPattern {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-/// The maximum length of a pattern.
-const PATTERN_BYTES_MAX: usize = 4096;
-/// The maximum size of a compiled pattern.
-const COMPILED_BYTES_MAX: usize = 1 << 20;
-/// How often the search for a match may go back. Patterns that need more match nothing.
-const BACKTRACKS_MAX: usize = 10_000;
-
-/// Compiles a regular expression with bounds on time and memory.
-pub fn compile_pattern(pattern: &str) -> Result<Regex, InvalidPattern> {
-    if pattern.len() > PATTERN_BYTES_MAX {
-        let text = format!("longer than {PATTERN_BYTES_MAX} bytes");
-        return Err(InvalidPattern(text.into()));
-    }
-    RegexBuilder::new(pattern)
-        .backtrack_limit(BACKTRACKS_MAX)
-        .delegate_size_limit(COMPILED_BYTES_MAX)
-        .build()
-        .map_err(|error| InvalidPattern(error.to_string().into()))
 }
 
 impl Policy {

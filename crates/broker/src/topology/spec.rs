@@ -145,11 +145,13 @@ impl AddressSpec {
         self.history_queue.into_iter().chain(self.key_queue)
     }
 
-    /// The alternate address, declared or set by a policy.
+    /// The alternate address, declared or set by a policy. The default address cannot be one: it only routes
+    /// what is published to it.
     pub fn effective_alternate(&self) -> Option<&Arc<str>> {
         let policies = self.policies.as_ref();
         let by_policy = policies.and_then(|policies| policies.alternate.as_ref());
-        self.alternate.as_ref().or(by_policy)
+        let alternate = self.alternate.as_ref().or(by_policy);
+        alternate.filter(|name| !name.is_empty())
     }
 }
 

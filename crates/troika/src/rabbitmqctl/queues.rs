@@ -53,7 +53,7 @@ fn delete(call: &Call) -> Result<Answer, CtlError> {
     let deleted = call.ask(&ControlRequest::Change(change));
     let (_, deleted) = deleted.map_err(|error| match error {
         AskError::Missing(_) => CtlError::new(ExitStatus::Usage, "No such queue was found"),
-        AskError::Refused(text) => CtlError::new(ExitStatus::Usage, &text),
+        AskError::Refused(text) => CtlError::new(ExitStatus::Unavailable, &text),
         error => call.failure(error),
     })?;
     let messages = &deleted["ready"];
