@@ -125,4 +125,24 @@ def predeclared(s):
     s.rabbitmqctl("delete_vhost", vhost)
 
 
-run(expiry, length, operator, alternate, predeclared)
+def replies(s):
+    """Neither policies nor the limit of queues concern direct replies."""
+    vhost, reply_to = s.name("policy-replies"), "amq.rabbitmq.reply-to"
+    s.rabbitmqctl("add_vhost", vhost)
+    s.rabbitmqctl("set_permissions", "-p", vhost, "guest", ".*", ".*", ".*")
+    s.rabbitmqctl("set_policy", "-p", vhost, "none", "^amq", json.dumps({"max-length": 0, "overflow": "reject-publish"}))
+    s.rabbitmqctl("set_vhost_limits", "-p", vhost, json.dumps({"max-queues": 1}))
+    connection, received = s.open(virtual_host=vhost), []
+    first, second = connection.channel(), connection.channel()
+    first.basic_consume(reply_to, lambda *_: None, auto_ack=True)
+    first.queue_declare("requests", durable=True)
+    second.basic_consume(reply_to, lambda *delivery: received.append(delivery[3]), auto_ack=True)
+    second.basic_publish("", "requests", b"ping", pika.BasicProperties(reply_to=reply_to))
+    address = s.get(first, "requests", auto_ack=True)[1].reply_to
+    first.basic_publish("", address, b"pong")
+    s.until("the reply", 10, lambda: connection.process_data_events(0.05) or received)
+    s.equal([b"pong"], received, "replies")
+    s.rabbitmqctl("delete_vhost", vhost)
+
+
+run(expiry, length, operator, alternate, predeclared, replies)

@@ -1,5 +1,7 @@
 """Quorum queues, as in RabbitMQ 4.3: counted returns, the delivery limit, dead letters, timeouts."""
 
+import pika
+
 from scenario import run
 
 MESSAGES = 200
@@ -120,6 +122,23 @@ def timeouts(s):
     s.ok("timeouts")
 
 
+def delayed_retries(s):
+    """Messages that wait for a retry count for the length limit. RabbitMQ takes one more than that."""
+    channel = confirming(s)
+    queue = declare(s, channel, "quorum-retries", delayed_retry_type="all", delayed_retry_min=600_000,
+                    max_length=2, overflow="reject-publish")
+    try:
+        for _ in range(20):
+            channel.basic_publish("", queue, b"again")
+            channel.basic_nack(s.get(channel, queue)[0].delivery_tag)
+            s.ready(channel, queue)
+        raise AssertionError("the queue takes any number of messages")
+    except pika.exceptions.NackError:
+        s.ok("delayed retries")
+    channel.queue_delete(queue)
+    channel.connection.close()
+
+
 def refusals(s):
     connection = s.open()
     name = s.name("quorum-refused")
@@ -141,4 +160,4 @@ def refusals(s):
     s.ok("refusals")
 
 
-run(poison, survival, dead_letters, timeouts, refusals)
+run(poison, survival, dead_letters, timeouts, delayed_retries, refusals)

@@ -404,7 +404,7 @@ impl Dispatch {
             } => *holder == session,
             OutstandingState::Settling
             | OutstandingState::Returning { .. }
-            | OutstandingState::Delayed
+            | OutstandingState::Delayed { .. }
             | OutstandingState::Undelivered { .. } => false,
         };
         let outstanding = state.outstanding.iter().filter(|(_, out)| is_held(out));

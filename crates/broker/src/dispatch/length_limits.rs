@@ -2,7 +2,8 @@
 //! ones.
 //!
 //! Only ready messages count, including those that are decided but not applied. Consumers are
-//! served first: a message that one of them takes at once is neither dropped nor refused.
+//! served first: a message that one of them takes at once is neither dropped nor refused. A queue that
+//! refuses messages also counts its undelivered dead letters and its delayed messages.
 //!
 //! A message that is moved into a full queue is always refused: nothing may be lost by the move.
 //!
@@ -33,6 +34,11 @@ impl MessageTotals {
     pub fn add(&mut self, body_size: u32) {
         self.messages += 1;
         self.body_bytes += u64::from(body_size);
+    }
+
+    pub(super) fn remove(&mut self, body_size: u32) {
+        self.messages -= 1;
+        self.body_bytes -= u64::from(body_size);
     }
 
     fn plus(self, other: MessageTotals) -> MessageTotals {
@@ -206,9 +212,9 @@ impl Dispatch {
             return false;
         };
         let mut totals = queue.ready_totals(known).plus(earlier);
-        let undelivered = queue.undelivered;
+        let waiting = queue.undelivered.plus(queue.delayed_totals);
         let is_full = |totals: MessageTotals| {
-            let mut totals = totals.plus(undelivered);
+            let mut totals = totals.plus(waiting);
             totals.add(body_size);
             limits.is_exceeded_by(totals)
         };

@@ -32,6 +32,8 @@ pub(super) struct QueueDispatch {
     pub returned: ReturnedMessages,
     /// Returned messages that are not free yet, by the time when they are.
     pub delayed: BTreeSet<(Millis, Position)>,
+    /// The outstanding positions that are delayed.
+    pub delayed_totals: MessageTotals,
     pub outstanding: IdMap<Position, OutstandingState>,
     /// The outstanding positions that are leased.
     pub leases: LeaseAges,
@@ -92,7 +94,9 @@ pub(super) enum OutstandingState {
         delay_ms: u64,
     },
     /// Returned, and free again later.
-    Delayed,
+    Delayed {
+        body_size: u32,
+    },
     /// A dead letter that its targets have not accepted. The node tries it again.
     Undelivered {
         body_size: u32,
@@ -108,7 +112,7 @@ impl OutstandingState {
     pub fn is_returning(self) -> bool {
         matches!(
             self,
-            OutstandingState::Returning { .. } | OutstandingState::Delayed
+            OutstandingState::Returning { .. } | OutstandingState::Delayed { .. }
         )
     }
 }
@@ -237,7 +241,7 @@ impl QueueDispatch {
             Some(
                 OutstandingState::Settling
                 | OutstandingState::Returning { .. }
-                | OutstandingState::Delayed
+                | OutstandingState::Delayed { .. }
                 | OutstandingState::Undelivered { .. },
             ) => None,
             None => (known.is_live(position) && self.is_free(position)).then_some(Settleable::Free),
@@ -307,14 +311,22 @@ impl QueueDispatch {
         if let Some(OutstandingState::Leased { generation, .. }) = was {
             self.leases.remove(generation);
         }
-        if let Some(OutstandingState::Undelivered { body_size }) = out {
-            self.undelivered.add(body_size);
+        if let Some((totals, body_size)) = self.totals_of(out) {
+            totals.add(body_size);
         }
-        if let Some(OutstandingState::Undelivered { body_size }) = was {
-            self.undelivered.messages -= 1;
-            self.undelivered.body_bytes -= u64::from(body_size);
+        if let Some((totals, body_size)) = self.totals_of(was) {
+            totals.remove(body_size);
         }
         was
+    }
+
+    /// The totals that count a message in this state, and its body size.
+    fn totals_of(&mut self, state: Option<OutstandingState>) -> Option<(&mut MessageTotals, u32)> {
+        match state? {
+            OutstandingState::Undelivered { body_size } => Some((&mut self.undelivered, body_size)),
+            OutstandingState::Delayed { body_size } => Some((&mut self.delayed_totals, body_size)),
+            _ => None,
+        }
     }
 
     /// A message was dropped or refused because the queue is full.
@@ -358,7 +370,7 @@ impl QueueDispatch {
                 return;
             };
             self.delayed.pop_first();
-            if self.outstanding.get(&position) == Some(&OutstandingState::Delayed) {
+            if let Some(OutstandingState::Delayed { .. }) = self.outstanding.get(&position) {
                 self.requeue(known, position, true);
             }
         }

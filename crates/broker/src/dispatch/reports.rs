@@ -72,7 +72,7 @@ impl Dispatch {
             Some(OutstandingState::Settling) => MessageState::Settled,
             Some(OutstandingState::Undelivered { .. }) => MessageState::Undelivered,
             Some(OutstandingState::Leased { session, .. }) => MessageState::Delivered(*session),
-            Some(OutstandingState::Returning { .. } | OutstandingState::Delayed) => {
+            Some(OutstandingState::Returning { .. } | OutstandingState::Delayed { .. }) => {
                 MessageState::Returning
             }
         }

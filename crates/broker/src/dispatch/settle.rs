@@ -304,7 +304,8 @@ impl Dispatch {
             if delay_ms == 0 {
                 state.requeue(known, position, true);
             } else {
-                state.set_outstanding(position, Some(OutstandingState::Delayed));
+                let body_size = u32::try_from(known.body_size(position)).unwrap_or(u32::MAX);
+                state.set_outstanding(position, Some(OutstandingState::Delayed { body_size }));
                 let at = shard_state.time().plus(delay_ms);
                 state.delayed.insert((at, position));
             }

@@ -9,7 +9,7 @@ use crate::event::{CommandAnswer, Effects, OrphanedMessages, QueueStatus, Report
 use crate::id::{AddressId, ConsumerId, Durability, Millis, NamespaceId, QueueId, SessionId};
 use crate::refusal::{Refusal, ResourceKind};
 use crate::shard_state::Fact;
-use crate::topology::{TopologyAnswer, TopologyChange, TopologyFact};
+use crate::topology::{QueueType, TopologyAnswer, TopologyChange, TopologyFact};
 
 impl Node {
     /// Decides a topology change in a namespace.
@@ -168,10 +168,12 @@ impl Node {
                 continue;
             };
             let (namespace, name) = (queue.spec.namespace, queue.spec.name.clone());
+            let is_quorum = queue.spec.queue_type == QueueType::Quorum;
             let shard = self.shard(id);
             let status = shard.dispatch.status(id, &shard.state);
             let status = status.unwrap_or_default();
-            if status.consumers > 0 {
+            // A quorum queue is also used by a client that holds one of its messages.
+            if status.consumers > 0 || is_quorum && status.unsettled > 0 {
                 self.watch_idle(id, now);
             } else {
                 self.report_deletion(None, id, status.messages(), ReportedAction::Expire, effects);

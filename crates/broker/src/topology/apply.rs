@@ -222,9 +222,11 @@ impl Topology {
     fn set_queue(&mut self, id: QueueId, spec: &QueueSpec) {
         self.counters.queue = self.counters.queue.max(id.number() + 1);
         if !spec.name.is_empty() {
-            self.names_of(spec.namespace)
-                .queues
-                .insert_mut(Arc::clone(&spec.name), id);
+            let names = self.names_of(spec.namespace);
+            if spec.for_replies && !names.queues.contains_key(&spec.name) {
+                names.reply_queues += 1;
+            }
+            names.queues.insert_mut(Arc::clone(&spec.name), id);
         }
         self.queues.insert_mut(
             id,
@@ -243,9 +245,10 @@ impl Topology {
             return;
         };
         self.queues.remove_mut(&id);
-        let names = &mut self.names_of(queue.spec.namespace).queues;
-        if names.get(&queue.spec.name) == Some(&id) {
-            names.remove_mut(&queue.spec.name);
+        let names = self.names_of(queue.spec.namespace);
+        if names.queues.get(&queue.spec.name) == Some(&id) {
+            names.queues.remove_mut(&queue.spec.name);
+            names.reply_queues -= usize::from(queue.spec.for_replies);
         }
         self.remove_target(BindingTarget::Queue(id), queue.spec.owner);
     }

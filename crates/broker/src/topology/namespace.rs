@@ -10,7 +10,7 @@ use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
 use super::policy::{Policy, PolicyLayer};
 use super::queue_options::QueueType;
 use super::removal_plan::RemovalPlan;
-use super::spec::{AddressSpec, TopologyFact};
+use super::spec::{AddressSpec, QueueSpec, TopologyFact};
 use super::{Topology, TopologyScope};
 use crate::id::{AddressId, ConsumerGroupId, NamespaceId, QueueId};
 use crate::refusal::{Refusal, ResourceKind};
@@ -74,10 +74,11 @@ impl Namespace {
     }
 
     /// Refuses another queue if the namespace has as many as it may have.
-    pub(super) fn check_queue_limit(&self, name: &str) -> Result<(), Refusal> {
+    pub(super) fn check_queue_limit(&self, spec: &QueueSpec) -> Result<(), Refusal> {
+        let counted = self.queue_count() - self.names.reply_queues;
         match self.spec.queues_max {
-            Some(max) if self.queue_count() as u64 >= max => {
-                let name = name.into();
+            Some(max) if counted as u64 >= max && !spec.for_replies => {
+                let name = (*spec.name).into();
                 Err(Refusal::NamespaceFull { name, max })
             }
             Some(_) | None => Ok(()),
@@ -92,6 +93,8 @@ type TopicPermissions = RedBlackTreeMapSync<Arc<str>, Arc<TopicPermission>>;
 pub(super) struct Names {
     pub(super) addresses: RedBlackTreeMapSync<Arc<str>, AddressId>,
     pub(super) queues: RedBlackTreeMapSync<Arc<str>, QueueId>,
+    /// How many of them are for replies.
+    pub(super) reply_queues: usize,
     pub(super) groups: RedBlackTreeMapSync<Arc<str>, ConsumerGroupId>,
     pub(super) policies: RedBlackTreeMapSync<(PolicyLayer, Arc<str>), Arc<Policy>>,
     /// By user.

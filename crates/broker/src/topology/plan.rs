@@ -171,7 +171,7 @@ impl TopologyScope<'_> {
                 name: "".into(),
             });
         }
-        self.open_namespace()?.check_queue_limit(&spec.name)?;
+        self.open_namespace()?.check_queue_limit(&spec)?;
         self.topology.check_name(&spec.name)?;
         let spec = QueueSpec {
             policies: self.queue_policies(&spec),

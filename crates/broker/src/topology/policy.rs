@@ -335,7 +335,7 @@ impl TopologyScope<'_> {
 
     /// The policies that apply to a queue. A queue without a name belongs to an address and has none.
     pub fn queue_policies(&self, spec: &QueueSpec) -> Option<Box<QueuePolicies>> {
-        if spec.name.is_empty() {
+        if spec.name.is_empty() || spec.for_replies {
             return None;
         }
         let is_target = |policy: &PolicySpec| {

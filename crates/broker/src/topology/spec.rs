@@ -193,6 +193,9 @@ pub struct QueueSpec {
     /// Created because it was used, not declared. The first explicit declaration replaces its
     /// options.
     pub implicit: bool,
+    /// Only takes the replies to its owner, who has not declared a queue. It has no policies, and does not
+    /// count for the limit of its namespace. Such a queue is volatile, so this is not stored.
+    pub for_replies: bool,
     /// The user whose client created it.
     pub declared_by: Option<Arc<str>>,
     /// The options as declared. Only declarations are compared with them; everything else reads
@@ -216,6 +219,7 @@ impl QueueSpec {
             auto_delete: false,
             owner: None,
             implicit: false,
+            for_replies: false,
             declared_by: None,
             options: QueueOptions::default(),
             policies: None,

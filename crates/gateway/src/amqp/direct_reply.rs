@@ -62,6 +62,7 @@ impl AmqpConnection {
         let change = TopologyChange::DeclareQueue(QueueSpec {
             auto_delete: true,
             owner: Some(self.session),
+            for_replies: true,
             ..QueueSpec::new(Arc::clone(&name), Durability::Volatile)
         });
         let what = AmqpContinuation::DeclareReplyQueue {

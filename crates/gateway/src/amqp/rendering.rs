@@ -125,8 +125,6 @@ fn add_returns(headers: &mut BorrowedTable<'_>, returns: ReleaseCounts) {
     ] {
         if count > 0 {
             headers.set(key, AmqpValueRef::I64(count.into()));
-        } else {
-            headers.remove(key);
         }
     }
 }

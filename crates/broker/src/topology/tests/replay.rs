@@ -30,7 +30,7 @@ fn administration(rng: &mut TopologyRng, topology: &Topology) -> TopologyChange 
             ..PolicySpec::new(name, layer, [".*", "^n[0-3]", "^topics$"][rng.below(3)])
         }),
         (12..=13, _) => TopologyChange::DeletePolicy { layer, name },
-        (14..=15, _) => TopologyChange::SetUser(UserSpec::created(&*user)),
+        (14..=15, _) => TopologyChange::SetUser(UserSpec::created(&user)),
         (16, _) => TopologyChange::DeleteUser { name: user },
         (17, _) => TopologyChange::SetPermission(PermissionSpec::new(user)),
         (18, _) => TopologyChange::DeletePermission { user },
