@@ -130,7 +130,8 @@ def replies(s):
     vhost, reply_to = s.name("policy-replies"), "amq.rabbitmq.reply-to"
     s.rabbitmqctl("add_vhost", vhost)
     s.rabbitmqctl("set_permissions", "-p", vhost, "guest", ".*", ".*", ".*")
-    s.rabbitmqctl("set_policy", "-p", vhost, "none", "^amq", json.dumps({"max-length": 0, "overflow": "reject-publish"}))
+    definition = json.dumps({"max-length": 0, "overflow": "reject-publish"})
+    s.rabbitmqctl("set_policy", "-p", vhost, "none", "^amq", definition)
     s.rabbitmqctl("set_vhost_limits", "-p", vhost, json.dumps({"max-queues": 1}))
     connection, received = s.open(virtual_host=vhost), []
     first, second = connection.channel(), connection.channel()
