@@ -71,6 +71,6 @@ fn the_readme_tells_what_was_measured() {
     let (readme, document) = (read("README.md"), read("docs/benchmarks.md"));
     assert_eq!(mismatches(&readme, &document), []);
     // A wrong number must be detected.
-    let stale = readme.replace("161 k msg/s", "171 k msg/s");
+    let stale = readme.replacen(" k msg/s", "777 k msg/s", 1);
     assert_eq!(mismatches(&stale, &document).len(), 1);
 }

@@ -85,7 +85,7 @@ mod tests {
             (r"\Qa\w", r"a\w", "ab"),
             (r"^a\\w\E$", r"a\w", r"a\b"),
             (r"\<a\>", "<a>", "a"),
-            (r"^(?!amq\.)\w", "amqp", "amq.x"),
+            (r"^(?!sys\.)\w", "system", "sys.x"),
         ] {
             let compiled = compile_pattern(pattern).unwrap();
             let matches = |name| compiled.is_match(name).unwrap();

@@ -72,8 +72,8 @@ impl SimHarness {
     }
 
     /// Limits a queue by a policy; `None` ends it. If the queue is full, it refuses messages. The change
-    /// takes effect in between the commands of the clients. The policy also applies to the predeclared
-    /// exchanges, so that they change, too.
+    /// takes effect in between the commands of the clients. The policy also applies to a predeclared
+    /// exchange, so that one of them changes, too.
     pub fn limit(&mut self, queue: ScenarioQueue, messages_max: Option<u64>) {
         let (layer, name) = (PolicyLayer::User, "limit");
         let change = match messages_max {
@@ -91,7 +91,7 @@ impl SimHarness {
                     overflow: Some(Overflow::Refuse),
                     ..PolicyOptions::default()
                 },
-                ..PolicySpec::new(name, layer, &format!("^{}$|^amq\\.", queue.name()))
+                ..PolicySpec::new(name, layer, &format!("^{}$|^amq.topic$", queue.name()))
             }),
         };
         let command = Command::change(Token(0), NAMESPACE, change);
