@@ -67,6 +67,21 @@ impl MemoryAmqpClient {
         self.request(&declare(queue));
     }
 
+    /// Declares a queue with this number of priorities, from 0.
+    pub fn declare_with_priorities(&mut self, queue: &str, priorities: u8) {
+        let max = i64::from(priorities) - 1;
+        let table = Table::new().with("x-max-priority", max).to_bytes();
+        self.request(&Method::QueueDeclare {
+            queue,
+            passive: false,
+            durable: true,
+            exclusive: false,
+            auto_delete: false,
+            nowait: false,
+            arguments: TableRef::parse(&table).unwrap(),
+        });
+    }
+
     /// The number of ready messages in a queue.
     pub fn count(&mut self, queue: &str) -> u64 {
         self.request(&passive(queue));
@@ -85,6 +100,30 @@ impl MemoryAmqpClient {
             .iter()
             .map(|queue| self.message(queue, &PERSISTENT, &body))
             .collect();
+        self.publish_in_turn(&frames, messages);
+    }
+
+    /// The same for one queue, with these priorities in turn.
+    pub fn fill_priorities(
+        &mut self,
+        queue: &str,
+        priorities: u8,
+        messages: u64,
+        body_bytes: usize,
+    ) {
+        let body = vec![b'x'; body_bytes];
+        let frame = |priority| {
+            let properties = BasicProperties {
+                priority: Some(priority),
+                ..PERSISTENT
+            };
+            self.message(queue, &properties, &body)
+        };
+        let frames: Vec<Vec<u8>> = (0..priorities).map(frame).collect();
+        self.publish_in_turn(&frames, messages);
+    }
+
+    fn publish_in_turn(&mut self, frames: &[Vec<u8>], messages: u64) {
         self.confirm();
         let end = self.published + messages;
         while self.published < end {

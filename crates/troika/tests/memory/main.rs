@@ -151,18 +151,43 @@ fn connections_with_sessions() {
     );
 }
 
+/// Where messages wait.
+#[derive(Clone, Copy)]
+enum BacklogSpread {
+    Queues(u64),
+    /// Of one queue.
+    Priorities(u8),
+}
+
+impl BacklogSpread {
+    /// Declares and fills the queues, and returns their names.
+    fn fill(self, client: &mut MemoryAmqpClient, messages: u64) -> Vec<String> {
+        match self {
+            BacklogSpread::Queues(queues) => {
+                let names: Vec<String> = (0..queues).map(|queue| format!("q{queue}")).collect();
+                names.iter().for_each(|name| client.declare(name));
+                client.fill(&names, messages, KB);
+                names
+            }
+            BacklogSpread::Priorities(priorities) => {
+                client.declare_with_priorities("q", priorities);
+                client.fill_priorities("q", priorities, messages, KB);
+                vec!["q".into()]
+            }
+        }
+    }
+}
+
 /// Fills queues, kills the process, and starts it again with all messages.
-fn waiting(messages: u64, queues: u64, bar_mb: u64, start_bar_s: f64) {
+fn waiting(messages: u64, spread: BacklogSpread, bar_mb: u64, start_bar_s: f64) {
     let mut server = MemoryTestServer::start();
     let idle = server.resident(20 * MB);
     let mut client = MemoryAmqpClient::open(server.amqp_port());
-    let names: Vec<String> = (0..queues).map(|queue| format!("q{queue}")).collect();
-    names.iter().for_each(|name| client.declare(name));
-    client.fill(&names, messages, KB);
-    let spread = if queues == 1 {
-        "in one queue".into()
-    } else {
-        format!("over {} queues", number(queues))
+    let names = spread.fill(&mut client, messages);
+    let spread = match spread {
+        BacklogSpread::Queues(1) => "in one queue".into(),
+        BacklogSpread::Queues(queues) => format!("over {} queues", number(queues)),
+        BacklogSpread::Priorities(priorities) => format!("with {priorities} priorities"),
     };
     let what = format!("{} waiting messages of 1 KB {spread}", number(messages));
     let more = server.resident(idle + bar_mb * MB).saturating_sub(idle);
@@ -195,9 +220,9 @@ fn waiting_in_one_queue() {
         MemoryScale::Ordinary => 100_000,
         amount => amount.messages(),
     };
-    waiting(messages, 1, 15, 0.3);
+    waiting(messages, BacklogSpread::Queues(1), 15, 0.3);
     if MemoryScale::chosen() == MemoryScale::Long {
-        waiting(10_000_000, 1, 30, 1.0);
+        waiting(10_000_000, BacklogSpread::Queues(1), 30, 1.0);
     }
 }
 
@@ -208,9 +233,27 @@ fn waiting_over_many_queues() {
         MemoryScale::Ordinary => 20_000,
         amount => amount.messages(),
     };
-    waiting(messages, amount.of(100, 1_000), 15, 0.3);
+    waiting(
+        messages,
+        BacklogSpread::Queues(amount.of(100, 1_000)),
+        15,
+        0.3,
+    );
     if amount == MemoryScale::Long {
-        waiting(10_000_000, 1_000, 30, 1.0);
+        waiting(10_000_000, BacklogSpread::Queues(1_000), 30, 1.0);
+    }
+}
+
+#[test]
+fn waiting_with_priorities() {
+    let amount = MemoryScale::chosen();
+    let messages = match amount {
+        MemoryScale::Ordinary => 20_000,
+        amount => amount.messages(),
+    };
+    waiting(messages, BacklogSpread::Priorities(255), 15, 0.3);
+    if amount == MemoryScale::Long {
+        waiting(10_000_000, BacklogSpread::Priorities(255), 30, 1.0);
     }
 }
 
