@@ -212,8 +212,11 @@ impl Dispatch {
             };
         }
         if known.is_stream() {
-            // Everyone reads every message, so nobody can take them from others.
-            options.exclusivity = Exclusivity::Shared;
+            // Only the stream decides whether consumers read side by side.
+            options.exclusivity = match known.is_single_active() {
+                true => Exclusivity::SingleActive(TakeOver::Never),
+                false => Exclusivity::Shared,
+            };
         }
         let mut attached = Consumer {
             session,
@@ -267,9 +270,18 @@ impl Dispatch {
             groups.consumer_detached(consumer);
             state.rewind();
         }
+        let was_active = state.consumers.active() == Some(consumer);
         let last = state
             .consumers
             .remove(consumer, &mut gone, &mut self.consumers);
+        if was_active && shard_state.is_stream(gone.queue) {
+            let readers = state.readers.get_or_insert_default();
+            let unfinished = std::mem::take(&mut readers.unfinished);
+            if let Some(next) = state.consumers.active() {
+                let next = self.consumers.get_mut(&next);
+                unfinished.hand_over(&gone, next.expect("attached to this queue"));
+            }
+        }
         self.mark_dirty(gone.queue, shard_state);
         last.then_some(gone.queue)
     }

@@ -38,6 +38,7 @@ mod serve;
 mod settle;
 mod sizes;
 mod stream;
+mod stream_takeover;
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -288,7 +288,7 @@ pub(super) fn is_served(
 }
 
 /// Whether no other consumer is served alone.
-fn has_turn(queue: &QueueDispatch, id: ConsumerId, consumer: &Consumer) -> bool {
+pub(super) fn has_turn(queue: &QueueDispatch, id: ConsumerId, consumer: &Consumer) -> bool {
     match (queue.consumers.active(), consumer.options.exclusivity) {
         _ if consumer.browses() => true,
         (None, _) => true,

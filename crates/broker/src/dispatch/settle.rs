@@ -27,6 +27,13 @@ impl Dispatch {
             if *outcome == DeliveryOutcome::Accept {
                 state.counters.deliveries.acknowledged += positions.len() as u64;
             }
+            if let (Some(active), Some(readers)) = (state.consumers.active(), &mut state.readers)
+                && self.consumers[&active].session == session
+            {
+                for position in positions {
+                    readers.unfinished.settled(*position, outcome);
+                }
+            }
             return;
         }
         match outcome {

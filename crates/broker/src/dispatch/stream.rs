@@ -12,10 +12,11 @@ use super::consumer_list::ConsumerRank;
 use super::consumers::{Consumer, SessionDispatch};
 use super::delivery_step::DeliveryStep;
 use super::reads::MessageScan;
-use super::serve::is_served;
+use super::serve::{has_turn, is_served};
+use super::stream_takeover::UnfinishedReads;
 use super::{QueueDispatch, StallReason, matches_filter};
 use crate::band::Band;
-use crate::command_batch::StreamStart;
+use crate::command_batch::{AckMode, StreamStart};
 use crate::event::{Delivery, Event, Load};
 use crate::id::{ConsumerId, MessageRef, Millis, Position, SessionId};
 use crate::map::IdMap;
@@ -39,6 +40,8 @@ pub(super) struct StreamReaders {
     loading: Vec<(ConsumerId, StallReason)>,
     /// Wait until fewer consumers are loading.
     queued: VecDeque<ConsumerId>,
+    /// Empty unless there is a single active consumer.
+    pub unfinished: UnfinishedReads,
 }
 
 impl StreamReaders {
@@ -88,6 +91,14 @@ impl Consumer {
             }
         };
         self.scan.advance(start);
+    }
+
+    /// A fetch does not wait for future messages.
+    fn end_fetch(&mut self) {
+        if self.fetching > 0 {
+            self.fetching = 0;
+            self.notified = false;
+        }
     }
 
     /// Whether a message was stored before the time at which the consumer starts. Messages that
@@ -163,6 +174,9 @@ impl DeliveryStep<'_> {
                 let bytes = self.take_turn(queue, id, consumer);
                 self.count_bytes(bytes);
             } else {
+                if !has_turn(queue, id, consumer) {
+                    consumer.end_fetch();
+                }
                 queue.consumers.close(id, consumer);
             }
         }
@@ -245,18 +259,19 @@ impl DeliveryStep<'_> {
         if !consumer.browses() {
             queue.counters.deliveries.count(&delivery);
         }
+        if consumer.is_single_active() && consumer.options.ack_mode != AckMode::Auto {
+            let readers = queue.readers.get_or_insert_default();
+            readers.unfinished.delivered(position);
+        }
         self.effects.events.push(Event::Deliver(delivery));
     }
 
-    /// The consumer has read everything. A fetch does not wait for future messages.
+    /// The consumer has read everything.
     fn reach_end(&mut self, queue: &mut QueueDispatch, id: ConsumerId, consumer: &mut Consumer) {
         if consumer.browses() {
             self.end_browse(id, consumer);
         }
-        if consumer.fetching > 0 {
-            consumer.fetching = 0;
-            consumer.notified = false;
-        }
+        consumer.end_fetch();
         queue.wait_at_end(id, consumer);
     }
 
@@ -297,7 +312,7 @@ impl DeliveryStep<'_> {
         while let Some(id) = queue.consumers.watching_from(at) {
             let consumer = consumers.get_mut(&id).expect("attached to this queue");
             at = consumer.rank.after();
-            if consumer.offset() >= end {
+            if consumer.offset() >= end || !has_turn(queue, id, consumer) {
                 queue.wait_at_end(id, consumer);
                 continue;
             }

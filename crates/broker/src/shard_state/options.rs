@@ -129,6 +129,7 @@ impl EnforcedOptions {
                     age_ms: options.age_ms_max,
                     bytes_max: options.body_bytes_max,
                 })),
+                is_single_active: options.single_active_consumer,
                 ..EnforcedOptions::default()
             };
         }

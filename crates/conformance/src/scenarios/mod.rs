@@ -57,6 +57,7 @@ const PYTHON: &[&str] = &[
     "amqp_length_limits",
     "amqp_priorities",
     "amqp_streams",
+    "amqp_stream_takeover",
     "amqp_heartbeats",
     "amqp_refusals",
     "amqp_promises",

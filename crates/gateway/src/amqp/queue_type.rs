@@ -67,6 +67,8 @@ pub(super) fn arguments(queue_type: QueueType) -> &'static [&'static str] {
             "x-stream-filter-size-bytes",
             "x-initial-cluster-size",
             "x-queue-leader-locator",
+            // RabbitMQ has single active consumers of streams only in its stream protocol.
+            "x-single-active-consumer",
         ],
     }
 }
