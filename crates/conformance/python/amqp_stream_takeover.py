@@ -9,8 +9,8 @@ ACKNOWLEDGED = 7
 
 
 class Reader:
-    def __init__(self, s, queue):
-        self.found, self.channel = [], s.open().channel()
+    def __init__(self, s, queue, connection=None):
+        self.found, self.channel = [], (connection or s.open()).channel()
         self.channel.basic_qos(prefetch_count=PREFETCH)
         self.tag = self.channel.basic_consume(queue, self.deliver, arguments={"x-stream-offset": "first"})
 
@@ -34,7 +34,9 @@ def takeover(s):
         lambda reader: reader.channel.connection.close(),
         lambda reader: None,
     ]
-    readers = [Reader(s, queue) for _ in ends]
+    # The broker must not mix up the second and the third, which share a connection.
+    shared = s.open()
+    readers = [Reader(s, queue, connection) for connection in (None, shared, shared, None)]
     for number in range(MESSAGES):
         channel.basic_publish("", queue, b"%d" % number)
     for turn, (reader, end) in enumerate(zip(readers, ends)):

@@ -1,5 +1,5 @@
 //! Streams with a single active consumer: the next one continues at the first message that the
-//! previous one has not settled.
+//! previous one has neither acknowledged nor rejected.
 //!
 //! Caveat: this is not logged. If no consumer waits, or the lead ends, the next one starts where it wants.
 
@@ -10,42 +10,47 @@ use crate::band::{Band, Frontier};
 use crate::command_batch::DeliveryOutcome;
 use crate::id::Position;
 
+/// More than a consumer can prefetch.
+const POSITIONS_MAX: usize = 1 << 17;
+
 /// The deliveries to the active consumer that it has not finished.
 #[derive(Debug, Default)]
 pub(super) struct UnfinishedReads {
-    unsettled: BTreeSet<Position>,
-    /// The first one that it has released, as it does with all when it ends. Forgotten if it finishes a
-    /// later one: a stream does not deliver a message to the same consumer again.
-    released: Option<Position>,
+    positions: BTreeSet<Position>,
+    /// The first of them when they became too many to keep. The next consumer starts here.
+    first_of_many: Option<Position>,
 }
 
 impl UnfinishedReads {
     pub fn delivered(&mut self, position: Position) {
-        self.unsettled.insert(position);
+        if self.first_of_many.is_none() {
+            self.positions.insert(position);
+        }
+        if self.positions.len() > POSITIONS_MAX {
+            self.first_of_many = std::mem::take(&mut self.positions).pop_first();
+        }
     }
 
+    /// A released message stays unfinished. So it does not matter that the release may come from the
+    /// previous consumer, if that has the same session.
     pub fn settled(&mut self, position: Position, outcome: &DeliveryOutcome) {
-        if !self.unsettled.remove(&position) {
-            return;
-        }
-        self.released = match outcome {
+        match outcome {
             DeliveryOutcome::Release
             | DeliveryOutcome::ReleaseFailed
             | DeliveryOutcome::ReleaseCounted
-            | DeliveryOutcome::ReleaseUntouched => {
-                Some(self.released.map_or(position, |first| first.min(position)))
-            }
+            | DeliveryOutcome::ReleaseUntouched => {}
             DeliveryOutcome::Accept
             | DeliveryOutcome::Reject { .. }
             | DeliveryOutcome::Expired
-            | DeliveryOutcome::Forward(_) => self.released.filter(|first| *first > position),
-        };
+            | DeliveryOutcome::Forward(_) => {
+                self.positions.remove(&position);
+            }
+        }
     }
 
     /// Lets `next` read on where `previous` has stopped.
     pub fn hand_over(self, previous: &Consumer, next: &mut Consumer) {
-        let unfinished = self.unsettled.first().copied().into_iter();
-        let first = unfinished.chain(self.released).min();
+        let first = self.first_of_many.or(self.positions.first().copied());
         next.scan = Frontier::default();
         next.scan
             .advance(first.unwrap_or(previous.scan.at(Band::FIRST)));

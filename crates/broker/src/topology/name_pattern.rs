@@ -59,11 +59,30 @@ fn from_pcre(pattern: &str) -> String {
             "D" => out.push_str("[[:^digit:]]"),
             "s" => out.push_str("[[:space:]]"),
             "S" => out.push_str("[[:^space:]]"),
+            "h" => out.push_str("[[:blank:]]"),
+            "H" => out.push_str("[[:^blank:]]"),
             "<" | ">" => out.push_str(letter),
             _ => out.extend(["\\", letter]),
         }
     }
     out + rest
+}
+
+/// Replaces a placeholder in a pattern by what matches exactly this text.
+pub(super) fn with_literal(pattern: &str, placeholder: &str, text: &str) -> String {
+    let escaped = fancy_regex::escape(text);
+    let mut parts = pattern.split(placeholder);
+    let mut out = parts.next().unwrap_or_default().to_owned();
+    let mut written = out.clone();
+    for part in parts {
+        // Between `\Q` and `\E`, a backslash is an ordinary character.
+        match written.rfind(r"\Q") > written.rfind(r"\E") {
+            true => out.extend([r"\E", &escaped, r"\Q", part]),
+            false => out.extend([&escaped, part]),
+        }
+        written.push_str(part);
+    }
+    out
 }
 
 #[cfg(test)]
@@ -84,6 +103,7 @@ mod tests {
             (r"^[\Q^-]\E]+$", "^-]", "a"),
             (r"\Qa\w", r"a\w", "ab"),
             (r"^a\\w\E$", r"a\w", r"a\b"),
+            (r"^\h\H$", " a", "aa"),
             (r"\<a\>", "<a>", "a"),
             (r"^(?!sys\.)\w", "system", "sys.x"),
         ] {
@@ -92,5 +112,19 @@ mod tests {
             assert!(matches(matching) && !matches(other), "{pattern}");
         }
         assert!(compile_pattern("a\\").is_err());
+    }
+
+    #[test]
+    fn a_placeholder_becomes_a_literal_also_in_a_quote() {
+        for pattern in [r"^{user}\.x$", r"^\Q{user}.\Ex$", r"^\Q\E{user}\Q.x\E$"] {
+            for user in ["a.b", r"a\E|\Qb"] {
+                let compiled = compile_pattern(&with_literal(pattern, "{user}", user)).unwrap();
+                let matches = |name: &str| compiled.is_match(name).unwrap();
+                assert!(
+                    matches(&format!("{user}.x")) && !matches("axb.x"),
+                    "{pattern}"
+                );
+            }
+        }
     }
 }

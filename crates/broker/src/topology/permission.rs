@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 
 use fancy_regex::Regex;
 
-use super::name_pattern::compile_pattern;
+use super::name_pattern::{compile_pattern, with_literal};
 use super::namespace::Names;
 use super::options::UnknownOption;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
@@ -144,10 +144,8 @@ pub struct TopicPermission {
 impl TopicPermission {
     pub(super) fn new(spec: TopicPermissionSpec, namespace: &str) -> TopicPermission {
         let pattern = |text: &str| {
-            let user = fancy_regex::escape(&spec.user);
-            let namespace = fancy_regex::escape(namespace);
-            let expanded = text.replace("{username}", &user);
-            NamePattern::new(expanded.replace("{namespace}", &namespace).into())
+            let expanded = with_literal(text, "{username}", &spec.user);
+            NamePattern::new(with_literal(&expanded, "{namespace}", namespace).into())
         };
         TopicPermission {
             write: pattern(&spec.write),
