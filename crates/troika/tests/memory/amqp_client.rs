@@ -6,7 +6,8 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use amqp::client::{
-    AmqpClient, AmqpClientOptions, PERSISTENT, declare, encoded, passive, publish, qos,
+    AmqpClient, AmqpClientOptions, PERSISTENT, declare, declare_with, encoded, passive, publish,
+    qos,
 };
 use amqp::{
     AmqpEvent, BasicProperties, ChannelNumber, DeliveryTag, Method, Table, TableRef, encode,
@@ -71,15 +72,7 @@ impl MemoryAmqpClient {
     pub fn declare_with_priorities(&mut self, queue: &str, priorities: u8) {
         let max = i64::from(priorities) - 1;
         let table = Table::new().with("x-max-priority", max).to_bytes();
-        self.request(&Method::QueueDeclare {
-            queue,
-            passive: false,
-            durable: true,
-            exclusive: false,
-            auto_delete: false,
-            nowait: false,
-            arguments: TableRef::parse(&table).unwrap(),
-        });
+        self.request(&declare_with(queue, TableRef::parse(&table).unwrap()));
     }
 
     /// The number of ready messages in a queue.
