@@ -14,10 +14,9 @@
 //! So first and last are not enough: only messages that the count confirms are settled. Settling a
 //! message that the client has not processed would lose it.
 //!
-//! Caveat: once in some 50,000 rollbacks, two messages get ahead at once, and the client sends only
-//! the first. Such a batch matches no range: the acknowledgement is refused, and the client rolls
-//! back. If it abandons the batch, the messages stay held until the consumer closes, and are then
-//! redelivered. Guessing would lose messages.
+//! Caveat: on a busy machine, a message sometimes gets into the middle of a batch, or two get ahead
+//! at once. Such a batch matches no range: the acknowledgement is refused, and the client rolls
+//! back. Guessing would lose messages. [`super::abandoned`] says what becomes of the batch.
 
 use std::ops::Range;
 

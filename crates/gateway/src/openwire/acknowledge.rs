@@ -76,24 +76,14 @@ impl OpenwireConnection {
                     if ack.transaction_id.is_some() {
                         consumer.dispatched.set_transacted();
                     }
-                    let named = cumulative(consumer, ack, scope.cx.now)?;
+                    let mut named = cumulative(consumer, ack, scope.cx.now)?;
+                    if let Some((passed, cause)) = consumer.dispatched.take_abandoned(&named) {
+                        reject(session, consumer, passed, cause, scope.cx);
+                        named = cumulative(consumer, ack, scope.cx.now)?;
+                    }
                     self.accept(key, ack, named, scope)?;
                 }
-                AckType::Poison => {
-                    if ack.transaction_id.is_some() {
-                        return Err(OpenwireError::jms("Poison ack cannot be transacted"));
-                    }
-                    let named = cumulative(consumer, ack, scope.cx.now)?;
-                    let fallback = Some(dead_letter());
-                    let cause = ack.poison_cause.as_deref().map(cause);
-                    settle(
-                        session,
-                        consumer,
-                        named,
-                        &DeliveryOutcome::Reject { fallback, cause },
-                        scope.cx,
-                    );
-                }
+                AckType::Poison => poison(session, consumer, ack, scope.cx)?,
                 AckType::Expired => {
                     let named = cumulative(consumer, ack, scope.cx.now)?;
                     settle(
@@ -178,6 +168,45 @@ fn rolled_back(consumer: &mut OpenwireConsumer, ack: &MessageAck, now: Millis) {
     if let Some(NamedMessage::Dispatched(first)) = first {
         consumer.dispatched.roll_back(first);
     }
+}
+
+/// Dead-letters a batch that the client has given up.
+fn poison(
+    session: SessionId,
+    consumer: &mut OpenwireConsumer,
+    ack: &MessageAck,
+    cx: &mut Context<'_>,
+) -> Result<(), OpenwireError> {
+    if ack.transaction_id.is_some() {
+        return Err(OpenwireError::jms("Poison ack cannot be transacted"));
+    }
+    let cause = ack.poison_cause.as_deref().map(cause);
+    match cumulative(consumer, ack, cx.now) {
+        Ok(named) => {
+            reject(session, consumer, named, cause, cx);
+            Ok(())
+        }
+        Err(unmatched) => {
+            let last = ack.last_message_id.as_ref();
+            if last.is_some_and(|id| consumer.dispatched.find(id).is_some()) {
+                let count = usize::try_from(ack.message_count).unwrap_or(0);
+                consumer.dispatched.abandon(count, cause);
+            }
+            Err(unmatched)
+        }
+    }
+}
+
+fn reject(
+    session: SessionId,
+    consumer: &mut OpenwireConsumer,
+    named: AckedMessages,
+    cause: Option<Box<str>>,
+    cx: &mut Context<'_>,
+) {
+    let fallback = Some(dead_letter());
+    let outcome = DeliveryOutcome::Reject { fallback, cause };
+    settle(session, consumer, named, &outcome, cx);
 }
 
 /// Resolves the messages of a cumulative acknowledgement. If the range matches nothing, the error

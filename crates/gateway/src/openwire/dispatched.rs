@@ -6,6 +6,7 @@ use std::ops::Range;
 use broker::id::{Millis, Position, QueueId};
 use openwire::{JavaString, MessageId, MessageIdRef};
 
+use super::abandoned::AbandonedMessages;
 use super::ack_range::{AckedMessages, OpenwireAckRange, keep_ahead, resolve_range};
 use super::earlier_copies::{EarlierCopies, NamedMessage, resolve_earlier, up_to_last};
 
@@ -104,6 +105,7 @@ pub(super) struct DispatchedMessages {
     is_tracked: bool,
     /// Sequences of messages that the client redelivers before all others; see `ack_range.rs`.
     ahead: Vec<i64>,
+    abandoned: AbandonedMessages,
     /// Acknowledgements before the first dispatch belong to an earlier connection.
     has_received: bool,
     /// Set if the client has reconnected.
@@ -117,6 +119,7 @@ impl DispatchedMessages {
             untracked: 0,
             is_tracked,
             ahead: Vec::new(),
+            abandoned: AbandonedMessages::default(),
             has_received: false,
             earlier,
         }
@@ -264,6 +267,20 @@ impl DispatchedMessages {
         ahead.retain(|known| self.find_sequence(*known).is_some());
         keep_ahead(&mut ahead, sequence, first == 0);
         self.ahead = ahead;
+    }
+
+    /// The client has given up a batch that matches no range. It included what had got ahead.
+    pub fn abandon(&mut self, count: usize, cause: Option<Box<str>>) {
+        self.ahead.clear();
+        self.abandoned.add(count, cause);
+    }
+
+    /// The abandoned messages that the client has passed over on its way to a range, with their cause.
+    pub fn take_abandoned(
+        &mut self,
+        acked: &AckedMessages,
+    ) -> Option<(AckedMessages, Option<Box<str>>)> {
+        self.abandoned.take_before(acked)
     }
 
     /// The commit of an acknowledged message begins. Returns the position to settle; `None` if the

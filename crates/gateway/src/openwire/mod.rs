@@ -35,6 +35,7 @@
 //! `docs/protocols/openwire.md`. Advisories ignore windows: a peer that does not read them gets
 //! only those of temporary destinations, and is finally closed.
 
+mod abandoned;
 mod ack_range;
 mod acknowledge;
 mod advising;

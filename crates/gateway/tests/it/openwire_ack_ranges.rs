@@ -164,6 +164,39 @@ fn a_second_early_message_is_settled() {
     assert_eq!(left(&client, &mut world, "q"), rest);
 }
 
+/// The application gets 0, 13, 1, 2, 3, and the client gives that batch up.
+#[test]
+fn an_abandoned_batch_does_not_spoil_later_ranges() {
+    let mut world = harness();
+    let mut client = given(&mut world);
+    let give_up = |client: &mut OpenwireTestClient, world: &mut GatewayHarness, first, last| {
+        assert!(!commit(client, world, first, last, 5));
+        let poison = ack(client, AckType::Poison, first, last, 5);
+        client.request(world, OpenwireCommand::MessageAck(poison));
+    };
+    give_up(&mut client, &mut world, 0, 3);
+    assert!(commit(&mut client, &mut world, 4, 5, 2));
+    assert!(commit(&mut client, &mut world, 19, 8, 4), "19 is early");
+    // Nothing tells which of these six the client lacks.
+    give_up(&mut client, &mut world, 9, 14);
+    assert!(commit(&mut client, &mut world, 15, 16, 2));
+    let dead = [0, 1, 2, 3, 9, 10, 11, 12, 13, 14];
+    assert_eq!(left(&client, &mut world, "ActiveMQ.DLQ"), dead);
+    assert_eq!(left(&client, &mut world, "q"), [17, 18]);
+}
+
+#[test]
+fn no_more_messages_are_dead_lettered_than_were_abandoned() {
+    let mut world = harness();
+    let mut client = given(&mut world);
+    let poison = ack(&client, AckType::Poison, 0, 3, 5);
+    client.request(&mut world, OpenwireCommand::MessageAck(poison));
+    assert!(commit(&mut client, &mut world, 6, 19, 14));
+    assert!(commit(&mut client, &mut world, 5, 5, 1), "it may be early");
+    assert_eq!(left(&client, &mut world, "ActiveMQ.DLQ"), []);
+    assert_eq!(left(&client, &mut world, "q"), Vec::from_iter(0..5));
+}
+
 /// The application gets the earlier copies of 5 to 10, and then all messages again.
 #[test]
 fn copies_from_before_a_failover_are_committed_with_new_ones() {
