@@ -108,6 +108,21 @@ def alternate(s):
     channel.exchange_delete(exchange)
 
 
+def patterns(s):
+    """Patterns are those of PCRE, whose classes have ASCII characters only."""
+    vhost = s.name("policy-patterns")
+    s.rabbitmqctl("add_vhost", vhost)
+    s.rabbitmqctl("set_permissions", "-p", vhost, "guest", ".*", ".*", ".*")
+    s.rabbitmqctl("set_policy", "-p", vhost, "p", r"^\Qa.b\E\h\w\d$", json.dumps({"max-length": 1}))
+    expected = {"a.b x1": "p", "a-b x1": "", "a.b \u0436" "1": "", "a.b x\u0661": ""}
+    channel = s.open(virtual_host=vhost).channel()
+    for queue in expected:
+        channel.queue_declare(queue, durable=True)
+    listed = json.loads(s.rabbitmqctl("list_queues", "-p", vhost, "name", "policy", "--formatter", "json"))
+    s.equal(expected, {queue["name"]: queue["policy"] for queue in listed}, "the policies of the queues")
+    s.rabbitmqctl("delete_vhost", vhost)
+
+
 def predeclared(s):
     """A policy for all names also changes the predeclared exchanges of a virtual host, and survives a kill."""
     vhost = s.name("policy-all")
@@ -146,4 +161,4 @@ def replies(s):
     s.rabbitmqctl("delete_vhost", vhost)
 
 
-run(expiry, length, operator, alternate, predeclared, replies)
+run(expiry, length, operator, alternate, patterns, predeclared, replies)

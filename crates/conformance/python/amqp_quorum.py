@@ -139,6 +139,30 @@ def delayed_retries(s):
     channel.connection.close()
 
 
+def expiry(s):
+    """A queue does not expire while a client holds one of its messages."""
+    channel = confirming(s)
+    held = declare(s, channel, "quorum-held", expires=5000)
+    channel.basic_publish("", held, b"held")
+    method, _, _ = s.get(channel, held)
+    unused = declare(s, channel, "quorum-unused", expires=5000)
+
+    def exists(queue):
+        # A passive declaration would count as a use.
+        try:
+            channel.basic_publish("", queue, b"probe", mandatory=True)
+            return True
+        except (pika.exceptions.UnroutableError, pika.exceptions.NackError):
+            return False
+
+    s.until("the end of the unused queue", 20, lambda: not exists(unused))
+    s.check(exists(held), "the queue has expired with a held message")
+    channel.basic_ack(method.delivery_tag)
+    s.until("the end of the other queue", 20, lambda: not exists(held))
+    channel.connection.close()
+    s.ok("expiry")
+
+
 def refusals(s):
     connection = s.open()
     name = s.name("quorum-refused")
@@ -160,4 +184,4 @@ def refusals(s):
     s.ok("refusals")
 
 
-run(poison, survival, dead_letters, timeouts, delayed_retries, refusals)
+run(poison, survival, dead_letters, timeouts, delayed_retries, expiry, refusals)

@@ -1,5 +1,7 @@
 """Virtual hosts: the same names in two of them, what stays inside, refusals with their texts, and the end of one."""
 
+import subprocess
+
 import pika
 
 from scenario import run
@@ -105,6 +107,21 @@ def end(s):
                      lambda c: c.queue_declare("q", passive=True))
 
 
+def deletion(s):
+    """`rabbitmqctl` deletes a queue in its virtual host only, and keeps a full one if asked to."""
+    vhosts = [create(s, s.name(base)) for base in ("deleting", "keeping")]
+    channels = [s.open(virtual_host=vhost).channel() for vhost in vhosts]
+    for channel in channels:
+        channel.confirm_delivery()
+        channel.queue_declare("q", durable=True)
+        channel.basic_publish("", "q", b"waiting")
+    words = ["delete_queue", "-p", vhosts[0], "q"]
+    refusal = subprocess.run([s.args["troikactl"], *words, "--if-empty"], capture_output=True)
+    s.equal((69, 1), (refusal.returncode, s.ready(channels[0], "q")), "exit code and messages")
+    s.equal("Queue was successfully deleted with 1 ready messages\n", s.rabbitmqctl(*words), "the answer")
+    s.equal([b"waiting"], s.bodies(channels[1], "q", 1), "in the other virtual host")
+
+
 def survives(s):
     kept = create(s, s.name("kept"))
     channel = s.open(virtual_host=kept).channel()
@@ -115,4 +132,4 @@ def survives(s):
     s.equal([b"kept"], s.bodies(s.open(virtual_host=kept).channel(), "q", 1), "after a kill")
 
 
-run(names, inside, limits, end, survives)
+run(names, inside, limits, end, deletion, survives)
