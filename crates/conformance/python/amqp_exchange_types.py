@@ -16,8 +16,8 @@ def open_channel(s):
     return connection, channel
 
 
-def queue(channel):
-    return channel.queue_declare("", exclusive=True).method.queue
+def queue(channel, name=""):
+    return channel.queue_declare(name, exclusive=True).method.queue
 
 
 def drained(channel, name):
@@ -70,7 +70,7 @@ def weights(s):
     connection, channel = open_channel(s)
     name = s.name("weights")
     channel.exchange_declare(name, "x-consistent-hash")
-    light, heavy = queue(channel), queue(channel)
+    light, heavy = queue(channel, s.name("light")), queue(channel, s.name("heavy"))
     channel.queue_bind(light, name, "10")
     channel.queue_bind(heavy, name, "90")
     channel.queue_bind(light, name, "1000")
@@ -80,6 +80,25 @@ def weights(s):
     channel.exchange_delete(name)
     connection.close()
     s.ok("weights")
+
+
+def same_again(s):
+    """If the exchange and its queues are deleted and declared again, each key keeps its queue."""
+    connection, channel = open_channel(s)
+    name, found = s.name("again"), []
+    for _ in range(2):
+        channel.exchange_declare(name, "x-consistent-hash")
+        queues = [queue(channel, f"{name}-{number}") for number in range(3)]
+        for q in queues:
+            channel.queue_bind(q, name, "1")
+        publish_texts(channel, name)
+        found.append([drained(channel, q) for q in queues])
+        for q in queues:
+            channel.queue_delete(q)
+        channel.exchange_delete(name)
+    s.equal(found[0], found[1], "the keys of the queues")
+    connection.close()
+    s.ok("the same queues again")
 
 
 def history(s):
@@ -192,4 +211,4 @@ def refusals(s):
     connection.close()
 
 
-run(one_queue_per_message, weights, history, selectors, header_values, refusals)
+run(one_queue_per_message, weights, same_again, history, selectors, header_values, refusals)

@@ -82,7 +82,7 @@ impl Address {
         self.outgoing.get(identity)
     }
 
-    pub(super) fn link(&mut self, binding: &Arc<Binding>) {
+    pub(super) fn link(&mut self, binding: &Arc<Binding>, target_name: &str) {
         self.outgoing
             .insert_mut(BindingIdentity::of(&binding.spec), Arc::clone(binding));
         let binding = Arc::clone(binding);
@@ -96,7 +96,7 @@ impl Address {
             }
             BindingIndex::Pattern(trie) => trie.insert(binding),
             BindingIndex::Every(set) => set.insert(binding),
-            BindingIndex::OneOf(chooser) => chooser.insert(&binding),
+            BindingIndex::OneOf(chooser) => chooser.insert(&binding, target_name),
         }
     }
 

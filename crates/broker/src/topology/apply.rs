@@ -281,17 +281,17 @@ impl Topology {
     fn bind(&mut self, binding: Arc<Binding>) {
         self.counters.binding = self.counters.binding.max(binding.id.0 + 1);
         let target = binding.spec.target;
-        let target_exists = match target {
-            BindingTarget::Queue(id) => self.queues.contains_key(&id),
-            BindingTarget::Address(id) => self.addresses.contains_key(&id),
+        let target_name = match target {
+            BindingTarget::Queue(id) => self.queues.get(&id).map(|queue| &queue.spec.name),
+            BindingTarget::Address(id) => self.addresses.get(&id).map(|known| &known.spec.name),
         };
-        if !target_exists {
+        let Some(target_name) = target_name.cloned() else {
             return;
-        }
+        };
         let Some(source) = self.addresses.get_mut(&binding.spec.source) else {
             return;
         };
-        Arc::make_mut(source).link(&binding);
+        Arc::make_mut(source).link(&binding, &target_name);
         if !self.incoming.contains_key(&target) {
             self.incoming.insert_mut(target, Default::default());
         }

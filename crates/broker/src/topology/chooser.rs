@@ -1,8 +1,9 @@
 //! Chooses one target per message, for addresses that distribute messages.
 //!
 //! The consistent hash is weighted rendezvous hashing: each target gets a score from the hash of the
-//! message and its own id, and the highest score wins. The choice does not depend on the order of
-//! the bindings. If a target is added or removed, only messages to or from this target change.
+//! message and its own name, and the highest score wins. The choice does not depend on ids or the order
+//! of the bindings, so it is the same if the targets are created again, also on another server.
+//! If a target is added or removed, only messages to or from this target change.
 //!
 //! Caveat: its cost grows with the number of targets, by about 10 ns each.
 
@@ -38,6 +39,8 @@ pub(super) struct TargetChooser {
 struct Candidate {
     binding: BindingId,
     target: BindingTarget,
+    /// Stands for the target in its score.
+    seed: u64,
     weight: u32,
     /// Whether this is the first binding to its target.
     is_first: bool,
@@ -63,7 +66,7 @@ impl TargetChooser {
         }
     }
 
-    pub fn insert(&mut self, binding: &Binding) {
+    pub fn insert(&mut self, binding: &Binding, target_name: &str) {
         let (id, target) = (binding.id, binding.spec.target);
         let candidates = Arc::make_mut(&mut self.candidates);
         let place = candidates.partition_point(|other| other.binding < id);
@@ -75,6 +78,7 @@ impl TargetChooser {
         let candidate = Candidate {
             binding: id,
             target,
+            seed: seed(target, target_name),
             weight: weight.clamp(1, Self::WEIGHT_MAX),
             is_first: candidates.iter().all(|other| other.target != target),
         };
@@ -131,13 +135,18 @@ impl Candidate {
     /// Exponentially distributed with the weight as its rate: so the probability to have the
     /// highest score is in proportion to the weight.
     fn score(&self, hash: u64) -> f64 {
-        let seed = match self.target {
-            BindingTarget::Queue(id) => mix(id.0),
-            BindingTarget::Address(id) => mix(!id.0),
-        };
         // 53 bits, between 0 and 1 and never 0.
-        let uniform = ((mix(hash ^ seed) >> 11) as f64 + 0.5) / (1_u64 << 53) as f64;
+        let uniform = ((mix(hash ^ self.seed) >> 11) as f64 + 0.5) / (1_u64 << 53) as f64;
         uniform.ln() / f64::from(self.weight)
+    }
+}
+
+/// A queue and an address can have the same name. A queue without a name has only its id.
+fn seed(target: BindingTarget, name: &str) -> u64 {
+    match target {
+        BindingTarget::Queue(id) if name.is_empty() => mix(id.0),
+        BindingTarget::Queue(_) => hash_texts(&["queue", name]),
+        BindingTarget::Address(_) => hash_texts(&["address", name]),
     }
 }
 
@@ -207,7 +216,7 @@ mod tests {
     fn chooser(rule: ChoiceRule, weights: &[&str]) -> TargetChooser {
         let mut chooser = TargetChooser::new(rule);
         for (queue, weight) in (1..).zip(weights) {
-            chooser.insert(&binding(queue, queue, weight));
+            chooser.insert(&binding(queue, queue, weight), &format!("q{queue}"));
         }
         chooser
     }
@@ -257,14 +266,14 @@ mod tests {
         for (old, new) in before.iter().zip(choices(&chooser)) {
             assert!(new != removed && (*old == new || *old == removed));
         }
-        chooser.insert(&binding(9, 2, "1"));
+        chooser.insert(&binding(9, 2, "1"), "q2");
         assert_eq!(choices(&chooser), before);
     }
 
     #[test]
     fn only_the_first_binding_to_a_queue_has_a_weight() {
         let mut chooser = chooser(BY_KEY, &["1", "1"]);
-        chooser.insert(&binding(3, 1, "8"));
+        chooser.insert(&binding(3, 1, "8"), "q1");
         assert_eq!(shares(&chooser), [50, 50]);
         chooser.remove(BindingId(1));
         assert_eq!(shares(&chooser), [89, 11]);
@@ -275,7 +284,7 @@ mod tests {
     #[test]
     fn each_binding_counts_for_the_other_rules() {
         let mut chooser = chooser(ChoiceRule::Random, &["a", "b"]);
-        chooser.insert(&binding(3, 1, "c"));
+        chooser.insert(&binding(3, 1, "c"), "q1");
         let found = shares(&chooser);
         assert!(found[0].abs_diff(67) <= 1, "{found:?}");
     }
