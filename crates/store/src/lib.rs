@@ -102,6 +102,7 @@ mod store;
 mod takeover;
 mod tasks;
 mod walk;
+mod zeros_ahead;
 
 pub use api::{
     AppendDurability, Completion, EntryClass, ForEachKey, KeyExtractor, KeyQuery,

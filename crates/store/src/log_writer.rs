@@ -17,6 +17,7 @@ use crate::ids::{LogIndex, LogShard, LogTime, NodeId, SegmentKey, Term};
 use crate::log_entry::{LogEntry, LogEntryBuilder, LogEntryLocation};
 use crate::segment::{LogSegment, SegmentTable, seal_room};
 use crate::spare_segments::SpareSegments;
+use crate::zeros_ahead::ZerosAhead;
 
 pub(crate) struct LogWriter {
     disk: Arc<dyn Disk>,
@@ -25,6 +26,7 @@ pub(crate) struct LogWriter {
     spares: Arc<SpareSegments>,
     segment_bytes: u64,
     active: ActiveSegment,
+    zeros: ZerosAhead,
     /// Log position below which everything is durable.
     synced: u64,
     /// The highest synced position in any written entry header.
@@ -52,14 +54,6 @@ pub(crate) struct NextSegment {
     /// that restarts without writes do not cost a segment each.
     pub empty_bytes: Option<u64>,
 }
-
-/// When a small write reaches preallocated space, zero this many bytes ahead, or
-/// 1/[`AHEAD_PER_SEGMENT`] of a segment if that is less. The first write to an unwritten extent
-/// changes the file's block map and doubles the cost of the sync.
-const AHEAD_BYTES: u64 = 128 << 10;
-const AHEAD_PER_SEGMENT: u64 = 512;
-/// For larger writes this cost does not matter.
-const SMALL_GROUP_BYTES: u64 = 32 << 10;
 
 /// Written repeatedly: each page of it counts as memory of the process.
 static ZEROS: [u8; 8 << 10] = [0; 8 << 10];
@@ -97,6 +91,7 @@ impl LogWriter {
             spares,
             segment_bytes,
             active,
+            zeros: ZerosAhead::new(segment_bytes),
             synced,
             announced,
             time,
@@ -202,13 +197,13 @@ impl LogWriter {
     }
 
     /// How many zeros to write after entries that end at `end`.
-    fn ahead(&self, end: u64) -> u64 {
+    fn ahead(&mut self, end: u64) -> u64 {
         let active = &self.active;
-        if end <= active.zeroed_to || end - active.end > SMALL_GROUP_BYTES {
-            return 0;
+        let wanted = self.zeros.after_write(end - active.end);
+        match end <= active.zeroed_to {
+            true => 0,
+            false => wanted.min(active.entries_end_max.saturating_sub(end)),
         }
-        let most = AHEAD_BYTES.min(self.segment_bytes / AHEAD_PER_SEGMENT);
-        most.min(active.entries_end_max.saturating_sub(end))
     }
 
     /// Makes everything written durable.
