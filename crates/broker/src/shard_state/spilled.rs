@@ -15,6 +15,9 @@ const TAIL_ENTRIES_MAX: usize = 128 * 1024;
 /// A page that is closed early has at least this many entries. Its directory record takes about as
 /// much memory as 16 entries.
 const EARLY_ENTRIES_MIN: usize = 64;
+/// The tails can also have this many entries for each spilled page. Short pages stay in the directory,
+/// so a growing backlog would soon pay more for them than for longer tails.
+const TAIL_ENTRIES_PER_PAGE: usize = 32;
 
 /// The owner of a page.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -66,14 +69,15 @@ impl ShardState {
         }
     }
 
-    /// Closes long tails of queues if all tails together exceed [`TAIL_ENTRIES_MAX`], so that they
+    /// Closes long tails of queues if all tails together are too large, so that they
     /// can be spilled. This saves memory when there are thousands of queues. Like partitions, streams
     /// have only full pages.
     pub fn close_long_tails(&mut self) {
         let queues = self.queues.values().filter(|queue| !queue.is_stream());
         let pages = queues.flat_map(|queue| queue.pages.iter());
         let tails = pages.map(|(_, pages)| pages.tail_length());
-        if tails.sum::<usize>() <= TAIL_ENTRIES_MAX {
+        let entries_max = TAIL_ENTRIES_MAX.max(TAIL_ENTRIES_PER_PAGE * self.spilled.len());
+        if tails.sum::<usize>() <= entries_max {
             return;
         }
         let queues = self.queues.values_mut().filter(|queue| !queue.is_stream());

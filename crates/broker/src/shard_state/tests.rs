@@ -174,3 +174,30 @@ fn long_tails_are_spilled_above_the_total_limit() {
         assert_eq!(is_spilled, pages > 0);
     }
 }
+
+/// However slowly a backlog grows, most of its pages are long.
+#[test]
+fn tails_are_closed_later_as_a_backlog_grows() {
+    let entry = IndexEntry::new(Index(1), 0, EntryFlags::PERSISTENT, 100, 0);
+    let mut state = ShardState::new(ShardId::LOG);
+    let (mut written, mut last_bytes) = (0, 0);
+    for _checkpoint in 0..40 {
+        for id in 1..=1_000 {
+            let queue = state.queues.entry(QueueId(id * 2)).or_default();
+            let pages = queue.pages.get_mut(Band::FIRST).unwrap();
+            for _ in 0..140 {
+                pages.push(entry, Millis(1));
+            }
+        }
+        state.close_long_tails();
+        let spilled = state.spill(&mut |bytes| {
+            (written, last_bytes) = (written + 1, bytes.len());
+            PageSlot(written)
+        });
+        for (owner, first) in spilled {
+            state.evict(owner, first);
+        }
+    }
+    assert_eq!(last_bytes, PAGE_ENTRIES * IndexEntry::BYTES);
+    assert!(written <= 20_000, "{written} pages");
+}
