@@ -116,6 +116,15 @@ fn number(value: u64) -> String {
 fn idle() {
     let server = MemoryTestServer::start();
     check_resident("idle", server.resident(20 * MB), 20 * MB);
+    if matches!(
+        MemoryScale::chosen(),
+        MemoryScale::Million | MemoryScale::Long
+    ) {
+        // By then, it has returned what only the start needs.
+        std::thread::sleep(Duration::from_secs(30));
+        let resident = server.resident(20 * MB);
+        check_resident("idle, half a minute after the start", resident, 20 * MB);
+    }
 }
 
 #[test]
