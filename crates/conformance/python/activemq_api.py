@@ -2,6 +2,7 @@
 
 import base64
 import json
+import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -115,11 +116,14 @@ def operations(s):
 def dead_letters(s):
     queue = s.name("retried")
     send(s, queue, "late", JMSTimeToLive=1)
+    # A consumer that comes at once can still get it.
+    time.sleep(0.05)
     name = f"{BROKER},destinationType=Queue,destinationName=ActiveMQ.DLQ"
 
     def expired():
         # A consumer finds the expired message.
-        call(s, "GET", f"message/{queue}?type=queue&readTimeout=1")
+        status = call(s, "GET", f"message/{queue}?type=queue&readTimeout=1")[0]
+        s.equal(204, status, "an expired message is not delivered")
         found = jolokia(s, f"read/{name}/QueueSize")
         return found.get("value", 0) > 0
 
