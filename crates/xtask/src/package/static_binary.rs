@@ -61,8 +61,6 @@ pub fn build(processor: &Processor) -> Result<PathBuf, String> {
         .args(["zigbuild", "--release", "--package", "troika"])
         .args(["--target", processor.target])
         .env("PATH", format!("{}:{path}", tools.display()))
-        // Line numbers would make the binary six times as large.
-        .env("CARGO_PROFILE_RELEASE_DEBUG", "0")
         .env("TROIKA_VERSION", format!("{VERSION} ({})", commit()?))
         .current_dir(root())
         .status();
