@@ -80,14 +80,13 @@ pub fn all(options: &ConformanceOptions) -> Result<CaseTotals, String> {
         // Their tests mostly wait.
         scope.spawn(|| installed.into_iter().for_each(|case| runner.run(&case)));
         runner.side_by_side(options.jobs, ordinary);
+        // A load kills its server, and there is only one peer.
+        let jobs_max = match options.peer {
+            Some(_) => 1,
+            None => LOADED_JOBS,
+        };
+        runner.side_by_side(options.jobs.min(jobs_max), loaded);
     });
-    // A load kills its server, and there is only one peer.
-    let jobs_max = if options.peer.is_some() {
-        1
-    } else {
-        LOADED_JOBS
-    };
-    runner.side_by_side(options.jobs.min(jobs_max), loaded);
     runner.finish()
 }
 
