@@ -55,10 +55,6 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
             requested_rate: load.requested_rate(),
         });
     }
-    for goal in scenarios::goals(&compared) {
-        let verdict = if goal.is_met { "met" } else { "missed" };
-        println!("{}: {}, {verdict}", goal.text, goal.reached);
-    }
     let text = report::comparison(&compared, plan);
     match plan.target {
         ReportTarget::Printed => println!("{text}"),

@@ -13,7 +13,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{BenchPlan, ReportTarget, report};
 use crate::peers::install;
 
 /// The allowed relative difference from the committed count.
@@ -57,33 +56,7 @@ impl InstructionCount {
     }
 }
 
-pub fn run(plan: &BenchPlan) -> Result<(), String> {
-    let counted = count()?;
-    let mut text = String::from(
-        "Counted by callgrind; a message is published, confirmed, consumed and acknowledged, 32 at a time, by front \
-         ends, node and the encoder of the log, without system calls.\n\n\
-         | conversation | instructions per message | committed | change |\n|---|---:|---:|---:|\n",
-    );
-    for one in &counted {
-        let committed = one
-            .committed
-            .map_or("–".into(), |committed| format!("{committed:.0}"));
-        let change = one
-            .change()
-            .map_or("–".into(), |change| format!("{:+.1} %", change * 100.0));
-        text += &format!(
-            "| {} | {:.0} | {committed} | {change} |\n",
-            one.name, one.per_message
-        );
-    }
-    println!("{text}");
-    if plan.target == ReportTarget::Documents {
-        report::replace("instructions", &text)?;
-    }
-    check(&counted)
-}
-
-/// The counts on one line, for `cargo xtask test`.
+/// The counts on one line.
 pub fn line() -> Result<String, String> {
     let counted = count()?;
     check(&counted)?;

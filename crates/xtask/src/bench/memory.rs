@@ -4,12 +4,40 @@
 
 use std::process::{Command, Stdio};
 
+use super::load::median;
 use super::{BenchAmount, BenchPlan, ReportTarget, report};
 
-/// The start of a result line of the test: then measured object, value and limit.
+/// The start of a result line of the test: then what was measured, the value and its unit.
 const MARK: &str = "memory | ";
 
+#[derive(PartialEq, Debug)]
+struct MemoryFigure {
+    what: String,
+    value: f64,
+    unit: String,
+}
+
 pub fn run(plan: &BenchPlan) -> Result<(), String> {
+    let rounds = (0..plan.rounds).map(|_| round(plan));
+    let rounds = rounds.collect::<Result<Vec<_>, _>>()?;
+    let mut text = format!(
+        "{}. A size is the resident memory of the whole process, 3 s after the load.\n\n\
+         | | measured |\n|---|---:|\n",
+        report::method(plan)
+    );
+    for (at, MemoryFigure { what, unit, .. }) in rounds[0].iter().enumerate() {
+        let value = median(rounds.iter().map(|round| round[at].value).collect());
+        text += &format!("| {what} | {} {unit} |\n", report::shown(value));
+    }
+    println!("{text}");
+    match plan.target {
+        ReportTarget::Documents => report::replace("memory", &text),
+        ReportTarget::Printed => Ok(()),
+    }
+}
+
+/// The figures of every round are in the same order.
+fn round(plan: &BenchPlan) -> Result<Vec<MemoryFigure>, String> {
     let amount = match plan.amount {
         BenchAmount::Quick => "quick",
         BenchAmount::Million => "million",
@@ -38,43 +66,35 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         .output()
         .map_err(|error| format!("cargo: {error}"))?;
     let said = String::from_utf8_lossy(&output.stdout);
-    let rows: Vec<String> = said.lines().filter_map(row).collect();
-    if rows.is_empty() {
-        return Err(format!("nothing was measured: {}\n{said}", output.status));
+    let figures: Vec<MemoryFigure> = said.lines().filter_map(figure).collect();
+    match output.status.success() && !figures.is_empty() {
+        true => Ok(figures),
+        false => Err(format!("the memory test failed:\n{said}")),
     }
-    let text = format!(
-        "Measured on {}. Resident memory of the release build.\n\n\
-         | | measured | limit |\n|---|---:|---:|\n{}\n",
-        report::machine(),
-        rows.join("\n")
-    );
-    println!("{text}");
-    if !output.status.success() {
-        return Err(format!("the memory test failed:\n{said}"));
-    }
-    if plan.target == ReportTarget::Documents {
-        report::replace("memory", &text)?;
-    }
-    Ok(())
 }
 
-/// Converts a result line into a table row.
-fn row(line: &str) -> Option<String> {
+fn figure(line: &str) -> Option<MemoryFigure> {
     // The test runner may write to the same line first.
-    let result = &line[line.find(MARK)? + MARK.len()..];
-    Some(format!("| {result} |"))
+    let (what, measured) = line.split_once(MARK)?.1.split_once(" | ")?;
+    let (value, unit) = measured.split_once(' ')?;
+    Some(MemoryFigure {
+        what: what.into(),
+        value: value.parse().ok()?,
+        unit: unit.into(),
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::row;
+    use super::figure;
 
     #[test]
-    fn rows_are_found_in_what_the_test_says() {
+    fn figures_are_found_in_the_output_of_the_test() {
+        let found = figure("test x ... memory | idle | 9.5 MB").unwrap();
         assert_eq!(
-            row("test x ... memory | idle | 9 MB | ≤ 20 MB").unwrap(),
-            "| idle | 9 MB | ≤ 20 MB |"
+            (&*found.what, found.value, &*found.unit),
+            ("idle", 9.5, "MB")
         );
-        assert_eq!(row("running 3 tests"), None);
+        assert_eq!(figure("running 3 tests"), None);
     }
 }

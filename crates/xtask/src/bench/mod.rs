@@ -7,8 +7,8 @@
 //! median of each value. It is written to `docs/benchmarks.md` between markers, with a chart per
 //! section in `docs/images`.
 //!
-//! This is not a test: slow results are no errors. Only `instructions` fails, if a count differs by
-//! more than a tenth from the committed one; that count does not depend on the machine's speed.
+//! Slow results are no errors. Only what does not depend on the machine's speed can fail: `memory` above
+//! its limits, and `instructions` if a count differs by more than a tenth from the committed one.
 //!
 //! Caveats:
 //! - The generators run on the same cores as the broker. So messages per second are comparable only
@@ -38,8 +38,8 @@ pub const USAGE: &str =
                          [--troika FILE]";
 
 pub const HELP: &str =
-    "bench   beside the real brokers, memory, routing, the operator's jobs, instructions; all of them if none is named;
-        writes docs/benchmarks.md and docs/images
+    "bench   beside the real brokers, memory, the operator's jobs: all of these if none is named; writes
+        docs/benchmarks.md and docs/images. amqp-features, routing and instructions are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
         --rounds N   runs of each broker, in turn; medians are reported (3)
         --only X     only comparisons whose name contains X; prints, leaves the documents alone
@@ -72,12 +72,12 @@ impl BenchSubject {
         BenchSubject::Instructions,
     ];
 
-    /// The subjects of a word of the command line. `amqp` also means `amqp-features`.
-    fn named(word: &str) -> impl Iterator<Item = BenchSubject> {
-        BenchSubject::ALL.into_iter().filter(move |subject| {
-            let rest = subject.name().strip_prefix(word);
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
-        })
+    /// Whether `docs/benchmarks.md` has a section for it. The others are for developers, and are printed.
+    pub fn is_in_manual(self) -> bool {
+        !matches!(
+            self,
+            BenchSubject::AmqpFeatures | BenchSubject::Routing | BenchSubject::Instructions
+        )
     }
 
     pub fn name(self) -> &'static str {
@@ -161,16 +161,15 @@ impl BenchPlan {
                 "--long" => plan.amount = BenchAmount::Long,
                 "--troika" => plan.troika = Some(value()?.into()),
                 other => {
-                    let named: Vec<_> = BenchSubject::named(other).collect();
-                    if named.is_empty() {
-                        return Err(format!("unknown argument \"{other}\"\n{USAGE}"));
-                    }
-                    plan.subjects.extend(named);
+                    let named = BenchSubject::ALL.iter().find(|one| one.name() == other);
+                    let unknown = || format!("unknown argument \"{other}\"\n{USAGE}");
+                    plan.subjects.push(*named.ok_or_else(unknown)?);
                 }
             }
         }
         if plan.subjects.is_empty() {
             plan.subjects = BenchSubject::ALL.to_vec();
+            plan.subjects.retain(|subject| subject.is_in_manual());
         }
         Ok(plan)
     }
@@ -187,15 +186,19 @@ pub fn run(words: &[&str]) -> Result<(), String> {
     let plan = BenchPlan::parse(words)?;
     for subject in plan.subjects.clone() {
         println!("bench {}", subject.name());
+        let mut plan = plan.clone();
+        if !subject.is_in_manual() {
+            plan.target = ReportTarget::Printed;
+        }
         match subject {
             BenchSubject::Amqp
             | BenchSubject::AmqpFeatures
             | BenchSubject::Openwire
             | BenchSubject::Rocketmq => compare::run(subject, &plan)?,
             BenchSubject::Memory => memory::run(&plan)?,
-            BenchSubject::Routing => routing::run(&plan)?,
+            BenchSubject::Routing => routing::run()?,
             BenchSubject::Operator => operator::run(&plan)?,
-            BenchSubject::Instructions => instructions::run(&plan)?,
+            BenchSubject::Instructions => println!("{}", instructions::line()?),
         }
     }
     Ok(())
@@ -208,8 +211,7 @@ mod tests {
     #[test]
     fn a_plan_is_read_from_words() {
         let plan = BenchPlan::parse(&["amqp", "--seconds", "7", "--long"]).unwrap();
-        let amqp = [BenchSubject::Amqp, BenchSubject::AmqpFeatures];
-        assert_eq!(plan.subjects, amqp);
+        assert_eq!(plan.subjects, [BenchSubject::Amqp]);
         let features = BenchPlan::parse(&["amqp-features"]).unwrap();
         assert_eq!(features.subjects, [BenchSubject::AmqpFeatures]);
         assert_eq!(
@@ -217,7 +219,13 @@ mod tests {
             (7, 3, BenchAmount::Long)
         );
         assert_eq!(plan.target, ReportTarget::Documents);
-        assert_eq!(BenchPlan::parse(&[]).unwrap().subjects, BenchSubject::ALL);
+        let names: Vec<_> = (BenchPlan::parse(&[]).unwrap().subjects.into_iter())
+            .map(BenchSubject::name)
+            .collect();
+        assert_eq!(
+            names,
+            ["amqp", "openwire", "rocketmq", "memory", "operator"]
+        );
         assert_eq!(
             BenchPlan::parse(&["--only", "x"]).unwrap().target,
             ReportTarget::Printed

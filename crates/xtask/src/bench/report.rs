@@ -85,16 +85,19 @@ pub fn shown(value: f64) -> String {
 
 /// Machine and settings of the measurements.
 fn conditions(plan: &BenchPlan) -> String {
-    let rounds = match plan.rounds {
-        1 => "One round".to_owned(),
-        count => format!("Medians of {count} rounds"),
-    };
+    let (seconds, warmup_s) = (plan.seconds, plan.warmup_s);
     format!(
-        "Measured on {}. {rounds} of {} s after {} s of warming up.\n",
-        machine(),
-        plan.seconds,
-        plan.warmup_s
+        "{} of {seconds} s after {warmup_s} s of warming up.\n",
+        method(plan)
     )
+}
+
+/// The machine and the number of rounds, without a full stop.
+pub fn method(plan: &BenchPlan) -> String {
+    match plan.rounds {
+        1 => format!("Measured on {}. One round", machine()),
+        count => format!("Measured on {}. Medians of {count} rounds", machine()),
+    }
 }
 
 /// Processor, cores, memory, kernel.
@@ -180,8 +183,9 @@ mod tests {
     fn the_page_has_a_place_for_every_section() {
         let page = fs::read_to_string(paths::docs().join("benchmarks.md")).unwrap();
         for subject in BenchSubject::ALL {
-            assert!(
+            assert_eq!(
                 between(&page, subject.name(), "x").is_some(),
+                subject.is_in_manual(),
                 "{}",
                 subject.name()
             );

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::Command;
 
 use super::report::shown;
-use super::{BenchPlan, ReportTarget, instructions, report};
+use super::{instructions, report};
 
 const BINDINGS: [u64; 4] = [1, 1_000, 10_000, 100_000];
 const QUEUES: [u64; 3] = [1_000, 10_000, 100_000];
 
-pub fn run(plan: &BenchPlan) -> Result<(), String> {
+pub fn run() -> Result<(), String> {
     let conversation = instructions::conversation()?;
     let mut text = format!(
         "Measured on {}. One thread, no socket, no disk; the median of 2000 turns.\n\n\
@@ -37,10 +37,7 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         );
     }
     println!("{text}");
-    match plan.target {
-        ReportTarget::Documents => report::replace("routing", &text),
-        ReportTarget::Printed => Ok(()),
-    }
+    Ok(())
 }
 
 fn output_of(conversation: &Path, what: &str, number: u64) -> Result<String, String> {

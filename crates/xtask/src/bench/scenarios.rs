@@ -1,4 +1,4 @@
-//! The compared scenarios and their goals.
+//! The compared scenarios.
 
 use super::BenchSubject;
 use super::load::{BenchLoad, LoadShape, Measurement};
@@ -70,7 +70,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         BenchSubject::Amqp => vec![
             BenchScenario {
                 name: "amqp-perftest-1x1",
-                title: "AMQP, PerfTest, 1 producer, 1 consumer, 1 queue",
+                title: "PerfTest, 1 producer, 1 consumer, 1 queue",
                 load_words: "PerfTest 2.22.1: persistent, 1 KB, confirms in a window of 1000, manual acks, \
                              prefetch 1000",
                 peer,
@@ -78,14 +78,14 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             },
             BenchScenario {
                 name: "amqp-perftest-8x8",
-                title: "AMQP, PerfTest, 8 producers, 8 consumers, 8 queues",
+                title: "PerfTest, 8 producers, 8 consumers, 8 queues",
                 load_words: "the same on 8 queues",
                 peer,
                 load: ScenarioLoad::Full(BenchLoad::PerfTest { pairs: 8 }),
             },
             BenchScenario {
                 name: "amqp-ours-1x1",
-                title: "AMQP, lean generator, 1 producer, 1 consumer, 1 queue",
+                title: "Lean generator, 1 producer, 1 consumer, 1 queue",
                 load_words: "`troika bench amqp`: persistent, 1 KB, window and prefetch 1000, manual acks",
                 peer,
                 load: ScenarioLoad::Full(BenchLoad::Ours {
@@ -94,16 +94,22 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             },
             BenchScenario {
                 name: "amqp-ours-8x8",
-                title: "AMQP, lean generator, 8 producers, 8 consumers, 8 queues",
+                title: "Lean generator, 8 producers, 8 consumers, 8 queues",
                 load_words: "the same on 8 queues",
                 peer,
                 load: ScenarioLoad::Full(BenchLoad::Ours {
                     shape: shape(8, 1000),
                 }),
             },
+            at_full_speed(
+                "amqp-quorum",
+                "Quorum queue",
+                "`troika bench amqp --argument x-queue-type=quorum`: both brokers sync before they confirm",
+                with(&["--argument", "x-queue-type=quorum"]),
+            ),
             BenchScenario {
                 name: "amqp-latency",
-                title: "AMQP, confirm latency at half of RabbitMQ's maximum",
+                title: "Confirm latency at half of RabbitMQ's maximum",
                 load_words: "`troika bench amqp --rate … --pause 0`, open loop: \
                              latency counts from when a message was due",
                 peer,
@@ -152,12 +158,6 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
                 with(&["--argument", "x-queue-type=stream"]),
             ),
             at_full_speed(
-                "amqp-quorum",
-                "AMQP, quorum queue",
-                "`troika bench amqp --argument x-queue-type=quorum`",
-                with(&["--argument", "x-queue-type=quorum"]),
-            ),
-            at_full_speed(
                 "amqp-10k-queues",
                 "AMQP, 10,000 queues",
                 "`troika bench amqp --queues 10000 --producers 8 --consumers 8`",
@@ -180,28 +180,28 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         BenchSubject::Openwire => vec![
             BenchScenario {
                 name: "openwire-jms-8x8",
-                title: "OpenWire, JMS, 8 synchronous producers, 8 consumers, 8 queues",
+                title: "JMS, 8 synchronous producers, 8 consumers, 8 queues",
                 load_words: "a JMS program on client 6.3.1: persistent, 1 KB, every send waits, automatic acks",
                 peer,
                 load: ScenarioLoad::Full(BenchLoad::Jms { pairs: 8 }),
             },
             BenchScenario {
                 name: "openwire-jms-8x8-shipped",
-                title: "OpenWire, the same against ActiveMQ as it is shipped",
-                load_words: "the same; as shipped, a send is answered without being written if a consumer was faster",
+                title: "JMS, with ActiveMQ's default settings",
+                load_words: "the same load; by default, ActiveMQ does not write a message that a consumer acknowledges first",
                 peer: ComparedBroker::ActiveMqShipped,
                 load: ScenarioLoad::Full(BenchLoad::Jms { pairs: 8 }),
             },
             BenchScenario {
                 name: "openwire-ours-8x8",
-                title: "OpenWire, lean generator, 8 synchronous producers, 8 consumers, 8 queues",
+                title: "Lean generator, 8 synchronous producers, 8 consumers, 8 queues",
                 load_words: "`troika bench openwire --window 1`: persistent, 1 KB, every send waits",
                 peer,
                 load: ScenarioLoad::Full(BenchLoad::Ours { shape: shape(8, 1) }),
             },
             BenchScenario {
                 name: "openwire-latency",
-                title: "OpenWire, send latency at half of ActiveMQ's maximum",
+                title: "Send latency at half of ActiveMQ's maximum",
                 load_words: "`troika bench openwire --rate … --pause 0`, open loop",
                 peer,
                 load: ScenarioLoad::HalfOf("openwire-ours-8x8", shape(8, 1)),
@@ -210,7 +210,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         BenchSubject::Rocketmq => vec![
             BenchScenario {
                 name: "rocketmq-apache-64",
-                title: "RocketMQ, Apache's Producer with 64 threads, and its Consumer",
+                title: "Apache's Producer with 64 threads, and its Consumer",
                 load_words: "`benchmark.Producer -w 64 -s 1024` on 8 queues, synchronous flush, \
                              `benchmark.Consumer` at the same time",
                 peer,
@@ -218,7 +218,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             },
             BenchScenario {
                 name: "rocketmq-ours-64",
-                title: "RocketMQ, lean generator, 64 synchronous senders, 8 consumers",
+                title: "Lean generator, 64 synchronous senders, 8 consumers",
                 load_words: "`troika bench rocketmq --producers 64 --window 1`: 1 KB, 8 queues, synchronous flush",
                 peer,
                 load: ScenarioLoad::Full(BenchLoad::Ours {
@@ -231,7 +231,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             },
             BenchScenario {
                 name: "rocketmq-latency",
-                title: "RocketMQ, send latency at half of RocketMQ's maximum",
+                title: "Send latency at half of RocketMQ's maximum",
                 load_words: "`troika bench rocketmq --rate … --pause 0`, open loop",
                 peer,
                 load: ScenarioLoad::HalfOf(
@@ -251,151 +251,9 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
     }
 }
 
-/// A goal, and whether it was met.
-#[derive(PartialEq, Debug)]
-pub struct BenchGoal {
-    pub text: String,
-    pub reached: String,
-    pub is_met: bool,
-}
-
-/// The limit for a value of a comparison.
-enum GoalThreshold {
-    /// Broker CPU time per message in µs, at most.
-    CpuUs(f64),
-    /// Broker CPU time per message, at most the peer's divided by this.
-    CpuShare(f64),
-    /// Messages per second, at least.
-    PerSecond(f64),
-    /// Messages per second, at least the peer's times this.
-    Times(f64),
-    /// Peak memory, at most the peer's divided by this.
-    MemoryShare(f64),
-    /// p99 latency, at most the peer's median.
-    TailBelowMedian,
-}
-
-/// The goals of the finished comparisons.
-pub fn goals(compared: &[BrokerComparison]) -> Vec<BenchGoal> {
-    let bars: [(&str, GoalThreshold); 10] = [
-        ("amqp-perftest-1x1", GoalThreshold::CpuUs(5.0)),
-        ("amqp-perftest-1x1", GoalThreshold::CpuShare(10.0)),
-        ("amqp-perftest-8x8", GoalThreshold::CpuShare(10.0)),
-        ("amqp-ours-1x1", GoalThreshold::PerSecond(300_000.0)),
-        ("amqp-latency", GoalThreshold::TailBelowMedian),
-        ("openwire-jms-8x8", GoalThreshold::CpuShare(8.0)),
-        ("openwire-jms-8x8", GoalThreshold::Times(3.0)),
-        ("openwire-latency", GoalThreshold::TailBelowMedian),
-        ("rocketmq-apache-64", GoalThreshold::CpuShare(4.0)),
-        ("rocketmq-apache-64", GoalThreshold::Times(2.0)),
-    ];
-    let more = [("rocketmq-latency", GoalThreshold::TailBelowMedian)];
-    let features = of(BenchSubject::AmqpFeatures);
-    let features = features.iter().flat_map(|scenario| {
-        [
-            (scenario.name, GoalThreshold::Times(4.0)),
-            (scenario.name, GoalThreshold::CpuShare(10.0)),
-            (scenario.name, GoalThreshold::MemoryShare(5.0)),
-        ]
-    });
-    let features: Vec<_> = features.collect();
-    bars.iter()
-        .chain(&more)
-        .chain(&features)
-        .filter_map(|(name, bar)| {
-            let one = compared.iter().find(|one| one.scenario.name == *name)?;
-            Some(goal(name, bar, &one.peer, &one.troika))
-        })
-        .collect()
-}
-
-fn goal(name: &str, bar: &GoalThreshold, peer: &Measurement, troika: &Measurement) -> BenchGoal {
-    let (text, reached, is_met) = match bar {
-        GoalThreshold::CpuUs(most) => (
-            format!("broker CPU ≤ {most} µs per message"),
-            format!("{:.2} µs", troika.cpu_us),
-            troika.cpu_us <= *most,
-        ),
-        GoalThreshold::CpuShare(share) => (
-            format!("broker CPU ≤ 1/{share} of the peer's"),
-            format!("1/{:.1}", peer.cpu_us / troika.cpu_us),
-            troika.cpu_us * share <= peer.cpu_us,
-        ),
-        GoalThreshold::PerSecond(least) => (
-            format!("≥ {least} messages per second"),
-            format!("{:.0}", troika.per_second),
-            troika.per_second >= *least,
-        ),
-        GoalThreshold::Times(times) => (
-            format!("≥ {times} times the peer's messages per second"),
-            format!("{:.1} times", troika.per_second / peer.per_second),
-            troika.per_second >= times * peer.per_second,
-        ),
-        GoalThreshold::MemoryShare(share) => (
-            format!("peak memory ≤ 1/{share} of the peer's"),
-            format!("1/{:.1}", peer.peak_mb / troika.peak_mb),
-            troika.peak_mb * share <= peer.peak_mb,
-        ),
-        GoalThreshold::TailBelowMedian => (
-            "p99 ≤ the peer's median".to_owned(),
-            format!("{:.0} µs against {:.0} µs", troika.p99_us, peer.p50_us),
-            troika.p99_us <= peer.p50_us,
-        ),
-    };
-    BenchGoal {
-        text: format!("{name}: {text}"),
-        reached,
-        is_met,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn goals_are_held_against_both_brokers() {
-        let peer = Measurement {
-            per_second: 100.0,
-            cpu_us: 50.0,
-            peak_mb: 100.0,
-            p50_us: 900.0,
-            ..Measurement::default()
-        };
-        let good = Measurement {
-            per_second: 300.0,
-            cpu_us: 5.0,
-            peak_mb: 20.0,
-            p99_us: 900.0,
-            ..Measurement::default()
-        };
-        let bad = Measurement {
-            per_second: 299.0,
-            cpu_us: 5.1,
-            peak_mb: 20.1,
-            p99_us: 901.0,
-            ..Measurement::default()
-        };
-        for bar in [
-            GoalThreshold::CpuUs(5.0),
-            GoalThreshold::CpuShare(10.0),
-            GoalThreshold::PerSecond(300.0),
-            GoalThreshold::Times(3.0),
-            GoalThreshold::MemoryShare(5.0),
-            GoalThreshold::TailBelowMedian,
-        ] {
-            assert!(
-                goal("x", &bar, &peer, &good).is_met,
-                "{}",
-                goal("x", &bar, &peer, &good).text
-            );
-            assert!(
-                !goal("x", &bar, &peer, &bad).is_met,
-                "{}",
-                goal("x", &bar, &peer, &bad).text
-            );
-        }
-    }
 
     #[test]
     fn half_rates_come_after_their_full_rates() {

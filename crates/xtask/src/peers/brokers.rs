@@ -54,7 +54,7 @@ impl ComparedBroker {
                 format!("RabbitMQ {}", install::rabbitmq_version())
             }
             ComparedBroker::ActiveMq => "ActiveMQ 6.3.1".into(),
-            ComparedBroker::ActiveMqShipped => "ActiveMQ 6.3.1 as shipped".into(),
+            ComparedBroker::ActiveMqShipped => "ActiveMQ 6.3.1, defaults".into(),
             ComparedBroker::ActiveMqDistribution => {
                 format!("ActiveMQ {}", install::ACTIVEMQ_DISTRIBUTION)
             }

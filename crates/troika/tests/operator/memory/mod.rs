@@ -24,6 +24,8 @@ const MB: u64 = 1_000_000;
 const KB: usize = 1024;
 /// How long a server may take to become idle, or to find one message among many.
 const REST_MAX: Duration = Duration::from_secs(60);
+/// By then, a server has returned unused memory. `cargo xtask bench memory` names this time.
+const REST: Duration = Duration::from_secs(3);
 
 /// The number of messages, and the limits.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,18 +80,23 @@ impl MemoryScale {
     }
 }
 
-/// Prints a size and checks its limit.
-fn check_resident(what: &str, resident: u64, bar: u64) {
-    let limit = bar + MemoryScale::chosen().extra_bytes();
-    let size = format!("{:.1} MB", resident as f64 / MB as f64);
-    let shown_limit = format!("≤ {} MB", limit / MB);
-    print_figure(what, &size, &shown_limit);
-    assert!(resident <= limit, "{what}: {size}, not {shown_limit}");
+/// Checks that the size comes down to its limit. A benchmark then prints the size after a fixed time, which
+/// does not depend on the limit.
+fn check_resident(what: &str, server: &MemoryTestServer, bar: u64) {
+    let (resident, limit) = (
+        server.resident(bar),
+        bar + MemoryScale::chosen().extra_bytes(),
+    );
+    assert!(resident <= limit, "{what}: {resident} bytes, above {limit}");
+    if MemoryScale::chosen() != MemoryScale::Ordinary {
+        std::thread::sleep(REST);
+        print_figure(what, server.resident_now() as f64 / MB as f64, "MB");
+    }
 }
 
-fn print_figure(what: &str, figure: &str, limit: &str) {
+fn print_figure(what: &str, value: f64, unit: &str) {
     if MemoryScale::chosen() != MemoryScale::Ordinary {
-        println!("\nmemory | {what} | {figure} | {limit}");
+        println!("\nmemory | {what} | {value} {unit}");
     }
 }
 
@@ -105,16 +112,7 @@ fn number(value: u64) -> String {
 #[test]
 fn idle() {
     let server = MemoryTestServer::start();
-    check_resident("idle", server.resident(20 * MB), 20 * MB);
-    if matches!(
-        MemoryScale::chosen(),
-        MemoryScale::Million | MemoryScale::Long
-    ) {
-        // By then, it has returned what only the start needs.
-        std::thread::sleep(Duration::from_secs(30));
-        let resident = server.resident(20 * MB);
-        check_resident("idle, half a minute after the start", resident, 20 * MB);
-    }
+    check_resident("idle", &server, 20 * MB);
 }
 
 #[test]
@@ -125,11 +123,7 @@ fn idle_queues() {
     for queue in 0..queues {
         client.declare(&format!("q{queue}"));
     }
-    check_resident(
-        &format!("{} idle queues", number(queues)),
-        server.resident(60 * MB),
-        60 * MB,
-    );
+    check_resident(&format!("{} idle queues", number(queues)), &server, 60 * MB);
 }
 
 #[test]
@@ -142,10 +136,9 @@ fn connections_with_sessions() {
         (2..=10).for_each(|channel| client.open_channel(channel));
         clients.push(client);
     }
-    let resident = server.resident(100 * MB);
     check_resident(
         &format!("{} connections with 10 sessions each", number(connections)),
-        resident,
+        &server,
         100 * MB,
     );
 }
@@ -189,8 +182,7 @@ fn waiting(messages: u64, spread: BacklogSpread, bar_mb: u64) {
         BacklogSpread::Priorities(priorities) => format!("with {priorities} priorities"),
     };
     let what = format!("{} waiting messages of 1 KB {spread}", number(messages));
-    let more = server.resident(idle + bar_mb * MB).saturating_sub(idle);
-    check_resident(&format!("{what}, more than idle"), more, bar_mb * MB);
+    check_resident(&what, &server, idle + bar_mb * MB);
 
     let start = Instant::now();
     server.kill_and_start();
@@ -198,17 +190,8 @@ fn waiting(messages: u64, spread: BacklogSpread, bar_mb: u64) {
     let took = start.elapsed().as_secs_f64();
     let found: u64 = names.iter().map(|name| client.count(name)).sum();
     assert_eq!(found, messages, "nothing is lost");
-    print_figure(
-        &format!("start after SIGKILL with {what}, until a client is answered"),
-        &format!("{took:.2} s"),
-        "none",
-    );
-    let more = server.resident(idle + bar_mb * MB).saturating_sub(idle);
-    check_resident(
-        "the same after that start, more than idle",
-        more,
-        bar_mb * MB,
-    );
+    print_figure("… from SIGKILL until a client is answered", took, "s");
+    check_resident("… after that restart", &server, idle + bar_mb * MB);
 }
 
 #[test]
@@ -262,8 +245,11 @@ fn unsettled_deliveries() {
     client.receive(messages);
     // No required limit: 96 bytes per unacknowledged delivery beside the ready messages.
     let bar = 35 * MB + messages * 96;
-    let what = format!("{} unsettled deliveries of one consumer", number(messages));
-    check_resident(&what, server.resident(bar), bar);
+    let what = format!(
+        "{} unacknowledged deliveries to one consumer",
+        number(messages)
+    );
+    check_resident(&what, &server, bar);
 }
 
 #[test]
@@ -278,10 +264,10 @@ fn a_consumer_that_never_acknowledges() {
     publisher.fill(&["q".into()], messages, amount.body_bytes());
     client.receive(1000);
     let what = format!(
-        "a consumer that never acknowledges, prefetch 1000, before {} messages",
+        "a consumer that never acknowledges, prefetch 1000, with {} messages waiting",
         number(messages)
     );
-    check_resident(&what, server.resident(40 * MB), 40 * MB);
+    check_resident(&what, &server, 40 * MB);
 }
 
 #[test]
@@ -293,7 +279,7 @@ fn delayed_messages() {
     // No required limit: the same as for ready messages.
     check_resident(
         &format!("{} delayed messages of 1 KB", number(messages)),
-        server.resident(35 * MB),
+        &server,
         35 * MB,
     );
 }
@@ -314,7 +300,7 @@ fn a_filtered_consumer_behind_others_messages() {
         "a filtered consumer behind {} messages that do not match",
         number(messages)
     );
-    check_resident(&what, server.resident(40 * MB), 40 * MB);
+    check_resident(&what, &server, 40 * MB);
 }
 
 #[test]
@@ -333,8 +319,8 @@ fn a_client_that_stops_reading() {
     client.consume("other", 0);
     client.receive(2_000);
     let what = format!(
-        "a client that stops reading before {} messages",
+        "a client that stops reading, with {} messages waiting",
         number(messages)
     );
-    check_resident(&what, server.resident(45 * MB), 45 * MB);
+    check_resident(&what, &server, 45 * MB);
 }

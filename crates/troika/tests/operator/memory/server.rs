@@ -63,7 +63,7 @@ impl MemoryTestServer {
         }
     }
 
-    fn resident_now(&self) -> u64 {
+    pub fn resident_now(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         // Unoptimized code is several times larger, and says nothing about messages.
         let field = match MemoryScale::chosen() {
