@@ -42,16 +42,11 @@ func expect(status int) func(*http.Response, error) {
 
 // RabbitMQ shows changes of a queue after some seconds.
 func until(what string, holds func(queue *rabbithole.DetailedQueueInfo) bool) {
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(100 * time.Millisecond) {
+	scenario.Until(what, 20*time.Second, func() bool {
 		queue, err := client.GetQueue(vhost, "q")
 		scenario.Must(err, "queue")
-		if holds(queue) {
-			return
-		}
-		if time.Now().After(end) {
-			panic("not seen: " + what)
-		}
-	}
+		return holds(queue)
+	})
 }
 
 func nodeAndUser() {
@@ -135,7 +130,7 @@ func connections() {
 	ended := connection.NotifyClose(make(chan *amqp.Error, 1))
 	_, err = connection.Channel()
 	scenario.Must(err, "channel")
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
+	scenario.Until("the connection is listed and closed", 20*time.Second, func() bool {
 		all, err := client.ListConnections()
 		scenario.Must(err, "connections")
 		for _, one := range all {
@@ -146,11 +141,11 @@ func connections() {
 		select {
 		case reason := <-ended:
 			scenario.Equal(320, reason.Code, "code of the close")
-			return
-		case <-time.After(100 * time.Millisecond):
+			return true
+		default:
+			return false
 		}
-	}
-	panic("the connection is not listed, or stays open")
+	})
 }
 
 func definitions() {

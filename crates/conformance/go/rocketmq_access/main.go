@@ -81,14 +81,14 @@ func use(k keys) {
 	scenario.Must(c.Subscribe(topic, consumer.MessageSelector{}, listen), "subscribe")
 	scenario.Must(c.Start(), "start of the consumer")
 	got := map[string]bool{}
-	for len(got) < 3 {
+	scenario.Until("three messages", 40*time.Second, func() bool {
 		select {
 		case text := <-seen:
 			got[text] = true
-		case <-time.After(40 * time.Second):
-			panic(fmt.Sprint("only seen: ", got))
+		default:
 		}
-	}
+		return len(got) == 3
+	})
 	scenario.Must(c.Shutdown(), "shutdown of the consumer")
 	scenario.Must(p.Shutdown(), "shutdown of the producer")
 }

@@ -1,0 +1,33 @@
+package scenario
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"time"
+)
+
+// Until ends the scenario unless holds returns true within the limit. The limit is that of an idle machine.
+func Until(what string, limit time.Duration, holds func() bool) {
+	for waited, before := time.Duration(0), time.Now(); !holds(); time.Sleep(100 * time.Millisecond) {
+		now := time.Now()
+		waited, before = waited+now.Sub(before)/slowdown(), now
+		if waited > limit {
+			panic(fmt.Sprintf("in %v not seen: %s", limit, what))
+		}
+	}
+}
+
+// slowdown is how many times longer than on an idle machine a thread takes at this moment.
+func slowdown() time.Duration {
+	load, err := os.ReadFile("/proc/loadavg")
+	Must(err, "load")
+	var average float64
+	var runnable int
+	_, err = fmt.Sscanf(string(load), "%f %f %f %d/", &average, &average, &average, &runnable)
+	Must(err, "load")
+	if runnable < runtime.NumCPU() {
+		return 1
+	}
+	return time.Duration(runnable / runtime.NumCPU())
+}
