@@ -188,7 +188,8 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             BenchScenario {
                 name: "openwire-jms-8x8-shipped",
                 title: "JMS, with ActiveMQ's default settings",
-                load_words: "the same load; by default, ActiveMQ does not write a message that a consumer acknowledges first",
+                load_words: "the same load; by default, ActiveMQ does not write a message that a consumer \
+                             acknowledges first",
                 peer: ComparedBroker::ActiveMqShipped,
                 load: ScenarioLoad::Full(BenchLoad::Jms { pairs: 8 }),
             },
