@@ -43,4 +43,5 @@ pub mod refused_change;
 pub mod report;
 pub mod rocketmq;
 pub mod selector;
+pub mod user_shares;
 pub mod view;

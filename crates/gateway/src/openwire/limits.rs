@@ -24,11 +24,11 @@ pub(super) const BLOCKED_UNAWAITED_BYTES_MAX: usize = 256 << 10;
 /// Acknowledgements and messages per transaction.
 pub(super) const TRANSACTION_STEPS_MAX: usize = 1_000_000;
 
-/// Topics announced to new watchers, in total. Topics beyond the limit work, but have no
-/// advisories.
+/// The largest share of a user in the topics announced to new watchers. Topics beyond it work, but
+/// have no advisories.
 pub(super) const TOPICS_MAX: usize = 10_000;
 
-/// Messages retained for retroactive consumers, in total.
+/// The largest share of a user in the messages retained for retroactive consumers.
 pub(super) const RETAINED_BYTES_MAX: usize = 16 << 20;
 
 /// Messages that one retroactive subscription recovers; held in memory until they are stored again.

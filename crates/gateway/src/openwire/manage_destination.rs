@@ -70,8 +70,14 @@ impl OpenwireConnection {
             }
             DestinationKind::TempQueue | DestinationKind::TempTopic => {
                 scope.shared.temporaries.check_room(session)?;
+                let user = self.client.user_name().cloned().unwrap_or_default();
                 match owner(&place, scope.cx) {
                     None => {
+                        let topology = scope.cx.names.topology();
+                        scope
+                            .shared
+                            .temporaries
+                            .check_share(&user, &place, topology)?;
                         self.change_topology(creation(&place, session), scope);
                         return Ok(CommandProgress::Retry);
                     }
@@ -87,7 +93,7 @@ impl OpenwireConnection {
                 }
                 // Announce it to all watchers before its creator, which may pass the name on to
                 // others.
-                if scope.shared.temporaries.add(session, place, info) {
+                if scope.shared.temporaries.add(session, user, place, info) {
                     self.advise_temporary(info, scope);
                 }
             }

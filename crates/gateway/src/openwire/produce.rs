@@ -169,7 +169,11 @@ impl OpenwireConnection {
         record.clear();
         // Selectors may refer to this field.
         message.broker_in_time = scope.cx.now.0.cast_signed();
-        let retain = scope.shared.retained.retain_action(message, &place)?;
+        let sender = self.client.user_name();
+        let retain = scope
+            .shared
+            .retained
+            .retain_action(message, &place, sender)?;
         let body = encode_canonical(message, &mut record).map_err(|error| {
             OpenwireError::jms(format!("The message cannot be stored: {error}"))
         })?;

@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use broker::topology::Pattern;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
@@ -18,6 +19,7 @@ use super::dispatched::{Dispatched, DispatchedId};
 use super::error::OpenwireError;
 use super::limits::RETAINED_BYTES_MAX;
 use super::view::OpenwireView;
+use crate::user_shares::UserShares;
 
 /// The property set by the sender, and the one set on a retained message when it is delivered.
 const RETAIN: &str = "ActiveMQ.Retain";
@@ -28,15 +30,22 @@ const RETAINED: &str = "ActiveMQ.Retained";
 pub(super) enum RetainAction {
     Nothing,
     /// Retain this record.
-    Keep(Box<[u8]>),
+    Keep(Box<RetainedRecord>),
     /// A message without a body removes the retained one.
     Clear,
 }
 
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct RetainedRecord {
+    bytes: Box<[u8]>,
+    sender: Arc<str>,
+}
+
 #[derive(Default)]
 pub(super) struct RetainedMessages {
-    records: BTreeMap<Box<str>, Box<[u8]>>,
-    bytes: usize,
+    records: BTreeMap<Box<str>, RetainedRecord>,
+    /// In bytes.
+    shares: UserShares,
 }
 
 impl RetainedMessages {
@@ -46,6 +55,7 @@ impl RetainedMessages {
         &self,
         message: &mut Message<'_>,
         place: &DestinationName,
+        sender: Option<&Arc<str>>,
     ) -> Result<RetainAction, OpenwireError> {
         let Some(mut properties) = marked(message, place) else {
             return Ok(RetainAction::Nothing);
@@ -68,13 +78,17 @@ impl RetainedMessages {
             OpenwireError::jms(format!("The message cannot be stored: {error}"))
         })?;
         message.marshalled_properties = without_mark;
-        if self.bytes_with(&place.name, record.len()) > RETAINED_BYTES_MAX {
+        let record = RetainedRecord {
+            bytes: record.into(),
+            sender: sender.cloned().unwrap_or_default(),
+        };
+        if !self.has_room(&place.name, &record) {
             return Err(OpenwireError::limit(
                 "openwire-retained-bytes",
                 RETAINED_BYTES_MAX,
             ));
         }
-        Ok(RetainAction::Keep(record.into()))
+        Ok(RetainAction::Keep(Box::new(record)))
     }
 
     /// Applies the action of a message that is being sent. It is not retained if the memory limit
@@ -82,23 +96,26 @@ impl RetainedMessages {
     pub fn apply(&mut self, topic: &str, retain: &RetainAction) {
         let record = match retain {
             RetainAction::Nothing => return,
-            RetainAction::Keep(record) => Some(record),
+            RetainAction::Keep(record) => Some(record).filter(|new| self.has_room(topic, new)),
             RetainAction::Clear => None,
         };
         if let Some(before) = self.records.remove(topic) {
-            self.bytes -= before.len();
+            self.shares.release(&before.sender, before.bytes.len());
         }
-        if let Some(record) = record
-            && self.bytes + record.len() <= RETAINED_BYTES_MAX
-        {
-            self.bytes += record.len();
-            self.records.insert(topic.into(), record.clone());
+        if let Some(record) = record {
+            self.shares.take(&record.sender, record.bytes.len());
+            self.records.insert(topic.into(), (**record).clone());
         }
     }
 
-    fn bytes_with(&self, topic: &str, size: usize) -> usize {
-        let before = self.records.get(topic).map_or(0, |record| record.len());
-        self.bytes - before + size
+    /// Whether the record fits its sender's share, in place of the topic's present one.
+    fn has_room(&self, topic: &str, record: &RetainedRecord) -> bool {
+        let before = self.records.get(topic);
+        let own = before.filter(|before| before.sender == record.sender);
+        let freed = own.map_or(0, |own| own.bytes.len());
+        let added = record.bytes.len().saturating_sub(freed);
+        self.shares
+            .has_room(&record.sender, added, RETAINED_BYTES_MAX)
     }
 }
 
@@ -146,8 +163,8 @@ impl OpenwireConnection {
         }
         let found = scope.shared.retained.records.iter();
         let found: Vec<_> = found
-            .filter(|(topic, record)| is_wanted(topic, record))
-            .map(|(topic, record)| (Destination::topic(&**topic), record.clone()))
+            .filter(|(topic, record)| is_wanted(topic, &record.bytes))
+            .map(|(topic, record)| (Destination::topic(&**topic), record.bytes.clone()))
             .collect();
         for (destination, record) in found {
             self.send_retained(key, &destination, &record, scope);
@@ -189,5 +206,25 @@ impl OpenwireConnection {
             ));
             self.keep_alive.count_output(scope.cx.now);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_leaves_room_for_the_messages_of_others() {
+        let mut retained = RetainedMessages::default();
+        let mut keep = |topic: &str, sender: &str, size: usize| {
+            let (bytes, sender) = (vec![0; size].into(), sender.into());
+            let record = RetainedRecord { bytes, sender };
+            retained.apply(topic, &RetainAction::Keep(Box::new(record)));
+            retained.records.contains_key(topic)
+        };
+        assert!(keep("a", "ann", RETAINED_BYTES_MAX) && !keep("b", "ann", 1));
+        assert!(keep("c", "bob", 1000));
+        assert!(keep("a", "ann", RETAINED_BYTES_MAX), "it replaces her own");
+        assert!(keep("a", "bob", 1) && keep("b", "ann", 1));
     }
 }

@@ -1,25 +1,39 @@
 //! The temporary destinations of all connections, as they were announced.
+//!
+//! They need no permission. So a user may have only as many as the server has room left for: the
+//! limits of queues and addresses are those of all users.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use broker::id::SessionId;
+use broker::topology::Topology;
 use openwire::DestinationInfo;
 
 use super::destination::DestinationName;
 use super::error::OpenwireError;
 use super::limits::TEMPORARIES_MAX;
+use crate::limited_counts::LimitedCounts;
 
-/// Keyed by the session that owns them.
 #[derive(Default)]
-pub(super) struct TemporaryDestinations(
-    BTreeMap<SessionId, BTreeMap<DestinationName, DestinationInfo>>,
-);
+pub(super) struct TemporaryDestinations {
+    /// By the session that owns them.
+    owned: BTreeMap<SessionId, OwnedTemporaries>,
+    /// By user, and whether they are topics.
+    counts: LimitedCounts<(Arc<str>, bool)>,
+}
+
+#[derive(Default)]
+struct OwnedTemporaries {
+    user: Arc<str>,
+    places: BTreeMap<DestinationName, DestinationInfo>,
+}
 
 impl TemporaryDestinations {
     /// # Errors
     /// The session has [`TEMPORARIES_MAX`] destinations.
     pub fn check_room(&self, session: SessionId) -> Result<(), OpenwireError> {
-        let count = self.0.get(&session).map_or(0, BTreeMap::len);
+        let count = self.owned.get(&session).map_or(0, |own| own.places.len());
         if count >= TEMPORARIES_MAX {
             let what = "openwire-temporaries";
             return Err(OpenwireError::limit(what, TEMPORARIES_MAX));
@@ -27,21 +41,56 @@ impl TemporaryDestinations {
         Ok(())
     }
 
+    /// # Errors
+    /// The user has as many of this kind as there is room left for.
+    pub fn check_share(
+        &self,
+        user: &Arc<str>,
+        place: &DestinationName,
+        topology: &Topology,
+    ) -> Result<(), OpenwireError> {
+        let (is_topic, limits) = (place.kind.is_topic(), topology.limits());
+        let free = match is_topic {
+            true => limits.addresses.saturating_sub(topology.address_count()),
+            false => limits.queues.saturating_sub(topology.queue_count()),
+        };
+        let count = self.counts.count(&(Arc::clone(user), is_topic)) as usize;
+        // Without any room, the broker names its limit.
+        match free > 0 && count >= free {
+            true => Err(OpenwireError::limit("openwire-temporaries-of-user", count)),
+            false => Ok(()),
+        }
+    }
+
     /// Returns whether the destination is new.
     pub fn add(
         &mut self,
         session: SessionId,
+        user: Arc<str>,
         place: DestinationName,
         info: &DestinationInfo,
     ) -> bool {
-        let owned = self.0.entry(session).or_default();
-        owned.insert(place, info.clone()).is_none()
+        let counted = (Arc::clone(&user), place.kind.is_topic());
+        let own = self.owned.entry(session).or_default();
+        own.user = user;
+        let is_new = own.places.insert(place, info.clone()).is_none();
+        if is_new {
+            self.counts.enter(&counted, u64::MAX);
+        }
+        is_new
     }
 
     /// Returns whether the destination was there.
     pub fn remove(&mut self, session: SessionId, place: &DestinationName) -> bool {
-        let owned = self.0.get_mut(&session);
-        owned.is_some_and(|owned| owned.remove(place).is_some())
+        let Some(own) = self.owned.get_mut(&session) else {
+            return false;
+        };
+        let was_there = own.places.remove(place).is_some();
+        if was_there {
+            self.counts
+                .leave(&(Arc::clone(&own.user), place.kind.is_topic()));
+        }
+        was_there
     }
 
     /// Removes all destinations of a closed connection.
@@ -49,11 +98,15 @@ impl TemporaryDestinations {
         &mut self,
         session: SessionId,
     ) -> impl Iterator<Item = DestinationInfo> + use<> {
-        let owned = self.0.remove(&session).unwrap_or_default();
-        owned.into_values()
+        let own = self.owned.remove(&session).unwrap_or_default();
+        for place in own.places.keys() {
+            self.counts
+                .leave(&(Arc::clone(&own.user), place.kind.is_topic()));
+        }
+        own.places.into_values()
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &DestinationInfo> {
-        self.0.values().flat_map(BTreeMap::values)
+        self.owned.values().flat_map(|own| own.places.values())
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::Arc;
 
 use broker::topology::{BindingTarget, TopologyScope};
 use openwire::{DestinationInfo, DestinationKind};
@@ -15,35 +16,53 @@ use super::destination::{DestinationName, is_wildcard};
 use super::limits::TOPICS_MAX;
 use super::names::{SUBSCRIPTION, TOPICS};
 use crate::report::TopicReport;
+use crate::user_shares::UserShares;
 
-/// Topics that were used and not removed since, with the number of published messages.
+/// Topics that were used and not removed since.
 #[derive(Default)]
-pub(super) struct KnownTopics(BTreeMap<Box<str>, u64>);
+pub(super) struct KnownTopics {
+    topics: BTreeMap<Box<str>, KnownTopic>,
+    shares: UserShares,
+}
+
+struct KnownTopic {
+    published: u64,
+    first_user: Arc<str>,
+}
 
 impl KnownTopics {
-    /// Returns whether the topic is new. Topics beyond the limit are not announced.
-    fn add(&mut self, name: &str) -> bool {
-        let is_new = !self.0.contains_key(name) && self.0.len() < TOPICS_MAX;
+    /// Returns whether the topic is new. Topics beyond the user's share are not announced.
+    fn add(&mut self, name: &str, user: &Arc<str>) -> bool {
+        let is_new = !self.topics.contains_key(name) && self.shares.has_room(user, 1, TOPICS_MAX);
         if is_new {
-            self.0.insert(name.into(), 0);
+            self.shares.take(user, 1);
+            let topic = KnownTopic {
+                published: 0,
+                first_user: Arc::clone(user),
+            };
+            self.topics.insert(name.into(), topic);
         }
         is_new
     }
 
     /// Returns whether the topic was known.
     fn remove(&mut self, name: &str) -> bool {
-        self.0.remove(name).is_some()
+        let Some(topic) = self.topics.remove(name) else {
+            return false;
+        };
+        self.shares.release(&topic.first_user, 1);
+        true
     }
 
     pub fn count_published(&mut self, name: &str) {
-        if let Some(published) = self.0.get_mut(name) {
-            *published += 1;
+        if let Some(topic) = self.topics.get_mut(name) {
+            topic.published += 1;
         }
     }
 
     /// All known topics, for a new watcher.
     pub fn all(&self, names: TopologyScope<'_>) -> BTreeSet<Box<str>> {
-        let mut known: BTreeSet<_> = self.0.keys().cloned().collect();
+        let mut known: BTreeSet<_> = self.topics.keys().cloned().collect();
         let Some(topics) = names.address(TOPICS).map(|address| address.id) else {
             return known;
         };
@@ -65,10 +84,10 @@ impl KnownTopics {
     /// Sorted by name, after `last`.
     pub fn reports(&self, last: Option<&str>) -> impl Iterator<Item = TopicReport> + '_ {
         let from = last.map_or(Bound::Unbounded, Bound::Excluded);
-        let topics = self.0.range::<str, _>((from, Bound::Unbounded));
-        topics.map(|(name, published)| TopicReport {
+        let topics = self.topics.range::<str, _>((from, Bound::Unbounded));
+        topics.map(|(name, topic)| TopicReport {
             name: name.clone(),
-            published: *published,
+            published: topic.published,
         })
     }
 }
@@ -80,7 +99,8 @@ impl OpenwireConnection {
         if is_topic
             && !place.is_wildcard()
             && !place.is_advisory()
-            && scope.shared.topics.add(&place.name)
+            && let Some(user) = self.client.user_name()
+            && scope.shared.topics.add(&place.name, user)
         {
             self.advise_topic(&place.name, DestinationInfo::ADD, scope);
         }
@@ -91,5 +111,19 @@ impl OpenwireConnection {
         if scope.shared.topics.remove(&place.name) {
             self.advise_topic(&place.name, DestinationInfo::REMOVE, scope);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_topics_of_one_user_hide_no_others() {
+        let (mut topics, ann) = (KnownTopics::default(), Arc::from("ann"));
+        let added = (0..=TOPICS_MAX).filter(|number| topics.add(&number.to_string(), &ann));
+        assert_eq!(added.count(), TOPICS_MAX);
+        assert!(topics.add("prices", &"bob".into()));
+        assert!(topics.remove("0") && topics.remove("1") && topics.add("new", &ann));
     }
 }

@@ -3,6 +3,7 @@
 //! number, and continues the request in [`pending`](super::pending) that needs it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use broker::id::{Millis, SessionId, Token};
 use remoting::header::Header;
@@ -14,8 +15,9 @@ use super::coordinator::RocketmqCoordinator;
 use super::error::RocketmqError;
 use super::reply::PendingReply;
 use crate::frontend::Context;
+use crate::user_shares::UserShares;
 
-/// Maximum number of unanswered requests to clients.
+/// The largest share of a user in the unanswered requests to clients.
 const CALLS_MAX: usize = 4_096;
 /// Time limit for a client's response; the same as Apache's.
 const ANSWER_MS: u64 = 10_000;
@@ -53,25 +55,34 @@ impl CallPurpose {
 pub struct ClientCalls {
     pending: BTreeMap<(SessionId, Opaque), ClientCall>,
     deadlines: BTreeSet<(Millis, SessionId, Opaque)>,
+    shares: UserShares,
 }
 
-#[derive(Clone, Copy, Debug)]
+/// The pending request that needs a response, and its user.
+#[derive(Debug)]
+pub struct CallOrigin {
+    pub token: Token,
+    pub user: Arc<str>,
+}
+
+#[derive(Debug)]
 struct ClientCall {
     deadline: Millis,
-    /// The token of the pending request that needs the response.
-    token: Token,
+    origin: CallOrigin,
 }
 
 impl ClientCalls {
     fn add(&mut self, session: SessionId, opaque: Opaque, call: ClientCall) {
-        self.pending.insert((session, opaque), call);
+        self.shares.take(&call.origin.user, 1);
         self.deadlines.insert((call.deadline, session, opaque));
+        self.pending.insert((session, opaque), call);
     }
 
     fn take(&mut self, session: SessionId, opaque: Opaque) -> Option<Token> {
         let call = self.pending.remove(&(session, opaque))?;
         self.deadlines.remove(&(call.deadline, session, opaque));
-        Some(call.token)
+        self.shares.release(&call.origin.user, 1);
+        Some(call.origin.token)
     }
 
     fn take_expired(&mut self, now: Millis) -> Option<(SessionId, Token)> {
@@ -102,17 +113,17 @@ impl ClientCalls {
 }
 
 impl RocketmqCoordinator {
-    /// Sends a request to a client for the pending request of this token.
+    /// Sends a request to a client.
     pub fn call_client<'h>(
         &mut self,
         session: SessionId,
-        token: Token,
+        origin: CallOrigin,
         code: RequestCode,
         header: &impl Header<'h>,
         body: &[u8],
         cx: &mut Context<'_>,
     ) -> Result<(), RocketmqError> {
-        if self.calls.pending.len() >= CALLS_MAX {
+        if !self.calls.shares.has_room(&origin.user, 1, CALLS_MAX) {
             return Err(RocketmqError::busy("requests to clients"));
         }
         if cx.connections.unsent(session) > UNSENT_BYTES_MAX {
@@ -123,7 +134,7 @@ impl RocketmqCoordinator {
             .send_request(session, code, header, body, cx)?;
         let deadline = cx.now.plus(ANSWER_MS);
         self.calls
-            .add(session, opaque, ClientCall { deadline, token });
+            .add(session, opaque, ClientCall { deadline, origin });
         Ok(())
     }
 
@@ -181,11 +192,15 @@ mod tests {
         for (session, opaque, deadline) in [(one, 1, 10), (one, 2, 20), (two, 1, 30), (two, 9, 5)] {
             let call = ClientCall {
                 deadline: Millis(deadline),
-                token: Token(deadline),
+                origin: CallOrigin {
+                    token: Token(deadline),
+                    user: "ann".into(),
+                },
             };
             calls.add(session, Opaque(opaque), call);
         }
         assert_eq!(calls.deadline(), Some(Millis(5)));
+        assert_eq!(calls.shares.held_by("ann"), 4);
         assert_eq!(calls.take_expired(Millis(4)), None);
         assert_eq!(calls.take_expired(Millis(5)), Some((two, Token(5))));
         assert_eq!(calls.take(two, Opaque(9)), None);
@@ -194,5 +209,6 @@ mod tests {
         assert_eq!(calls.take_of(one), None);
         assert_eq!(calls.take_of(two), Some(Token(30)));
         assert!(calls.pending.is_empty() && calls.deadlines.is_empty());
+        assert_eq!(calls.shares.held_by("ann"), 0);
     }
 }

@@ -15,7 +15,7 @@ use remoting::header::offset::{ConsumerStatus, ConsumerStatusFromClient};
 use remoting::message::OffsetMessageId;
 use remoting::{RequestCode, ResponseCode, Version};
 
-use super::client_calls::{CallOutcome, CallPurpose};
+use super::client_calls::{CallOrigin, CallOutcome, CallPurpose};
 use super::clients::RocketmqClients;
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::creation::RequestError;
@@ -148,7 +148,11 @@ impl RocketmqConnection {
         let what = SharedContinuation::Client(CallPurpose::Forward(Box::new(forward)));
         let token = scope.shared.pending.add(responder, what)?;
         let shared = &mut scope.shared;
-        let called = shared.call_client(session, token, code, header, body, scope.cx);
+        let origin = CallOrigin {
+            token,
+            user: self.identity.user_name(),
+        };
+        let called = shared.call_client(session, origin, code, header, body, scope.cx);
         if called.is_err() {
             shared.pending.take(token);
         }
@@ -327,7 +331,11 @@ impl RocketmqConnection {
         let code = RequestCode::GetConsumerStatusFromClient;
         for session in sessions {
             let shared = &mut scope.shared;
-            let called = shared.call_client(session, token, code, &question, &[], scope.cx);
+            let origin = CallOrigin {
+                token,
+                user: self.identity.user_name(),
+            };
+            let called = shared.call_client(session, origin, code, &question, &[], scope.cx);
             // Members that cannot be asked are left out, like those that do not respond.
             if called.is_err() {
                 shared.call_finished(session, token, CallOutcome::Disconnected, scope.cx);

@@ -2,6 +2,7 @@
 //! the half messages, another the decisions.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::id::{MessageRef, Millis, Position};
@@ -11,9 +12,10 @@ use remoting::header::send::EndTransaction;
 use super::error::RocketmqError;
 use super::message::SystemProperties;
 use super::settings::TransactionSettings;
+use crate::user_shares::UserShares;
 
-/// Maximum number of undecided messages; every check round visits them all.
-pub const UNDECIDED_MAX: usize = 100_000;
+/// The largest share of a user in the undecided messages; every check round visits them all.
+const UNDECIDED_MAX: usize = 100_000;
 /// Maximum number of partition ends remembered to advance the cursors.
 const ENDS_MAX: usize = 64;
 
@@ -23,6 +25,8 @@ pub struct HalfMessage {
     /// Where it goes when it is committed.
     topic: Box<str>,
     producer_group: Box<str>,
+    /// The sender. Empty after a restart: the log does not have it.
+    user: Arc<str>,
     received: Millis,
     /// When the producer created it, by the producer's clock.
     born: Millis,
@@ -45,12 +49,17 @@ impl HalfMessage {
         HalfMessage {
             topic: topic.into(),
             producer_group: system.producer_group.unwrap_or_default().into(),
+            user: Arc::default(),
             received,
             born: Millis(u64::try_from(born_timestamp).unwrap_or(0)),
             immunity_ms: seconds.map(|seconds| seconds.saturating_mul(1000)),
             checks: 0,
             is_deciding: false,
         }
+    }
+
+    pub fn sent_by(self, user: Arc<str>) -> HalfMessage {
+        HalfMessage { user, ..self }
     }
 
     pub fn topic(&self) -> &str {
@@ -133,6 +142,7 @@ pub struct PartitionEnds {
 pub struct HalfMessages {
     phase: TransactionPhase,
     undecided: BTreeMap<Position, (MessageRef, HalfMessage)>,
+    shares: UserShares,
     /// The offset after the last known half message.
     next: Position,
     next_round: Millis,
@@ -142,8 +152,8 @@ pub struct HalfMessages {
 }
 
 impl HalfMessages {
-    pub fn check_room(&self) -> Result<(), RocketmqError> {
-        if self.undecided.len() >= UNDECIDED_MAX {
+    pub fn check_room(&self, user: &str) -> Result<(), RocketmqError> {
+        if !self.shares.has_room(user, 1, UNDECIDED_MAX) {
             return Err(RocketmqError::busy("undecided transactions"));
         }
         Ok(())
@@ -151,6 +161,8 @@ impl HalfMessages {
 
     pub fn add(&mut self, position: Position, message: MessageRef, half: HalfMessage) {
         self.next = self.next.max(position.next());
+        self.remove(position);
+        self.shares.take(&half.user, 1);
         self.undecided.insert(position, (message, half));
     }
 
@@ -160,7 +172,9 @@ impl HalfMessages {
 
     /// The message is decided, or deleted by retention.
     pub fn remove(&mut self, position: Position) {
-        self.undecided.remove(&position);
+        if let Some((_, half)) = self.undecided.remove(&position) {
+            self.shares.release(&half.user, 1);
+        }
     }
 
     /// Restores the number of checks from the log.
@@ -363,7 +377,7 @@ mod tests {
     fn add(halves: &mut HalfMessages, position: u64) {
         let half = HalfMessage::new("T", &SystemProperties::of("PGROUP\u{1}g"), 5, Millis(100));
         let message = MessageRef::new(ShardId::LOG, Index(1), 0);
-        halves.add(Position(position), message, half);
+        halves.add(Position(position), message, half.sent_by("ann".into()));
     }
 
     fn ends(decisions: u64, halves: u64) -> PartitionEnds {
@@ -377,10 +391,13 @@ mod tests {
     fn undecided_messages_have_an_end() {
         let mut halves = HalfMessages::default();
         (1..UNDECIDED_MAX as u64).for_each(|position| add(&mut halves, position));
-        assert_eq!(halves.check_room(), Ok(()));
+        assert_eq!(halves.check_room("ann"), Ok(()));
         add(&mut halves, 0);
         let refused = RocketmqError::busy("undecided transactions");
-        assert_eq!(halves.check_room(), Err(refused));
+        assert_eq!(halves.check_room("ann"), Err(refused));
+        assert_eq!(halves.check_room("bob"), Ok(()));
+        halves.remove(Position(0));
+        assert_eq!(halves.check_room("ann"), Ok(()));
     }
 
     #[test]

@@ -17,6 +17,7 @@ use super::creation::{Prerequisite, RequestError};
 use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::group;
+use super::locks::LockClient;
 use super::selection::Selection;
 use super::topic::{self, TopicLookup};
 use crate::access::{Action, Resource};
@@ -262,6 +263,10 @@ impl RocketmqConnection {
             mq_set,
             ..
         } = body;
+        let client = LockClient {
+            id: &client_id,
+            user: &self.identity.user_name(),
+        };
         let held = mq_set
             .into_iter()
             .filter(|mq| {
@@ -269,7 +274,7 @@ impl RocketmqConnection {
                     &consumer_group,
                     &mq.topic,
                     mq.queue_id,
-                    &client_id,
+                    client,
                     scope.cx.now,
                 )
             })

@@ -1,6 +1,8 @@
 //! The user and the client behind a connection. RocketMQ has no login: each request carries its own
 //! signature.
 
+use std::sync::Arc;
+
 use broker::id::SessionId;
 use remoting::{CommandRef, RequestCode};
 
@@ -40,6 +42,12 @@ impl ClientIdentity {
     /// The user of the current request.
     pub fn user(&self) -> Option<&User> {
         self.signer.as_ref().or(self.anonymous.as_ref())
+    }
+
+    /// The name of that user; empty if there is none.
+    pub fn user_name(&self) -> Arc<str> {
+        let name = self.user().map(|user| Arc::clone(&user.name));
+        name.unwrap_or_default()
     }
 
     pub fn is_authenticated(&self) -> bool {

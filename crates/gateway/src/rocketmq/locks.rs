@@ -2,17 +2,31 @@
 //! a restart, clients lock again.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use broker::id::Millis;
 
+use crate::user_shares::UserShares;
+
 /// A lock expires if it is not renewed for this time.
 pub const EXPIRY_MS: u64 = 60_000;
-/// Maximum number of locks.
-pub const LOCKS_MAX: usize = 200_000;
+/// The largest share of a user. A lock counts once more for each [`LOCK_BYTES`] of its names.
+const LOCKS_MAX: usize = 200_000;
+const LOCK_BYTES: usize = 256;
+/// Group, topic and client id of a lock together.
+const NAMES_BYTES_MAX: usize = 2048;
 
 #[derive(Debug, Default)]
 pub struct QueueLocks {
     held: BTreeMap<LockKey, QueueLock>,
+    shares: UserShares,
+}
+
+/// Who asks for a lock.
+#[derive(Clone, Copy)]
+pub struct LockClient<'a> {
+    pub id: &'a str,
+    pub user: &'a Arc<str>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -25,6 +39,9 @@ struct LockKey {
 #[derive(Debug)]
 struct QueueLock {
     client: Box<str>,
+    user: Arc<str>,
+    /// How much of the user's share it takes.
+    weight: usize,
     renewed: Millis,
 }
 
@@ -49,46 +66,55 @@ impl QueueLocks {
         group: &str,
         topic: &str,
         queue_id: i32,
-        client: &str,
+        client: LockClient<'_>,
         now: Millis,
     ) -> bool {
+        let bytes = group.len() + topic.len() + client.id.len();
+        if bytes > NAMES_BYTES_MAX {
+            return false;
+        }
         let key = key(group, topic, queue_id);
         match self.held.get_mut(&key) {
-            Some(lock) if *lock.client == *client || lock.is_free(now) => {
-                *lock = QueueLock {
-                    client: client.into(),
-                    renewed: now,
-                };
-                true
+            Some(lock) if *lock.client == *client.id => {
+                lock.renewed = now;
+                return true;
             }
-            Some(_) => false,
-            None => {
-                // Expired locks are removed by the next sweep. Searching for them here would visit
-                // all locks for each requested queue.
-                let room = self.held.len() < LOCKS_MAX;
-                if room {
-                    self.held.insert(
-                        key,
-                        QueueLock {
-                            client: client.into(),
-                            renewed: now,
-                        },
-                    );
-                }
-                room
-            }
+            Some(lock) if !lock.is_free(now) => return false,
+            Some(_) => self.remove(&key),
+            None => {}
         }
+        // Other expired locks are removed by the next sweep. Searching for them here would visit all
+        // locks for each requested queue.
+        let weight = 1 + bytes / LOCK_BYTES;
+        let has_room = self.shares.has_room(client.user, weight, LOCKS_MAX);
+        if has_room {
+            self.shares.take(client.user, weight);
+            let lock = QueueLock {
+                client: client.id.into(),
+                user: Arc::clone(client.user),
+                weight,
+                renewed: now,
+            };
+            self.held.insert(key, lock);
+        }
+        has_room
     }
 
     /// Releases the client's lock.
     pub fn unlock(&mut self, group: &str, topic: &str, queue_id: i32, client: &str) {
+        if group.len() + topic.len() > NAMES_BYTES_MAX {
+            return;
+        }
         let key = key(group, topic, queue_id);
-        if self
-            .held
-            .get(&key)
-            .is_some_and(|lock| *lock.client == *client)
-        {
-            self.held.remove(&key);
+        let lock = self.held.get(&key);
+        if lock.is_some_and(|lock| *lock.client == *client) {
+            self.remove(&key);
+        }
+    }
+
+    fn remove(&mut self, key: &LockKey) {
+        if let Some(lock) = self.held.remove(key) {
+            self.shares.release(&lock.user, lock.weight);
         }
     }
 
@@ -99,7 +125,13 @@ impl QueueLocks {
     }
 
     pub fn expire(&mut self, now: Millis) {
-        self.held.retain(|_, lock| !lock.is_free(now));
+        self.held.retain(|_, lock| {
+            let is_free = lock.is_free(now);
+            if is_free {
+                self.shares.release(&lock.user, lock.weight);
+            }
+            !is_free
+        });
     }
 
     pub fn is_empty(&self) -> bool {
@@ -111,34 +143,45 @@ impl QueueLocks {
 mod tests {
     use super::*;
 
+    fn of<'a>(user: &'a Arc<str>, id: &'a str) -> LockClient<'a> {
+        LockClient { id, user }
+    }
+
     #[test]
     fn a_lock_has_one_owner_until_released_or_expired() {
-        let mut locks = QueueLocks::default();
-        assert!(locks.lock("g", "t", 0, "one", Millis(0)));
-        assert!(locks.lock("g", "t", 0, "one", Millis(10)));
-        assert!(!locks.lock("g", "t", 0, "two", Millis(60_010)));
-        assert!(locks.lock("h", "t", 0, "two", Millis(20)));
+        let (mut locks, ann) = (QueueLocks::default(), Arc::from("ann"));
+        assert!(locks.lock("g", "t", 0, of(&ann, "one"), Millis(0)));
+        assert!(locks.lock("g", "t", 0, of(&ann, "one"), Millis(10)));
+        assert!(!locks.lock("g", "t", 0, of(&ann, "two"), Millis(60_010)));
+        assert!(locks.lock("h", "t", 0, of(&ann, "two"), Millis(20)));
         locks.unlock("g", "t", 0, "two");
-        assert!(!locks.lock("g", "t", 0, "two", Millis(30)));
+        assert!(!locks.lock("g", "t", 0, of(&ann, "two"), Millis(30)));
         locks.unlock("g", "t", 0, "one");
-        assert!(locks.lock("g", "t", 0, "two", Millis(30)));
-        assert!(locks.lock("g", "t", 0, "one", Millis(60_031)));
+        assert!(locks.lock("g", "t", 0, of(&ann, "two"), Millis(30)));
+        assert!(locks.lock("g", "t", 0, of(&ann, "one"), Millis(60_031)));
         locks.expire(Millis(200_000));
         assert!(locks.is_empty());
     }
 
     #[test]
     fn locks_have_an_end_and_room_comes_with_the_sweep() {
-        let mut locks = QueueLocks::default();
+        let (mut locks, ann) = (QueueLocks::default(), Arc::from("ann"));
         let max = LOCKS_MAX as i32;
-        assert!((0..max).all(|queue| locks.lock("g", "t", queue, "one", Millis(0))));
-        assert!(!locks.lock("g", "t", max, "two", Millis(0)));
+        assert!((0..max).all(|queue| locks.lock("g", "t", queue, of(&ann, "one"), Millis(0))));
+        assert!(!locks.lock("g", "t", max, of(&ann, "two"), Millis(0)));
         assert!(
-            locks.lock("g", "t", 7, "one", Millis(0)),
+            locks.lock("g", "t", 7, of(&ann, "one"), Millis(0)),
             "it has it already"
         );
-        assert!(!locks.lock("g", "t", max, "two", Millis(90_000)));
+        let bob = Arc::from("bob");
+        assert!(
+            locks.lock("h", "t", 0, of(&bob, "three"), Millis(0)),
+            "another user has a share"
+        );
+        let long = "x".repeat(NAMES_BYTES_MAX);
+        assert!(!locks.lock("h", "t", 1, of(&bob, &long), Millis(0)));
+        assert!(!locks.lock("g", "t", max, of(&ann, "two"), Millis(90_000)));
         locks.expire(Millis(90_000));
-        assert!(locks.lock("g", "t", max, "two", Millis(90_000)));
+        assert!(locks.lock("g", "t", max, of(&ann, "two"), Millis(90_000)));
     }
 }

@@ -10,7 +10,7 @@ use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::sys_flag;
 use remoting::{RequestCode, ResponseCode};
 
-use super::client_calls::{CallOutcome, CallPurpose};
+use super::client_calls::{CallOrigin, CallOutcome, CallPurpose};
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::coordinator::RocketmqCoordinator;
 use super::creation::RequestError;
@@ -170,7 +170,10 @@ impl RocketmqConnection {
         let code = RequestCode::PushReplyMessageToClient;
         scope.shared.call_client(
             session,
-            token,
+            CallOrigin {
+                token,
+                user: self.identity.user_name(),
+            },
             code,
             &pushed,
             request.command.body,

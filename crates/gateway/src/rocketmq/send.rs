@@ -172,7 +172,8 @@ impl RocketmqConnection {
         let TopicLookup::Topic(half_topic, _) = topic::find(scope.cx.names, topic::HALF) else {
             return Err(RocketmqError::no_topic(topic::HALF).into());
         };
-        scope.shared.halves.check_room()?;
+        let user = self.identity.user_name();
+        scope.shared.halves.check_room(&user)?;
         let unique = scope.shared.unique_of(&draft.system_properties, scope.cx);
         let unique = draft.system_properties.unique.unwrap_or(&unique);
         let settings = Arc::clone(&scope.shared.settings);
@@ -190,7 +191,7 @@ impl RocketmqConnection {
             let sent = PendingSend {
                 queue_id: draft.partition.number as i32,
                 unique: InlineKey::new(unique),
-                half: Some(Box::new(half)),
+                half: Some(Box::new(half.sent_by(user))),
             };
             // A one-way half message is tracked, too.
             let continuation = RequestContinuation::Send(sent);

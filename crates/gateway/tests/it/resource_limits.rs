@@ -195,6 +195,39 @@ fn names_are_limited_over_openwire() {
     assert!(received[0].contains("at most 256 parts"), "{received:?}");
 }
 
+/// They need no permission.
+#[test]
+fn temporary_destinations_leave_room_for_other_users() {
+    let mut world = GatewayHarness::limited(openwire_client::frontends(), FEW);
+    let mut fill = |connection: &str, kind| {
+        let mut client = openwire_client::OpenwireTestClient::open(&mut world, connection);
+        let refused = call_until_refused(100, |n| {
+            let name = Destination::new(kind, format!("{connection}:{n}"));
+            client.send_commands(&mut world, [client.temporary(name, DestinationInfo::ADD)]);
+            client.receive(&mut world)
+        });
+        assert!(
+            refused.contains("openwire-temporaries-of-user has reached"),
+            "{refused}"
+        );
+        (client.session, refused)
+    };
+    let (first, refused) = fill("ID:1", openwire::DestinationKind::TempQueue);
+    assert!(refused.ends_with("reached 15"), "{refused}");
+    let (_, again) = fill("ID:2", openwire::DestinationKind::TempQueue);
+    assert!(
+        again.ends_with("reached 15"),
+        "another connection has the same share: {again}"
+    );
+    fill("ID:3", openwire::DestinationKind::TempTopic);
+    let mut client = openwire_client::OpenwireTestClient::open(&mut world, "ID:4");
+    assert!(client.send(&mut world, queue("orders"), "x")[0].starts_with("Response"));
+    world.disconnect(first);
+    let name = Destination::new(openwire::DestinationKind::TempQueue, "ID:4:1");
+    let answer = client.request(&mut world, client.temporary(name, DestinationInfo::ADD));
+    assert!(answer[0].starts_with("Response"), "{answer:?}");
+}
+
 #[test]
 fn temporary_destinations_are_limited_over_openwire() {
     let mut world = openwire_client::harness();
