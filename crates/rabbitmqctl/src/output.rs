@@ -204,11 +204,10 @@ fn print_lines(columns: &[&str], rows: Vec<Vec<String>>, format: Format, is_head
     }
     let header = columns.iter().map(|column| (*column).to_owned()).collect();
     match format {
-        Format::PrettyTable => print_pretty(&[vec![header], rows].concat()),
+        Format::PrettyTable => say!("{}", pretty(&[vec![header], rows].concat()).join("\n")),
         Format::Csv => {
-            let quoted = |cell: &String| format!("\"{}\"", cell.replace('"', "\"\""));
             for row in [vec![header], rows].concat() {
-                let cells: Vec<_> = row.iter().map(quoted).collect();
+                let cells: Vec<_> = row.iter().map(|cell| csv_cell(cell)).collect();
                 say!("{}", cells.join(","));
             }
         }
@@ -221,8 +220,21 @@ fn print_lines(columns: &[&str], rows: Vec<Vec<String>>, format: Format, is_head
     }
 }
 
+/// A spreadsheet would run a text that begins like a formula, in spite of the quotes. An apostrophe
+/// prevents that. Negative numbers stay numbers.
+fn csv_cell(text: &str) -> String {
+    let is_number = |rest: &str| {
+        rest.bytes()
+            .all(|byte| byte.is_ascii_digit() || byte == b'.')
+    };
+    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@'])
+        && !text.strip_prefix('-').is_some_and(is_number);
+    let mark = if is_formula { "'" } else { "" };
+    format!("\"{mark}{}\"", text.replace('"', "\"\""))
+}
+
 /// With lines around all cells. The first row is the header.
-fn print_pretty(rows: &[Vec<String>]) {
+fn pretty(rows: &[Vec<String>]) -> Vec<String> {
     let columns = rows.first().map_or(0, Vec::len);
     let width = |column: usize| {
         let cells = rows.iter().map(|row| table::width(&row[column]));
@@ -231,20 +243,21 @@ fn print_pretty(rows: &[Vec<String>]) {
     let widths: Vec<usize> = (0..columns).map(width).collect();
     let rule = |left: &str, cross: &str, right: &str| {
         let parts: Vec<_> = widths.iter().map(|width| "─".repeat(width + 2)).collect();
-        say!("{left}{}{right}", parts.join(cross));
+        format!("{left}{}{right}", parts.join(cross))
     };
-    rule("┌", "┬", "┐");
+    let mut lines = vec![rule("┌", "┬", "┐")];
     for (number, row) in rows.iter().enumerate() {
         if number > 0 {
-            rule("├", "┼", "┤");
+            lines.push(rule("├", "┼", "┤"));
         }
         let cells = row.iter().zip(&widths);
         let cells: Vec<_> = cells
             .map(|(cell, width)| format!(" {cell}{} ", " ".repeat(width - table::width(cell))))
             .collect();
-        say!("│{}│", cells.join("│"));
+        lines.push(format!("│{}│", cells.join("│")));
     }
-    rule("└", "┴", "┘");
+    lines.push(rule("└", "┴", "┘"));
+    lines
 }
 
 #[cfg(test)]
@@ -279,5 +292,37 @@ mod tests {
         ] {
             assert_eq!(cell.text(), text);
         }
+    }
+
+    #[test]
+    fn a_name_in_csv_is_no_formula() {
+        for (name, cell) in [
+            ("orders", r#""orders""#),
+            ("a=b", r#""a=b""#),
+            ("-12", r#""-12""#),
+            (r#"=LEN("a")"#, r#""'=LEN(""a"")""#),
+            ("+1+2", r#""'+1+2""#),
+            ("-1+2", r#""'-1+2""#),
+            ("@SUM(1)", r#""'@SUM(1)""#),
+            (" =1", r#""' =1""#),
+            ("\t=1", r#""\t=1""#),
+        ] {
+            assert_eq!(csv_cell(&Cell::of(name).text()), cell);
+        }
+    }
+
+    #[test]
+    fn a_pretty_table_is_aligned_as_a_terminal_shows_it() {
+        let rows = [["name", "n"], ["订单队列", "7"], ["cafe\u{301}", "12"]];
+        let expected = [
+            "┌──────────┬────┐",
+            "│ name     │ n  │",
+            "├──────────┼────┤",
+            "│ 订单队列 │ 7  │",
+            "├──────────┼────┤",
+            "│ cafe\u{301}     │ 12 │",
+            "└──────────┴────┘",
+        ];
+        assert_eq!(pretty(&rows.map(|row| table::row(&row))), expected);
     }
 }
