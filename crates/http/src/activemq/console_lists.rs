@@ -18,7 +18,7 @@ use axum::http::{Response, StatusCode};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
-use super::mbeans::{JmsDestinationType, JmxFailure, Mbean, MbeanServer};
+use super::mbeans::{JmsDestinationType, JmxBudget, JmxFailure, Mbean, MbeanServer};
 use super::{ActivemqSite, ActivemqUser, response};
 use crate::service::failed;
 
@@ -120,7 +120,8 @@ pub(super) async fn answer(
 
 impl ConsoleList {
     fn xml(&self, user: &ActivemqUser) -> Result<String, JmxFailure> {
-        let server = MbeanServer::open(user)?;
+        let budget = JmxBudget::default();
+        let server = MbeanServer::open(user, &budget)?;
         let mut listed = server.all()?;
         listed.retain(self.is_listed);
         server.load_reports_of(&listed)?;

@@ -16,6 +16,7 @@ mod description;
 mod holding_consumer;
 mod http;
 mod inspect;
+mod jolokia;
 mod limits;
 mod local_client;
 mod log;

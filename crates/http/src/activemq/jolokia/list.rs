@@ -1,20 +1,66 @@
 //! Describes the MBeans with their attributes and operations.
 
+use std::collections::{BTreeMap, HashMap};
+
 use serde_json::{Map, Value, json};
 
+use super::read::select;
+use super::room::AnswerRoom;
 use crate::activemq::mbeans::attribute::JavaType;
 use crate::activemq::mbeans::operations::MbeanOperation;
-use crate::activemq::mbeans::{JmxFailure, Mbean, MbeanServer, operations};
+use crate::activemq::mbeans::{DOMAIN, JmxFailure, Mbean, MbeanServer, ObjectName, operations};
 
-/// By domain and name.
-pub(super) fn all(server: &MbeanServer<'_>) -> Result<Value, JmxFailure> {
-    let mut domains: Map<String, Value> = Map::new();
-    for mbean in server.all()? {
-        let name = mbean.object_name();
-        let domain = domains.entry(name.domain()).or_insert_with(|| json!({}));
-        domain[name.canonical_property_list()] = described(&mbean);
+/// The part at this path of the descriptions by domain and name, as JSON. Nothing else is made. `depth`
+/// is at least 1.
+pub(super) fn at(
+    server: &MbeanServer<'_>,
+    path: &[String],
+    depth: usize,
+    room: AnswerRoom,
+) -> Result<String, JmxFailure> {
+    match path {
+        [] => {
+            let domain = of_domain(server, depth - 1, room);
+            room.object([domain.map(|text| (DOMAIN.to_owned(), text))].into_iter())
+        }
+        [domain] if domain == DOMAIN => of_domain(server, depth, room),
+        [_] => room.value(&json!({})),
+        [domain, properties, inner @ ..] => {
+            let found = match ObjectName::parse(&format!("{domain}:{properties}")) {
+                Ok(name) if !name.is_pattern() => server.find(&name)?,
+                Ok(_) | Err(_) => Vec::new(),
+            };
+            let part = found
+                .first()
+                .and_then(|mbean| select(described(mbean), inner).ok());
+            room.value(&cut(part.unwrap_or_else(|| json!({})), depth))
+        }
     }
-    Ok(domains.into())
+}
+
+fn of_domain(
+    server: &MbeanServer<'_>,
+    depth: usize,
+    room: AnswerRoom,
+) -> Result<String, JmxFailure> {
+    let Some(depth) = depth.checked_sub(1) else {
+        return room.value(&cut(json!({}), 0));
+    };
+    let all = server.all()?;
+    let named = all
+        .iter()
+        .map(|mbean| (mbean.object_name().canonical_property_list(), mbean));
+    // The MBeans of a class have the same description.
+    let mut classes = HashMap::new();
+    let members = named
+        .collect::<BTreeMap<_, _>>()
+        .into_iter()
+        .map(|(name, mbean)| {
+            let known = classes.entry(mbean.class());
+            let text = known.or_insert_with(|| cut(described(mbean), depth).to_string());
+            Ok((name, text.clone()))
+        });
+    room.object(members)
 }
 
 fn described(mbean: &Mbean) -> Value {
@@ -55,7 +101,7 @@ fn operation_row(operation: &MbeanOperation) -> Value {
 }
 
 /// Replaces objects below a depth by 1.
-pub(super) fn cut(value: Value, depth: usize) -> Value {
+fn cut(value: Value, depth: usize) -> Value {
     match (value, depth) {
         (Value::Object(_), 0) => "1".into(),
         (Value::Object(fields), depth) => fields

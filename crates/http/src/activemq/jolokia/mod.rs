@@ -9,6 +9,7 @@ mod execute;
 mod list;
 mod read;
 mod request;
+mod room;
 
 use std::sync::Arc;
 
@@ -21,10 +22,11 @@ use serde_json::{Value, json};
 use server::frontends::ACTIVEMQ_VERSION;
 use tokio::task::spawn_blocking;
 
-use super::mbeans::{JmxFailure, MbeanServer};
+use super::mbeans::{JmxBudget, JmxFailure, MbeanServer};
 use super::{ActivemqSite, ActivemqUser, response, rest};
 use crate::service::failed;
 use request::JolokiaRequest;
+use room::AnswerRoom;
 
 /// The version of Jolokia in ActiveMQ 5.18, and that of its protocol.
 const AGENT_VERSION: &str = "1.7.1";
@@ -33,7 +35,7 @@ const PROTOCOL_VERSION: &str = "7.2";
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 /// Requests in one POST.
 const BULK_MAX: usize = 1000;
-/// Their answers are made in memory. Requests after so much text are refused.
+/// Their answers are made in memory. A value that does not fit is refused, and so are later requests.
 const ANSWERS_BYTES_MAX: usize = 64 << 20;
 
 pub(super) async fn answer(
@@ -50,12 +52,10 @@ pub(super) async fn answer(
         let text = "Origin null is not allowed to call this agent";
         return reply(JmxFailure::forbidden(text).json().to_string());
     }
+    let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
+    let query: Vec<_> = query.into_owned().collect();
     let answered = match parts.method {
         Method::GET => {
-            let query = parts.uri.query().unwrap_or_default();
-            let query: Vec<_> = form_urlencoded::parse(query.as_bytes())
-                .into_owned()
-                .collect();
             let request = JolokiaRequest::of_path(&rest(&path), &query);
             let slots = match &request {
                 // It can take as long as one with a body.
@@ -65,7 +65,7 @@ pub(super) async fn answer(
             let slot = slots.acquire(&user.login).await;
             let answer = move || {
                 let _slot = slot;
-                handle(&user, request).to_string()
+                JolokiaAgent::new(&user, &JmxBudget::default()).handle(request)
             };
             spawn_blocking(answer).await
         }
@@ -77,7 +77,7 @@ pub(super) async fn answer(
             };
             let answer = move || {
                 let _slot = slot;
-                handle_json(&user, &body)
+                JolokiaAgent::new(&user, &JmxBudget::default()).handle_json(&body, &query)
             };
             spawn_blocking(answer).await
         }
@@ -99,94 +99,123 @@ fn reply(answer: String) -> Response<Body> {
     reply
 }
 
-/// Answers one request, or an array of them.
-fn handle_json(user: &ActivemqUser, body: &[u8]) -> String {
-    let invalid = |text: String| JmxFailure::illegal_argument(text).json();
-    let one = |request: &Value| match request {
-        Value::Object(fields) => handle(user, JolokiaRequest::of_json(fields)),
-        other => invalid(format!(
-            "Not a request within the list of requests. Expected map, but found: {other}"
-        )),
-    };
-    let answer = match serde_json::from_slice(body) {
-        Ok(Value::Array(requests)) if requests.len() > BULK_MAX => {
-            invalid(format!("more than {BULK_MAX} requests at once"))
-        }
-        Ok(Value::Array(requests)) => return all(&requests, one),
-        Ok(request @ Value::Object(_)) => one(&request),
-        Ok(other) => invalid(format!("Invalid JSON Request {other}")),
-        Err(error) => invalid(format!("Invalid JSON request: {error}")),
-    };
-    answer.to_string()
+/// Answers the requests of one HTTP request.
+struct JolokiaAgent<'r> {
+    user: &'r ActivemqUser,
+    budget: &'r JmxBudget,
+    /// Requests share it until an operation may have changed something.
+    server: Option<MbeanServer<'r>>,
+    room: AnswerRoom,
 }
 
-/// An array with the answer to each request.
-fn all(requests: &[Value], answer: impl Fn(&Value) -> Value) -> String {
-    let mut text = String::from("[");
-    for (number, request) in requests.iter().enumerate() {
-        if number > 0 {
-            text.push(',');
+impl<'r> JolokiaAgent<'r> {
+    fn new(user: &'r ActivemqUser, budget: &'r JmxBudget) -> JolokiaAgent<'r> {
+        JolokiaAgent {
+            user,
+            budget,
+            server: None,
+            room: AnswerRoom(ANSWERS_BYTES_MAX),
         }
-        let answer = match text.len() < ANSWERS_BYTES_MAX {
-            true => answer(request),
-            false => JmxFailure::unsupported("the answers before this one are too large").json(),
-        };
-        text += &answer.to_string();
     }
-    text.push(']');
-    text
-}
 
-fn handle(user: &ActivemqUser, request: Result<JolokiaRequest, JmxFailure>) -> Value {
-    let request = match request {
-        Ok(request) => request,
-        Err(failure) => return failure.json(),
-    };
-    let mut answer = match value(user, &request) {
-        Ok(value) => {
-            let seconds = since_1970().as_secs();
-            json!({ "value": value, "timestamp": seconds, "status": 200 })
-        }
-        Err(failure) => failure.json(),
-    };
-    answer["request"] = request.json();
-    answer
-}
+    /// Answers one request, or an array of them.
+    fn handle_json(&mut self, body: &[u8], query: &[(String, String)]) -> String {
+        let invalid = match serde_json::from_slice(body) {
+            Ok(Value::Array(requests)) if requests.len() > BULK_MAX => {
+                format!("more than {BULK_MAX} requests at once")
+            }
+            Ok(Value::Array(requests)) => return self.handle_all(&requests, query),
+            Ok(Value::Object(fields)) => {
+                return self.handle(JolokiaRequest::of_json(&fields, query));
+            }
+            Ok(other) => format!("Invalid JSON Request {other}"),
+            Err(error) => format!("Invalid JSON request: {error}"),
+        };
+        JmxFailure::illegal_argument(invalid).json().to_string()
+    }
 
-fn value(user: &ActivemqUser, request: &JolokiaRequest) -> Result<Value, JmxFailure> {
-    let server = MbeanServer::open(user)?;
-    match request {
-        JolokiaRequest::Version => Ok(json!({
-            "agent": AGENT_VERSION,
-            "protocol": PROTOCOL_VERSION,
-            "info": { "product": "activemq", "vendor": "Apache", "version": ACTIVEMQ_VERSION },
-            "config": {},
-        })),
-        JolokiaRequest::Search(pattern) => {
-            let found = server.find(pattern)?;
-            let names = found.iter().map(|mbean| mbean.object_name().canonical());
-            Ok(names.collect())
+    /// An array with the answer to each request.
+    fn handle_all(&mut self, requests: &[Value], query: &[(String, String)]) -> String {
+        let mut text = String::from("[");
+        for (number, request) in requests.iter().enumerate() {
+            if number > 0 {
+                text.push(',');
+            }
+            self.room = AnswerRoom(
+                self.room
+                    .0
+                    .min(ANSWERS_BYTES_MAX.saturating_sub(text.len())),
+            );
+            text += &self.handle(match request {
+                _ if self.room.0 == 0 => Err(JmxFailure::unsupported(
+                    "the answers before this one are too large",
+                )),
+                Value::Object(fields) => JolokiaRequest::of_json(fields, query),
+                other => Err(JmxFailure::illegal_argument(format!(
+                    "Not a request within the list of requests. Expected map, but found: {other}"
+                ))),
+            });
         }
-        JolokiaRequest::Read {
-            mbean,
-            attributes,
-            path,
-        } => {
-            let value = read::attributes(&server, mbean, attributes)?;
-            read::select(value, path)
+        text.push(']');
+        text
+    }
+
+    fn handle(&mut self, request: Result<JolokiaRequest, JmxFailure>) -> String {
+        let request = match request {
+            Ok(request) => request,
+            Err(failure) => return failure.json().to_string(),
+        };
+        match self.value(&request) {
+            Ok(mut text) => {
+                let (request, seconds) = (request.json(), since_1970().as_secs());
+                let head =
+                    format!(r#"{{"request":{request},"status":200,"timestamp":{seconds},"value":"#);
+                text.insert_str(0, &head);
+                text + "}"
+            }
+            Err(failure) => {
+                if failure == room::too_large() {
+                    // It was made up to the limit. A thousand such values must not be.
+                    self.room = AnswerRoom(0);
+                }
+                let mut answer = failure.json();
+                answer["request"] = request.json();
+                answer.to_string()
+            }
         }
-        JolokiaRequest::List { path, depth_max } => {
-            let all = list::all(&server)?;
-            let listed = read::select(all, path).unwrap_or_else(|_| json!({}));
-            Ok(match depth_max {
-                Some(depth) => list::cut(listed, *depth),
-                None => listed,
-            })
-        }
-        JolokiaRequest::Execute {
-            mbean,
-            operation,
-            arguments,
-        } => execute::execute(&server, mbean, operation, arguments),
+    }
+
+    /// As JSON.
+    fn value(&mut self, request: &JolokiaRequest) -> Result<String, JmxFailure> {
+        let server = match self.server.take() {
+            Some(server) => server,
+            None => MbeanServer::open(self.user, self.budget)?,
+        };
+        let room = self.room;
+        let value = match request {
+            JolokiaRequest::Version => room.value(&json!({
+                "agent": AGENT_VERSION,
+                "protocol": PROTOCOL_VERSION,
+                "info": { "product": "activemq", "vendor": "Apache", "version": ACTIVEMQ_VERSION },
+                "config": {},
+            })),
+            JolokiaRequest::Search(pattern) => server.find(pattern).and_then(|found| {
+                let names = found.iter().map(|mbean| mbean.object_name().canonical());
+                room.array(names.map(|name| Value::from(name).to_string()))
+            }),
+            JolokiaRequest::Read(read) => read.value(&server, room),
+            JolokiaRequest::List { path, depth_max } => list::at(&server, path, *depth_max, room),
+            JolokiaRequest::Execute {
+                mbean,
+                operation,
+                arguments,
+            } => {
+                // It is done, so its result is not refused. Operations limit their own.
+                let result = execute::execute(&server, mbean, operation, arguments)?;
+                return Ok(result.to_string());
+            }
+        };
+        self.server = Some(server);
+        value
     }
 }

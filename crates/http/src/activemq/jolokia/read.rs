@@ -1,82 +1,115 @@
 //! Reads attributes of one MBean, or of all that match a pattern.
 
+use std::collections::{BTreeMap, HashSet};
+
 use serde_json::{Map, Value};
 
 use super::request::WantedAttributes;
+use super::room::AnswerRoom;
 use crate::activemq::mbeans::{JmxFailure, Mbean, MbeanServer, ObjectName};
 
-pub(super) fn attributes(
-    server: &MbeanServer<'_>,
-    name: &ObjectName,
-    wanted: &WantedAttributes,
-) -> Result<Value, JmxFailure> {
-    let found = server.find(name)?;
-    if name.is_pattern() {
-        return of_all(server, name, &found, wanted);
-    }
-    let missing = || JmxFailure::no_mbean(name.to_string());
-    let mbean = found.first().ok_or_else(missing)?;
-    match wanted {
-        WantedAttributes::All => several(server, mbean, mbean.readable_attributes(server)),
-        WantedAttributes::One(name) => mbean.read(name, server),
-        WantedAttributes::Several(names) => {
-            several(server, mbean, names.iter().map(|name| &**name))
-        }
-    }
+/// An error names so many MBeans.
+const NAMED_MAX: usize = 1000;
+
+/// A request to read.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct AttributeRead {
+    pub mbean: ObjectName,
+    pub attributes: WantedAttributes,
+    /// Selects a part of the value.
+    pub path: Vec<String>,
+    /// One of several attributes, or a part of a value, has its error as a text instead.
+    pub ignores_errors: bool,
 }
 
-fn several<'a>(
-    server: &MbeanServer<'_>,
-    mbean: &Mbean,
-    names: impl IntoIterator<Item = &'a str>,
-) -> Result<Value, JmxFailure> {
-    let mut values = Map::new();
-    for name in names {
-        // A request can repeat a name that is expensive to read.
-        if !values.contains_key(name) {
-            values.insert(name.to_owned(), mbean.read(name, server)?);
+impl AttributeRead {
+    /// The value as JSON.
+    pub fn value(&self, server: &MbeanServer<'_>, room: AnswerRoom) -> Result<String, JmxFailure> {
+        let found = server.find(&self.mbean)?;
+        if self.mbean.is_pattern() {
+            return self.of_all(server, &found, room);
         }
+        let missing = || JmxFailure::no_mbean(self.mbean.to_string());
+        let mbean = found.first().ok_or_else(missing)?;
+        let value = match &self.attributes {
+            WantedAttributes::All => self.several(server, mbean, mbean.readable_attributes(server)),
+            WantedAttributes::One(name) => mbean.read(name, server),
+            WantedAttributes::Several(names) => {
+                self.several(server, mbean, names.iter().map(|name| &**name))
+            }
+        };
+        room.value(&self.or_ignored(select(value?, &self.path))?)
     }
-    Ok(values.into())
-}
 
-/// The values by the names of the MBeans. Attributes that an MBean does not have are left out.
-fn of_all(
-    server: &MbeanServer<'_>,
-    pattern: &ObjectName,
-    found: &[Mbean],
-    wanted: &WantedAttributes,
-) -> Result<Value, JmxFailure> {
-    if found.is_empty() {
-        let text = format!("No MBean with pattern {pattern} found for reading attributes");
-        return Err(JmxFailure::no_mbean(text));
-    }
-    server.load_reports_of(found)?;
-    let is_wanted = |name: &&str| {
-        let wanted = wanted.names();
-        wanted.is_empty() || wanted.iter().any(|one| one == name)
-    };
-    let mut values = Map::new();
-    for mbean in found {
-        let mut names = mbean.readable_attributes(server);
-        names.retain(is_wanted);
-        if !names.is_empty() {
-            let name = mbean.object_name().canonical();
-            values.insert(name, several(server, mbean, names)?);
+    fn or_ignored(&self, value: Result<Value, JmxFailure>) -> Result<Value, JmxFailure> {
+        match value {
+            Err(failure) if self.ignores_errors => Ok(failure.replacement()),
+            value => value,
         }
     }
-    if values.is_empty() {
-        let names: Vec<_> = found
-            .iter()
-            .map(|one| one.object_name().to_string())
-            .collect();
-        return Err(JmxFailure::illegal_argument(format!(
+
+    fn several<'a>(
+        &self,
+        server: &MbeanServer<'_>,
+        mbean: &Mbean,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> Result<Value, JmxFailure> {
+        let mut values = Map::new();
+        for name in names {
+            // A request can repeat a name that is expensive to read.
+            if !values.contains_key(name) {
+                values.insert(name.to_owned(), self.or_ignored(mbean.read(name, server))?);
+            }
+        }
+        Ok(values.into())
+    }
+
+    /// The values by the names of the MBeans. Attributes that an MBean does not have are left out.
+    fn of_all(
+        &self,
+        server: &MbeanServer<'_>,
+        found: &[Mbean],
+        room: AnswerRoom,
+    ) -> Result<String, JmxFailure> {
+        let wanted: HashSet<&str> = self.attributes.names().iter().map(|name| &**name).collect();
+        let attributes = |mbean: &Mbean| {
+            let mut names = mbean.readable_attributes(server);
+            names.retain(|name| wanted.is_empty() || wanted.contains(name));
+            names
+        };
+        let readable = found.iter().filter(|mbean| !attributes(mbean).is_empty());
+        let named = readable.map(|mbean| (mbean.object_name().canonical(), mbean));
+        let named: BTreeMap<_, _> = named.collect();
+        if named.is_empty() {
+            return Err(self.nothing_in(found));
+        }
+        let values = |mbean: &Mbean| self.several(server, mbean, attributes(mbean));
+        if let [name, inner @ ..] = &*self.path {
+            let part = match named.get(name) {
+                Some(mbean) => select(values(mbean)?, inner),
+                None => Err(JmxFailure::no_attribute(name)),
+            };
+            return room.value(&self.or_ignored(part)?);
+        }
+        server.load_reports_of(found)?;
+        let members = named.into_iter();
+        room.object(members.map(|(name, mbean)| Ok((name, values(mbean)?.to_string()))))
+    }
+
+    fn nothing_in(&self, found: &[Mbean]) -> JmxFailure {
+        if found.is_empty() {
+            let pattern = &self.mbean;
+            let text = format!("No MBean with pattern {pattern} found for reading attributes");
+            return JmxFailure::no_mbean(text);
+        }
+        let names = found.iter().take(NAMED_MAX);
+        let names: Vec<_> = names.map(|one| one.object_name().to_string()).collect();
+        JmxFailure::illegal_argument(format!(
             "No matching attributes [{}] found on MBeans [{}]",
-            wanted.names().join(", "),
+            self.attributes.names().join(", "),
             names.join(", ")
-        )));
+        ))
     }
-    Ok(values.into())
 }
 
 /// The part of a value at a path of keys and indices.

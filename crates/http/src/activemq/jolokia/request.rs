@@ -5,10 +5,12 @@
 //! {"type":"read","mbean":"org.apache.activemq:…","attribute":["Queues","Topics"]}
 //! ```
 //!
-//! In a path, `!` escapes a slash in a name, and itself.
+//! In a path, `!` escapes a slash in a name, and itself. Options such as `maxDepth` are parameters of
+//! the URL, or fields of a request's `config`, which take precedence.
 
 use serde_json::{Map, Value, json};
 
+use super::read::AttributeRead;
 use crate::activemq::mbeans::{JmxFailure, ObjectName};
 
 #[derive(Clone, PartialEq, Debug)]
@@ -16,16 +18,12 @@ pub(super) enum JolokiaRequest {
     Version,
     /// Lists the names that match.
     Search(ObjectName),
-    Read {
-        mbean: ObjectName,
-        attributes: WantedAttributes,
-        /// Selects a part of the value.
-        path: Vec<String>,
-    },
+    Read(AttributeRead),
     /// Describes all MBeans, or the part at this path.
     List {
         path: Vec<String>,
-        depth_max: Option<usize>,
+        /// At least 1.
+        depth_max: usize,
     },
     Execute {
         mbean: ObjectName,
@@ -56,12 +54,8 @@ impl WantedAttributes {
 impl JolokiaRequest {
     /// Parses the decoded path of a GET, and its parameters.
     pub fn of_path(path: &str, query: &[(String, String)]) -> Result<JolokiaRequest, JmxFailure> {
-        let parameter = |name: &str| {
-            let found = query.iter().find(|(known, _)| known == name);
-            found.map(|(_, value)| &**value)
-        };
         let path = match path {
-            "" => parameter("p").unwrap_or_default(),
+            "" => parameter(query, "p").unwrap_or_default(),
             path => path,
         };
         let mut parts = split_path(path.trim_start_matches('/')).into_iter();
@@ -73,6 +67,7 @@ impl JolokiaRequest {
             }
         };
         add("type", kind.as_str().into());
+        let kind = kind.to_lowercase();
         match &*kind {
             "read" => {
                 add("mbean", parts.next().into());
@@ -85,11 +80,7 @@ impl JolokiaRequest {
                 add("arguments", parts.map(path_argument).collect());
             }
             "search" => add("mbean", parts.next().into()),
-            "list" => {
-                add("path", joined(parts));
-                let depth = parameter("maxDepth").and_then(|text| text.parse::<u64>().ok());
-                add("config", json!({ "maxDepth": depth }));
-            }
+            "list" => add("path", joined(parts)),
             // A bare path asks for the version, too.
             "" => add("type", "version".into()),
             _ => {}
@@ -104,37 +95,46 @@ impl JolokiaRequest {
             let text = format!("Invalid arguments in pathinfo /{path} for command {command}");
             return Err(JmxFailure::illegal_argument(text));
         }
-        JolokiaRequest::of_json(&fields)
+        JolokiaRequest::of_json(&fields, query)
     }
 
     /// Parses one object of a POST.
-    pub fn of_json(fields: &Map<String, Value>) -> Result<JolokiaRequest, JmxFailure> {
+    pub fn of_json(
+        fields: &Map<String, Value>,
+        query: &[(String, String)],
+    ) -> Result<JolokiaRequest, JmxFailure> {
         let text = |name: &str| fields.get(name).and_then(Value::as_str);
         let path = || split_path(text("path").unwrap_or_default());
-        match text("type").unwrap_or_default() {
+        let option = |name: &str| match fields.get("config").map(|config| &config[name]) {
+            None | Some(Value::Null) => parameter(query, name).map(str::to_owned),
+            Some(Value::String(text)) => Some(text.clone()),
+            Some(other) => Some(other.to_string()),
+        };
+        let kind = text("type").unwrap_or_default();
+        match &*kind.to_lowercase() {
             "" => Err(JmxFailure::illegal_argument("No type given")),
             "version" => Ok(JolokiaRequest::Version),
             "search" => Ok(JolokiaRequest::Search(mbean_of(fields)?)),
-            "read" => Ok(JolokiaRequest::Read {
+            "read" => Ok(JolokiaRequest::Read(AttributeRead {
                 mbean: mbean_of(fields)?,
                 attributes: match fields.get("attribute") {
                     Some(Value::String(name)) => WantedAttributes::One(name.clone()),
-                    Some(Value::Array(names)) => {
+                    Some(Value::Array(names)) if names.iter().any(Value::is_string) => {
                         let names = names.iter().filter_map(Value::as_str);
                         WantedAttributes::Several(names.map(str::to_owned).collect())
                     }
                     _ => WantedAttributes::All,
                 },
                 path: path(),
+                ignores_errors: matches!(
+                    option("ignoreErrors").as_deref(),
+                    Some("true" | "yes" | "on" | "1")
+                ),
+            })),
+            "list" => Ok(JolokiaRequest::List {
+                path: path(),
+                depth_max: depth(option("maxDepth").as_deref())?,
             }),
-            "list" => {
-                let config = fields.get("config").unwrap_or(&Value::Null);
-                let depth_max = config["maxDepth"].as_u64();
-                Ok(JolokiaRequest::List {
-                    path: path(),
-                    depth_max: depth_max.and_then(|depth| usize::try_from(depth).ok()),
-                })
-            }
             "exec" => Ok(JolokiaRequest::Execute {
                 mbean: mbean_of(fields)?,
                 operation: text("operation").unwrap_or_default().to_owned(),
@@ -145,8 +145,8 @@ impl JolokiaRequest {
             }),
             "write" => Err(JmxFailure::unsupported("attributes cannot be written")),
             "notification" => Err(JmxFailure::unsupported("there are no notifications")),
-            other => Err(JmxFailure::illegal_argument(format!(
-                "No type with name '{other}' exists"
+            _ => Err(JmxFailure::illegal_argument(format!(
+                "No type with name '{kind}' exists"
             ))),
         }
     }
@@ -164,11 +164,12 @@ impl JolokiaRequest {
             JolokiaRequest::Search(pattern) => {
                 json!({ "type": "search", "mbean": pattern.canonical() })
             }
-            JolokiaRequest::Read {
+            JolokiaRequest::Read(AttributeRead {
                 mbean,
                 attributes,
                 path,
-            } => {
+                ..
+            }) => {
                 let mut row = json!({ "type": "read", "mbean": mbean.canonical() });
                 match attributes {
                     WantedAttributes::All => {}
@@ -196,6 +197,23 @@ impl JolokiaRequest {
                 row
             }
         }
+    }
+}
+
+fn parameter<'q>(query: &'q [(String, String)], name: &str) -> Option<&'q str> {
+    let found = query.iter().find(|(known, _)| known == name);
+    found.map(|(_, value)| &**value)
+}
+
+/// 0 is no limit.
+fn depth(text: Option<&str>) -> Result<usize, JmxFailure> {
+    let text = text.unwrap_or("0");
+    match text.parse::<isize>() {
+        Ok(depth @ 1..) => Ok(depth.unsigned_abs()),
+        Ok(_) => Ok(usize::MAX),
+        Err(_) => Err(JmxFailure::illegal_argument(format!(
+            "maxDepth is no number: {text}"
+        ))),
     }
 }
 
@@ -265,6 +283,10 @@ mod tests {
                 json!({ "type": "read", "mbean": "d:a=1", "attribute": ["Used", "Max"], "path": "inner" }),
             ),
             ("read/d:a=1", json!({ "type": "read", "mbean": "d:a=1" })),
+            (
+                "READ/d:a=1",
+                json!({ "type": "Read", "mbean": "d:a=1", "attribute": [] }),
+            ),
             ("search/d:*", json!({ "type": "search", "mbean": "d:*" })),
             ("list/d/a=1", json!({ "type": "list", "path": "d/a=1" })),
             (
@@ -276,7 +298,11 @@ mod tests {
             let Value::Object(fields) = &json else {
                 unreachable!("{json} is an object")
             };
-            assert_eq!(found, JolokiaRequest::of_json(fields).unwrap(), "{path}");
+            assert_eq!(
+                found,
+                JolokiaRequest::of_json(fields, &[]).unwrap(),
+                "{path}"
+            );
         }
     }
 

@@ -62,6 +62,11 @@ impl JmxFailure {
         &self.text
     }
 
+    /// What Jolokia gives instead of a value if errors are ignored.
+    pub fn replacement(&self) -> Value {
+        format!("ERROR: {} (class {})", self.text, self.class).into()
+    }
+
     pub fn json(&self) -> Value {
         json!({
             "error_type": self.class,

@@ -1,6 +1,6 @@
 //! The broker in the words of ActiveMQ's management: its MBeans, as Java names managed objects.
 //!
-//! - [`MbeanServer`] finds them by [`object_name`], for one request.
+//! - [`MbeanServer`] finds them by [`object_name`], within the [`budget`] of one HTTP request.
 //! - Their attributes are tables: of the [broker](broker_attributes), of
 //!   [destinations](destination_attributes) and of [subscriptions](subscription_attributes), which
 //!   [`subscriptions`] finds.
@@ -9,6 +9,7 @@
 
 pub(super) mod attribute;
 mod broker_attributes;
+mod budget;
 mod destination_attributes;
 mod failure;
 mod message_data;
@@ -36,10 +37,12 @@ use server::mailbox::TakeTopology;
 
 use super::ActivemqUser;
 use attribute::{AboutAttribute, Attribute};
+use budget::{LOOK_STEPS, NAME_STEPS};
 use object_name::encode_value;
 
+pub(super) use budget::JmxBudget;
 pub(super) use failure::JmxFailure;
-pub(super) use object_name::ObjectName;
+pub(super) use object_name::{DOMAIN, ObjectName};
 pub(super) use subscriptions::SubscriptionMbean;
 
 /// The address that has JMS topics as keys.
@@ -195,7 +198,11 @@ impl Mbean {
                 let text = format!("user \"{user}\" needs the tag \"monitoring\" to read {name}");
                 return Err(JmxFailure::forbidden(text));
             }
-            (found.value)(mbean, server)
+            server.budget.spend(LOOK_STEPS)?;
+            let value = (found.value)(mbean, server)?;
+            let names = value.as_array().map_or(0, Vec::len);
+            server.budget.note(names * NAME_STEPS);
+            Ok(value)
         }
         match self {
             Mbean::Broker(mbean) => read(&broker_attributes::BROKER, mbean, name, server),
@@ -208,12 +215,13 @@ impl Mbean {
     }
 }
 
-/// Finds MBeans, and keeps what one request needs to read them.
+/// Finds MBeans, and keeps what is needed to read them. It does not see later changes.
 pub(super) struct MbeanServer<'r> {
     pub user: &'r ActivemqUser,
     pub topology: Topology,
     /// The virtual host of OpenWire clients.
     pub namespace: NamespaceId,
+    budget: &'r JmxBudget,
     overview: OnceCell<Overview>,
     topics: OnceCell<Vec<DestinationMbean>>,
     subscriptions: OnceCell<Vec<SubscriptionMbean>>,
@@ -236,7 +244,10 @@ fn once<T>(
 impl<'r> MbeanServer<'r> {
     /// # Errors
     /// The user may not see what OpenWire clients use.
-    pub fn open(user: &'r ActivemqUser) -> Result<MbeanServer<'r>, JmxFailure> {
+    pub fn open(
+        user: &'r ActivemqUser,
+        budget: &'r JmxBudget,
+    ) -> Result<MbeanServer<'r>, JmxFailure> {
         let handle = &user.node.control.handle;
         let topology = handle.ask(TakeTopology)?;
         let namespace = handle.ask(FindNamespace(Protocol::Openwire))?;
@@ -255,6 +266,7 @@ impl<'r> MbeanServer<'r> {
             user,
             topology,
             namespace,
+            budget,
             overview: OnceCell::new(),
             topics: OnceCell::new(),
             subscriptions: OnceCell::new(),
@@ -277,6 +289,7 @@ impl<'r> MbeanServer<'r> {
 
     /// Queues that clients have named, without those behind topic subscriptions.
     pub fn queues(&self) -> impl Iterator<Item = DestinationMbean> + '_ {
+        self.budget.note(self.topology.queue_count() * LOOK_STEPS);
         self.scope().queues().filter_map(queue_mbean)
     }
 
@@ -299,9 +312,12 @@ impl<'r> MbeanServer<'r> {
                 name,
                 state: DestinationState::Topic { published },
             };
+            self.budget.note(published.len() * NAME_STEPS);
             Ok(published.into_iter().map(topic).collect())
         };
-        once(&self.topics, load).map(|topics| &**topics)
+        let topics = once(&self.topics, load)?;
+        self.budget.spend(topics.len() * LOOK_STEPS)?;
+        Ok(topics)
     }
 
     /// The topics of a subscription, in ActiveMQ's form.
@@ -316,7 +332,12 @@ impl<'r> MbeanServer<'r> {
     }
 
     pub fn subscriptions(&self) -> Result<&[SubscriptionMbean], JmxFailure> {
-        once(&self.subscriptions, || subscriptions::all(self)).map(|all| &**all)
+        let load =
+            || subscriptions::all(self).inspect(|all| self.budget.note(all.len() * NAME_STEPS));
+        let all = once(&self.subscriptions, load)?;
+        // Each destination compares its name with all of them.
+        self.budget.spend(all.len())?;
+        Ok(all)
     }
 
     /// Asks for the counters of several queues at once.
@@ -356,7 +377,26 @@ impl<'r> MbeanServer<'r> {
         all.extend(self.topics()?.iter().cloned().map(Mbean::Destination));
         let subscriptions = self.subscriptions()?.iter().cloned();
         all.extend(subscriptions.map(Mbean::Subscription));
+        self.budget.spend(all.len() * NAME_STEPS)?;
         Ok(all)
+    }
+
+    /// The MBeans that could have this name, which is no pattern.
+    fn candidates(&self, wanted: &ObjectName) -> Result<Vec<Mbean>, JmxFailure> {
+        let Some(name) = wanted.property("destinationName") else {
+            return Ok(vec![Mbean::Broker(BrokerMbean), Mbean::Health(HealthMbean)]);
+        };
+        if wanted.property("endpoint").is_some() {
+            let all = self.subscriptions()?;
+            self.budget.spend(all.len() * LOOK_STEPS)?;
+            let named = all
+                .iter()
+                .filter(|one| encode_value(&one.destination) == name);
+            return Ok(named.cloned().map(Mbean::Subscription).collect());
+        }
+        let all = self.queues().chain(self.topics()?.iter().cloned());
+        let named = all.filter(|one| encode_value(&one.name) == name);
+        Ok(named.map(Mbean::Destination).collect())
     }
 
     /// The MBeans with this name, or those that match this pattern.
@@ -364,7 +404,12 @@ impl<'r> MbeanServer<'r> {
         if let Some(queue) = self.find_queue(wanted) {
             return Ok(vec![Mbean::Destination(queue)]);
         }
-        let mut all = self.all()?;
+        let mut all = match wanted.is_pattern() {
+            true => self.all()?,
+            false => self.candidates(wanted)?,
+        };
+        self.budget
+            .spend(all.len() * (NAME_STEPS + wanted.matching_steps()))?;
         all.retain(|mbean| wanted.matches(&mbean.object_name()));
         Ok(all)
     }

@@ -9,6 +9,8 @@ use std::fmt;
 
 use super::failure::JmxFailure;
 
+/// Of all MBeans.
+pub(in crate::activemq) const DOMAIN: &str = "org.apache.activemq";
 /// More properties are refused. No MBean has as many.
 const PROPERTIES_MAX: usize = 32;
 /// A pattern is compared with the name of each MBean.
@@ -61,14 +63,10 @@ impl ObjectName {
             .iter()
             .map(|(key, value)| (key.to_string(), encode_value(value)));
         ObjectName {
-            domain: "org.apache.activemq".to_owned(),
+            domain: DOMAIN.to_owned(),
             properties: encoded.collect(),
             has_more: false,
         }
-    }
-
-    pub fn domain(&self) -> &str {
-        &self.domain
     }
 
     pub fn property(&self, key: &str) -> Option<&str> {
@@ -91,6 +89,13 @@ impl ObjectName {
                 .is_some_and(|value| is_match(pattern, value))
         };
         is_complete && is_match(&self.domain, &name.domain) && self.properties.iter().all(has)
+    }
+
+    /// An estimate of the work to match one name. A star can begin anywhere in its value.
+    pub(super) fn matching_steps(&self) -> usize {
+        let values = self.properties.iter().map(|(_, value)| value);
+        let steps = |text: &String| text.len() * if text.contains('*') { 16 } else { 1 };
+        values.chain([&self.domain]).map(steps).sum()
     }
 
     /// The properties as written.

@@ -1,0 +1,39 @@
+//! Limits the work of one HTTP request, which can ask a thousand times about all MBeans.
+
+use std::cell::Cell;
+
+use super::failure::JmxFailure;
+
+/// A step takes about ten nanoseconds.
+const STEPS_MAX: usize = 1 << 29;
+/// To look at one destination or subscription.
+pub(super) const LOOK_STEPS: usize = 8;
+/// To make the name of one MBean.
+pub(super) const NAME_STEPS: usize = 128;
+
+/// The steps that are left.
+pub(in crate::activemq) struct JmxBudget(Cell<usize>);
+
+impl Default for JmxBudget {
+    fn default() -> JmxBudget {
+        JmxBudget(Cell::new(STEPS_MAX))
+    }
+}
+
+impl JmxBudget {
+    /// Must be called before the work.
+    pub(super) fn spend(&self, steps: usize) -> Result<(), JmxFailure> {
+        if steps >= self.0.get() {
+            return Err(JmxFailure::unsupported(
+                "this HTTP request looks at too many MBeans; send fewer requests at once, or simpler patterns",
+            ));
+        }
+        self.note(steps);
+        Ok(())
+    }
+
+    /// For one pass over the objects that cannot be refused. The next work is.
+    pub(super) fn note(&self, steps: usize) {
+        self.0.set(self.0.get().saturating_sub(steps));
+    }
+}

@@ -1,0 +1,170 @@
+//! Jolokia's requests as its clients write them, their limits, and the operations of the broker.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde_json::{Value, json};
+
+use crate::control::done;
+use crate::holding_consumer::HoldingConsumer;
+use crate::http::{send, start_at};
+use crate::users::done_with_password;
+
+const BROKER: &str = "org.apache.activemq:type=Broker,brokerName=localhost";
+const ADMIN: &str = "admin:admin";
+
+fn post(api: SocketAddr, login: &str, query: &str, request: &Value) -> Value {
+    let (login, body) = (BASE64.encode(login), request.to_string());
+    let request = format!(
+        "POST /api/jolokia{query} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nOrigin: http://localhost\r\n\
+         Authorization: Basic {login}\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    send(api, request.as_bytes()).json()
+}
+
+fn queue(name: &str) -> String {
+    format!("{BROKER},destinationType=Queue,destinationName={name}")
+}
+
+fn exec(operation: &str, name: &str) -> Value {
+    json!({ "type": "exec", "mbean": BROKER, "operation": operation, "arguments": [name] })
+}
+
+fn declare(dir: &Path, count: usize) {
+    let queues = (0..count).map(|number| json!({ "vhost": "/", "name": format!("q{number}") }));
+    let definitions = json!({ "queues": queues.collect::<Value>() });
+    fs::write(dir.join("file"), definitions.to_string()).unwrap();
+    done(dir, "definitions import file");
+}
+
+#[test]
+fn a_type_has_any_case_and_errors_can_be_ignored() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = start_at(dir.path(), "activemq_api");
+    declare(dir.path(), 1);
+    let read = |query, attribute: Value, config: Value| {
+        let request = json!({ "type": "READ", "mbean": queue("q0"), "attribute": attribute, "config": config });
+        post(api, ADMIN, query, &request)
+    };
+    let one = read("", json!("QueueSize"), Value::Null);
+    assert_eq!(
+        (&one["value"], &one["request"]["type"]),
+        (&json!(0), &json!("read"))
+    );
+    let both = || json!(["QueueSize", "Colour"]);
+    let error =
+        "ERROR: No such attribute: Colour (class javax.management.AttributeNotFoundException)";
+    let ignored = json!({ "QueueSize": 0, "Colour": error });
+    for (query, config, is_ignored) in [
+        ("", json!({}), false),
+        ("", json!({ "ignoreErrors": "true" }), true),
+        ("", json!({ "ignoreErrors": true }), true),
+        ("?ignoreErrors=1", json!({}), true),
+        (
+            "?ignoreErrors=true",
+            json!({ "ignoreErrors": false }),
+            false,
+        ),
+    ] {
+        let answer = read(query, both(), config);
+        match is_ignored {
+            true => assert_eq!(answer["value"], ignored, "{query}"),
+            false => assert_eq!(answer["status"], 404, "{query}"),
+        }
+    }
+    assert_eq!(
+        read("?ignoreErrors=true", json!("Colour"), Value::Null)["status"],
+        404,
+        "a single one"
+    );
+}
+
+#[test]
+fn a_list_has_its_path_and_depth() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = start_at(dir.path(), "activemq_api");
+    declare(dir.path(), 2);
+    let list = |path: &str, depth: Value| {
+        let request = json!({ "type": "list", "path": path, "config": { "maxDepth": depth } });
+        post(api, ADMIN, "", &request)["value"].take()
+    };
+    let (domain, name) = (
+        "org.apache.activemq",
+        "brokerName=localhost,destinationName=q1,destinationType=Queue,type=Broker",
+    );
+    let all = list("", Value::Null);
+    assert_eq!(all[domain][name]["attr"]["QueueSize"]["type"], "long");
+    assert_eq!(list("", json!(0)), all);
+    assert_eq!(list("", json!("1")), json!({ domain: "1" }));
+    assert_eq!(list("", json!(2))[domain][name], "1");
+    assert_eq!(list(domain, json!(2))[name]["attr"], "1");
+    assert_eq!(list(domain, Value::Null), all[domain]);
+    assert_eq!(
+        list(&format!("{domain}/{name}/op"), Value::Null),
+        all[domain][name]["op"]
+    );
+    assert_eq!(list(&format!("{domain}/a=b"), Value::Null), json!({}));
+}
+
+#[test]
+fn work_and_answers_of_one_post_are_limited() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = start_at(dir.path(), "activemq_api");
+    declare(dir.path(), 500);
+    let errors = |request: Value, count| -> Vec<String> {
+        let answers = post(api, ADMIN, "", &vec![request; count].into());
+        let answers = answers.as_array().unwrap().iter();
+        answers
+            .map(|answer| answer["error"].as_str().unwrap_or_default().to_owned())
+            .collect()
+    };
+    let stars = format!("*:none={},*", "*".repeat(4000));
+    let searched = errors(json!({ "type": "search", "mbean": stars }), 20);
+    assert!(
+        searched[0].is_empty() && searched[19].contains("too many MBeans"),
+        "{searched:?}"
+    );
+    let read = errors(
+        json!({ "type": "read", "mbean": BROKER, "attribute": "BrokerName" }),
+        1000,
+    );
+    assert!(read.iter().all(String::is_empty));
+}
+
+/// They are those of an ActiveMQ client of the user, not those of an AMQP client or an operator.
+#[test]
+fn destinations_are_added_and_removed_with_the_rights_and_refusals_of_a_client() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_server, api) = start_at(dir, "activemq_api");
+    done_with_password(dir, "user add ann --tags=management", "secret\n");
+    done(dir, "permission set ann ^own .* .*");
+    let run = |request: Value| post(api, "ann:secret", "", &request);
+    let error = |operation, name| run(exec(operation, name))["error"].take();
+    let size = json!({ "type": "read", "mbean": queue("own"), "attribute": "QueueSize" });
+    let answers = run(json!([size, exec("addQueue", "own"), size]));
+    assert_eq!([0, 1, 2].map(|at| &answers[at]["status"]), [404, 200, 200]);
+    let refused = "java.lang.SecurityException : User ann is not authorized to";
+    assert_eq!(
+        error("addQueue", "other"),
+        format!("{refused} create: queue://other")
+    );
+    assert_eq!(
+        error("removeTopic", "news"),
+        format!("{refused} remove: topic://news")
+    );
+    done(dir, "send queue://own --body held");
+    let consumer = HoldingConsumer::hold(dir, "own", 1);
+    assert_eq!(
+        error("removeQueue", "own"),
+        "javax.jms.JMSException : Destination: queue://own still has an active subscription"
+    );
+    drop(consumer);
+    assert_eq!(error("addQueue", "own2"), Value::Null);
+    assert_eq!(error("removeQueue", "own2,own3"), Value::Null);
+    assert!(!done(dir, "list queues").contains("own2"));
+}
