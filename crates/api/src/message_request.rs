@@ -164,7 +164,7 @@ pub struct SendRequest {
     pub body: String,
 }
 
-/// Requests are logged, but no contents of messages.
+/// The contents of a message must not be printed.
 impl fmt::Debug for SendRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let SendRequest {

@@ -389,7 +389,7 @@ pub enum NewPassword {
     None,
 }
 
-/// Requests are logged, so a password must not be printed.
+/// A password must not be printed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClearPassword(pub String);

@@ -11,7 +11,7 @@ use super::ConfigError;
 pub struct LimitsConfig {
     /// Over all listeners. A new connection above it is closed at once.
     pub connections: usize,
-    /// Connections that have not logged in. Above this the oldest of them is closed.
+    /// Connections that have not logged in. Above this, the address with the most loses its oldest.
     pub unauthenticated_connections: usize,
     /// Deliveries to a connection stop while more than this is unsent. Reading from it stops at
     /// twice this.

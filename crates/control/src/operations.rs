@@ -8,12 +8,38 @@ use api::message_request::SelectedMessages;
 use api::object_request::BindingChange;
 use api::request::{AlarmResource, ChangeRequest, UserChange, VhostChange};
 use gateway::refused_change::{ChangeKind, binding_name};
-use serde_json::json;
+use serde_json::{Value, json};
 use server::audit::description::DELETE_ADDRESS;
-use server::audit::{AuditedAction, ChangeOrigin};
+use server::audit::{AuditedAction, ChangeOrigin, shorten};
 use server::mailbox::{ControlAuthor, ControlHandle, LoopQuery, LoopView};
 
 use crate::error::ControlError;
+
+/// Writes a request and its result to the server's log, without passwords and contents of messages.
+pub(super) fn log(request: &ChangeRequest, outcome: Result<&Value, &ControlError>) {
+    let (action, name, vhost) = match (request, describe(request)) {
+        (ChangeRequest::Send(send), _) => (
+            "send to",
+            send.destination.clone(),
+            Some(send.vhost.clone()),
+        ),
+        (_, Some((done, _))) => (done.action, done.name, done.vhost),
+        (_, None) => return,
+    };
+    let mut text = action.to_owned();
+    if !name.is_empty() {
+        text += &format!(" \"{name}\"");
+    }
+    if let Some(vhost) = vhost {
+        text += &format!(" in \"{vhost}\"");
+    }
+    text += &match outcome {
+        Ok(result) => format!(": {result}"),
+        Err(error) => format!(" refused: {}", error.clone().into_text()),
+    };
+    shorten(&mut text);
+    tracing::info!("control request: {text}");
+}
 
 /// `outcome` has the number of messages that were deleted or moved. `begun` is when the request
 /// arrived.

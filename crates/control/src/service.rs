@@ -18,7 +18,7 @@ use config::ListenerName;
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::Serialize;
 use serde_json::{Value, json};
-use server::audit::{RecentChanges, shorten};
+use server::audit::RecentChanges;
 use server::mailbox::ControlHandle;
 use server::parts::ServiceContext;
 use server::remote_logins::RemoteLogins;
@@ -265,12 +265,7 @@ impl ControlState {
             ControlRequest::Change(change) => {
                 let begun = Instant::now();
                 let outcome = self.change(change);
-                let mut text = match &outcome {
-                    Ok(done) => format!("control request {change:?}: {}", done.json),
-                    Err(error) => format!("control request {change:?} refused: {error:?}"),
-                };
-                shorten(&mut text);
-                tracing::info!("{text}");
+                operations::log(change, outcome.as_ref().map(|done| &done.json));
                 let messages = outcome.as_ref().map(|done| done.messages);
                 operations::record(&self.handle, change, messages, begun);
                 outcome.map(|done| done.json)

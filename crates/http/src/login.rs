@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use api::names::NOT_ADMINISTRATOR;
+use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, HeaderValue};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::id::Millis;
@@ -24,7 +24,7 @@ use server::throttle::LogThrottle;
 use super::reply::ApiError;
 use super::request::HttpPeer;
 
-/// Takes the place of a stored hash for whole headers that were right.
+/// Takes the place of a stored hash for credentials that were right.
 const HEADER: &str = "Authorization";
 /// Characters of a refused user name that are logged.
 const NAME_SHOWN_MAX: usize = 128;
@@ -159,8 +159,13 @@ impl Logins {
 
     /// Whether the password of a request may need a slow hash.
     pub fn may_be_new(&self, headers: &HeaderMap) -> bool {
-        let header = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
-        header.is_some_and(|header| !self.passwords.remembers(header, HEADER))
+        let header = headers
+            .get(AUTHORIZATION)
+            .and_then(|value| value.to_str().ok());
+        let credentials = header.and_then(basic_credentials);
+        credentials.is_some_and(|(name, password)| {
+            !self.passwords.remembers(&joined(&name, &password), HEADER)
+        })
     }
 
     /// The number of requests with right and with wrong credentials.
@@ -202,9 +207,9 @@ impl Logins {
         let (name, password) = credentials.ok_or_else(ApiError::wrong_credentials)?;
         let user = self.log_in(&name, &password, topology, peer);
         match &user {
-            Ok(_) => self.passwords.remember(header.as_bytes(), HEADER),
+            Ok(_) => self.passwords.remember(&joined(&name, &password), HEADER),
             // The password was changed: from now on, it needs a slow hash each time.
-            Err(_) => self.passwords.forget(header.as_bytes(), HEADER),
+            Err(_) => self.passwords.forget(&joined(&name, &password), HEADER),
         }
         user
     }
@@ -292,6 +297,12 @@ impl Logins {
     }
 }
 
+/// What is remembered of a header. A user could write the header itself in thousands of ways, which
+/// would displace the passwords of all others.
+fn joined(name: &str, password: &str) -> Vec<u8> {
+    format!("{name}:{password}").into_bytes()
+}
+
 /// The user and the password of a header.
 fn basic_credentials(header: &str) -> Option<(String, String)> {
     let (scheme, encoded) = header.split_once(' ')?;
@@ -323,5 +334,18 @@ mod tests {
         ] {
             assert_eq!(read(wrong), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn all_spellings_of_a_header_are_remembered_as_one() {
+        let passwords = Arc::new(PasswordChecker::new().unwrap());
+        let logins = Logins::new(Arc::clone(&passwords), Arc::default());
+        let is_new = |header: &str| {
+            let headers = [(AUTHORIZATION, header.parse().unwrap())];
+            logins.may_be_new(&headers.into_iter().collect())
+        };
+        assert!(is_new("Basic YW5uOmE6Yg=="));
+        passwords.remember(&joined("ann", "a:b"), HEADER);
+        assert!(!is_new("Basic YW5uOmE6Yg==") && !is_new("bASIC    YW5uOmE6Yg=="));
     }
 }

@@ -1,11 +1,11 @@
 //! The connections of one port. When it is full, a new one replaces another, so that idle or slow
 //! clients cannot keep out a probe or an administrator.
 
-use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use server::fair_queue::displaced;
 use server::throttle::network;
 use tokio::task::AbortHandle;
 
@@ -52,15 +52,9 @@ impl PortConnections {
         self.connections.retain(|one| !one.task.is_finished());
         let is_full = self.connections.len() >= self.count_max;
         if is_full {
-            let mut counts = HashMap::<IpAddr, usize>::new();
-            for connection in &self.connections {
-                *counts.entry(connection.network).or_default() += 1;
-            }
-            let rank = |at: &usize| {
-                let one = &self.connections[*at];
-                (usize::MAX - counts[&one.network], *one.activity.locked())
-            };
-            if let Some(at) = (0..self.connections.len()).min_by_key(rank) {
+            let all = self.connections.iter().enumerate();
+            let all = all.map(|(at, one)| (one.network, 1, *one.activity.locked(), at));
+            if let Some(at) = displaced(all) {
                 self.connections.swap_remove(at).task.abort();
             }
         }

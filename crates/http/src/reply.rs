@@ -16,10 +16,9 @@ use axum::http::header::{
 use axum::http::{Response, StatusCode};
 use serde::Serialize;
 use serde_json::Value;
-use tokio::sync::watch;
 
 use super::columns::Columns;
-use super::events;
+use super::events::{self, OpenPage};
 pub(super) use error::ApiError;
 
 pub(super) const JSON: &str = "application/json";
@@ -41,14 +40,14 @@ pub(super) struct EncodedReply {
 enum ReplyBody {
     Whole(Vec<u8>),
     /// One line for each change, until the client leaves.
-    Events(watch::Receiver<()>),
+    Events(OpenPage),
 }
 
 impl From<ReplyBody> for Body {
     fn from(body: ReplyBody) -> Body {
         match body {
             ReplyBody::Whole(bytes) => Body::from(bytes),
-            ReplyBody::Events(events) => Body::from_stream(events::lines(events)),
+            ReplyBody::Events(page) => Body::from_stream(events::lines(page)),
         }
     }
 }
@@ -194,10 +193,10 @@ impl ApiReply<HealthCheck> {
 }
 
 impl ApiReply<EventStream> {
-    pub fn events(events: watch::Receiver<()>) -> ApiReply<EventStream> {
+    pub fn events(page: OpenPage) -> ApiReply<EventStream> {
         ApiReply::of(EncodedReply::new(
             EventStream::SHAPE,
-            ReplyBody::Events(events),
+            ReplyBody::Events(page),
         ))
     }
 }

@@ -1,9 +1,7 @@
 //! Serves the HTTP APIs on threads of their own.
 
-use std::collections::HashMap;
 use std::io;
-use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
@@ -20,7 +18,6 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use server::parts::ServiceContext;
-use server::throttle::network;
 use server::tls::ServerTls;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -42,7 +39,7 @@ use super::reply::{ApiError, EncodedReply};
 use super::request::{ApiRequest, HttpPeer, RequestHead};
 use super::requested_change::RequestedChange;
 use super::routes::{ApiMethod, ApiOperation, ApiRoute, ROUTES};
-use super::slots::FairSlots;
+use super::slots::{FairSlots, NetworkSlots};
 use super::{console, events, guides, probes, statistics};
 
 /// Threads of idle operations end after this time.
@@ -96,10 +93,7 @@ pub(super) struct Api {
     /// [`LOOKUPS_MAX`]
     pub lookups: FairSlots,
     /// [`NEW_LOGINS_MAX`]
-    new_logins: Arc<Semaphore>,
-    /// One of each network may wait for `new_logins`, so that a client that guesses passwords hardly
-    /// delays those of other networks.
-    login_turns: Mutex<HashMap<IpAddr, Arc<Semaphore>>>,
+    new_logins: NetworkSlots,
 }
 
 impl HttpService {
@@ -120,8 +114,7 @@ impl HttpService {
             node: Arc::new(ApiNode::new(control, context.passwords, context.config)),
             bodies: FairSlots::new(BODIES_MAX),
             lookups: FairSlots::new(LOOKUPS_MAX),
-            new_logins: Arc::new(Semaphore::new(NEW_LOGINS_MAX)),
-            login_turns: Mutex::default(),
+            new_logins: NetworkSlots::new(NEW_LOGINS_MAX),
         });
         {
             let _inside = runtime.enter();
@@ -417,15 +410,7 @@ impl Api {
     }
 
     async fn login_turn(&self, peer: &HttpPeer) -> [OwnedSemaphorePermit; 2] {
-        let turn = {
-            let turns = self.login_turns.lock();
-            let mut turns = turns.unwrap_or_else(PoisonError::into_inner);
-            // Each waiting or running login has a reference.
-            turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-            let turn = turns.entry(network(peer.remote.ip()));
-            Arc::clone(turn.or_insert_with(|| Arc::new(Semaphore::new(1))))
-        };
-        [acquire(&turn).await, acquire(&self.new_logins).await]
+        self.new_logins.acquire(peer.remote.ip()).await
     }
 }
 

@@ -17,6 +17,7 @@ use axum::http::header::AUTHORIZATION;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use broker::topology::{Topology, UserSpec};
+use server::fair_queue::displaced;
 
 use super::login::{ApiUser, Logins};
 use super::reply::{ApiError, ApiReply, ApiResult};
@@ -25,7 +26,7 @@ use super::routes::ApiMethod;
 
 const IDLE_MAX: Duration = Duration::from_secs(3600);
 const AGE_MAX: Duration = Duration::from_secs(12 * 3600);
-/// The session that was unused for longest ends if there are more.
+/// If there are more, the user with the most loses the one that was unused for longest.
 const SESSIONS_MAX: usize = 1024;
 const TOKEN_HEADER: &str = "x-troika-token";
 /// Random bytes of an id or a token.
@@ -78,8 +79,10 @@ impl ConsoleSessions {
         let mut sessions = self.locked();
         sessions.retain(|_, session| session.is_valid(now));
         if sessions.len() >= SESSIONS_MAX {
-            let oldest = sessions.iter().min_by_key(|(_, session)| session.used);
-            let oldest = oldest.map(|(id, _)| id.clone());
+            let all = sessions
+                .iter()
+                .map(|(id, one)| (&one.user, 1, one.used, id));
+            let oldest = displaced(all).cloned();
             oldest.and_then(|id| sessions.remove(&id));
         }
         let session = ConsoleSession {
@@ -192,4 +195,20 @@ pub(super) fn close(request: &ApiRequest) -> ApiResult {
         request.node.sessions.locked().remove(id);
     }
     Ok(ApiReply::done().with_cookie(&cookie(&request.head.peer, "")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_ends_no_session_of_another() {
+        let sessions = ConsoleSessions::default();
+        let open = |user| sessions.open(&UserSpec::created(user)).ok().unwrap();
+        let [kept, _] = open("ann");
+        let own: Vec<_> = (0..SESSIONS_MAX + 5).map(|_| open("bob")).collect();
+        let left = sessions.locked();
+        assert!(left.contains_key(&kept) && !left.contains_key(&own[0][0]));
+        assert_eq!(left.len(), SESSIONS_MAX);
+    }
 }

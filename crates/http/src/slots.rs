@@ -1,8 +1,11 @@
-//! Limits how many operations run at the same time, so that no user can take all places.
+//! Limits how many operations run at the same time, so that no user and no network can take all
+//! places.
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use server::throttle::network;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::login::ApiUser;
@@ -53,6 +56,37 @@ impl FairSlots {
     }
 }
 
+/// Places for requests without a user. Only a few of each network wait for one, so a stranger hardly
+/// delays other networks.
+pub(super) struct NetworkSlots {
+    all: Arc<Semaphore>,
+    share: usize,
+    networks: Mutex<HashMap<IpAddr, Arc<Semaphore>>>,
+}
+
+impl NetworkSlots {
+    /// A network gets all places but one.
+    pub fn new(count: usize) -> NetworkSlots {
+        NetworkSlots {
+            all: Arc::new(Semaphore::new(count)),
+            share: count - 1,
+            networks: Mutex::default(),
+        }
+    }
+
+    /// Waits for a place. The thread of the operation must hold the result.
+    pub async fn acquire(&self, remote: IpAddr) -> [OwnedSemaphorePermit; 2] {
+        let own = {
+            let mut networks = self.networks.lock().unwrap_or_else(PoisonError::into_inner);
+            // Each waiting or running operation has a reference.
+            networks.retain(|_, own| Arc::strong_count(own) > 1);
+            let own = networks.entry(network(remote));
+            Arc::clone(own.or_insert_with(|| Arc::new(Semaphore::new(self.share))))
+        };
+        [acquire(&own).await, acquire(&self.all).await]
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
@@ -74,5 +108,15 @@ mod tests {
         assert_eq!(take_all("ops", "administrator").len(), 2);
         drop(taken);
         assert_eq!(take_all("ops", "administrator").len(), 6);
+    }
+
+    #[test]
+    fn a_network_leaves_a_place_to_others() {
+        let slots = NetworkSlots::new(3);
+        let take_all = |host: u8| {
+            let take = || slots.acquire([10, 0, 0, host].into()).now_or_never();
+            std::iter::from_fn(take).collect::<Vec<_>>()
+        };
+        assert_eq!([1, 2].map(take_all).each_ref().map(Vec::len), [2, 1]);
     }
 }

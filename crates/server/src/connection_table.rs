@@ -3,6 +3,7 @@
 mod send;
 
 use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,8 @@ use gateway::refused_change::RefusedChange;
 use crate::audit::RefusedChanges;
 use crate::client_log::ClientLog;
 use crate::connection::{Connection, PendingClose};
+use crate::fair_queue::{FairQueue, displaced};
+use crate::throttle::network;
 
 /// The longest grace period that a front end can set.
 const GRACE_MAX: Duration = Duration::from_secs(3600);
@@ -26,9 +29,6 @@ const GRACE_MAX: Duration = Duration::from_secs(3600);
 const SPARE_BUFFERS_MAX: usize = 64;
 const SPARE_BUFFER_BYTES_MAX: usize = 1 << 20;
 const NEW_BUFFER_BYTES: usize = 4 << 10;
-/// `unauthenticated_order` is cleaned up when it has this many more entries than twice the
-/// unauthenticated connections.
-const STALE_MAX: usize = 64;
 
 /// Index of a connection in the table, also its mio token.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -54,6 +54,8 @@ pub struct ConnectionTable {
     slots: Vec<SlotState>,
     free: Vec<ConnectionSlot>,
     count: usize,
+    /// Those of which this process has the other end, too.
+    local_count: usize,
     /// Connections since the start.
     opened: u64,
     /// Have something to read.
@@ -65,10 +67,8 @@ pub struct ConnectionTable {
     /// Are being closed.
     closing: Vec<SessionId>,
     spare: Vec<Vec<u8>>,
-    /// Oldest first. Some are authenticated or closed by now.
-    unauthenticated_order: VecDeque<SessionId>,
-    /// Number of unauthenticated connections.
-    unauthenticated: usize,
+    /// By the network of their peer.
+    unauthenticated: FairQueue<IpAddr, ConnectionSlot>,
     /// Unauthenticated connections that may send a large frame, oldest first. Some are
     /// authenticated or closed by now.
     large_frames: VecDeque<SessionId>,
@@ -97,6 +97,8 @@ pub struct TransferredBytes {
 struct SlotState {
     generation: u32,
     connection: Option<Connection>,
+    /// Its owner and number in `unauthenticated`.
+    waiting: Option<(IpAddr, u64)>,
 }
 
 impl ConnectionTable {
@@ -109,6 +111,20 @@ impl ConnectionTable {
 
     pub fn count(&self) -> usize {
         self.count
+    }
+
+    /// The file descriptors of all connections.
+    pub fn descriptors(&self) -> usize {
+        self.count + self.local_count
+    }
+
+    /// The connection is from within this process, for this user.
+    pub fn set_local_user(&mut self, session: SessionId, user: Arc<str>) {
+        if let Some(connection) = self.of(session)
+            && connection.local_user.replace(user).is_none()
+        {
+            self.local_count += 1;
+        }
     }
 
     /// The number of connections since the start.
@@ -136,46 +152,70 @@ impl ConnectionTable {
         slot_state.connection = Some(Connection::new(session, peer, socket));
         self.count += 1;
         self.opened += 1;
-        self.unauthenticated += 1;
-        if self.unauthenticated_order.len() > 2 * self.unauthenticated + STALE_MAX {
-            let mut waiting = std::mem::take(&mut self.unauthenticated_order);
-            waiting.retain(|session| self.is_unauthenticated(*session));
-            self.unauthenticated_order = waiting;
-        }
-        self.unauthenticated_order.push_back(session);
+        self.begin_waiting(slot, peer, self.opened);
         (slot, session)
+    }
+
+    fn begin_waiting(&mut self, slot: ConnectionSlot, peer: Peer, number: u64) {
+        let from = network(peer.remote.ip());
+        self.slots[slot.0 as usize].waiting = Some((from, number));
+        self.unauthenticated.insert(&from, number, 1, slot);
+    }
+
+    /// Returns the number of the connection if it was unauthenticated.
+    fn end_waiting(&mut self, slot: ConnectionSlot) -> Option<u64> {
+        let (from, number) = self.slots[slot.0 as usize].waiting.take()?;
+        self.unauthenticated.remove(&from, number);
+        Some(number)
+    }
+
+    /// A proxy has named the client of a connection.
+    pub fn set_peer(&mut self, session: SessionId, peer: Peer) {
+        let Some(connection) = self.of(session) else {
+            return;
+        };
+        connection.peer = peer;
+        if let Some(number) = self.end_waiting(slot_of(session)) {
+            self.begin_waiting(slot_of(session), peer, number);
+        }
     }
 
     /// Number of unauthenticated connections.
     pub fn unauthenticated(&self) -> usize {
-        self.unauthenticated
+        self.unauthenticated.weight()
     }
 
-    /// The unauthenticated connection that is open longest.
+    /// The oldest unauthenticated connection of the network that has the most. It must be closed.
     pub fn take_oldest_unauthenticated(&mut self) -> Option<ConnectionSlot> {
-        loop {
-            let session = self.unauthenticated_order.pop_front()?;
-            if self.is_unauthenticated(session) {
-                return self.find(session);
-            }
-        }
+        self.unauthenticated.pop()
     }
 
-    /// If unauthenticated peers hold more than `bytes_max` in large frames, returns the oldest of
-    /// them, which must be closed.
+    /// Whether another network would have more unauthenticated connections than that of this address,
+    /// even after a new one from there.
+    pub fn is_crowded_out(&self, address: IpAddr) -> bool {
+        self.unauthenticated.heaviest() > self.unauthenticated.weight_of(&network(address)) + 1
+    }
+
+    /// If unauthenticated peers hold more than `bytes_max` in large frames, returns the oldest of the
+    /// network that holds the most. It must be closed.
     pub fn take_oldest_large_frame(&mut self, bytes_max: usize) -> Option<ConnectionSlot> {
         let mut expected = std::mem::take(&mut self.large_frames);
         expected.retain(|session| self.is_unauthenticated(*session));
-        let unread = |session: &SessionId| {
-            let connection = self.of(*session);
-            connection.map_or(0, |connection| connection.unread_len())
-        };
-        let bytes: usize = expected.iter().map(unread).sum();
         self.large_frames = expected;
-        if bytes <= bytes_max {
+        let frames = || {
+            let sessions = self.large_frames.iter().enumerate();
+            sessions.filter_map(|(at, session)| {
+                let slot = &self.slots[slot_of(*session).0 as usize];
+                let connection = slot.connection.as_ref()?;
+                let from = network(connection.peer.remote.ip());
+                Some((from, connection.unread_len(), at, at))
+            })
+        };
+        if frames().map(|(_, bytes, ..)| bytes).sum::<usize>() <= bytes_max {
             return None;
         }
-        let session = self.large_frames.pop_front()?;
+        let at = displaced(frames())?;
+        let session = self.large_frames.remove(at)?;
         self.find(session)
     }
 
@@ -196,6 +236,7 @@ impl ConnectionTable {
     pub fn take(&mut self, slot: ConnectionSlot) -> Option<Connection> {
         let connection = self.slots.get_mut(slot.0 as usize)?.connection.take()?;
         self.count -= 1;
+        self.local_count -= usize::from(connection.local_user.is_some());
         self.closed_bytes.received += connection.received_bytes;
         self.closed_bytes.sent += connection.sent_bytes;
         if let Some(namespace) = &connection.namespace {
@@ -204,7 +245,7 @@ impl ConnectionTable {
         if let Some(user) = &connection.user {
             self.of_users.leave(user);
         }
-        self.unauthenticated -= usize::from(!connection.authenticated);
+        self.end_waiting(slot);
         Some(connection)
     }
 
@@ -363,7 +404,7 @@ impl Connections for ConnectionTable {
             // `Command::Hold`.
             connection.delivery_paused = false;
         } else {
-            self.unauthenticated -= 1;
+            self.end_waiting(slot_of(session));
         }
     }
 
@@ -594,5 +635,28 @@ mod tests {
         table.at(slot).unwrap().delivery_paused = true;
         table.set_authenticated(session);
         assert!(!table.at(slot).unwrap().delivery_paused);
+    }
+
+    #[test]
+    fn strangers_displace_only_those_of_their_own_network() {
+        let any = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
+        let listener = mio::net::TcpListener::bind(any).unwrap();
+        let mut table = ConnectionTable::default();
+        // All come through one proxy.
+        let [_, first, second, known] = [1, 2, 2, 2].map(|host| {
+            let (socket, proxy) = connect(&listener);
+            let (slot, session) = table.insert(Protocol::Amqp, proxy, socket);
+            let remote = ([10, 0, 0, host], 50_000).into();
+            table.set_peer(session, Peer { remote, ..proxy });
+            (slot, session)
+        });
+        table.set_authenticated(known.1);
+        assert_eq!(table.unauthenticated(), 3);
+        let is_crowded_out = [1, 2, 3].map(|host| table.is_crowded_out([10, 0, 0, host].into()));
+        assert_eq!(is_crowded_out, [false, false, true]);
+        assert_eq!(table.take_oldest_unauthenticated(), Some(first.0));
+        table.remove(first.0);
+        table.remove(second.0);
+        assert_eq!(table.unauthenticated(), 1);
     }
 }

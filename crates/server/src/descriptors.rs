@@ -5,8 +5,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::error::ServerError;
 
-/// For the store, spilled messages, the control socket, the server's ends of requests that the HTTP
-/// APIs make as clients, and the rest of the server.
+/// For the store, spilled messages, the control socket, and the rest of the server.
 const RESERVED: usize = 160;
 /// Of each kind. With fewer, the server does not start.
 const CONNECTIONS_MIN: usize = 4;

@@ -32,6 +32,7 @@ mod descriptors;
 pub mod engine_settings;
 mod entropy;
 pub mod error;
+pub mod fair_queue;
 mod foreign;
 pub mod frontends;
 mod linger;

@@ -393,6 +393,8 @@ impl Reactor {
             self.poll(None)?;
             self.event_loop.engine.complete()?;
         }
+        // The next server reads the last changes as soon as the data directory is unlocked.
+        drop(self.audit);
         let EventLoop { engine, now, .. } = self.event_loop;
         Ok(engine.close(now)?)
     }

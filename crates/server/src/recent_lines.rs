@@ -6,48 +6,26 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Older lines are forgotten.
 const RECENT_BYTES_MAX: usize = 256 << 10;
 
+#[derive(Default)]
 pub(crate) struct RecentLines(Mutex<NumberedLines>);
 
+#[derive(Default)]
 struct NumberedLines {
     lines: VecDeque<Box<str>>,
     bytes: usize,
-    bytes_max: usize,
     /// The number of the line after the last one. The first one has number 0.
     next: u64,
 }
 
-impl Default for RecentLines {
-    fn default() -> RecentLines {
-        RecentLines::with_bytes_max(RECENT_BYTES_MAX)
-    }
-}
-
 impl RecentLines {
-    pub fn with_bytes_max(bytes_max: usize) -> RecentLines {
-        RecentLines(Mutex::new(NumberedLines {
-            lines: VecDeque::new(),
-            bytes: 0,
-            bytes_max,
-            next: 0,
-        }))
-    }
-
     pub fn push(&self, line: &str) {
         let recent = &mut *self.locked();
         recent.next += 1;
         recent.bytes += line.len();
         recent.lines.push_back(line.into());
-        while recent.bytes > recent.bytes_max {
+        while recent.bytes > RECENT_BYTES_MAX {
             let oldest = recent.lines.pop_front().expect("it has these bytes");
             recent.bytes -= oldest.len();
-        }
-    }
-
-    pub fn forget_last(&self) {
-        let recent = &mut *self.locked();
-        if let Some(last) = recent.lines.pop_back() {
-            recent.bytes -= last.len();
-            recent.next -= 1;
         }
     }
 

@@ -1,9 +1,10 @@
 //! The server's log: standard error, the last lines for operators, and the level.
 
-use std::io::{self, Stderr, Write};
+use std::io::{self, IsTerminal, Stderr, Write};
 use std::sync::OnceLock;
 
 use terminal::output::Output;
+use terminal::say::printable;
 
 use crate::recent_lines::RecentLines;
 
@@ -11,6 +12,8 @@ type SetLevel = Box<dyn Fn(&str) + Send + Sync>;
 
 pub struct ServerLog {
     output: Output<Stderr>,
+    /// Standard error is a terminal, so lines have colours.
+    has_colours: bool,
     recent: RecentLines,
     set_level: OnceLock<SetLevel>,
 }
@@ -19,6 +22,7 @@ impl Default for ServerLog {
     fn default() -> ServerLog {
         ServerLog {
             output: Output::new(io::stderr()),
+            has_colours: io::stderr().is_terminal(),
             recent: RecentLines::default(),
             set_level: OnceLock::new(),
         }
@@ -44,12 +48,15 @@ impl ServerLog {
     }
 }
 
-/// Each write is one line.
+/// Each write is one line, whatever the names in it contain.
 impl Write for &ServerLog {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.recent
-            .push(String::from_utf8_lossy(line).trim_end_matches('\n'));
-        (&self.output).write(line)
+        // The formatter has escaped this character in the message, and in texts of fields.
+        let kept: &[char] = if self.has_colours { &['\u{1b}'] } else { &[] };
+        let text = printable(String::from_utf8_lossy(line).trim_end_matches('\n'), kept);
+        self.recent.push(&text);
+        (&self.output).write_all((text + "\n").as_bytes())?;
+        Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -18,7 +18,8 @@ pub(crate) fn notify(state: &str) {
         return;
     };
     if let Err(error) = send(&socket, state) {
-        tracing::warn!("the service manager at {socket:?} is not told {state:?}: {error}");
+        let (socket, state) = (socket.display(), state.replace('\n', " "));
+        tracing::warn!("the service manager at {socket} is not told {state}: {error}");
     }
 }
 

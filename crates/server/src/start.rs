@@ -103,7 +103,8 @@ impl Server {
         descriptors.report(config.limits.connections);
         let tls = ServerTls::open(&config.tls)?;
         let changes = Arc::<RecentChanges>::default();
-        let audit = AuditLog::open(config.log.audit_file.as_deref(), Arc::clone(&changes))?;
+        let audit_file = config.log.audit_file.as_deref();
+        let audit = AuditLog::open(&config.data_dir.0, audit_file, Arc::clone(&changes))?;
         let poll = Poll::new().map_err(ServerError::Poll)?;
         let registry = poll.registry().try_clone().map_err(ServerError::Poll)?;
         let waker = waker(&poll).map_err(ServerError::Poll)?;

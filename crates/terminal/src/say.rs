@@ -61,6 +61,19 @@ pub fn printable(text: &str, kept: &[char]) -> String {
     printed
 }
 
+/// Like [`printable`] for JSON on one line, whose value stays the same.
+pub fn printable_json(json: &str) -> String {
+    let mut printed = String::with_capacity(json.len());
+    for c in json.chars() {
+        match is_hidden(c) {
+            // All of them have four digits.
+            true => printed += &format!("\\u{:04x}", u32::from(c)),
+            false => printed.push(c),
+        }
+    }
+    printed
+}
+
 /// Whether a terminal obeys the character, or shows nothing for it: control characters, marks that
 /// change the direction of a text, separators of lines, and spaces without a width. Joiners are not
 /// among them: some languages need them.

@@ -40,7 +40,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "http",
         &[
-            "amqp", "api", "broker", "config", "control", "engine", "gateway", "openwire", "server",
+            "amqp", "api", "broker", "config", "control", "engine", "gateway", "openwire",
+            "server", "terminal",
         ],
     ),
     ("cli", &["api", "config", "terminal"]),

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use openwire::{ConsumerId, Destination};
+use server::fair_queue::displaced;
 use tokio::time::interval;
 
 use super::session::OpenwireSession;
@@ -15,7 +16,7 @@ use super::session::OpenwireSession;
 /// The subscriptions of a client end when it sends no request for this time.
 const IDLE_MAX: Duration = Duration::from_secs(30 * 60);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
-/// A new client replaces the one that was idle for longest.
+/// If there are more, the user with the most loses the one that was idle for longest.
 const SUBSCRIBERS_MAX: usize = 1024;
 /// Topics of one client.
 const TOPICS_MAX: usize = 64;
@@ -41,10 +42,10 @@ pub(super) struct Subscriber {
     topics: HashMap<Destination, ConsumerId>,
 }
 
-enum SubscriberState {
+enum SubscriberState<S = Subscriber> {
     Idle {
         since: Instant,
-        subscriber: Subscriber,
+        subscriber: S,
     },
     /// A request waits for a message.
     Busy,
@@ -102,8 +103,8 @@ impl Subscribers {
         key: SubscriberKey,
     ) -> Option<(TakenSubscriber, Option<Subscriber>)> {
         let mut all = self.locked();
-        if !all.contains_key(&key) && all.len() >= SUBSCRIBERS_MAX {
-            remove_oldest(&mut all);
+        if !all.contains_key(&key) {
+            make_room(&mut all);
         }
         let subscriber = match all.insert(key.clone(), SubscriberState::Busy) {
             Some(SubscriberState::Busy) => return None,
@@ -140,13 +141,16 @@ impl Subscribers {
     }
 }
 
-fn remove_oldest(all: &mut HashMap<SubscriberKey, SubscriberState>) {
-    let idle = all.iter().filter_map(|(key, state)| match state {
-        SubscriberState::Idle { since, .. } => Some((*since, key)),
-        SubscriberState::Busy => None,
-    });
-    let oldest = idle.min_by_key(|(since, _)| *since);
-    if let Some(key) = oldest.map(|(_, key)| key.clone()) {
+/// Clients whose request waits stay: the connections limit their number.
+fn make_room<S>(all: &mut HashMap<SubscriberKey, SubscriberState<S>>) {
+    while all.len() >= SUBSCRIBERS_MAX {
+        let clients = all.iter().map(|(key, state)| match state {
+            SubscriberState::Idle { since, .. } => (&key.user, 1, (false, Some(*since)), Some(key)),
+            SubscriberState::Busy => (&key.user, 1, (true, None), None),
+        });
+        let Some(key) = displaced(clients).flatten().cloned() else {
+            return;
+        };
         all.remove(&key);
     }
 }
@@ -174,6 +178,37 @@ impl Drop for TakenSubscriber {
                 );
             }
             None => drop(all.remove(&self.key)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_ends_no_subscription_of_another() {
+        let key = |user: &str, number: usize| SubscriberKey {
+            user: user.into(),
+            client: ClientName::Chosen(number.to_string()),
+        };
+        let idle = || SubscriberState::Idle {
+            since: Instant::now(),
+            subscriber: (),
+        };
+        for is_waiting in [false, true] {
+            let mut all = HashMap::from([(key("ann", 0), idle())]);
+            for number in 0..SUBSCRIBERS_MAX + 5 {
+                make_room(&mut all);
+                let state = if is_waiting {
+                    SubscriberState::Busy
+                } else {
+                    idle()
+                };
+                all.insert(key("bob", number), state);
+            }
+            assert!(all.contains_key(&key("ann", 0)));
+            assert_eq!(all.contains_key(&key("bob", 0)), is_waiting);
         }
     }
 }

@@ -29,26 +29,28 @@ use std::sync::Arc;
 use std::task::{self, Poll};
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, Response, StatusCode, Uri};
 use axum::routing::get;
+use axum::{Extension, Router};
 use hyper::body::Frame;
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 
 use super::node::ApiNode;
 use super::reply::ApiError;
+use super::request::HttpPeer;
+use super::slots::NetworkSlots;
 use reading::Scrape;
 use rocketmq::RocketmqRates;
 use selection::MetricSelection;
 use text::{MetricsText, ScrapeAborted, ScrapeResult};
 
-/// Scrapes at the same time; others wait.
-pub(super) const SCRAPES_MAX: usize = 2;
+/// Scrapes at the same time, two of them from one network; others wait.
+pub(super) const SCRAPES_MAX: usize = 3;
 /// A client that reads more slowly gets a part.
 const SCRAPE_TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -64,7 +66,7 @@ enum MetricsPage {
 /// What scrapes share.
 struct Metrics {
     node: Arc<ApiNode>,
-    slots: Arc<Semaphore>,
+    slots: NetworkSlots,
     rates: RocketmqRates,
 }
 
@@ -74,12 +76,12 @@ type MetricsPiece = Result<Bytes, ScrapeAborted>;
 pub(super) fn router(node: &Arc<ApiNode>) -> Router {
     let metrics = Arc::new(Metrics {
         node: Arc::clone(node),
-        slots: Arc::new(Semaphore::new(SCRAPES_MAX)),
+        slots: NetworkSlots::new(SCRAPES_MAX),
         rates: RocketmqRates::default(),
     });
-    let answer = move |uri: Uri| {
+    let answer = move |Extension(peer): Extension<HttpPeer>, uri: Uri| {
         let metrics = Arc::clone(&metrics);
-        async move { metrics.answer(&uri).await }
+        async move { metrics.answer(peer, &uri).await }
     };
     let unknown = async || text_response(StatusCode::NOT_FOUND, "Unknown Registry");
     Router::new()
@@ -120,14 +122,13 @@ impl MetricsPage {
 }
 
 impl Metrics {
-    async fn answer(self: &Arc<Metrics>, uri: &Uri) -> Response<Body> {
+    async fn answer(self: &Arc<Metrics>, peer: HttpPeer, uri: &Uri) -> Response<Body> {
         let page = match MetricsPage::of(uri) {
             Ok(Some(page)) => page,
             Ok(None) => return text_response(StatusCode::NOT_FOUND, "Unknown Registry"),
             Err(reason) => return text_response(StatusCode::BAD_REQUEST, reason),
         };
-        let slot = Arc::clone(&self.slots).acquire_owned().await;
-        let slot = slot.expect("the semaphore is never closed");
+        let slot = self.slots.acquire(peer.remote.ip()).await;
         let (sender, mut pieces) = mpsc::channel(1);
         let metrics = Arc::clone(self);
         spawn_blocking(move || metrics.scrape(&page, &sender, slot));
@@ -149,7 +150,7 @@ impl Metrics {
         &self,
         page: &MetricsPage,
         pieces: &mpsc::Sender<MetricsPiece>,
-        _: OwnedSemaphorePermit,
+        _: [OwnedSemaphorePermit; 2],
     ) {
         let runtime = Handle::current();
         let deadline = Instant::now() + SCRAPE_TIME_MAX;

@@ -7,6 +7,7 @@
 use std::fmt::{self, Write};
 
 use server::mailbox::LoopEnded;
+use terminal::say::is_hidden;
 use thiserror::Error;
 
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4";
@@ -110,22 +111,28 @@ impl fmt::Display for MetricKind {
     }
 }
 
-/// Names of queues and clients can contain any character.
+/// Names of queues and clients can contain any character. The format has an escape for the line break
+/// only, so another hidden character becomes the text `\u{202e}`. So does the backslash of a name that
+/// contains `\u{` itself: different names must be different series.
 struct LabelValue<'a>(&'a str);
 
 impl fmt::Display for LabelValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for part in self.0.split_inclusive(['\\', '"', '\n']) {
-            let (plain, escaped) = match part.as_bytes().last() {
-                Some(b'\\') => (&part[..part.len() - 1], "\\\\"),
-                Some(b'"') => (&part[..part.len() - 1], "\\\""),
-                Some(b'\n') => (&part[..part.len() - 1], "\\n"),
-                _ => (part, ""),
-            };
-            f.write_str(plain)?;
-            f.write_str(escaped)?;
+        let mut written = 0;
+        for (at, c) in self.0.char_indices() {
+            if !matches!(c, '\\' | '"') && !is_hidden(c) {
+                continue;
+            }
+            f.write_str(&self.0[written..at])?;
+            written = at + c.len_utf8();
+            match c {
+                '"' => f.write_str("\\\"")?,
+                '\n' => f.write_str("\\n")?,
+                '\\' if !self.0[written..].starts_with("u{") => f.write_str("\\\\")?,
+                _ => write!(f, "\\{}", c.escape_unicode())?,
+            }
         }
-        Ok(())
+        f.write_str(&self.0[written..])
     }
 }
 
@@ -155,5 +162,23 @@ a_size{queue="a\"b\\c\nd\\",vhost="/"} 0.5
 a_size_count 12345678901234
 "#;
         assert_eq!(sent, expected);
+    }
+
+    #[test]
+    fn hidden_characters_become_text_and_names_stay_different() {
+        let shown = |name: &str| LabelValue(name).to_string();
+        assert_eq!(shown("订\u{202e}\r单"), r"订\\u{202e}\\u{d}单");
+        assert_eq!(shown(r"\u{202e}"), r"\\u{5c}u{202e}");
+        let parts = ["", "\\", "u{", "1b}", "5c}", "\u{1b}", "\n", "n"];
+        let mut names = std::collections::BTreeSet::from([String::new()]);
+        for _ in 0..5 {
+            let longer = names
+                .iter()
+                .flat_map(|name| parts.map(|part| format!("{name}{part}")));
+            names = longer.collect();
+        }
+        let labels: std::collections::BTreeSet<_> = names.iter().map(|name| shown(name)).collect();
+        assert_eq!(labels.len(), names.len());
+        assert!(!labels.iter().any(|label| label.contains(is_hidden)));
     }
 }

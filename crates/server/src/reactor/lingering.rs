@@ -1,5 +1,6 @@
 //! The reactor's part of lingering sockets; see [`crate::linger`].
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use super::{Reactor, SHUTDOWN_GRACE, SHUTDOWN_QUIET};
@@ -27,17 +28,23 @@ impl Reactor {
     }
 
     /// Lingering sockets count as connections, but are closed when a new connection needs their
-    /// place.
-    pub(super) fn has_room_for_a_connection(&mut self) -> bool {
-        let count = self.event_loop.connections.count() + self.lingering.len();
-        count
-            < self
-                .lead
-                .config
-                .limits
-                .connections
-                .min(self.lead.connections_max)
-            || self.release_oldest()
+    /// place. So are the unauthenticated connections of a network that has more of them.
+    pub(super) fn has_room_for_a_connection(&mut self, remote: SocketAddr) -> bool {
+        let (connections, lingering) = (&self.event_loop.connections, self.lingering.len());
+        let has_room = connections.count() + lingering < self.lead.config.limits.connections
+            && connections.descriptors() + lingering < self.lead.connections_max;
+        has_room || self.release_oldest() || self.displace_stranger(remote)
+    }
+
+    fn displace_stranger(&mut self, remote: SocketAddr) -> bool {
+        let connections = &mut self.event_loop.connections;
+        if connections.is_crowded_out(remote.ip())
+            && let Some(slot) = connections.take_oldest_unauthenticated()
+        {
+            self.remove_connection(slot);
+            return true;
+        }
+        false
     }
 
     /// Closes the socket that lingers longest. `false`: there was none.

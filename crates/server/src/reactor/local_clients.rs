@@ -8,12 +8,10 @@ use crate::local_client::LocalClient;
 impl Reactor {
     pub(super) fn add_local_clients(&mut self) {
         for LocalClient { socket, peer, user } in self.mailbox.take_local_clients() {
-            if self.has_room_for_a_connection()
+            if self.has_room_for_a_connection(peer.remote)
                 && let Some(session) = self.add_connection(peer, None, TcpStream::from_std(socket))
             {
-                if let Some(connection) = self.event_loop.connections.of(session) {
-                    connection.local_user = Some(user);
-                }
+                self.event_loop.connections.set_local_user(session, user);
                 self.open(session);
             }
         }

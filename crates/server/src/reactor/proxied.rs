@@ -37,8 +37,8 @@ impl Reactor {
             }
             ProxyAnnouncement::Client(peer, length) => {
                 let connection = self.event_loop.connections.of(session)?;
-                connection.peer = peer;
                 connection.awaits_proxy_header = false;
+                self.event_loop.connections.set_peer(session, peer);
                 self.open(session);
                 Some(length)
             }

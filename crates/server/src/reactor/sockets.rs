@@ -120,7 +120,7 @@ impl Reactor {
         socket: TcpStream,
         remote: SocketAddr,
     ) -> Option<(SessionId, Peer)> {
-        if !self.has_room_for_a_connection() {
+        if !self.has_room_for_a_connection(remote) {
             if let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
                 let (max, limit) = match self.lead.config.limits.connections {
                     max if max <= self.lead.connections_max => (max, "limits.connections"),
@@ -170,8 +170,8 @@ impl Reactor {
         Some(session)
     }
 
-    /// Closes the oldest unauthenticated connections beyond the limit, so that idle ones cannot
-    /// block new clients.
+    /// Closes unauthenticated connections beyond the limit, so that idle ones cannot block new
+    /// clients.
     fn evict_unauthenticated(&mut self) {
         // With few file descriptors, strangers must not get them all.
         let max = self.lead.config.limits.unauthenticated_connections;
@@ -286,7 +286,7 @@ impl Reactor {
         bytes - before
     }
 
-    /// Closes the oldest unauthenticated connections whose large frames exceed the common limit;
+    /// Closes unauthenticated connections whose large frames exceed the common limit;
     /// see `Connections::expect_frame`.
     fn limit_large_frames(&mut self) {
         let now = self.event_loop.now;

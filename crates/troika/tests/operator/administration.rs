@@ -332,7 +332,7 @@ fn commands_have_what_the_api_has() {
     assert_eq!(shown(dir, "status")["cluster_name"], "shop");
     done(dir, "parameter delete cluster_name");
     done(dir, "parameter set vault a-stored-secret");
-    server.says("SetParameter { name: \"vault\"");
+    server.says("control request: set parameter \"vault\"");
     assert!(!server.log().contains("a-stored-secret"));
     assert_eq!(
         done(dir, "connection close --user ann"),

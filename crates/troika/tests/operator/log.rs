@@ -5,6 +5,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
+use crate::control::{done, fails};
 use crate::server::OperatorServer;
 
 #[test]
@@ -139,4 +140,27 @@ fn listens(ready: &str, listener: &str) -> SocketAddr {
     let mut words = ready.split_whitespace();
     let address = words.find_map(|word| word.strip_prefix(listener)?.strip_prefix('='));
     address.expect("named").parse().unwrap()
+}
+
+#[test]
+fn requests_of_operators_are_logged_in_words_on_one_line() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut server = OperatorServer::start(dir.path(), "log", &[]);
+    server.ready();
+    done(dir.path(), "queue declare orders");
+    done(dir.path(), "send queue://orders --body secret");
+    fails(dir.path(), "queue purge a\nb\r\u{202e}c", 1);
+    server.process.end();
+    let log = server.log();
+    for part in [
+        r#"control request: declare queue "orders" in "/": {"#,
+        r#"control request: send to "queue://orders" in "/": {"#,
+        r#"control request: purge queue "a\nb\r\u{202e}c" in "/" refused: "#,
+    ] {
+        assert!(log.contains(part), "{part:?} is not in {log}");
+    }
+    assert!(
+        !log.contains(['\r', '\u{202e}']) && !log.contains("secret"),
+        "{log}"
+    );
 }

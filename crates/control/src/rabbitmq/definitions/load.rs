@@ -139,7 +139,8 @@ fn log_changes(changes: &[DefinitionNote], is_unchanged: bool) {
             DefinitionOutcome::Changed => "replaced",
             DefinitionOutcome::Approximated | DefinitionOutcome::Refused => outcome.name(),
         };
-        tracing::warn!(count, ?names, "definitions: {category} {done}");
+        let names = Value::from(names);
+        tracing::warn!(count, %names, "definitions: {category} {done}");
     }
     if is_unchanged && !changes.is_empty() {
         tracing::warn!(
