@@ -12,6 +12,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use api::answer::UserRow;
+use api::client::ControlClient;
+use api::question;
 use config::ServerConfig;
 use store::{Disk, LockedDisk, ReadOnlyDisk};
 use terminal::output;
@@ -68,11 +71,36 @@ impl StartupLock {
 /// Refuses a configuration whose certificates cannot be used, or that nobody could use from another
 /// machine. If there may be stored or imported users, [`check_users`] must follow.
 fn check(config: &ServerConfig) -> Result<(), ServerError> {
-    // A standby cannot read the stored users, and must not find out only when it takes over.
-    let has_data = !config.standby && has_data(&ReadOnlyDisk::new(config.data_dir.0.as_path()));
-    check_users(config, || has_data || config.definitions.file.is_some())?;
+    let has_data = has_data(&ReadOnlyDisk::new(config.data_dir.0.as_path()));
+    let may_have_users = || match config.standby && is_in_use(config) {
+        true => active_server_may_have_users(config),
+        false => has_data,
+    };
+    check_users(config, || {
+        config.definitions.file.is_some() || may_have_users()
+    })?;
     ServerTls::open(&config.tls)?;
     Ok(())
+}
+
+/// A standby cannot read the stored users, and should not find out only when it takes over. So it asks
+/// the active server, which answers only on the same machine.
+fn active_server_may_have_users(config: &ServerConfig) -> bool {
+    let client = ControlClient::connect(&config.data_dir.0);
+    let Ok(users) = client.and_then(|mut client| client.ask(&question::all::<UserRow>())) else {
+        tracing::warn!(
+            "standby: the configuration has no user for other machines, and the active server cannot be \
+             asked for its users; without one, this server will not take over"
+        );
+        return true;
+    };
+    // The configuration of this server replaces the configured users.
+    users.rows.iter().any(|user| {
+        !user.from_configuration
+            && !user.loopback_only
+            && !config.access.loopback_users.contains(&user.name)
+            && !config.users.iter().any(|own| own.name == user.name)
+    })
 }
 
 /// Refuses to listen on the network if nobody can log in from there. `has_others` says whether a user

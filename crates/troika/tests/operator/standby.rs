@@ -3,6 +3,7 @@
 use std::net::{TcpListener, TcpStream};
 
 use crate::server::{OperatorServer, command, free_address, refusal};
+use crate::users::done_with_password;
 
 #[test]
 fn a_standby_takes_over_and_has_closed_ports_until_then() {
@@ -49,4 +50,23 @@ fn a_standby_finds_at_its_start_what_would_keep_it_from_taking_over() {
     standby.says("; trying for up to ");
     drop(taken);
     assert_eq!(standby.ready(), address);
+}
+
+#[test]
+fn users_that_were_added_at_run_time_count_for_a_standby() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut running = OperatorServer::start(dir.path(), "a", &[]);
+    running.ready();
+    done_with_password(dir.path(), "user add ann", "secret\n");
+    let waits = |name| {
+        let mut standby =
+            OperatorServer::start(dir.path(), name, &["--standby", "--bind", "0.0.0.0"]);
+        assert_eq!(standby.line(), "troika standby\n", "{}", standby.log());
+        standby.process.end();
+        standby.log()
+    };
+    assert!(!waits("b").contains("cannot be asked"));
+    // As on another machine.
+    std::fs::remove_file(dir.path().join("data/control.sock")).unwrap();
+    assert!(waits("c").contains("cannot be asked for its users"));
 }
