@@ -39,7 +39,7 @@ pub enum ControlClientError {
         source: io::Error,
     },
     /// Connected, but silent for too long.
-    #[error("the server does not answer: it hangs, or has too much to do")]
+    #[error("the server does not answer: it is stuck or overloaded")]
     Silent,
     #[error("{0}")]
     Refused(String),
@@ -66,7 +66,7 @@ impl ControlClient {
                     ControlClientError::NotRunning { data_dir }
                 }
                 io::ErrorKind::PermissionDenied => ControlClientError::Refused(format!(
-                    "only the user who runs the server in {} may ask it",
+                    "only the user who runs the server in {} can query it",
                     data_dir.display()
                 )),
                 io::ErrorKind::NotADirectory => ControlClientError::Invalid(format!(

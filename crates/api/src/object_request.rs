@@ -59,7 +59,7 @@ pub struct NewExchange {
     /// RabbitMQ's name of the type.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Delete it with its last binding.
+    /// Delete it when its last binding is removed.
     pub auto_delete: bool,
     /// Refuse messages from clients: it gets them from other exchanges.
     pub internal: bool,
@@ -78,7 +78,7 @@ pub struct TopicDeclaration {
     /// Default: as many as it has; 8 for a new topic.
     #[serde(default)]
     pub queues: Option<u32>,
-    /// Remove queues although they have messages, which no consumer finds any more.
+    /// Remove queues even if they hold messages; consumers will not receive those.
     #[serde(default)]
     pub hide_messages: bool,
 }

@@ -75,7 +75,7 @@ impl<Row, Done> Question<Row, Done> {
 
 fn unreadable(error: serde_json::Error) -> ControlClientError {
     ControlClientError::Refused(format!(
-        "the answer of the server cannot be read; is its version another one? {error}"
+        "the answer of the server cannot be read; is it a different version? {error}"
     ))
 }
 

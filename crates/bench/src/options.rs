@@ -91,7 +91,7 @@ impl BenchMode {
     }
 }
 
-/// Load a broker, Troika or another, and measure throughput and latency
+/// Measure the throughput and latency of Troika or another broker
 ///
 /// Latencies are measured from the time at which a message was due: a broker that slows the
 /// generator down cannot hide its delays (coordinated omission). Without --rate, messages are sent

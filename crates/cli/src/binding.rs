@@ -14,7 +14,7 @@ use crate::failure::CommandFailure;
 /// Create, delete or list the bindings of exchanges of a running server
 #[derive(Subcommand)]
 pub enum BindingVerb {
-    /// Send messages of an exchange to a queue, or to another exchange
+    /// Bind a queue or another exchange to an exchange
     Add(BindingFields),
     /// Delete a binding; key and arguments must be those with which it was created
     Delete(BindingFields),
@@ -24,9 +24,9 @@ pub enum BindingVerb {
 
 #[derive(Args)]
 pub struct BindingFields {
-    /// The exchange that gets the messages
+    /// The exchange to route from
     source: String,
-    /// The queue to which they go
+    /// The queue to route to
     target: String,
     /// A routing key; a pattern such as order.* for a topic exchange
     #[arg(long, default_value = "")]

@@ -34,7 +34,7 @@ pub enum QueueVerb {
     #[command(alias = "create")]
     Declare {
         name: String,
-        /// An argument as AMQP clients give it, such as x-queue-type=quorum or x-max-length=1000
+        /// An AMQP argument, such as x-queue-type=quorum or x-max-length=1000
         #[arg(long = "argument", value_name = "NAME=VALUE", value_parser = header)]
         arguments: Vec<(String, Value)>,
         #[command(flatten)]
@@ -56,7 +56,7 @@ pub enum QueueVerb {
         #[command(flatten)]
         server: ServerOptions,
     },
-    /// Look at messages; they stay as they are
+    /// Show messages without consuming them
     Peek(PeekOptions),
     /// Remove messages that no consumer holds: all, or those that match
     Purge {
@@ -99,7 +99,7 @@ pub enum ExchangeVerb {
         /// Refuse if the exchange has bindings to queues or other exchanges
         #[arg(long)]
         if_unused: bool,
-        /// Delete an x-delayed-message exchange although it holds messages. They are lost, unless it
+        /// Delete an x-delayed-message exchange even if it holds messages. They are lost, unless it
         /// is declared again before they are due
         #[arg(long)]
         discard_delayed: bool,
@@ -113,10 +113,10 @@ pub enum ExchangeVerb {
 #[derive(Args)]
 pub struct ExchangeOptions {
     name: String,
-    /// How it selects the queues of a message
+    /// The exchange type
     #[arg(long = "type", value_name = "TYPE", value_parser = PossibleValuesParser::new(EXCHANGE_TYPES))]
     kind: String,
-    /// Delete it with its last binding
+    /// Delete it when its last binding is removed
     #[arg(long)]
     auto_delete: bool,
     /// Accept messages from other exchanges only, not from clients
@@ -125,7 +125,7 @@ pub struct ExchangeOptions {
     /// Send messages that match no binding to this exchange
     #[arg(long, value_name = "EXCHANGE")]
     alternate: Option<String>,
-    /// An argument as AMQP clients give it, such as x-delayed-type=direct
+    /// An AMQP argument, such as x-delayed-type=direct
     #[arg(long = "argument", value_name = "NAME=VALUE", value_parser = header)]
     arguments: Vec<(String, Value)>,
     #[command(flatten)]
@@ -146,10 +146,10 @@ pub enum TopicVerb {
     Declare {
         name: String,
         /// Number of queues; more of them let more consumers of a group work at the same time [default:
-        /// as it is, or 8]
+        /// unchanged, or 8]
         #[arg(long)]
         queues: Option<u32>,
-        /// Remove queues although they have messages, which no consumer finds any more
+        /// Remove queues even if they hold messages; consumers will not receive those
         #[arg(long)]
         hide_messages: bool,
         #[command(flatten)]
@@ -177,7 +177,7 @@ pub enum ConnectionVerb {
     Show(ShowOptions),
     /// List connections
     List(ListFilter),
-    /// Close a connection, or all of a user; most clients connect again
+    /// Close a connection, or all connections of a user; most clients reconnect
     Close {
         /// The id in `troika list connections`
         #[arg(required_unless_present = "user")]

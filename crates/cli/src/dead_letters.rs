@@ -25,7 +25,7 @@ const RETURN_PAUSE: Duration = Duration::from_millis(50);
 /// More of them are not counted.
 const RETURNED_MAX: usize = 1000;
 
-/// Show, send back or delete messages that were rejected, have expired or found a queue full
+/// Show, retry or delete messages that were rejected, expired or dropped from a full queue
 #[derive(Subcommand)]
 pub enum DeadLettersVerb {
     /// Count dead letters by queue, and by where and why they were dead-lettered
@@ -38,11 +38,11 @@ pub enum DeadLettersVerb {
         #[command(flatten)]
         server: ServerOptions,
     },
-    /// Look at dead letters; they stay as they are
+    /// Show dead letters without consuming them
     Peek(PeekOptions),
-    /// Send dead letters back to the queue in which they were dead-lettered: all, or those that match
+    /// Return dead letters to their original queue: all, or those that match
     Retry {
-        /// The queue that has the dead letters now
+        /// The queue that holds the dead letters
         queue: String,
         /// Send them to this queue instead
         #[arg(long, value_name = "QUEUE")]
@@ -58,7 +58,7 @@ pub enum DeadLettersVerb {
     },
     /// Delete dead letters: all, or those that match; other messages of the queue stay
     Purge {
-        /// The queue that has the dead letters
+        /// The queue that holds the dead letters
         queue: String,
         #[command(flatten)]
         place: VhostOption,
@@ -391,7 +391,7 @@ impl TransferTotals {
         }
         if self.skipped > 0 && self.missing_queues.is_empty() {
             let skipped = count(self.skipped, "message");
-            say!("{skipped} not moved: no dead letters; `troika queue move` moves all");
+            say!("{skipped} not moved: not dead letters; `troika queue move` moves all");
         }
     }
 }

@@ -17,12 +17,12 @@ use super::output::{OutputFormat, count, print_json, shown};
 use super::{ServerOptions, list};
 use crate::failure::CommandFailure;
 
-/// Export or import everything that is declared, in RabbitMQ's JSON
+/// Export or import definitions, in RabbitMQ's JSON format
 #[derive(Subcommand)]
 pub enum DefinitionsVerb {
     /// Print users, virtual hosts, policies, queues, exchanges and bindings
     Export {
-        /// Only a virtual host, for the import into another one
+        /// Export one virtual host, for import into another
         #[arg(long, value_name = "NAME")]
         vhost: Option<String>,
         #[command(flatten)]

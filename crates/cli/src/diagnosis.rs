@@ -1,4 +1,4 @@
-//! `troika` without a command: whether a server is running and well, and what to do if not.
+//! `troika` without a command: whether a server is running and healthy, and what to do if not.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -37,7 +37,7 @@ pub fn diagnose(server: &ServerOptions) -> Result<(), CommandFailure> {
 /// Prints what is wrong, each with the next command to type.
 pub fn print_findings(diagnosis: &Diagnosis) {
     if diagnosis.findings.is_empty() {
-        return say!("all is well");
+        return say!("the server is healthy");
     }
     for finding in &diagnosis.findings {
         let time = match (finding.since_ms.flatten(), finding.oldest_ms.flatten()) {

@@ -15,7 +15,7 @@ use super::output::{OutputFormat, count, shown_or_dash, shown_text};
 use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
 
-/// Show where a message would go, and why not elsewhere; nothing is sent
+/// Show how a message would be routed, without sending it
 ///
 /// Examples:
 ///   troika explain events order.created     an exchange and a routing key
@@ -30,7 +30,7 @@ pub struct ExplainOptions {
     /// The routing key, or RocketMQ's tag
     #[arg(default_value = "")]
     key: String,
-    /// A header or property; numbers, true and false count as such, other values as texts
+    /// A header or property; numbers, true and false keep their type, other values are strings
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<(String, Value)>,
     /// The size of the body, for queues with a limit
@@ -150,7 +150,7 @@ fn print_exchange(exchange: &ExplainedExchange, format: OutputFormat) {
         say!("  holds the message for {ms} ms first");
     }
     if exchange.is_duplicate {
-        say!("  drops the message: it had the same one before");
+        say!("  drops the message as a duplicate");
     }
     for binding in &exchange.matching {
         say!("  {}", binding_text(binding));
@@ -168,7 +168,10 @@ fn print_exchange(exchange: &ExplainedExchange, format: OutputFormat) {
         say!("  … and {} that do not match", count(left, "other binding"));
     }
     if let Some(alternate) = &exchange.alternate {
-        say!("  no binding matches: goes on to {}", shown_text(alternate));
+        say!(
+            "  no binding matches: passed on to {}",
+            shown_text(alternate)
+        );
     }
 }
 
@@ -189,7 +192,7 @@ fn mismatch(binding: &BindingRow) -> String {
         Some(BindingMismatch::OtherKey) => "the key does not match".to_owned(),
         Some(BindingMismatch::Headers) => "the headers do not match".to_owned(),
         Some(BindingMismatch::NotChosen) => {
-            "each message takes only one binding, this one another".to_owned()
+            "the exchange chose another binding for this message".to_owned()
         }
         Some(BindingMismatch::NotReached) => {
             format!("the message does not reach {}", shown_text(&binding.source))

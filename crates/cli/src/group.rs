@@ -11,7 +11,7 @@ use super::show::{ShowOptions, show};
 use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
 
-/// Show or change the consumer groups of RocketMQ, or let one read messages again
+/// Show or change RocketMQ consumer groups, or reset their offsets
 #[derive(Subcommand)]
 pub enum GroupVerb {
     /// Show the topics of a group, its lag and its members
@@ -22,7 +22,7 @@ pub enum GroupVerb {
     #[command(alias = "create")]
     Declare {
         name: String,
-        /// After so many retries, a message is a dead letter [default: as it is, or 16]
+        /// Dead-letter a message after this many retries [default: unchanged, or 16]
         #[arg(long, value_name = "COUNT")]
         retries: Option<u32>,
         #[command(flatten)]
@@ -41,7 +41,7 @@ pub enum GroupVerb {
         #[command(flatten)]
         server: ServerOptions,
     },
-    /// Set from where a group reads a topic on
+    /// Reset a group's offsets in a topic
     Reset(ResetOptions),
 }
 

@@ -11,7 +11,7 @@ use super::ServerOptions;
 use super::output::{WatchOption, count, print_json, shown, shown_or_dash, shown_text};
 use crate::failure::CommandFailure;
 
-/// Show the last changes of queues, users and other objects: who made them, when and from where
+/// Show recent changes to queues, users and other objects: who made them, when and from where
 ///
 /// Purged, moved and deleted messages are changes, too. Temporary objects are shown only if messages
 /// were deleted with them.

@@ -85,13 +85,13 @@ const PROFILE_VARIABLE: &str = "TROIKA_PROFILE";
 /// Which server is asked, and how its answer is printed.
 #[derive(Args)]
 pub struct ServerOptions {
-    /// The server's data directory [default: that of the configuration, or troika-data]
+    /// The server's data directory [default: from the configuration, or troika-data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// The server's configuration file [default: troika.toml here, else the installed one]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Ask the remote server of this profile [default: $TROIKA_PROFILE]
+    /// Use the remote server of this profile [default: $TROIKA_PROFILE]
     #[arg(long, value_name = "NAME", conflicts_with_all = ["data_dir", "config"])]
     profile: Option<String>,
     #[command(flatten)]

@@ -42,13 +42,13 @@ pub struct ListOptions {
 /// Which objects are listed, and how.
 #[derive(Args)]
 pub struct ListFilter {
-    /// Only objects of this virtual host [default: /, but all for clients and permissions]
+    /// Only objects of this virtual host [default: /; all when listing clients or permissions]
     #[arg(long, value_name = "NAME")]
     vhost: Option<String>,
     /// Only objects whose name contains this text
     #[arg(long, value_name = "TEXT")]
     name: Option<String>,
-    /// Sort by a field of the JSON output; --sort=-FIELD begins with the highest value
+    /// Sort by a field of the JSON output; --sort=-FIELD sorts in descending order
     #[arg(long, value_name = "FIELD", allow_hyphen_values = true)]
     sort: Option<String>,
     /// Skip this many rows

@@ -18,7 +18,7 @@ pub fn server_config(file: Option<&Path>) -> Result<ServerConfig, String> {
     let file = file.or_else(|| (!is_here && installed.exists()).then_some(installed));
     ServerConfig::load(file, environment(), Vec::new()).map_err(|error| match &error {
         ConfigError::Unreadable { source, .. } if source.kind() == ErrorKind::PermissionDenied => {
-            format!("{error}; only root and the user of the server may ask it")
+            format!("{error}; only root and the user of the server can query it")
         }
         _ => error.to_string(),
     })

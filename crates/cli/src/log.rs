@@ -1,4 +1,4 @@
-//! `troika log` and `troika report`: what the server itself says, to find a fault.
+//! `troika log` and `troika report`: the server's log and state, for troubleshooting.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -27,14 +27,14 @@ pub struct LogOptions {
     /// Show at most this many lines
     #[arg(long, value_name = "LINES", default_value_t = 50)]
     limit: usize,
-    /// Show new lines, too, until Ctrl-C
+    /// Keep showing new lines until Ctrl-C
     #[arg(short, long)]
     follow: bool,
     #[command(flatten)]
     server: ServerOptions,
 }
 
-/// Print the state of a running server in one file, to find a fault
+/// Print a diagnostic report of a running server
 ///
 /// It has settings, certificates, queues, connections, changes and the log: names and addresses, but
 /// no messages and no passwords.

@@ -25,7 +25,7 @@ pub struct SelectionOptions {
     /// The id that the sender gave the message, or the one that `troika queue peek` shows
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     id: Option<String>,
-    /// Only messages behind the one that `troika queue peek` shows with this id
+    /// Only messages after the one that `troika queue peek` shows with this id
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     after: Option<String>,
     /// The routing key, one of RocketMQ's keys, or the correlation id
@@ -40,10 +40,10 @@ pub struct SelectionOptions {
     /// A text in the body
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     text: Option<String>,
-    /// Why it was dead-lettered last
+    /// Why it was last dead-lettered
     #[arg(long, value_name = "REASON", value_parser = reasons())]
     reason: Option<DeadLetterReason>,
-    /// The queue in which it was dead-lettered last
+    /// The queue that last dead-lettered it
     #[arg(long, value_name = "QUEUE", value_parser = NonEmptyStringValueParser::new())]
     dead_lettered_in: Option<String>,
     /// Arrived at this time or later: 10min for ten minutes ago, or 2026-01-31T12:00:00Z
@@ -109,7 +109,7 @@ pub struct PeekOptions {
     /// Show at most this many messages
     #[arg(long, value_name = "MESSAGES", default_value_t = 10)]
     limit: usize,
-    /// Cut longer bodies
+    /// Truncate bodies to this size
     #[arg(long, value_name = "BYTES", default_value_t = 1024)]
     body_bytes: usize,
     #[command(flatten)]

@@ -15,7 +15,7 @@ pub struct OutputOptions {
     /// Print JSON with all fields
     #[arg(long)]
     json: bool,
-    /// How to print the answer
+    /// Output format
     #[arg(
         short,
         long,
@@ -68,7 +68,7 @@ impl WatchOption {
             return show();
         };
         let pause = Duration::try_from_secs_f32(seconds)
-            .map_err(|_| format!("--watch={seconds} is no time in seconds"))?;
+            .map_err(|_| format!("--watch={seconds} is not a number of seconds"))?;
         loop {
             if stdout().is_terminal() {
                 print(format_args!("{CLEAR}"));

@@ -14,7 +14,7 @@ pub enum ParameterVerb {
     /// Set a parameter
     Set {
         name: String,
-        /// In JSON; other text is taken as it is
+        /// A JSON value; anything else is stored as a string
         value: String,
         #[command(flatten)]
         server: ServerOptions,

@@ -46,7 +46,7 @@ fn ask(what: &str) -> Result<String, String> {
     restore_on_signals().map_err(unusable)?;
     let secret = ask_for(&format!("New {what}: "))?;
     if !secret.is_empty() && ask_for("The same again: ")? != secret {
-        return Err("the two inputs differ".into());
+        return Err("the two entries do not match".into());
     }
     Ok(secret)
 }

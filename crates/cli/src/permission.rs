@@ -19,7 +19,7 @@ const RIGHTS: [&str; 6] = fields!(RightsRow: kind, name, configure, write, read,
 /// Set, delete or list the permissions of users of a running server
 #[derive(Subcommand)]
 pub enum PermissionVerb {
-    /// Let a user enter a virtual host, and use the resources whose names match
+    /// Give a user access to a virtual host, and to the resources whose names match
     ///
     /// Each pattern is a regular expression that matches anywhere in a name; an empty one matches
     /// nothing. The default exchange is named amq.default.
@@ -36,7 +36,7 @@ pub enum PermissionVerb {
         #[command(flatten)]
         server: ServerOptions,
     },
-    /// Close a virtual host to a user; its connections stay open without permissions
+    /// Revoke a user's access to a virtual host; its connections stay open without permissions
     Delete {
         user: String,
         #[command(flatten)]
@@ -167,8 +167,8 @@ fn show_rights(
     }
     if !rights.result.may_enter {
         say!(
-            "user {shown_user} may not enter virtual host {shown_vhost}: `troika permission set` \
-             permits it"
+            "user {shown_user} has no access to virtual host {shown_vhost}: `troika permission set` \
+             grants it"
         );
         return Ok(());
     }

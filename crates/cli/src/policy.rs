@@ -19,7 +19,7 @@ use crate::failure::CommandFailure;
 pub enum PolicyVerb {
     /// Create or replace a policy: options for all queues or exchanges whose names match
     Set(PolicyFields),
-    /// Delete a policy; the objects get back the options that they were declared with
+    /// Delete a policy; its objects revert to their declared options
     Delete {
         name: String,
         /// An operator policy
@@ -44,13 +44,13 @@ pub struct PolicyFields {
     pattern: String,
     /// Options in JSON, with the names of RabbitMQ: '{"max-length": 1000}'
     definition: String,
-    /// Only the matching policy with the highest priority applies [default: as it is, or 0]
+    /// Only the matching policy with the highest priority applies [default: unchanged, or 0]
     #[arg(long, allow_negative_numbers = true)]
     priority: Option<i64>,
-    /// all, queues, classic_queues, quorum_queues, streams or exchanges [default: as it is, or all]
+    /// all, queues, classic_queues, quorum_queues, streams or exchanges [default: unchanged, or all]
     #[arg(long, value_name = "KIND")]
     apply_to: Option<String>,
-    /// Set an operator policy: its limits hold whatever users declare
+    /// Set an operator policy: users cannot override its limits
     #[arg(long)]
     operator: bool,
     /// Only print the queues and exchanges to which it would apply, those to which it would not any
@@ -72,7 +72,7 @@ pub fn change_policy(verb: PolicyVerb) -> Result<(), CommandFailure> {
                 pattern: fields.pattern,
                 apply_to: fields.apply_to,
                 definition: definition
-                    .map_err(|error| format!("the definition is no JSON object: {error}"))?,
+                    .map_err(|error| format!("the definition is not a JSON object: {error}"))?,
                 priority: fields.priority,
             };
             let (vhost, operator) = (fields.place.vhost, fields.operator);

@@ -171,11 +171,11 @@ impl RemoteServer {
         let answer = serde_json::from_reader(body).unwrap_or(Value::Null);
         let text = match (status, answer["reason"].as_str()) {
             (401, Some(NOT_ADMINISTRATOR)) => {
-                "the user of the profile is no administrator".to_owned()
+                "the profile's user is not an administrator".to_owned()
             }
             (401, _) => "user name or password of the profile is wrong".to_owned(),
             (404, _) => {
-                "this server has no API for `troika`; is its version another one?".to_owned()
+                "this server has no API for `troika`; is it a different version?".to_owned()
             }
             (_, Some(reason)) => reason.to_owned(),
             (_, None) => format!("unexpected answer with status {status}"),

@@ -15,9 +15,9 @@ use super::output::{OutputFormat, count, shown_text};
 use super::vhost::VhostOption;
 use crate::failure::CommandFailure;
 
-/// Send a message, to try out exchanges and consumers
+/// Send a test message
 ///
-/// It is persistent, and sent like that of an AMQP client. The command shows where it went, and fails
+/// The message is persistent, and is published as an AMQP client would. The command shows where it went, and fails
 /// if nothing keeps it.
 #[derive(Args)]
 pub struct SendOptions {
@@ -29,7 +29,7 @@ pub struct SendOptions {
     /// The body [default: standard input, unless that is a terminal or empty]
     #[arg(long, value_name = "TEXT")]
     body: Option<String>,
-    /// A header or property; numbers, true and false count as such, other values as texts
+    /// A header or property; numbers, true and false keep their type, other values are strings
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<(String, Value)>,
     #[command(flatten)]

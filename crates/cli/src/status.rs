@@ -14,7 +14,7 @@ use super::diagnosis::print_findings;
 use super::output::{WatchOption, print_json, shown_text};
 use crate::failure::CommandFailure;
 
-/// Show whether a server is running, its alarms, and what it has counted since its start
+/// Show a server's health, alarms and message totals
 #[derive(Args)]
 pub struct StatusOptions {
     #[command(flatten)]

@@ -21,10 +21,10 @@ const READ_PAUSE: Duration = Duration::from_millis(200);
 /// Messages that are found unless `--limit` says otherwise.
 const FOUND: usize = 10;
 
-/// Find messages: where they are stored, who has them, and why they were dead-lettered
+/// Find messages: where they are stored, who holds them, and why they were dead-lettered
 ///
-/// Messages that were acknowledged are gone. `troika trace --follow` shows new ones while they pass.
-/// `troika explain` shows where one would go.
+/// Acknowledged messages cannot be found. `troika trace --follow` shows new ones as they arrive.
+/// `troika explain` shows how a message would be routed.
 ///
 /// Examples:
 ///   troika trace order-4711               an id, a key or a text in the body
@@ -38,7 +38,7 @@ pub struct TraceOptions {
     /// The id or a key of the message, or a text in its body
     #[arg(value_name = "TEXT")]
     anywhere: Option<String>,
-    /// Show messages while they are stored and delivered, until Ctrl-C
+    /// Show messages as they are stored and delivered, until Ctrl-C
     #[arg(long)]
     follow: bool,
     /// Only in this virtual host [default: all]
@@ -50,7 +50,7 @@ pub struct TraceOptions {
     /// Show at most this many messages [default: 10; all with --follow]
     #[arg(long, value_name = "MESSAGES")]
     limit: Option<usize>,
-    /// Cut longer bodies
+    /// Truncate bodies to this size
     #[arg(long, value_name = "BYTES", default_value_t = 1024)]
     body_bytes: usize,
     #[command(flatten)]
@@ -176,8 +176,8 @@ fn print_extent(found: usize, limit: usize, extent: &SearchExtent) {
     } else if found == 0 {
         say!(
             "none of {examined} matches: it was acknowledged, has expired or never arrived\n\
-             - `troika explain EXCHANGE KEY` shows where such a message would go, and why not elsewhere\n\
-             - `troika trace --follow` with the same options shows the next one when it passes"
+             - `troika explain EXCHANGE KEY` shows how such a message would be routed\n\
+             - `troika trace --follow` with the same options shows the next one as it arrives"
         );
     }
 }
@@ -203,7 +203,7 @@ fn follow(options: &TraceOptions) -> Result<(), CommandFailure> {
         match reading.read_result(result)?.missed {
             0 => {}
             missed => complain(format_args!(
-                "more messages pass than can be followed: {} left out",
+                "too many messages to follow: {} skipped",
                 count(missed, "message")
             )),
         }

@@ -12,7 +12,7 @@ use crate::password::read_secret;
 /// Create, change, delete or list the users of a running server
 #[derive(Subcommand)]
 pub enum UserVerb {
-    /// Create a user; `troika permission set` lets it enter a virtual host
+    /// Create a user; `troika permission set` gives it access to a virtual host
     #[command(alias = "create")]
     Add {
         name: String,
@@ -41,11 +41,11 @@ pub enum UserVerb {
     /// Set the SecretKey with which RocketMQ clients sign; the AccessKey is the user's name
     SecretKey {
         name: String,
-        /// The key; other users of this machine can see it in the list of processes [default: ask
+        /// The key; other users of this machine can see it in the process list [default: ask
         /// for it, or read a line from standard input]
         #[arg(long, value_name = "KEY", conflicts_with = "no_key")]
         key: Option<String>,
-        /// Accept no signatures
+        /// Remove the key
         #[arg(long)]
         no_key: bool,
         #[command(flatten)]
@@ -61,10 +61,10 @@ pub enum UserVerb {
     /// Limit the connections and AMQP channels of a user
     Limits {
         name: String,
-        /// Refuse more connections; -1 ends the limit
+        /// Refuse more connections; -1 removes the limit
         #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
         max_connections: Option<i64>,
-        /// Refuse more channels on all connections together; -1 ends the limit
+        /// Refuse more channels on all connections together; -1 removes the limit
         #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
         max_channels: Option<i64>,
         #[command(flatten)]
@@ -78,13 +78,13 @@ pub enum UserVerb {
 #[derive(Args)]
 #[group(multiple = false)]
 pub struct PasswordOptions {
-    /// The password; other users of this machine can see it in the list of processes
+    /// The password; other users of this machine can see it in the process list
     #[arg(long, value_name = "PASSWORD")]
     password: Option<String>,
     /// The output of `troika hash-password`
     #[arg(long, value_name = "HASH")]
     password_hash: Option<String>,
-    /// Accept no password
+    /// Disable login by password
     #[arg(long)]
     no_password: bool,
 }

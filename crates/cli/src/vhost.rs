@@ -33,10 +33,10 @@ pub struct VhostFields {
     /// Refuse to delete it; --protected=false permits it again
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     protected: Option<bool>,
-    /// Refuse more connections; -1 ends the limit
+    /// Refuse more connections; -1 removes the limit
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     max_connections: Option<i64>,
-    /// Refuse more queues; -1 ends the limit
+    /// Refuse more queues; -1 removes the limit
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     max_queues: Option<i64>,
     /// The type of queues that are declared without one

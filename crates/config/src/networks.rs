@@ -41,7 +41,7 @@ impl FromStr for Network {
         };
         parsed
             .map(|network| Network(network.trunc()))
-            .map_err(|_| format!("\"{text}\" is no network: write 10.0.0.0/8, or one address"))
+            .map_err(|_| format!("\"{text}\" is not a network: write 10.0.0.0/8, or one address"))
     }
 }
 

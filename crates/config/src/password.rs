@@ -234,7 +234,8 @@ pub fn from_rabbitmq(text: &str, algorithm: &str) -> Result<String, String> {
     let scheme = schemes.find(|scheme| scheme.rabbitmq_name() == algorithm);
     let scheme = scheme.ok_or_else(|| format!("unknown hashing algorithm \"{algorithm}\""))?;
     let bytes = decode(text).filter(|bytes| bytes.len() == SALT_BYTES + scheme.hash_bytes());
-    let mut salt = bytes.ok_or_else(|| format!("the password hash is none of {algorithm}"))?;
+    let mut salt =
+        bytes.ok_or_else(|| format!("the password hash is not a valid {algorithm} hash"))?;
     let hash = salt.split_off(SALT_BYTES);
     Ok(FastHash { scheme, salt, hash }.to_text())
 }

@@ -23,7 +23,7 @@ pub(super) fn present_name(key: &str) -> Option<&'static str> {
 
 pub(super) fn warning(earlier: &str, present: &str, origin: &ConfigOrigin) -> String {
     format!(
-        "{earlier}{} is an earlier name of {present}; it works, but please write the new one",
+        "{earlier}{} is an earlier name of {present}; it still works, but please use the new name",
         origin.suffix()
     )
 }

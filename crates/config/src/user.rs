@@ -157,7 +157,7 @@ impl UserConfig {
             }
             Some(PasswordConfig::Hash(hash)) if !crate::password::is_hash(hash) => {
                 return wrong(format!(
-                    "the password_hash of user \"{name}\" is none: `troika hash-password` prints one"
+                    "the password_hash of user \"{name}\" is invalid: `troika hash-password` prints one"
                 ));
             }
             Some(PasswordConfig::Clear(_) | PasswordConfig::Hash(_)) | None => {}

@@ -124,7 +124,7 @@ async function see_who_has_the_message() {
   await channel.get(hostile);
   // The message is still open.
   await page.getByRole('main').getByRole('button', { name: 'Search', exact: true }).click();
-  await page.getByText('Now with the consumer').getByRole('link', { name: 'console-scenario' }).waitFor();
+  await page.getByText('Held by consumer').getByRole('link', { name: 'console-scenario' }).waitFor();
   // The message returns to its queue.
   await channel.close();
   check();
@@ -198,7 +198,7 @@ async function save_forms_unchanged() {
   await call('PUT', ['users', user], { ...secret, tags: 'own,management,monitoring' });
   const stored = await read('users', user);
   await page.goto(at('users', user));
-  await button('Change user').click();
+  await button('Edit user').click();
   await save();
   // Nor does a new user replace it.
   await page.goto(at('users'));

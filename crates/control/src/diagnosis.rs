@@ -1,4 +1,4 @@
-//! Says whether a server is well, and if not, what is wrong.
+//! Says whether a server is healthy, and if not, what is wrong.
 //!
 //! The most harmful findings are the first, and among them those with the most messages. At most
 //! [`FINDINGS_MAX`] queues and groups are named.

@@ -15,7 +15,7 @@ pub(super) fn resume_listeners(handle: &ControlHandle) -> Result<(), ControlErro
     match &Vec::from_iter(failures.into_values())[..] {
         [] => Ok(()),
         failures => Err(ControlError::Refused(format!(
-            "{}; the server tries it again until it is free",
+            "{}; the server retries until the port is free",
             failures.join("; ")
         ))),
     }

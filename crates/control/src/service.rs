@@ -182,7 +182,7 @@ impl ControlState {
         let answer = match serde_json::from_slice(line) {
             Ok(request) => self.answer(&request, &mut |row| out.write(&AnswerLine::Row(row))),
             Err(error) => Err(ControlError::Invalid(format!(
-                "the server does not know this request; is its version another one? {error}"
+                "the server does not know this request; is it a different version? {error}"
             ))),
         };
         let last = answer.map_or_else(AnswerLine::from, AnswerLine::Done);

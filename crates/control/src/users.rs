@@ -119,7 +119,7 @@ fn password_hash(password: &NewPassword) -> Result<String, ControlError> {
             password::hash(password.as_bytes()).map_err(refused)
         }
         NewPassword::Hash(hash) if !password::is_hash(&hash.0) => {
-            invalid("this is no password hash: `troika hash-password` prints one")
+            invalid("this is not a password hash: `troika hash-password` prints one")
         }
         NewPassword::Hash(hash) => Ok(hash.0.clone()),
         NewPassword::RabbitmqHash(hash) => {
@@ -212,7 +212,7 @@ fn change_in_vhost(
 
 fn checked_pattern(pattern: &str) -> Result<Arc<str>, ControlError> {
     let invalid = |error| {
-        let text = format!("\"{pattern}\" is no regular expression: {error}");
+        let text = format!("\"{pattern}\" is not a regular expression: {error}");
         ControlError::Invalid(text)
     };
     compile_pattern(pattern).map_err(invalid)?;

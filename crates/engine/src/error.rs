@@ -18,7 +18,7 @@ const OTHER_VERSION: &str = "was it written by another version of Troika? Start 
 pub enum EngineError {
     #[error("{0}{remedy}", remedy = remedy(.0))]
     Store(#[from] StoreError),
-    #[error("{} is no data directory: no server has run there", path.display())]
+    #[error("{} is not a data directory: no server has run there", path.display())]
     NoDataDirectory { path: PathBuf },
     /// The log entry is intact, but this version cannot decode it.
     #[error("log entry {index} cannot be replayed: {reason}; {remedy}", remedy = OTHER_VERSION)]
@@ -72,7 +72,7 @@ pub(crate) fn remedy(error: &StoreError) -> String {
             process_user()
         ),
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "; free some room in its file system".into()
+            "; free some space in its file system".into()
         }
         // For example, the path is a file, or the file system is read-only.
         _ if *what == "make" => format!("; this process runs as {}: {another}", process_user()),

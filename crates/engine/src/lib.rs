@@ -435,7 +435,7 @@ impl Engine for BrokerEngine {
                 }
                 Completion::DiskFull => {
                     tracing::error!(
-                        "the disk is full: new persistent messages are refused, consumers go on"
+                        "the disk is full: new persistent messages are refused, consumers continue"
                     );
                     self.node.disk_full(true);
                     self.abandon_backup();

@@ -1,4 +1,4 @@
-//! Health checks: 200 if all is well, else 503 with the reason.
+//! Health checks: 200 if healthy, else 503 with the reason.
 
 use std::time::Duration;
 

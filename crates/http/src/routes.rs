@@ -209,7 +209,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
 
     "/users": get(Administrator, users::list, "All users");
     "/users/without-permissions":
-        get(Administrator, users::without_permissions, "Users who may enter no virtual host");
+        get(Administrator, users::without_permissions, "Users without access to any virtual host");
     "/users/bulk-delete": post(Administrator, users::delete_many, "Deletes several users");
     "/users/{user}":
         get(Administrator, users::show, "A user"),
@@ -224,8 +224,8 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/permissions": get(Administrator, users::all_permissions, "All permissions");
     "/permissions/{vhost}/{user}":
         get(Administrator, users::permission, "What a user may do in a virtual host"),
-        put(Administrator, users::put_permission, "Lets a user enter a virtual host"),
-        delete(Administrator, users::delete_permission, "Closes a virtual host to a user");
+        put(Administrator, users::put_permission, "Gives a user access to a virtual host"),
+        delete(Administrator, users::delete_permission, "Revokes a user's access to a virtual host");
     "/topic-permissions": get(Administrator, users::topic_permissions, "All topic permissions");
     "/topic-permissions/{vhost}/{user}":
         get(Administrator, users::topic_permission, "The topic permissions of a user"),
@@ -338,7 +338,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         put(Vhost, topics::put_group, "Creates a consumer group, or changes its number of retries"),
         delete(Vhost, topics::delete_group, "Deletes a consumer group with its offsets");
     "/troika/groups/{vhost}/{name}/reset":
-        post(Vhost, topics::reset_group, "Lets a group read a topic from another message on");
+        post(Vhost, topics::reset_group, "Resets a group's offsets in a topic");
     "/troika/users/{user}/secret-key":
         get(Administrator, users::secret_key, "Whether a user has a key for the requests of RocketMQ clients"),
         put(Administrator, users::put_secret_key, "Sets this key"),
@@ -358,7 +358,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/report":
         get(Administrator, administration::report, "The state of the server in one file, for a report");
     "/troika/diagnosis": get(Monitoring, troika::diagnosis, "What is wrong");
-    "/troika/explain/{vhost}": ask(Vhost, troika::explain, "Where a message would go, and why not elsewhere");
+    "/troika/explain/{vhost}": ask(Vhost, troika::explain, "How a message would be routed");
     "/troika/messages": get(Administrator, troika::find, "Messages that match, with their queues and topics");
     "/troika/messages/{vhost}/{name}":
         get(Vhost, troika::peek, "The first messages of a queue or topic that match; they stay as they are");

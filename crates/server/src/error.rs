@@ -19,7 +19,7 @@ pub enum ServerError {
     #[error(transparent)]
     Engine(#[from] EngineError),
     #[error(
-        "{} is no data directory, and a standby makes none: is its storage mounted? The first server \
+        "{} is not a data directory, and a standby does not create one: is its storage mounted? The first server \
              there is started without --standby",
         path.display()
     )]

@@ -16,7 +16,7 @@ use crate::signals::Signals;
 pub(crate) fn starting(config: &ServerConfig) {
     let (version, process) = (env!("CARGO_PKG_VERSION"), std::process::id());
     tracing::info!(
-        "Troika {version} starts as process {process}; Ctrl-C or `kill {process}` stops it"
+        "Troika {version} is starting as process {process}; Ctrl-C or `kill {process}` stops it"
     );
     match &config.file {
         Some(file) => tracing::info!("configuration file: {}", absolute_path(file)),

@@ -21,7 +21,7 @@ pub struct BackupOptions {
     /// The directory for the copy: new or empty
     #[arg(value_name = "DIR")]
     target: PathBuf,
-    /// The server's data directory [default: that of the configuration, or troika-data]
+    /// The server's data directory [default: from the configuration, or troika-data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// The server's configuration file [default: troika.toml here, else the installed one]
@@ -29,9 +29,9 @@ pub struct BackupOptions {
     config: Option<PathBuf>,
 }
 
-/// Put a backup in place, for a server that is stopped
+/// Restore a backup while the server is stopped
 ///
-/// The backup is verified first, and stays as it is.
+/// The backup is verified first, and is left unchanged.
 #[derive(Args)]
 pub struct RestoreOptions {
     /// The directory with the backup
@@ -43,7 +43,7 @@ pub struct RestoreOptions {
     /// The server's configuration file [default: troika.toml here, else the installed one]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Move data that is there to the folder `replaced` in the data directory
+    /// Move existing data to the subdirectory `replaced`
     #[arg(long)]
     replace: bool,
 }
@@ -62,7 +62,7 @@ pub fn back_up(options: BackupOptions) -> Result<(), CommandFailure> {
         _ => error.into(),
     })?;
     let target = target.display();
-    say!("copied and verified {bytes} bytes; `troika restore {target}` puts them in place");
+    say!("copied and verified {bytes} bytes; `troika restore {target}` restores them");
     Ok(())
 }
 

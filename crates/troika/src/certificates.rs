@@ -6,9 +6,9 @@ use clap::Args;
 use server::{Authority, IssueError, NewCertificates, find_authority};
 use terminal::say::say;
 
-/// Create certificates to try out TLS, and print the settings for them
+/// Create test certificates for TLS, and print the settings for them
 ///
-/// In a directory that has some already, --client creates others of the same authority.
+/// If the directory already has certificates, --client issues more from the same CA.
 #[derive(Args)]
 pub struct CertificatesOptions {
     /// Directory for the files

@@ -4,7 +4,7 @@ use clap::Args;
 use clap_complete::{Shell, generate};
 use terminal::say::print;
 
-/// Print the completion of commands and options for a shell
+/// Print a shell completion script
 ///
 /// bash: troika completion bash > ~/.local/share/bash-completion/completions/troika
 /// zsh:  troika completion zsh > "${fpath[1]}/_troika"

@@ -12,7 +12,7 @@ use terminal::say::{complain_plainly, print};
 /// if one is refused.
 #[derive(Args)]
 pub struct ImportOptions {
-    /// A rabbitmq.conf, or a folder like /etc/rabbitmq
+    /// A rabbitmq.conf, or a directory like /etc/rabbitmq
     file: PathBuf,
 }
 

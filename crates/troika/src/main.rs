@@ -103,10 +103,10 @@ enum Verb {
     /// Show which of RabbitMQ's plugins are built in
     #[command(disable_help_flag = true)]
     RabbitmqPlugins(ToolArguments),
-    /// Ask for the replicas of queues, as RabbitMQ's tool does
+    /// Show the replicas of queues, as RabbitMQ's tool does
     #[command(disable_help_flag = true)]
     RabbitmqQueues(ToolArguments),
-    /// Ask for the replicas of streams, as RabbitMQ's tool does
+    /// Show the replicas of streams, as RabbitMQ's tool does
     #[command(disable_help_flag = true)]
     RabbitmqStreams(ToolArguments),
     /// Prepare the server for a restart, as RabbitMQ's tool does

@@ -1,4 +1,4 @@
-//! Whether a server is well, and if not, what is wrong.
+//! Whether a server is healthy, and if not, what is wrong.
 
 use serde::{Deserialize, Serialize};
 

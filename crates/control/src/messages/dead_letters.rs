@@ -95,7 +95,7 @@ fn dead_letter_queues<'t>(
 pub(crate) struct FirstMessage {
     /// When it arrived in this queue.
     pub received_ms: u64,
-    /// The queue in which it was dead-lettered last.
+    /// The queue that last dead-lettered it.
     dead_lettered_in: Option<Box<str>>,
 }
 

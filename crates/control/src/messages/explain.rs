@@ -147,7 +147,7 @@ fn refusals(
     match scope.access(user) {
         NamespaceAccess::Refused => {
             let text = format!(
-                "user \"{user}\" may not enter virtual host \"{}\"",
+                "user \"{user}\" has no access to virtual host \"{}\"",
                 request.vhost
             );
             add("vhost_refused", text);

@@ -88,7 +88,7 @@ impl Reactor {
 
     fn keep_closed(&mut self, mut port: ClosedPort, error: &ServerError) {
         if !port.is_reported {
-            tracing::error!("{error}; the server tries it again until it is free");
+            tracing::error!("{error}; the server retries until the port is free");
             port.is_reported = true;
         }
         self.closures

@@ -47,7 +47,7 @@ pub enum IssueError {
         path = .0.display()
     )]
     Exists(PathBuf),
-    #[error("{path}: it is no certificate in PEM format", path = .0.display())]
+    #[error("{path}: it is not a certificate in PEM format", path = .0.display())]
     Unreadable(PathBuf),
 }
 

@@ -21,13 +21,13 @@ use engine::offline::OfflineDataDir;
 use engine::{EngineError, offline};
 use terminal::say::{print, say};
 
-/// Inspect a data directory while no broker uses it
+/// Check the data directory of a stopped server
 #[derive(Args)]
 pub struct InspectOptions {
-    /// The data directory [default: that of the configuration, or troika-data]
+    /// The data directory [default: from the configuration, or troika-data]
     #[arg(value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// The broker's configuration file [default: troika.toml here, else the installed one]
+    /// The server's configuration file [default: troika.toml here, else the installed one]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// List only; do not read all files to verify their checksums
@@ -85,12 +85,15 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
     match refusal {
         Some(fault) => {
             let lost = consequences::consequences(&fault, &directory);
-            say!("\na broker refuses to start here:\n  {}", fault.within(dir));
+            say!(
+                "\nthe server would refuse to start here:\n  {}",
+                fault.within(dir)
+            );
             say!("what may be lost: {lost}");
         }
-        None if needs_upgrade && damaged > 0 => say!("\na broker cannot upgrade a damaged index"),
+        None if needs_upgrade && damaged > 0 => say!("\nthe server cannot upgrade a damaged index"),
         None if needed => say!(
-            "\na broker starts here without a warning, but stops when it first needs a damaged page, \
+            "\nthe server starts here without a warning, but stops when it first needs a damaged page, \
              after each start"
         ),
         None => {}
@@ -110,7 +113,7 @@ pub fn inspect(options: &InspectOptions) -> Result<(), String> {
         (true, _) if options.repair => {
             Err("this cannot be repaired: only index pages can be rebuilt".into())
         }
-        (true, _) => Err("a broker refuses to start here".into()),
+        (true, _) => Err("the server would refuse to start here".into()),
         (false, 0) => {
             if options.repair {
                 say!("\nnothing needs to be repaired");

@@ -310,7 +310,7 @@ fn commands_have_what_the_api_has() {
     done(dir, "user add ann --password sesame");
     let refused = done(dir, "permission show ann");
     assert!(
-        refused.starts_with("user ann may not enter virtual host /"),
+        refused.starts_with("user ann has no access to virtual host /"),
         "{refused}"
     );
     done(dir, "permission set ann ^$ ^orders ^$");

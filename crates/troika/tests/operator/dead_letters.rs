@@ -156,7 +156,7 @@ fn other_messages_stay_among_the_dead_letters() {
     }
     reject(api);
     let retried = done(dir, "dead-letters retry dead --rate 10 --limit 2");
-    let expected = "retried messages: 2\n2 messages not moved: no dead letters;";
+    let expected = "retried messages: 2\n2 messages not moved: not dead letters;";
     assert!(retried.starts_with(expected), "{retried}");
     assert_eq!(ids(&shown(dir, "queue peek orders")), ["a", "b"]);
     assert_eq!(

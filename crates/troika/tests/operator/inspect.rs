@@ -280,7 +280,7 @@ fn a_missing_data_directory_is_reported() {
     let output = inspect(dir.path(), &[]);
     assert_eq!(output.status.code(), Some(1));
     assert!(
-        said(&output).contains("is no data directory"),
+        said(&output).contains("is not a data directory"),
         "{}",
         said(&output)
     );

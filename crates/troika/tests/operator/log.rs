@@ -18,7 +18,7 @@ fn the_log_shows_the_server_and_its_clients() {
     let process = server.process.id();
     for part in [
         format!(
-            "Troika {} starts as process {process}",
+            "Troika {} is starting as process {process}",
             env!("CARGO_PKG_VERSION")
         ),
         format!("data directory: {}", data.display()),

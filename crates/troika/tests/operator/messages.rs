@@ -446,10 +446,10 @@ fn the_command_alone_says_whether_all_is_well() {
     let (mut server, api) = start(dir);
     let (code, text) = troika();
     assert_eq!(code, Some(0), "{text}");
-    assert!(text.contains("\nall is well\n"), "{text}");
+    assert!(text.contains("\nthe server is healthy\n"), "{text}");
     let (code, text) = run(command().args(["--data-dir", "data"]));
     assert_eq!(code, Some(0), "options start no server: {text}");
-    assert!(text.contains("\nall is well\n"), "{text}");
+    assert!(text.contains("\nthe server is healthy\n"), "{text}");
     let (code, text) = run(command().env("CARGO_MANIFEST_DIR", "."));
     let refused = "is in use";
     assert!(

@@ -203,7 +203,7 @@ fn a_port_that_was_taken_meanwhile_is_opened_later() {
         &words(&format!("rabbitmq-diagnostics check_port_listener {port}")),
     );
     assert!(!checked.status.success(), "{checked:?}");
-    server.says("the server tries it again until it is free");
+    server.says("the server retries until the port is free");
     drop(other);
     server.process.listens_at(address);
     assert_eq!(ready(), 200);

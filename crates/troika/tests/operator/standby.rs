@@ -10,7 +10,7 @@ fn a_standby_takes_over_and_has_closed_ports_until_then() {
     let dir = tempfile::tempdir().unwrap();
     let mut running = OperatorServer::start(dir.path(), "a", &["--standby"]);
     assert!(running.line().is_empty(), "it begins no data directory");
-    assert!(running.log().contains("a standby makes none"));
+    assert!(running.log().contains("a standby does not create one"));
     let mut running = OperatorServer::start(dir.path(), "a", &[]);
     running.ready();
     // A free port for the standby, which must not accept connections yet.

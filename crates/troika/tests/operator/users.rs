@@ -41,7 +41,9 @@ fn users_and_permissions_are_changed_at_run_time_and_kept() {
     done(dir, "user limits ann --max-channels=-1");
 
     assert!(fails(dir, "permission set bob a b c", 1).contains("no user \"bob\""));
-    assert!(fails(dir, "permission set ann ( b c", 2).contains("\"(\" is no regular expression"));
+    assert!(
+        fails(dir, "permission set ann ( b c", 2).contains("\"(\" is not a regular expression")
+    );
     assert!(fails(dir, "permission set ann a b c --vhost v", 1).contains("no virtual host \"v\""));
     done(dir, "permission set ann a  ^c");
     done(dir, "permission set-topic ann amq.topic {vhost}w r");

@@ -1,4 +1,4 @@
-//! What operators ask most: is everything well, what has changed, and where does a message go.
+//! What operators ask most: is the server healthy, what has changed, and where does a message go.
 
 use std::fs;
 use std::io::{Read, Write};

@@ -235,7 +235,9 @@ fn topic_permission(context: &PlanContext<'_>, object: &Value) -> Result<Plan, S
 fn checked(pattern: String) -> Result<Arc<str>, String> {
     match compile_pattern(&pattern) {
         Ok(_) => Ok(pattern.into()),
-        Err(error) => Err(format!("\"{pattern}\" is no regular expression: {error}")),
+        Err(error) => Err(format!(
+            "\"{pattern}\" is not a regular expression: {error}"
+        )),
     }
 }
 
