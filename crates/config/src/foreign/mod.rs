@@ -63,6 +63,15 @@ impl TranslatedSettings {
         rabbitmq::translate(Some(path), &[])
     }
 
+    /// Translates the text of such a file. `variable` returns the value of an environment variable.
+    pub fn of_text(
+        path: &Path,
+        text: &str,
+        variable: fn(&str) -> Option<String>,
+    ) -> Result<TranslatedSettings, ConfigError> {
+        rabbitmq::translate_text(path, text, variable)
+    }
+
     /// Fails with all keys that are refused.
     pub fn check(&self) -> Result<(), ConfigError> {
         let is_refused = |key: &&TranslatedKey| matches!(key.outcome, KeyOutcome::Refused(_));

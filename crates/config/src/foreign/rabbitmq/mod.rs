@@ -43,3 +43,11 @@ pub(crate) fn translate(
     lines.extend(sources::of_environment(environment));
     Ok(keys::translate(&lines))
 }
+
+pub(crate) fn translate_text(
+    path: &Path,
+    text: &str,
+    variable: fn(&str) -> Option<String>,
+) -> Result<TranslatedSettings, ConfigError> {
+    Ok(keys::translate(&sources::parse(path, text, variable)?))
+}

@@ -1,0 +1,88 @@
+//! Replays the corpus of `fuzz/` without a fuzzer, and checks seeded variations of its lines.
+
+#[path = "../../../fuzz/targets/rabbitmq_conf.rs"]
+mod rabbitmq_conf;
+#[path = "../../../fuzz/replay.rs"]
+mod replay;
+
+use rabbitmq_conf::translate;
+
+const EXAMPLE: &str = include_str!("../../../fuzz/corpus/rabbitmq_conf/every-kind");
+const SEEDS: u64 = 2000;
+const PASSWORD: &str = "sesame";
+
+/// Values, and what is inserted into lines.
+#[rustfmt::skip]
+const PIECES: [&str; 30] = [
+    "", "=", "#", "'", "\"", "\\", ".", ":", "$(", ")", "$(SET)", "$(UNSET)", "[::1]:1", "é", "\0", "\u{7f}",
+    "\u{2028}", "\t", "none", "true", "infinity", "-1", "0", "65536", "99999999999999999999", "1e400GB",
+    "NaN", "[a, b]", "{a = 1}", "1979-05-27",
+];
+
+/// A linear congruential generator.
+struct SeededChoices(u64);
+
+impl SeededChoices {
+    fn below(&mut self, limit: usize) -> usize {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005);
+        self.0 = self.0.wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) as usize % limit
+    }
+
+    fn one_of<'a>(&mut self, texts: &[&'a str]) -> &'a str {
+        texts[self.below(texts.len())]
+    }
+}
+
+/// Lines of the example, some with another value or with a piece inside.
+fn variation(seed: u64) -> String {
+    let mut choices = SeededChoices(seed);
+    let known: Vec<&str> = EXAMPLE.lines().skip(1).collect();
+    let mut text = format!("default_pass = {PASSWORD}\n");
+    for _ in 0..=choices.below(6) {
+        let (line, piece) = (choices.one_of(&known), choices.one_of(&PIECES));
+        let (key, _) = line.split_once('=').unwrap();
+        let (start, end) = line.split_at(choices.below(line.len() + 1));
+        text += &match choices.below(4) {
+            0 => format!("{key}= {piece}\n"),
+            1 => format!("{start}{piece}{end}\n"),
+            _ => format!("{line}\n"),
+        };
+    }
+    text
+}
+
+#[test]
+fn rabbitmq_conf_corpus() {
+    replay::replay("rabbitmq_conf", rabbitmq_conf::run);
+    translate(EXAMPLE.as_bytes()).unwrap().check().unwrap();
+}
+
+#[test]
+fn a_file_means_the_same_in_each_encoding_and_no_report_has_its_password() {
+    let (mut accepted, mut refused, mut unreadable) = (0, 0, 0);
+    for seed in 0..SEEDS {
+        let text = variation(seed);
+        eprintln!("seed {seed}");
+        let translation = translate(text.as_bytes());
+        let of_windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let of_windows = of_windows.encode_utf16().flat_map(u16::to_le_bytes);
+        assert_eq!(
+            translate(&Vec::from_iter(of_windows)),
+            translation,
+            "{text}"
+        );
+        let Some(translation) = translation else {
+            unreadable += 1;
+            continue;
+        };
+        let mut reports = translation.keys.iter().map(ToString::to_string);
+        assert!(reports.all(|report| !report.contains(PASSWORD)), "{text}");
+        match translation.check() {
+            Ok(()) => accepted += 1,
+            Err(_) => refused += 1,
+        }
+    }
+    let counts = [accepted, refused, unreadable];
+    assert!(counts.iter().all(|count| *count > SEEDS / 50), "{counts:?}");
+}
