@@ -83,6 +83,8 @@ export interface ChangeOutcome {
   queues?: number;
   /** Those of a deleted queue that no consumer had. */
   ready?: number;
+  /** The parts of the change that have no effect, in English. */
+  warnings?: string[];
 }
 
 export interface ChannelConnection {
@@ -221,7 +223,7 @@ export interface DeathRow {
 
 /** What an import does with an object, unless it exists as defined already. */
 export interface DefinitionNote {
-  /** The field of the definitions that has the object, such as `queues`. */
+  /** The field of the definitions that has the object, such as `queues`; `definitions` for the document itself. */
   category: string;
   name: string;
   outcome: DefinitionOutcome;
@@ -765,6 +767,8 @@ export interface PolicyPreview {
   no_longer: ReleasedObjects;
   /** Those to which the policy would apply. */
   queues: PreviewedNames;
+  /** The keys of the policy that have no effect, in English. */
+  warnings: string[];
 }
 
 /** A policy without its names. */
@@ -1479,20 +1483,6 @@ export interface RabbitUserLimits {
   value: Record<string, number>;
 }
 
-export interface RabbitVhost {
-  /** By node. */
-  cluster_state: Record<string, string>;
-  default_queue_type: string;
-  description: string;
-  limits: Record<string, number>;
-  metadata: VhostMetadata;
-  name: string;
-  protected_from_deletion: boolean;
-  tags: string[];
-  /** Only for `rabbitmqctl`. */
-  tracing?: boolean;
-}
-
 export interface RabbitVhostLimits {
   value: Record<string, number>;
   vhost: string;
@@ -1526,8 +1516,7 @@ export interface RabbitVhostTotals {
   name: string;
   protected_from_deletion: boolean;
   tags: string[];
-  /** Only for `rabbitmqctl`. */
-  tracing?: boolean;
+  tracing: boolean;
 }
 
 export interface RaftOpenFiles {

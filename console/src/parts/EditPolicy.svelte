@@ -144,6 +144,7 @@
             · {t('policy.matches.exchanges', { count: matches.exchanges.count })}
           {/if}
         </p>
+        {#each matches.warnings as warning (warning)}<p class="loss">{warning}</p>{/each}
         {#if matches.excess.messages > 0}
           <p class="loss">{t('policy.matches.excess', { count: matches.excess.messages })}</p>
         {/if}

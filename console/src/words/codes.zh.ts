@@ -73,6 +73,7 @@ export const actions: Record<string, string> = {
 
 /** Parts of definitions. */
 export const categories: Record<string, string> = {
+  definitions: '定义',
   users: '用户',
   vhosts: '虚拟主机',
   permissions: '权限',

@@ -13,7 +13,8 @@ use crate::request::ControlRequest;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DefinitionNote {
     pub outcome: DefinitionOutcome,
-    /// The field of the definitions that has the object, such as `queues`.
+    /// The field of the definitions that has the object, such as `queues`; `definitions` for the
+    /// document itself.
     pub category: String,
     pub vhost: Option<String>,
     pub name: String,
@@ -85,10 +86,9 @@ pub fn preview(
     Question::new(ControlRequest::PreviewDefinitions { vhost, definitions })
 }
 
-/// A line for each object that an import has refused. For RabbitMQ's tools.
-pub fn refused_objects(notes: &[DefinitionNote]) -> Vec<String> {
-    let notes = notes.iter();
-    let refused = notes.filter(|note| note.outcome == DefinitionOutcome::Refused);
-    let lines = refused.map(|note| format!("{} {}: {}", note.category, note.name, note.reason));
+/// A line for each object with this outcome. For RabbitMQ's tools.
+pub fn lines_of(notes: &[DefinitionNote], outcome: DefinitionOutcome) -> Vec<String> {
+    let notes = notes.iter().filter(|note| note.outcome == outcome);
+    let lines = notes.map(|note| format!("{} {}: {}", note.category, note.name, note.reason));
     lines.collect()
 }

@@ -7,6 +7,7 @@
 //! - [`question`]: ties each request to the types of its answer. [`json`]: any answer as JSON.
 //! - [`client`]: sends them to a server on this machine.
 //! - [`definitions`]: the answer to an import. [`report`]: the state of a server in one file.
+//! - [`ignored`]: names the unknown keys of a request or a file.
 //! - [`rabbitmq`]: answers with RabbitMQ's fields. [`node`]: the name and the role of a server.
 //! - [`bodies`]: of Troika's own HTTP requests. [`schema`]: describes bodies and answers.
 //! - [`names`], [`features`]: what the server and the command lines both know of RabbitMQ.
@@ -18,6 +19,7 @@ pub mod bodies;
 pub mod client;
 pub mod definitions;
 pub mod features;
+pub mod ignored;
 pub mod json;
 pub mod message_request;
 pub mod missing;

@@ -24,3 +24,28 @@ pub const EXCHANGE_TYPES: [&str; 12] = [
 
 /// The `reason` with which the HTTP API refuses a user who is no administrator.
 pub const NOT_ADMINISTRATOR: &str = "Not administrator user";
+
+/// RabbitMQ's name for the protocol of a listener.
+pub fn protocol_of_listener(listener: &str) -> &str {
+    match listener {
+        "amqps" => "amqp/ssl",
+        "management" => "http",
+        "activemq_api" => "http/activemq",
+        "management_tls" => "https",
+        "metrics" => "http/prometheus",
+        "openwires" => "openwire/ssl",
+        other => other,
+    }
+}
+
+/// The protocol that a health check asks for, by any of its names.
+///
+/// RabbitMQ also takes `amqp10` for `amqp`. Here that check must fail: there is no AMQP 1.0.
+pub fn checked_protocol(name: &str) -> String {
+    match &*name.to_lowercase() {
+        "amqp091" | "amqp0.9.1" | "amqp0-9-1" | "amqp0_9_1" => "amqp",
+        "http1" | "http1.1" | "http_api" | "management_ui" | "ui" => "http",
+        other => protocol_of_listener(other),
+    }
+    .to_owned()
+}

@@ -117,7 +117,7 @@ named! {
         RabbitMessage, RabbitNode, RabbitOverview, RabbitPage, RabbitParameter,
         RabbitPasswordHash, RabbitPermission, RabbitPolicy, RabbitPublished, RabbitQueue,
         RabbitQueueDetails, RabbitReplica, RabbitTopicPermission, RabbitUser,
-        RabbitUserConnection, RabbitUserLimits, RabbitVhost, RabbitVhostLimits,
+        RabbitUserConnection, RabbitUserLimits, RabbitVhostLimits,
         RabbitVhostParameter, RabbitVhostTotals, SecretKeyState,
     }
     report::{

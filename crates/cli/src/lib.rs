@@ -48,7 +48,7 @@ use api::question::{self, Question, TypedAnswer};
 use api::request::{ChangeRequest, ControlRequest};
 use clap::Args;
 use serde_json::Value;
-use terminal::say::{printable, say};
+use terminal::say::{complain, printable, say};
 
 use crate::failure::CommandFailure;
 use changed::ChangedObject;
@@ -243,7 +243,9 @@ impl ServerOptions {
     }
 
     fn result_of(&self, change: ChangeRequest) -> Result<ChangeOutcome, CommandFailure> {
-        Ok(self.ask(&question::change(change))?.result)
+        let result = self.ask(&question::change(change))?.result;
+        warn(&result.warnings);
+        Ok(result)
     }
 
     fn is_json(&self) -> bool {
@@ -278,6 +280,13 @@ impl From<ControlClientError> for CommandFailure {
             None => text,
         };
         CommandFailure { text, exit_code }
+    }
+}
+
+/// Names the parts of a change that have no effect.
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        complain(format_args!("warning: {warning}"));
     }
 }
 

@@ -23,8 +23,7 @@ use crate::failure::CommandFailure;
 const POLICY_COLUMNS: &[&str] = &[
     field!(RabbitPolicy, name),
     field!(RabbitPolicy, pattern),
-    // The key of `apply_to`.
-    "apply-to",
+    RabbitPolicy::APPLY_TO,
     field!(RabbitPolicy, definition),
     field!(RabbitPolicy, priority),
 ];

@@ -116,6 +116,7 @@ fn preview(
     request: &Question<NoRow, PolicyPreview>,
 ) -> Result<(), CommandFailure> {
     let found = server.ask_printing_result(request)?;
+    super::warn(&found.warnings);
     if !server.is_json() {
         print_reach(&found);
         print_losses(&found);

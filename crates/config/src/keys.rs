@@ -187,26 +187,12 @@ fn unknown_key(key: &str, origin: &ConfigOrigin) -> ConfigError {
     unknown(key, known, origin)
 }
 
-/// Minimum similarity of a suggestion to the unknown key, from 0 to 1.
-const SIMILARITY_MIN: f64 = 0.6;
-
 fn unknown(
     key: &str,
     known: impl IntoIterator<Item = String>,
     origin: &ConfigOrigin,
 ) -> ConfigError {
-    let best = known
-        .into_iter()
-        .map(|candidate| {
-            (
-                strsim::normalized_damerau_levenshtein(key, &candidate),
-                candidate,
-            )
-        })
-        .max_by(|a, b| a.0.total_cmp(&b.0));
-    let suggestion = best
-        .filter(|(likeness, _)| *likeness >= SIMILARITY_MIN)
-        .map(|(_, candidate)| candidate);
+    let suggestion = crate::spelling::closest(key, known);
     ConfigError::UnknownKey {
         key: key.into(),
         origin: origin.clone(),

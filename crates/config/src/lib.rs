@@ -20,6 +20,7 @@ pub mod networks;
 pub mod password;
 mod renamed;
 mod sources;
+pub mod spelling;
 pub mod text_file;
 mod tls;
 mod user;

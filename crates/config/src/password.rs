@@ -208,7 +208,9 @@ pub fn verify(password: &[u8], hash: &str) -> bool {
 }
 
 /// Base64 with or without padding: tools differ.
+/// `base64` and `openssl` break the line of a hash of SHA-512.
 fn decode(text: &str) -> Option<Vec<u8>> {
+    let text: String = text.split_ascii_whitespace().collect();
     BASE64.decode(text.trim_end_matches('=')).ok()
 }
 

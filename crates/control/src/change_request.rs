@@ -45,12 +45,12 @@ impl From<TransferOutcome> for ChangeResult {
 impl ControlState {
     pub(super) fn change(&self, request: &ChangeRequest) -> Result<ChangeResult, ControlError> {
         let handle = &self.handle;
-        let nothing = ChangeOutcome::default();
-        let done = |()| nothing.into();
+        let nothing = ChangeOutcome::default;
+        let done = |()| nothing().into();
         let messages = |count: u64| {
             ChangeResult::from(ChangeOutcome {
                 messages: Some(count),
-                ..nothing
+                ..nothing()
             })
         };
         match request {
@@ -68,7 +68,14 @@ impl ControlState {
                 vhost,
                 operator,
                 policy,
-            } => policies::set(handle, vhost, policies::layer(*operator), policy).map(done),
+            } => {
+                let warnings = policies::set(handle, vhost, policies::layer(*operator), policy)?;
+                Ok(ChangeOutcome {
+                    warnings,
+                    ..nothing()
+                }
+                .into())
+            }
             ChangeRequest::DeletePolicy {
                 vhost,
                 operator,
@@ -114,7 +121,7 @@ impl ControlState {
                 Ok(ChangeResult::from(ChangeOutcome {
                     messages: Some(had.messages()),
                     ready: Some(had.ready),
-                    ..nothing
+                    ..nothing()
                 }))
             }
             ChangeRequest::PurgeQueue { vhost, name } => {
@@ -148,12 +155,18 @@ impl ControlState {
             } => groups::delete(handle, vhost, name, *if_unused).map(done),
             ChangeRequest::ResetGroup(reset) => {
                 let queues = Some(group_offsets::reset(handle, reset)?);
-                Ok(ChangeOutcome { queues, ..nothing }.into())
+                Ok(ChangeOutcome {
+                    queues,
+                    ..nothing()
+                }
+                .into())
             }
             ChangeRequest::SetParameter { name, value } => {
                 parameters::set(handle, name, &value.0).map(done)
             }
-            ChangeRequest::DeleteParameter { name } => parameters::delete(handle, name).map(done),
+            ChangeRequest::DeleteParameter { name } => {
+                parameters::delete(handle, &self.default_parameters, name).map(done)
+            }
             ChangeRequest::SetAlarmLimit { resource, bytes } => {
                 let change = AlarmChange::Limit(*resource, *bytes);
                 Ok(done(handle.ask(ChangeAlarm(change))?))
@@ -200,7 +213,7 @@ impl ControlState {
                 let hidden_messages = Some(addresses::declare_topic(handle, declaration)?);
                 Ok(ChangeOutcome {
                     hidden_messages,
-                    ..nothing
+                    ..nothing()
                 }
                 .into())
             }

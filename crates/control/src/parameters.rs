@@ -12,17 +12,23 @@ use server::mailbox::{ControlHandle, TakeTopology};
 use super::changes::change_in;
 use super::page::{EmitRow, emit_page};
 use crate::error::ControlError;
-use crate::rabbitmq::parameters;
+use crate::rabbitmq::parameters::{self, DefaultParameters};
 
 pub(super) fn set(handle: &ControlHandle, name: &str, value: &Value) -> Result<(), ControlError> {
     let change = parameters::set(name, value).map_err(ControlError::Invalid)?;
     change_in(handle, NamespaceId::DEFAULT, change).map(drop)
 }
 
-pub(super) fn delete(handle: &ControlHandle, name: &str) -> Result<(), ControlError> {
+pub(super) fn delete(
+    handle: &ControlHandle,
+    defaults: &DefaultParameters,
+    name: &str,
+) -> Result<(), ControlError> {
     let change = TopologyChange::DeleteParameter { name: name.into() };
-    match change_in(handle, NamespaceId::DEFAULT, change)? {
-        CommandAnswer::Topology(TopologyAnswer::Deleted { existed: false }) => Err(
+    let answer = change_in(handle, NamespaceId::DEFAULT, change)?;
+    let was_default = defaults.delete(name);
+    match answer {
+        CommandAnswer::Topology(TopologyAnswer::Deleted { existed: false }) if !was_default => Err(
             ControlError::missing(ObjectKind::Parameter, "parameter", name),
         ),
         _ => Ok(()),
@@ -35,8 +41,26 @@ pub(crate) fn list(
     emit: EmitRow<'_>,
 ) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let is_wanted = |row: &RabbitParameter| request.matches(&[&row.name]);
-    let rows: Vec<_> = parameters::rows(&topology).filter(is_wanted).collect();
+    emit_rows(request, parameters::rows(&topology).collect(), emit)
+}
+
+/// As RabbitMQ's tools list them.
+pub(super) fn list_with_defaults(
+    handle: &ControlHandle,
+    defaults: &DefaultParameters,
+    request: &ListRequest,
+    emit: EmitRow<'_>,
+) -> Result<usize, ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    emit_rows(request, defaults.with_stored(handle, &topology)?, emit)
+}
+
+fn emit_rows(
+    request: &ListRequest,
+    mut rows: Vec<RabbitParameter>,
+    emit: EmitRow<'_>,
+) -> Result<usize, ControlError> {
+    rows.retain(|row| request.matches(&[&row.name]));
     emit_page(request, &rows, emit, |slice| {
         Ok(slice.iter().copied().cloned().collect())
     })

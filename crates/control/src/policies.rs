@@ -11,6 +11,7 @@ use super::changes::change_in;
 use super::lists::scope;
 use super::policy_preview::preview_change;
 use crate::error::ControlError;
+use crate::rabbitmq::policy_keys::warnings;
 
 pub(super) fn layer(is_operator: bool) -> PolicyLayer {
     match is_operator {
@@ -19,17 +20,23 @@ pub(super) fn layer(is_operator: bool) -> PolicyLayer {
     }
 }
 
+/// Returns a warning for keys without effect.
 pub(super) fn set(
     handle: &ControlHandle,
     vhost: &str,
     layer: PolicyLayer,
     policy: &PolicyChange,
-) -> Result<(), ControlError> {
+) -> Result<Vec<String>, ControlError> {
     let _alone = handle.lock_rewriting();
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
     let spec = to_spec(scope, layer, policy)?;
-    change_in(handle, scope.namespace(), TopologyChange::SetPolicy(spec)).map(drop)
+    change_in(handle, scope.namespace(), TopologyChange::SetPolicy(spec))?;
+    let warnings = warnings(&policy.definition);
+    for warning in &warnings {
+        tracing::warn!(vhost, name = policy.name, "policy: {warning}");
+    }
+    Ok(warnings)
 }
 
 fn to_spec(
@@ -75,7 +82,10 @@ pub(super) fn preview(
     let scope = scope(&topology, vhost)?;
     let change = TopologyChange::SetPolicy(to_spec(scope, layer, policy)?);
     let namespace = scope.namespace();
-    preview_change(handle, topology, namespace, layer, &policy.name, &change)
+    Ok(PolicyPreview {
+        warnings: warnings(&policy.definition),
+        ..preview_change(handle, topology, namespace, layer, &policy.name, &change)?
+    })
 }
 
 /// What would change if the policy were deleted.

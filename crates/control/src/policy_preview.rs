@@ -76,6 +76,7 @@ pub(super) fn preview_change(
         excess: count_excess(handle, &changed, &mut ends)?,
         dead_ends: dead_ends(&changed, &mut ends),
         expiring: find_expiring(handle, &changed)?,
+        warnings: Vec::new(),
     })
 }
 

@@ -12,7 +12,7 @@ use api::answer::{LogLine, LogPosition};
 use api::json::to_json;
 use api::question::{ListTotal, Question, TypedAnswer};
 use api::rabbitmq::RabbitEnvironment;
-use api::request::{AnswerLine, ControlRequest, ERROR_KINDS, FieldNames};
+use api::request::{AnswerLine, ControlRequest, ERROR_KINDS, FieldNames, ListedObjects};
 use api::socket;
 use config::ListenerName;
 use rustix::event::{PollFd, PollFlags, poll};
@@ -28,6 +28,7 @@ use server::tls::ServerTls;
 use super::diagnosis::pauses::SettlementPauses;
 use super::messages::{dead_letters, explain, follow, show};
 use super::page::EmitRow;
+use super::rabbitmq::parameters::DefaultParameters;
 use super::{
     backups, definitions, details, diagnosis, lists, operations, policies, rights, status, users,
 };
@@ -69,6 +70,7 @@ pub struct ControlState {
     pub changes: Arc<RecentChanges>,
     /// The HTTP service records them with its statistics.
     pub pauses: Arc<SettlementPauses>,
+    pub default_parameters: Arc<DefaultParameters>,
     pub tls: Arc<ServerTls>,
     pub remote_logins: Arc<RemoteLogins>,
     /// The file with the certificate of all listeners.
@@ -139,6 +141,7 @@ impl ControlState {
             log: Arc::clone(&context.log),
             changes: Arc::clone(&context.changes),
             pauses: Arc::default(),
+            default_parameters: Arc::default(),
             tls: Arc::clone(&context.tls),
             remote_logins: Arc::clone(&context.remote_logins),
             certificate: config.tls.certificate.clone(),
@@ -211,11 +214,14 @@ impl ControlState {
             ControlRequest::Status => result(status::status(self)),
             ControlRequest::Node => Ok(to_json(self.handle.node())),
             ControlRequest::List(request) => {
-                let list = match request.fields {
-                    FieldNames::Troika => lists::list,
-                    FieldNames::Rabbitmq => rabbitmq::lists::list,
-                };
-                let total = list(&self.handle, request, emit)?;
+                let (handle, defaults) = (&self.handle, &self.default_parameters);
+                let total = match (request.fields, request.what) {
+                    (FieldNames::Troika, _) => lists::list(handle, request, emit),
+                    (FieldNames::Rabbitmq, ListedObjects::Parameters) => {
+                        super::parameters::list_with_defaults(handle, defaults, request, emit)
+                    }
+                    (FieldNames::Rabbitmq, _) => rabbitmq::lists::list(handle, request, emit),
+                }?;
                 Ok(to_json(&ListTotal { total }))
             }
             ControlRequest::Show {

@@ -162,8 +162,8 @@ pub(super) fn between(request: &ApiRequest) -> ApiResult<RowList<RabbitBinding>>
 
 pub(super) fn bind(request: &ApiRequest) -> ApiResult {
     let ends = Ends::read(request)?;
-    let declaration = Declaration::read(request)?;
-    let routing_key = declaration.text("routing_key").unwrap_or_default();
+    let declaration = Declaration::read(request, &["routing_key"])?;
+    let routing_key = declaration.text("routing_key")?.unwrap_or_default();
     check_name(routing_key)?;
     let arguments = &declaration.arguments;
     request.change_as_user(&ObjectChange::Bind(ends.binding(routing_key, arguments)))?;

@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::reply::ApiError;
 use super::request::ApiRequest;
@@ -29,7 +29,7 @@ impl<T: DeserializeOwned> JsonBody<T> {
         request: &ApiRequest,
         parts: &[(&str, &str)],
     ) -> Result<T, ApiError> {
-        let mut fields = request.fields()?;
+        let mut fields = request.object()?;
         for (field, part) in parts {
             fields.insert((*field).to_owned(), request.path(part).into());
         }
@@ -40,6 +40,43 @@ impl<T: DeserializeOwned> JsonBody<T> {
 pub(super) fn read<T: DeserializeOwned>(fields: Map<String, Value>) -> Result<T, ApiError> {
     let read = serde_json::from_value(Value::Object(fields));
     read.map_err(|error| ApiError::bad_request(error.to_string()))
+}
+
+/// A field that is a text, or is left out.
+pub(super) fn text<'f>(
+    fields: &'f Map<String, Value>,
+    name: &str,
+) -> Result<Option<&'f str>, ApiError> {
+    match fields.get(name) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text)),
+        Some(_) => Err(ApiError::bad_request(json!(["not_string", name]))),
+    }
+}
+
+/// A field that is an object, or is left out. PHP and RabbitMQ write an empty one as `[]`.
+pub(super) fn table<'f>(
+    fields: &'f Map<String, Value>,
+    name: &str,
+) -> Result<Option<&'f Map<String, Value>>, ApiError> {
+    match fields.get(name) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::Array(items)) if items.is_empty() => Ok(None),
+        Some(Value::String(text)) if text.is_empty() => Ok(None),
+        Some(Value::Object(table)) => Ok(Some(table)),
+        Some(_) => Err(ApiError::bad_request(format!("{name} must be an object"))),
+    }
+}
+
+/// A field that is true or false, also as a text, or is missing.
+pub(super) fn flag(fields: &Map<String, Value>, name: &str) -> Result<Option<bool>, ApiError> {
+    match fields.get(name) {
+        None => Ok(None),
+        Some(Value::Bool(value)) => Ok(Some(*value)),
+        Some(Value::String(text)) if text == "true" => Ok(Some(true)),
+        Some(Value::String(text)) if text == "false" => Ok(Some(false)),
+        Some(other) => Err(ApiError::bad_request(json!(["not_boolean", other]))),
+    }
 }
 
 /// `None` if the text is no JSON. Fails if it has more values.

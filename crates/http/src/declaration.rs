@@ -1,8 +1,9 @@
 //! The body of a request that declares a queue, an exchange or a binding.
 
 use control::rabbitmq::arguments;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
+use super::body;
 use super::reply::ApiError;
 use super::request::ApiRequest;
 
@@ -13,11 +14,12 @@ pub(super) struct Declaration {
 }
 
 impl Declaration {
-    pub fn read(request: &ApiRequest) -> Result<Declaration, ApiError> {
+    /// `own` are the fields besides `arguments` and `node`.
+    pub fn read(request: &ApiRequest, own: &[&str]) -> Result<Declaration, ApiError> {
         if request.scope().is_none() {
             return Err(ApiError::not_found("vhost_not_found"));
         }
-        let fields = request.fields()?;
+        let fields = request.fields(&[], &[own, &["arguments", "node"]].concat())?;
         if let Some(node) = fields.get("node").and_then(Value::as_str)
             && node != request.node.name()
         {
@@ -25,7 +27,7 @@ impl Declaration {
             return Err(ApiError::bad_request(text));
         }
         let empty = Map::new();
-        let arguments = fields.get("arguments").and_then(Value::as_object);
+        let arguments = body::table(&fields, "arguments")?;
         let table = arguments::to_table(arguments.unwrap_or(&empty));
         Ok(Declaration {
             arguments: table.map_err(ApiError::bad_request)?.to_bytes(),
@@ -35,16 +37,10 @@ impl Declaration {
 
     /// `false` if it is missing.
     pub fn flag(&self, name: &str) -> Result<bool, ApiError> {
-        match self.fields.get(name) {
-            None => Ok(false),
-            Some(Value::Bool(value)) => Ok(*value),
-            Some(Value::String(text)) if text == "true" => Ok(true),
-            Some(Value::String(text)) if text == "false" => Ok(false),
-            Some(other) => Err(ApiError::bad_request(json!(["not_boolean", other]))),
-        }
+        Ok(body::flag(&self.fields, name)?.unwrap_or(false))
     }
 
-    pub fn text(&self, name: &str) -> Option<&str> {
-        self.fields.get(name).and_then(Value::as_str)
+    pub fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
+        body::text(&self.fields, name)
     }
 }

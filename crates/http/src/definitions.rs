@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::definitions::{self, ApproximatedImport, ImportPreview, refused_objects};
+use api::definitions::{self, ApproximatedImport, DefinitionOutcome, ImportPreview, lines_of};
 use api::question::TypedAnswer;
 use api::rabbitmq::RabbitDefinitions;
 use control::rabbitmq::definitions::export;
@@ -41,7 +41,7 @@ pub(super) fn import(request: &ApiRequest) -> ApiResult<Option<ApproximatedImpor
         rows: notes,
         result,
     } = request.ask(&question)?;
-    let refused = refused_objects(&notes);
+    let refused = lines_of(&notes, DefinitionOutcome::Refused);
     if !refused.is_empty() {
         return Err(ApiError::bad_request(refused.join("\n")));
     }

@@ -107,7 +107,7 @@ fn rows(
         ListedDestination::Exchange { exchange, .. } => Some(&***exchange),
         _ => None,
     });
-    let mut exchange_rows = exchanges::rows(request, exchanges.collect())?.into_iter();
+    let mut exchange_rows = exchanges::rows(request, exchanges.collect(), None)?.into_iter();
     let row = |one: &&ListedDestination<'_>| match one {
         ListedDestination::Queue { vhost, queue } => {
             let report = reports.next().flatten()?;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::names::checked_protocol;
 use api::rabbitmq::{ExpiringListener, HealthCheck, MissingListeners, RabbitAlarm};
 use api::request::AlarmResource;
 use control::queries::TakeOverview;
@@ -106,9 +107,11 @@ pub(super) fn port_listener(request: &ApiRequest) -> ApiResult<HealthCheck> {
 pub(super) fn protocol_listener(request: &ApiRequest) -> ApiResult<HealthCheck> {
     let mut protocols: Vec<_> = open_listeners(request)?.map(|one| one.protocol).collect();
     protocols.dedup();
-    let wanted = request.path("protocols").split(',').map(str::trim);
-    let missing = wanted.filter(|name| !protocols.contains(name));
-    let missing: Vec<_> = missing.map(str::to_owned).collect();
+    let wanted = request.path("protocols").split(',');
+    let wanted = wanted.map(|name| checked_protocol(name.trim()));
+    let missing: Vec<_> = wanted
+        .filter(|name| !protocols.contains(&&**name))
+        .collect();
     let mut check = match missing.is_empty() {
         true => HealthCheck::default(),
         false => HealthCheck {

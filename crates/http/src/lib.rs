@@ -5,7 +5,7 @@
 //!   the types of each [`operation`].
 //! - [`body`]: JSON in requests, within a limit of memory.
 //! - [`request`], [`reply`]: what operations get and return. [`login`], [`sessions`]: who asks.
-//!   [`requested_change`]: what they were refused.
+//!   [`requested_change`]: what they were refused. [`warnings`]: what had no effect.
 //! - [`console`]: the files of the console's page, which uses this API only. [`events`]: when it
 //!   should ask again.
 //! - [`guides`]: the documentation as web pages.
@@ -72,3 +72,4 @@ mod topics;
 mod troika;
 mod users;
 mod vhosts;
+mod warnings;

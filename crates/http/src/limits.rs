@@ -1,11 +1,11 @@
 //! Limits of virtual hosts and users, and the parameters of which RabbitMQ makes them.
 
 use api::fields;
-use api::rabbitmq::{RabbitUserLimits, RabbitVhostLimits, RabbitVhostParameter};
+use api::rabbitmq::{PolicyRule, RabbitUserLimits, RabbitVhostLimits, RabbitVhostParameter};
 use api::request::ChangeRequest;
 use api::schema::RowList;
-use broker::topology::NamespaceSpec;
-use control::rabbitmq::parameters::LIMITS_COMPONENT;
+use broker::topology::{NamespaceSpec, PolicyLayer};
+use control::rabbitmq::parameters::{LIMITS_COMPONENT, OPERATOR_POLICY_COMPONENT};
 use control::rabbitmq::{limits, parameters, users};
 use serde_json::{Map, Value, json};
 
@@ -55,7 +55,7 @@ fn set(request: &ApiRequest, value: Value) -> ApiResult {
 }
 
 pub(super) fn put(request: &ApiRequest) -> ApiResult {
-    let mut fields = request.fields_with(&["value"])?;
+    let mut fields = request.fields(&["value"], &[])?;
     spec(request)?;
     set(request, fields["value"].take())
 }
@@ -96,7 +96,7 @@ fn set_of_user(request: &ApiRequest, value: Value) -> ApiResult {
 }
 
 pub(super) fn put_of_user(request: &ApiRequest) -> ApiResult {
-    let mut fields = request.fields_with(&["value"])?;
+    let mut fields = request.fields(&["value"], &[])?;
     set_of_user(request, fields["value"].take())
 }
 
@@ -139,7 +139,7 @@ pub(super) fn put_parameter(request: &ApiRequest) -> ApiResult {
     if request.scope().is_none() {
         return Err(ApiError::not_found("vhost_not_found"));
     }
-    let mut fields = request.fields_with(&["value"])?;
+    let mut fields = request.fields(&["value"], &[])?;
     let component = request.path("component");
     match (component, fields["value"].take()) {
         (LIMITS_COMPONENT, Value::Object(limits)) => {
@@ -149,6 +149,20 @@ pub(super) fn put_parameter(request: &ApiRequest) -> ApiResult {
             changed.map_err(|error| error.map_reason(policies::validation_failed))?;
             Ok(ApiReply::done())
         }
+        (OPERATOR_POLICY_COMPONENT, Value::Object(rule)) => {
+            request.warn_of_unknown(&rule, &PolicyRule::KEYS);
+            // Without it, the policy would apply to everything.
+            if !rule.contains_key("pattern") {
+                let name = request.path("name");
+                return Err(policies::invalid(format!(
+                    "Key \"pattern\" not found in {name}"
+                )));
+            }
+            policies::set(request, PolicyLayer::Operator, &rule)
+        }
+        (LIMITS_COMPONENT | OPERATOR_POLICY_COMPONENT, _) => Err(policies::invalid(
+            "the value must be a JSON object".to_owned(),
+        )),
         _ => Err(policies::invalid(format!(
             "component {component} not found"
         ))),

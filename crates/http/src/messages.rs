@@ -1,13 +1,15 @@
 //! Publishes and gets single messages, for tests and for a look into a queue.
 
 use amqp::{AmqpEvent, BasicProperties, Content, DeliveryTag, Method, TableRef};
-use api::rabbitmq::{RabbitMessage, RabbitPublished};
+use api::fields;
+use api::rabbitmq::{RabbitMessage, RabbitProperties, RabbitPublished};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use control::amqp_session::{AmqpFailure, AmqpSession};
 use control::rabbitmq::{arguments, message};
 use serde_json::{Map, Value, json};
 
+use super::body;
 use super::client_refusal::{check_name, refused_message};
 use super::reply::{ApiError, ApiReply, ApiResult, EncodedList};
 use super::request::ApiRequest;
@@ -15,19 +17,27 @@ use super::request::ApiRequest;
 /// No more messages are taken from a queue in one request: the reply is built in memory.
 const REPLY_BYTES_MAX: usize = 64 << 20;
 
+const PROPERTIES: [&str; 14] = fields!(RabbitProperties:
+    content_type, content_encoding, headers, delivery_mode, priority, correlation_id, reply_to,
+    expiration, message_id, timestamp, r#type, user_id, app_id, cluster_id
+);
+
 pub(super) fn publish(request: &ApiRequest) -> ApiResult<RabbitPublished> {
     let exchange = request.exchange("exchange");
     let scope = request.scope();
     if scope.and_then(|scope| scope.address(exchange)).is_none() {
         return Err(ApiError::not_found("exchange_not_found"));
     }
-    let fields =
-        request.fields_with(&["routing_key", "properties", "payload", "payload_encoding"])?;
-    let key = fields["routing_key"].as_str().unwrap_or_default();
+    let fields = request.fields(
+        &["routing_key", "properties", "payload", "payload_encoding"],
+        &[],
+    )?;
+    let key = body::text(&fields, "routing_key")?.unwrap_or_default();
     check_name(key)?;
     let payload = payload(&fields)?;
     let empty = Map::new();
-    let properties = fields["properties"].as_object().unwrap_or(&empty);
+    let properties = body::table(&fields, "properties")?.unwrap_or(&empty);
+    request.warn_of_unknown(properties, &PROPERTIES);
     let headers = headers(properties)?;
     let properties = read_properties(properties, &headers)?;
     let mut session = AmqpSession::open(&request.local_user()).map_err(refused_message)?;
@@ -70,7 +80,8 @@ fn payload(fields: &Map<String, Value>) -> Result<Vec<u8>, ApiError> {
     match fields["payload_encoding"].as_str() {
         Some("string") => Ok(text.as_bytes().to_vec()),
         Some("base64") => {
-            let decoded = BASE64.decode(text);
+            // `base64` and MIME break their lines.
+            let decoded = BASE64.decode(String::from_iter(text.split_ascii_whitespace()));
             decoded.map_err(|_| ApiError::bad_request(json!(["not_base64", text])))
         }
         _ => Err(ApiError::bad_request(json!([
@@ -82,7 +93,7 @@ fn payload(fields: &Map<String, Value>) -> Result<Vec<u8>, ApiError> {
 
 /// The encoded headers.
 fn headers(properties: &Map<String, Value>) -> Result<Option<Vec<u8>>, ApiError> {
-    let Some(Value::Object(headers)) = properties.get("headers") else {
+    let Some(headers) = body::table(properties, "headers")? else {
         return Ok(None);
     };
     let table = arguments::to_table(headers).map_err(ApiError::bad_request)?;
@@ -188,7 +199,7 @@ pub(super) fn get(request: &ApiRequest) -> ApiResult<Vec<RabbitMessage>> {
     if scope.and_then(|scope| scope.queue(queue)).is_none() {
         return Err(ApiError::not_found("queue_not_found"));
     }
-    let fields = request.fields_with(&["ackmode", "count", "encoding"])?;
+    let fields = request.fields(&["ackmode", "count", "encoding"], &["truncate"])?;
     let mode = GetMode::parse(fields["ackmode"].as_str().unwrap_or_default())?;
     let count = read_count(&fields["count"])?;
     let format = BodyFormat {
@@ -270,13 +281,16 @@ fn row(content: &Content<'_>, format: &BodyFormat) -> Option<(DeliveryTag, Rabbi
     };
     let shown = &content.body[..content.body.len().min(format.bytes_max)];
     let (payload, encoding) = message::payload(shown, format.is_always_base64);
+    let mut properties = message::properties(&content.properties.to_properties());
+    let headers = properties.headers.iter_mut().flat_map(Map::values_mut);
+    headers.for_each(arguments::show_void);
     let row = RabbitMessage {
         payload_bytes: content.body.len(),
         redelivered,
         exchange: exchange.to_owned(),
         routing_key: routing_key.to_owned(),
         message_count,
-        properties: message::properties(&content.properties.to_properties()),
+        properties,
         payload,
         payload_encoding: encoding,
     };

@@ -113,15 +113,7 @@ impl ApiNode {
             .iter()
             .map(|(name, address)| ApiListener {
                 name: *name,
-                protocol: match name {
-                    ListenerName::Management => "http",
-                    ListenerName::ManagementTls => "https",
-                    ListenerName::Metrics => "http/prometheus",
-                    ListenerName::ActivemqApi => "http/activemq",
-                    ListenerName::Amqps => "amqp/ssl",
-                    ListenerName::Openwires => "openwire/ssl",
-                    other => other.as_str(),
-                },
+                protocol: api::names::protocol_of_listener(name.as_str()),
                 address: address.ip(),
                 port: address.port(),
             });

@@ -12,17 +12,24 @@ use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 
 pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitParameter>> {
-    list::reply_rows(request, parameters::rows(&request.topology).collect())
+    list::reply_rows(request, rows(request)?)
+}
+
+fn rows(request: &ApiRequest) -> Result<Vec<RabbitParameter>, ApiError> {
+    let control = &request.node.control;
+    Ok(control
+        .default_parameters
+        .with_stored(&control.handle, &request.topology)?)
 }
 
 pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitParameter> {
-    let mut rows = parameters::rows(&request.topology);
+    let mut rows = rows(request)?.into_iter();
     let row = rows.find(|row| row.name == request.path("name"));
     list::reply_one(request, row.ok_or_else(ApiError::no_object)?)
 }
 
 pub(super) fn put(request: &ApiRequest) -> ApiResult {
-    let value = request.fields_with(&["value"])?["value"].take();
+    let value = request.fields(&["value"], &[])?["value"].take();
     set(request, request.path("name"), value)
 }
 
@@ -38,7 +45,7 @@ pub(super) fn cluster_name(request: &ApiRequest) -> ApiResult<RabbitClusterName>
 }
 
 pub(super) fn put_cluster_name(request: &ApiRequest) -> ApiResult {
-    let name = request.fields_with(&["name"])?["name"].take();
+    let name = request.fields(&["name"], &[])?["name"].take();
     set(request, CLUSTER_NAME, name)?;
     Ok(ApiReply::done())
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::answer::PolicyPreview;
 use api::question;
-use api::rabbitmq::RabbitPolicy;
+use api::rabbitmq::{PolicyRule, RabbitPolicy};
 use api::request::ChangeRequest;
 use api::schema::RowList;
 use broker::topology::{Policy, PolicyLayer};
@@ -64,9 +64,18 @@ fn put_in(request: &ApiRequest, layer: PolicyLayer) -> ApiResult {
     if request.scope().is_none() {
         return Err(ApiError::not_found("vhost_not_found"));
     }
+    let fields = request.fields(&["pattern", "definition"], &PolicyRule::KEYS)?;
+    set(request, layer, &fields)
+}
+
+/// Sets the policy in the path.
+pub(super) fn set(
+    request: &ApiRequest,
+    layer: PolicyLayer,
+    fields: &Map<String, Value>,
+) -> ApiResult {
     let is_new = find(request, layer).is_err();
-    let fields = request.fields_with(&["pattern", "definition"])?;
-    let policy = definition(request.path("name"), &fields).map_err(invalid)?;
+    let policy = definition(request.path("name"), fields).map_err(invalid)?;
     let change = ChangeRequest::SetPolicy {
         vhost: request.path("vhost").to_owned(),
         operator: layer == PolicyLayer::Operator,
@@ -82,7 +91,8 @@ fn put_in(request: &ApiRequest, layer: PolicyLayer) -> ApiResult {
 /// The queues and exchanges that a policy would apply to if it were set.
 pub(super) fn preview(request: &ApiRequest) -> ApiResult<PolicyPreview> {
     request.scope().ok_or_else(ApiError::no_object)?;
-    let fields = request.fields_with(&["name", "pattern", "definition"])?;
+    let optional = [&PolicyRule::KEYS[..], &["operator"]].concat();
+    let fields = request.fields(&["name", "pattern", "definition"], &optional)?;
     let name = fields["name"].as_str().unwrap_or_default();
     let preview = question::preview_policy(
         request.path("vhost").to_owned(),
@@ -116,8 +126,8 @@ fn definition(name: &str, fields: &Map<String, Value>) -> Result<PolicyDefinitio
     Ok(PolicyDefinition {
         name: name.to_owned(),
         pattern: text("pattern", "")?,
-        apply_to: text("apply-to", "all")?,
-        definition: match &fields["definition"] {
+        apply_to: text(RabbitPolicy::APPLY_TO, "all")?,
+        definition: match fields.get("definition").unwrap_or(&Value::Null) {
             Value::Object(definition) => definition.clone(),
             other => return Err(wrong("definition", "an object", other)),
         },

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api::json::to_json;
 use api::rabbitmq::{RabbitQueue, RabbitQueueDetails};
 use api::schema::RowList;
 use api::{field, fields};
@@ -19,6 +20,7 @@ use super::declaration::Declaration;
 use super::list::{self, Listed, MakeRows};
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
+use super::statistics::RequestedSamples;
 
 /// The fields of a queue's row that its status has.
 const STATUS_FIELDS: [&str; 4] =
@@ -32,12 +34,23 @@ pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitQueue>> {
         let vhost = request.vhost_name(scope);
         scope.queues().map(move |queue| (vhost, queue))
     });
-    let sort_rows: MakeRows<'_, (&str, &Arc<Queue>), Value> = &|slice| status_rows(request, slice);
+    let samples = RequestedSamples::of(request)?;
+    let rows_of = |slice: &[&(&str, &Arc<Queue>)], samples| {
+        rows(
+            request,
+            slice.iter().map(|(_, queue)| &***queue).collect(),
+            samples,
+        )
+    };
+    let sort_rows: MakeRows<'_, (&str, &Arc<Queue>), Value> = &|slice| match by_status {
+        true => status_rows(request, slice),
+        false => Ok(rows_of(slice, None)?.iter().map(to_json).collect()),
+    };
     let listed = Listed {
         objects: queues.collect(),
         names: |(vhost, queue)| [vhost, &queue.spec.name],
-        rows: &|slice| rows(request, slice.iter().map(|(_, queue)| &***queue).collect()),
-        sort_rows: by_status.then_some(sort_rows),
+        rows: &|slice| rows_of(slice, Some(&samples)),
+        sort_rows: Some(sort_rows),
     };
     list::reply(request, listed)
 }
@@ -70,24 +83,37 @@ pub(super) fn list_of_user(request: &ApiRequest) -> ApiResult<RowList<RabbitQueu
     let scopes = request.scopes()?.into_iter();
     let queues = scopes.flat_map(TopologyScope::queues);
     let created = queues.filter(|queue| queue.spec.declared_by.as_deref() == Some(user));
+    let samples = RequestedSamples::of(request)?;
     let mut found = Vec::new();
     for slice in created
         .map(|queue| &**queue)
         .collect::<Vec<_>>()
         .chunks(SLICE_MAX)
     {
-        found.extend(rows(request, slice.to_vec())?.into_iter().flatten());
+        found.extend(
+            rows(request, slice.to_vec(), Some(&samples))?
+                .into_iter()
+                .flatten(),
+        );
     }
     list::reply_rows(request, found)
 }
 
 /// `None` for a queue that no longer exists.
-fn rows(request: &ApiRequest, queues: Vec<&Queue>) -> Result<Vec<Option<RabbitQueue>>, ApiError> {
+fn rows(
+    request: &ApiRequest,
+    queues: Vec<&Queue>,
+    samples: Option<&RequestedSamples<'_>>,
+) -> Result<Vec<Option<RabbitQueue>>, ApiError> {
     let mut rows = queue_rows(&request.node.control.handle, &queues, &request.topology)?;
     for (queue, row) in queues.iter().zip(&mut rows) {
         if let Some(row) = row {
             (row.pid, row.owner_pid, row.typed_arguments) = (None, None, None);
-            request.node.statistics.add_queue_rates(queue.id, row);
+            let statistics = &request.node.statistics;
+            statistics.add_queue_rates(queue.id, row);
+            if let Some(samples) = samples {
+                statistics.add_queue_samples(queue.id, samples, row);
+            }
         }
     }
     Ok(rows)
@@ -102,28 +128,27 @@ fn find(request: &ApiRequest) -> Result<&Arc<Queue>, ApiError> {
 
 pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitQueueDetails> {
     let queue = find(request)?;
-    let row = rows(request, vec![queue])?.remove(0);
+    let samples = RequestedSamples::of(request)?;
+    let row = rows(request, vec![queue], Some(&samples))?.remove(0);
     let row = row.ok_or_else(ApiError::no_object)?;
     let consumers = connections::consumers_of(request, queue)?;
     let exclusive = consumers.iter().find(|one| one.exclusive);
-    let mut details = RabbitQueueDetails {
+    let details = RabbitQueueDetails {
         queue: row,
-        idle_since: None,
+        idle_since: request.node.statistics.queue_idle_since(queue.id),
         exclusive_consumer_tag: exclusive.map(|one| one.consumer_tag.clone()),
         consumer_details: consumers,
         // RabbitMQ, too, has them only with detailed statistics.
         incoming: [],
         deliveries: [],
     };
-    let statistics = &request.node.statistics;
-    statistics.add_queue_history(queue.id, request, &mut details)?;
     list::reply_one(request, details)
 }
 
 pub(super) fn put(request: &ApiRequest) -> ApiResult {
     let name = request.path("queue");
     check_name(name)?;
-    let declaration = Declaration::read(request)?;
+    let declaration = Declaration::read(request, &["durable", "auto_delete"])?;
     let was_there = find(request).is_ok();
     request.change_as_user(&ObjectChange::DeclareQueue(DefinedQueue {
         name,
@@ -137,8 +162,8 @@ pub(super) fn put(request: &ApiRequest) -> ApiResult {
 pub(super) fn delete(request: &ApiRequest) -> ApiResult {
     let name = &find(request)?.spec.name;
     let condition = DeleteCondition {
-        if_unused: request.is_set("if-unused"),
-        if_empty: request.is_set("if-empty"),
+        if_unused: request.has_condition("if-unused")?,
+        if_empty: request.has_condition("if-empty")?,
     };
     request.change_as_user(&ObjectChange::DeleteQueue { name, condition })?;
     Ok(ApiReply::done())
@@ -153,6 +178,6 @@ pub(super) fn purge(request: &ApiRequest) -> ApiResult {
 /// RabbitMQ 3 had actions for mirrored queues. None is left.
 pub(super) fn act(request: &ApiRequest) -> ApiResult {
     find(request)?;
-    let fields = request.fields_with(&["action"])?;
+    let fields = request.fields(&["action"], &[])?;
     Err(ApiError::bad_request(json!(["unknown", fields["action"]])))
 }

@@ -34,7 +34,7 @@ pub(super) fn status(request: &ApiRequest) -> ApiResult<Vec<RabbitReplica>> {
 /// The node in the body must be this one.
 fn check_member(request: &ApiRequest) -> Result<(), ApiError> {
     find(request)?;
-    let fields = request.fields_with(&["node"])?;
+    let fields = request.fields(&["node"], &[])?;
     match fields["node"] == request.node.name() {
         true => Ok(()),
         false => Err(ApiError::bad_request("Node is not a cluster member")),
@@ -59,7 +59,7 @@ fn only_replica() -> ApiError {
 /// Every queue has its replica on this node.
 pub(super) fn grow(request: &ApiRequest) -> ApiResult {
     check_node(request)?;
-    let fields = request.fields_with(&["strategy", "vhost_pattern", "queue_pattern"])?;
+    let fields = request.fields(&["strategy", "vhost_pattern", "queue_pattern"], &[])?;
     match &fields["strategy"] {
         Value::String(strategy) if strategy == "all" || strategy == "even" => Ok(ApiReply::done()),
         other => Err(ApiError::bad_request(json!(["unknown_strategy", other]))),

@@ -11,7 +11,7 @@ use api::schema::{AnswerLines, BodyShape, Described, EventStream, PlainText, Row
 use axum::body::Body;
 use axum::http::header::{
     ALLOW, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION,
-    SET_COOKIE, VARY,
+    SET_COOKIE, VARY, WARNING,
 };
 use axum::http::{Response, StatusCode};
 use serde::Serialize;
@@ -19,6 +19,7 @@ use serde_json::Value;
 
 use super::columns::Columns;
 use super::events::{self, OpenPage};
+use super::warnings::RequestWarnings;
 pub(super) use error::ApiError;
 
 pub(super) const JSON: &str = "application/json";
@@ -258,6 +259,11 @@ impl EncodedReply {
 
     pub fn method_not_allowed(allowed: &str) -> EncodedReply {
         EncodedReply::empty(StatusCode::METHOD_NOT_ALLOWED).with(ALLOW, allowed)
+    }
+
+    pub fn with_warnings(self, warnings: RequestWarnings) -> EncodedReply {
+        let headers = warnings.into_headers();
+        headers.fold(self, |reply, text| reply.with(WARNING, &text))
     }
 
     /// A value that no header can have is left out.

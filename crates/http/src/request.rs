@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use api::answer::ChangeOutcome;
+use api::ignored::{quoted_key, unknown_keys};
 use api::question::{self, Question, TypedAnswer};
 use api::request::ChangeRequest;
 use axum::body::Bytes;
@@ -21,6 +22,7 @@ use super::client_refusal::refused_change;
 use super::login::ApiUser;
 use super::node::ApiNode;
 use super::reply::ApiError;
+use super::warnings::RequestWarnings;
 
 /// Both ends of the HTTP connection.
 #[derive(Clone, Copy, Debug)]
@@ -93,7 +95,19 @@ pub(super) struct ApiRequest {
     pub user: ApiUser,
     pub head: RequestHead,
     pub body: Bytes,
+    pub warnings: RequestWarnings,
 }
+
+/// Tools send the names in the path in the body, too.
+const NAMES_IN_PATH: [&str; 7] = [
+    "name",
+    "vhost",
+    "user",
+    "component",
+    "source",
+    "destination",
+    "destination_type",
+];
 
 fn find<'a>(pairs: &'a [(String, String)], name: &str) -> Option<&'a str> {
     let found = pairs.iter().find(|(known, _)| known == name);
@@ -124,12 +138,43 @@ impl ApiRequest {
         }
     }
 
+    /// The reply warns of the parameters that no operation asks for.
     pub fn query(&self, name: &str) -> Option<&str> {
-        find(&self.head.query, name)
+        self.use_parameter(|given| given == name)
+    }
+
+    fn use_parameter(&self, is_wanted: impl Fn(&str) -> bool) -> Option<&str> {
+        let at = self
+            .head
+            .query
+            .iter()
+            .position(|(name, _)| is_wanted(name))?;
+        self.warnings.mark_used(at);
+        Some(&self.head.query[at].1)
     }
 
     pub fn is_set(&self, name: &str) -> bool {
-        self.query(name) == Some("true")
+        let value = self.query(name);
+        if !matches!(value, None | Some("true" | "false" | "")) {
+            let text = format!("parameter \"{name}\" is ignored: it must be true or false");
+            self.warnings.add(text);
+        }
+        value == Some("true")
+    }
+
+    /// A condition of a deletion, such as `if-empty`. To ignore one would lose messages, so `if_empty`
+    /// and `True` count, too, and other values are refused.
+    pub fn has_condition(&self, name: &str) -> Result<bool, ApiError> {
+        let letters = |name: &str| name.replace(['-', '_'], "").to_ascii_lowercase();
+        let value = self.use_parameter(|given| letters(given) == letters(name));
+        match &*value.unwrap_or_default().to_ascii_lowercase() {
+            "true" | "1" => Ok(true),
+            "false" | "0" | "" => Ok(false),
+            other => Err(ApiError::bad_request(format!(
+                "{name} must be true or false, not {}",
+                quoted_key(other)
+            ))),
+        }
     }
 
     /// The virtual host in the path. `None`: it does not exist.
@@ -162,8 +207,8 @@ impl ApiRequest {
         scopes.filter(is_visible).collect()
     }
 
-    /// The object in the body. No body is an empty object.
-    pub fn fields(&self) -> Result<Map<String, Value>, ApiError> {
+    /// The object in the body, with any fields. No body is an empty object.
+    pub fn object(&self) -> Result<Map<String, Value>, ApiError> {
         const NOT_AN_OBJECT: &str = "invalid payload: the request body JSON-decoded to a string. \
                                      Is the input doubly-JSON-encoded?";
         if matches!(&self.body[..], b"" | b"null" | b"undefined") {
@@ -176,9 +221,14 @@ impl ApiRequest {
         }
     }
 
-    /// The same, with fields that must be there.
-    pub fn fields_with(&self, required: &[&str]) -> Result<Map<String, Value>, ApiError> {
-        let fields = self.fields()?;
+    /// The same, with fields that must be there, and those that may. The reply warns of others.
+    pub fn fields(
+        &self,
+        required: &[&str],
+        optional: &[&str],
+    ) -> Result<Map<String, Value>, ApiError> {
+        let fields = self.object()?;
+        self.warn_of_unknown(&fields, &[required, optional, &NAMES_IN_PATH].concat());
         let missing = required.iter().filter(|name| !fields.contains_key(**name));
         let missing: Vec<_> = missing
             .map(|name| format!("{{key_missing,{name}}}"))
@@ -189,9 +239,19 @@ impl ApiRequest {
         }
     }
 
+    /// Typed clients send `null` for what they leave out.
+    pub fn warn_of_unknown(&self, fields: &Map<String, Value>, known: &[&str]) {
+        let given = fields.iter().filter(|(_, value)| !value.is_null());
+        if let Some(text) = unknown_keys(given.map(|(name, _)| name), known) {
+            self.warnings.add(text);
+        }
+    }
+
     /// Makes a change as an operator does at the control socket. The route has checked the rights.
     pub fn change(&self, change: ChangeRequest) -> Result<ChangeOutcome, ApiError> {
-        Ok(self.ask(&question::change(change))?.result)
+        let outcome = self.ask(&question::change(change))?.result;
+        self.warnings.relay(&outcome.warnings);
+        Ok(outcome)
     }
 
     pub fn ask<Row, Done>(

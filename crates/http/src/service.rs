@@ -40,6 +40,7 @@ use super::request::{ApiRequest, HttpPeer, RequestHead};
 use super::requested_change::RequestedChange;
 use super::routes::{ApiMethod, ApiOperation, ApiRoute, ROUTES};
 use super::slots::{FairSlots, NetworkSlots};
+use super::warnings::RequestWarnings;
 use super::{console, events, guides, probes, statistics};
 
 /// Threads of idle operations end after this time.
@@ -388,12 +389,20 @@ impl Api {
         let run = move || {
             let _slot = slot;
             let result = (operation.run.call)(&request);
-            if let (Some(change), Err(error)) = (change, &result) {
-                change.refused_by_api(&request.node, &request.user, request.head.peer, error);
+            if result.is_ok() {
+                request.warnings.add_unused(&request.head.query);
             }
-            result
+            match (change, &result) {
+                (Some(change), Ok(_)) => request.warnings.log(change.action, &change.object),
+                (Some(change), Err(error)) => {
+                    change.refused_by_api(&request.node, &request.user, request.head.peer, error);
+                }
+                (None, _) => {}
+            }
+            let reply = result.unwrap_or_else(ApiError::into_reply);
+            reply.with_warnings(request.warnings)
         };
-        spawn_blocking(run).await.map_err(failed)?
+        spawn_blocking(run).await.map_err(failed)
     }
 
     /// Waits until the credentials of a request may be checked, unless they were right before. Its
@@ -483,6 +492,7 @@ fn admit(
         user,
         head,
         body: Bytes::new(),
+        warnings: RequestWarnings::default(),
     })
 }
 

@@ -5,7 +5,8 @@
 //! since it was opened.
 //!
 //! Memory is fixed: totals have 2,160 samples, and a queue about 200 bytes. All queues
-//! share the samples of [`QueueHistory`]. Beyond `OBJECTS_MAX` objects, the others have no rates.
+//! share the samples of [`QueueHistory`], all exchanges those of [`ExchangeHistory`].
+//! Beyond `OBJECTS_MAX` objects, the others have no rates.
 
 mod capacity;
 mod counters;
@@ -14,12 +15,13 @@ pub(super) mod rates;
 mod samples;
 mod totals;
 
+use std::hash::Hash;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use api::rabbitmq::{
     ChurnRates, MessageStats, QueueTotals, RabbitChannel, RabbitConnection, RabbitExchange,
-    RabbitNode, RabbitQueue, RabbitQueueDetails, RateDetails,
+    RabbitNode, RabbitQueue, RateDetails,
 };
 use broker::counters::{ClientCounters, QueueReport};
 use broker::id::{AddressId, QueueId, SessionId};
@@ -36,9 +38,12 @@ use super::node::ApiNode;
 use super::reply::ApiError;
 use super::request::ApiRequest;
 use capacity::ConsumerCapacities;
-use counters::{CLIENT_COUNTERS, LENGTHS, QUEUE_COUNTERS, set_rates, set_values, values};
-use history::{QueueHistory, UnchangedCounters, samples_of};
+use counters::{
+    CLIENT_COUNTERS, LENGTHS, QUEUE_COUNTERS, RatedCounter, set_rates, set_values, values,
+};
+use history::{CounterHistory, ExchangeHistory, QueueHistory, UnchangedCounters};
 use rates::{ObjectSample, RateTable, rounded};
+pub(super) use samples::RequestedSamples;
 use samples::SampleRange;
 use totals::TotalsHistory;
 
@@ -65,6 +70,40 @@ fn idle_since<const N: usize>(sample: &ObjectSample<N>) -> Option<String> {
     Some(text.replace('Z', "+00:00"))
 }
 
+fn unchanged<const N: usize>(sample: &ObjectSample<N>) -> UnchangedCounters<N> {
+    UnchangedCounters {
+        from_ms: milliseconds(sample.changed_at),
+        counters: sample.counters,
+    }
+}
+
+/// Adds samples to the rates of `counters`: the sums over these objects, from their counter `first` on.
+/// Objects that were never sampled have none.
+fn add_samples<K: Copy + Eq + Hash, const N: usize, const MAX: usize>(
+    (table, history): (&Mutex<RateTable<K, N>>, &Mutex<CounterHistory<K, N, MAX>>),
+    objects: &[K],
+    (requested, range): (&RequestedSamples<'_>, Option<SampleRange>),
+    counters: &mut [RatedCounter<'_>],
+    first: usize,
+) {
+    let Some(range) = range.filter(|range| requested.reserve(counters.len(), *range)) else {
+        return;
+    };
+    let latest: Vec<_> = {
+        let table = locked(table);
+        let latest = |object: &K| Some((*object, unchanged(table.last(object)?)));
+        objects.iter().filter_map(latest).collect()
+    };
+    if latest.is_empty() && !objects.is_empty() {
+        return;
+    }
+    let sums = locked(history).sums(&latest, now_ms(), range);
+    for ((_, details), samples) in counters.iter_mut().zip(&sums[first..]) {
+        let rate = details.as_ref().map_or(0.0, |details| details.rate);
+        **details = Some(samples::details(rate, samples));
+    }
+}
+
 /// Messages per second.
 pub(super) struct QueueRates {
     pub published: f64,
@@ -77,6 +116,7 @@ pub(super) struct Statistics {
     queue_history: Mutex<QueueHistory>,
     capacities: Mutex<ConsumerCapacities>,
     exchanges: Mutex<RateTable<AddressId, 1>>,
+    exchange_history: Mutex<ExchangeHistory>,
     connections: Mutex<RateTable<SessionId, 2>>,
     channels: Mutex<RateTable<(SessionId, u16), CLIENT_COUNTERS>>,
     /// Of the node itself.
@@ -127,9 +167,11 @@ impl Statistics {
         for slice in exchanges.chunks(SLICE_MAX) {
             let counters = handle.ask(CountAddresses(slice.to_vec()))?;
             let now = Instant::now();
-            let mut table = locked(&self.exchanges);
             for (id, counters) in slice.iter().zip(counters) {
-                table.record(*id, now, [counters.published]);
+                let before = locked(&self.exchanges).record(*id, now, [counters.published]);
+                if let Some(before) = before {
+                    locked(&self.exchange_history).changed(*id, unchanged(&before), now_ms());
+                }
             }
         }
         locked(&self.exchanges).forget_before(begun);
@@ -149,11 +191,7 @@ impl Statistics {
     fn sample_queue(&self, id: QueueId, report: &QueueReport, counters: [u64; QUEUE_COUNTERS]) {
         let before = locked(&self.queues).record(id, Instant::now(), counters);
         if let Some(before) = before {
-            let before = UnchangedCounters {
-                from_ms: milliseconds(before.changed_at),
-                counters: before.counters,
-            };
-            locked(&self.queue_history).changed(id, before, now_ms());
+            locked(&self.queue_history).changed(id, unchanged(&before), now_ms());
         }
         if report.status.consumers > 0 {
             locked(&self.capacities).record(id, report.has_waiting_consumer);
@@ -182,6 +220,7 @@ impl Statistics {
         *locked(&self.queues) = RateTable::default();
         *locked(&self.queue_history) = QueueHistory::default();
         *locked(&self.exchanges) = RateTable::default();
+        *locked(&self.exchange_history) = ExchangeHistory::default();
         *locked(&self.connections) = RateTable::default();
         *locked(&self.channels) = RateTable::default();
         *locked(&self.totals) = TotalsHistory::default();
@@ -223,48 +262,71 @@ impl Statistics {
         }
     }
 
-    /// Adds what only the reply for a single queue has: since when it is idle, and the samples that
-    /// the request asks for.
-    pub fn add_queue_history(
+    pub fn queue_idle_since(&self, id: QueueId) -> Option<String> {
+        locked(&self.queues).last(&id).and_then(idle_since)
+    }
+
+    /// The row has its rates.
+    pub fn add_queue_samples(
         &self,
         id: QueueId,
-        request: &ApiRequest,
-        row: &mut RabbitQueueDetails,
-    ) -> Result<(), ApiError> {
-        let lengths = SampleRange::of(request, "lengths")?;
-        let rates = SampleRange::of(request, "msg_rates")?;
-        let Some(last) = locked(&self.queues).last(&id).copied() else {
-            return Ok(());
-        };
-        row.idle_since = idle_since(&last);
-        let Some(age_ms) = lengths.iter().chain(&rates).map(|range| range.age_ms).max() else {
-            return Ok(());
-        };
-        let now_ms = now_ms();
-        let latest = UnchangedCounters {
-            from_ms: milliseconds(last.changed_at),
-            counters: last.counters,
-        };
-        let oldest_ms = now_ms.saturating_sub(age_ms);
-        let history = locked(&self.queue_history).since(id, oldest_ms, latest);
-        let add =
-            |counters: &mut [counters::RatedCounter<'_>], first: usize, range: SampleRange| {
-                for ((_, details), number) in counters.iter_mut().zip(first..) {
-                    let samples = samples_of(&history, number, now_ms, range);
-                    **details = Some(samples::details(rounded(last.rates[number]), &samples));
-                }
-            };
-        if let Some(range) = lengths {
-            add(&mut counters::lengths(&mut row.queue), 0, range);
-        }
-        if let Some(range) = rates {
-            add(
-                &mut counters::messages(&mut row.queue.message_stats),
-                LENGTHS,
-                range,
-            );
-        }
-        Ok(())
+        requested: &RequestedSamples<'_>,
+        row: &mut RabbitQueue,
+    ) {
+        self.add_length_samples(&[id], requested, &mut counters::lengths(row));
+        self.add_message_samples(&[id], requested, &mut row.message_stats);
+    }
+
+    /// For the [`queue_sums`](Statistics::queue_sums) of these queues.
+    pub fn add_total_samples(
+        &self,
+        queues: &[QueueId],
+        requested: &RequestedSamples<'_>,
+        totals: &mut QueueTotals,
+        messages: &mut MessageStats,
+    ) {
+        self.add_length_samples(queues, requested, &mut counters::total_lengths(totals));
+        self.add_message_samples(queues, requested, messages);
+    }
+
+    fn add_length_samples(
+        &self,
+        queues: &[QueueId],
+        requested: &RequestedSamples<'_>,
+        lengths: &mut [RatedCounter<'_>],
+    ) {
+        let source = (&self.queues, &self.queue_history);
+        add_samples(source, queues, (requested, requested.lengths), lengths, 0);
+    }
+
+    fn add_message_samples(
+        &self,
+        queues: &[QueueId],
+        requested: &RequestedSamples<'_>,
+        messages: &mut MessageStats,
+    ) {
+        let source = (&self.queues, &self.queue_history);
+        let messages = &mut counters::messages(messages);
+        add_samples(
+            source,
+            queues,
+            (requested, requested.rates),
+            messages,
+            LENGTHS,
+        );
+    }
+
+    /// The row has its rate.
+    pub fn add_exchange_samples(
+        &self,
+        id: AddressId,
+        requested: &RequestedSamples<'_>,
+        row: &mut RabbitExchange,
+    ) {
+        let source = (&self.exchanges, &self.exchange_history);
+        let stats = &mut row.message_stats;
+        let published = &mut [(&mut stats.publish_in, &mut stats.publish_in_details)];
+        add_samples(source, &[id], (requested, requested.rates), published, 0);
     }
 
     pub fn add_exchange_rates(&self, id: AddressId, row: &mut RabbitExchange) {

@@ -81,7 +81,7 @@ pub(super) fn delete_topic(request: &ApiRequest) -> ApiResult {
     let deletion = question::change(ChangeRequest::DeleteTopic {
         vhost: request.path("vhost").to_owned(),
         name: request.path("name").to_owned(),
-        if_unused: request.is_set("if-unused"),
+        if_unused: request.has_condition("if-unused")?,
     });
     match request.control().ask(&deletion) {
         Ok(_) => Ok(ApiReply::done()),
@@ -113,7 +113,7 @@ pub(super) fn delete_group(request: &ApiRequest) -> ApiResult {
     request.change(ChangeRequest::DeleteGroup {
         vhost: request.path("vhost").to_owned(),
         name: request.path("name").to_owned(),
-        if_unused: request.is_set("if-unused"),
+        if_unused: request.has_condition("if-unused")?,
     })?;
     Ok(ApiReply::done())
 }

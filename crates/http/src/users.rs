@@ -17,14 +17,15 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::topology::{TopicPermission, TopologyScope, UserSpec};
 use config::{SecretKey, password};
-use control::rabbitmq::users;
+use control::rabbitmq::{limits, users};
 use serde_json::{Map, Value, json};
 
+use super::body::{table, text};
 use super::list;
 use super::login::ApiUser;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
-use super::vhosts::{tags, text};
+use super::vhosts::tags;
 
 pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitUser>> {
     let rows = request.topology.users().map(|user| users::definition(user));
@@ -49,9 +50,22 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitUser> {
 }
 
 pub(super) fn put(request: &ApiRequest) -> ApiResult {
-    let fields = request.fields()?;
+    let known = [
+        "tags",
+        "password",
+        "password_hash",
+        "hashing_algorithm",
+        "limits",
+    ];
+    let fields = request.fields(&[], &known)?;
     let given = fields.get("tags");
     let given = given.ok_or_else(|| ApiError::bad_request("tags_not_present"))?;
+    let limits = table(&fields, "limits")?.filter(|limits| !limits.is_empty());
+    // Before the user is changed.
+    limits
+        .map(limits::of_user)
+        .transpose()
+        .map_err(ApiError::bad_request)?;
     let is_new = find(request).is_err();
     let change = UserChange {
         name: request.path("user").to_owned(),
@@ -63,26 +77,30 @@ pub(super) fn put(request: &ApiRequest) -> ApiResult {
         true => ChangeRequest::AddUser(change),
         false => ChangeRequest::ChangeUser(change),
     })?;
+    if let Some(limits) = limits.cloned() {
+        let user = request.path("user").to_owned();
+        request.change(ChangeRequest::SetUserLimits { user, limits })?;
+    }
     Ok(ApiReply::put(is_new))
 }
 
 /// Without a password, a user cannot log in with one: RabbitMQ removes that of a known user, too.
 fn new_password(fields: &Map<String, Value>) -> Result<NewPassword, ApiError> {
-    if fields
-        .get("password")
-        .is_some_and(|value| value.is_array() || value.is_object())
-    {
-        return Err(ApiError::bad_request("the password must be a text"));
+    match fields.get("password") {
+        None | Some(Value::Null) => {}
+        Some(Value::String(text)) => return Ok(NewPassword::Clear(ClearPassword(text.clone()))),
+        // Templates leave out the quotes.
+        Some(Value::Number(number)) if !number.is_f64() => {
+            return Ok(NewPassword::Clear(ClearPassword(number.to_string())));
+        }
+        Some(_) => return Err(ApiError::bad_request("the password must be a text")),
     }
-    if let Some(password) = text(fields, "password") {
-        return Ok(NewPassword::Clear(ClearPassword(password)));
-    }
-    let Some(hash) = text(fields, "password_hash").filter(|hash| !hash.is_empty()) else {
+    let Some(hash) = text(fields, "password_hash")?.filter(|hash| !hash.is_empty()) else {
         return Ok(NewPassword::None);
     };
-    let own = match text(fields, "hashing_algorithm") {
-        Some(algorithm) => password::from_rabbitmq(&hash, &algorithm).ok(),
-        None => password::from_rabbitmq_of_any_kind(&hash),
+    let own = match text(fields, "hashing_algorithm")? {
+        Some(algorithm) => password::from_rabbitmq(hash, algorithm).ok(),
+        None => password::from_rabbitmq_of_any_kind(hash),
     };
     let own = own.ok_or_else(|| ApiError::bad_request(json!(["not_base64", hash])))?;
     Ok(NewPassword::Hash(HashedPassword(own)))
@@ -101,10 +119,10 @@ pub(super) fn secret_key(request: &ApiRequest) -> ApiResult<SecretKeyState> {
 }
 
 pub(super) fn put_secret_key(request: &ApiRequest) -> ApiResult {
-    let fields = request.fields_with(&["secret_key"])?;
-    let key = text(&fields, "secret_key").filter(|key| !key.is_empty());
+    let fields = request.fields(&["secret_key"], &[])?;
+    let key = fields["secret_key"].as_str().filter(|key| !key.is_empty());
     let key = key.ok_or_else(|| ApiError::bad_request("secret_key is no text, or empty"))?;
-    change_secret_key(request, key)
+    change_secret_key(request, key.to_owned())
 }
 
 pub(super) fn delete_secret_key(request: &ApiRequest) -> ApiResult {
@@ -121,7 +139,7 @@ fn change_secret_key(request: &ApiRequest, key: String) -> ApiResult {
 }
 
 pub(super) fn delete_many(request: &ApiRequest) -> ApiResult {
-    let fields = request.fields_with(&["users"])?;
+    let fields = request.fields(&["users"], &[])?;
     for name in tags(&fields["users"])? {
         if request.topology.user(&name).is_some() {
             request.change(ChangeRequest::DeleteUser { name })?;
@@ -222,7 +240,7 @@ fn patterns<const N: usize>(
     request: &ApiRequest,
     names: [&str; N],
 ) -> Result<[String; N], ApiError> {
-    let fields = request.fields_with(&names)?;
+    let fields = request.fields(&names, &[])?;
     if request.scope().is_none() || find(request).is_err() {
         return Err(ApiError::bad_request("vhost_or_user_not_found"));
     }
@@ -301,14 +319,21 @@ pub(super) fn put_topic_permission(request: &ApiRequest) -> ApiResult {
     let [exchange, write, read] = patterns(request, ["exchange", "write", "read"])?;
     let (scope, user) = (request.scope(), request.path("user"));
     let is_new = !scope.is_some_and(|scope| scope.has_topic_permissions(user));
-    request.change(ChangeRequest::SetTopicPermission(TopicPermissionChange {
+    let change = ChangeRequest::SetTopicPermission(TopicPermissionChange {
         vhost: request.path("vhost").to_owned(),
         user: request.path("user").to_owned(),
-        exchange,
+        exchange: exchange.clone(),
         write,
         read,
-    }))?;
-    Ok(ApiReply::put(is_new))
+    });
+    match request.change(change) {
+        Ok(_) => Ok(ApiReply::put(is_new)),
+        // The user and the virtual host were found before.
+        Err(error) if error == ApiError::no_object() => {
+            Err(ApiError::bad_request(json!(["no_such_exchange", exchange])))
+        }
+        Err(error) => Err(error),
+    }
 }
 
 pub(super) fn delete_topic_permission(request: &ApiRequest) -> ApiResult {

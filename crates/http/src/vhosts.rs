@@ -1,51 +1,96 @@
 //! Virtual hosts.
 
-use api::rabbitmq::{RabbitVhost, RabbitVhostTotals};
+use api::json::to_json;
+use api::rabbitmq::RabbitVhostTotals;
 use api::request::{ChangeRequest, PermissionChange, VhostChange};
 use api::schema::RowList;
-use control::rabbitmq::objects;
-use serde_json::{Map, Value, json};
+use broker::topology::Namespace;
+use control::rabbitmq::lists::vhost_rows;
+use serde_json::{Value, json};
 
-use super::list;
+use super::body::{self, text};
+use super::list::{self, Listed, MakeRows};
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
+use super::statistics::RequestedSamples;
 
 pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<RabbitVhostTotals>> {
     let scopes = request.scopes_of(request.user.is_monitoring()).into_iter();
-    let rows = scopes.filter_map(|scope| {
-        let namespace = request.topology.namespace_by_id(scope.namespace())?;
-        let queues = scope.queues().map(|queue| queue.id);
-        let (totals, message_stats) = request.node.statistics.queue_sums(queues);
-        Some(RabbitVhostTotals {
-            vhost: objects::vhost(namespace, request.node.identity()),
-            totals,
-            message_stats,
-        })
-    });
-    list::reply_rows(request, rows.collect())
+    let vhosts = scopes.filter_map(|scope| request.topology.namespace_by_id(scope.namespace()));
+    let samples = RequestedSamples::of(request)?;
+    let without_samples: MakeRows<'_, &Namespace, Value> = &|slice| {
+        let rows = rows(request, slice, None)?;
+        Ok(rows.iter().map(to_json).collect())
+    };
+    let listed = Listed {
+        objects: vhosts.collect(),
+        names: |vhost| ["", &vhost.spec.name],
+        rows: &|slice| {
+            let rows = rows(request, slice, Some(&samples))?;
+            Ok(rows.into_iter().map(Some).collect())
+        },
+        sort_rows: Some(without_samples),
+    };
+    list::reply(request, listed)
 }
 
-pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitVhost> {
+fn rows(
+    request: &ApiRequest,
+    vhosts: &[&&Namespace],
+    samples: Option<&RequestedSamples<'_>>,
+) -> Result<Vec<RabbitVhostTotals>, ApiError> {
+    let vhosts: Vec<&Namespace> = vhosts.iter().map(|vhost| **vhost).collect();
+    let rows = vhost_rows(&request.node.control.handle, &vhosts)?;
+    let statistics = &request.node.statistics;
+    let rows = rows.into_iter().zip(vhosts).map(|(vhost, namespace)| {
+        let queues = request.topology.scope(namespace.id).queues();
+        let queues: Vec<_> = queues.map(|queue| queue.id).collect();
+        let (mut totals, mut message_stats) = statistics.queue_sums(queues.iter().copied());
+        if let Some(samples) = samples {
+            statistics.add_total_samples(&queues, samples, &mut totals, &mut message_stats);
+        }
+        RabbitVhostTotals {
+            vhost,
+            totals,
+            message_stats,
+        }
+    });
+    Ok(rows.collect())
+}
+
+pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitVhostTotals> {
     let namespace = request.topology.namespace(request.path("vhost"));
     let namespace = namespace.ok_or_else(ApiError::no_object)?;
-    list::reply_one(request, objects::vhost(namespace, request.node.identity()))
+    let samples = RequestedSamples::of(request)?;
+    let row = rows(request, &[&namespace], Some(&samples))?.remove(0);
+    list::reply_one(request, row)
 }
 
 pub(super) fn put(request: &ApiRequest) -> ApiResult {
     let name = request.path("vhost");
-    let fields = request.fields()?;
+    let known = [
+        "description",
+        "tags",
+        "tracing",
+        "default_queue_type",
+        "defaultqueuetype",
+    ];
+    let mut fields = request.fields(&[], &known)?;
+    fields.retain(|name, value| name != "tracing" || !value.is_null());
+    let tracing = body::flag(&fields, "tracing")?;
     let is_new = request.topology.namespace(name).is_none();
     // RabbitMQ 3.11 had the second name.
-    let queue_type = text(&fields, "default_queue_type");
-    let queue_type = queue_type.or_else(|| text(&fields, "defaultqueuetype"));
+    let queue_type = text(&fields, "default_queue_type")?.or(text(&fields, "defaultqueuetype")?);
     request.change(ChangeRequest::SetVhost(VhostChange {
         name: name.to_owned(),
-        description: text(&fields, "description"),
+        description: text(&fields, "description")?.map(str::to_owned),
         tags: fields.get("tags").map(tags).transpose()?,
-        default_queue_type: queue_type.filter(|name| name != "undefined"),
+        default_queue_type: queue_type
+            .filter(|name| *name != "undefined")
+            .map(str::to_owned),
         ..VhostChange::default()
     }))?;
-    if let Some(is_on) = fields.get("tracing").and_then(Value::as_bool) {
+    if let Some(is_on) = tracing {
         let vhost = name.to_owned();
         request.change(ChangeRequest::Trace { vhost, is_on })?;
     }
@@ -61,10 +106,6 @@ pub(super) fn put(request: &ApiRequest) -> ApiResult {
         }))?;
     }
     Ok(ApiReply::put(is_new))
-}
-
-pub(super) fn text(fields: &Map<String, Value>, name: &str) -> Option<String> {
-    fields.get(name)?.as_str().map(str::to_owned)
 }
 
 /// A list, or a text with commas.

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::failure::{AskError, CtlError, ExitStatus};
 use super::options::Options;
-use super::output::{Answer, Format};
+use super::output::{Answer, Format, warn};
 use super::verbs::CtlVerb;
 use super::verdict::CtlVerdict;
 
@@ -73,19 +73,24 @@ impl Call {
         Ok(question.read(rows, result)?)
     }
 
-    /// The rows and the result as JSON, for commands that only print them.
-    pub fn relay(&self, request: &ControlRequest) -> Result<(Vec<Value>, Value), AskError> {
+    pub fn data_dir(&self) -> Result<PathBuf, String> {
         let given = self.options.text("data_dir");
         let given = given.or(self.options.text("mnesia_dir")).map(PathBuf::from);
-        let data_dir = ServerOptions::local(given, None).data_dir();
-        let mut client = ControlClient::connect(&data_dir.map_err(AskError::NoNode)?)?;
+        ServerOptions::local(given, None).data_dir()
+    }
+
+    /// The rows and the result as JSON, for commands that only print them.
+    pub fn relay(&self, request: &ControlRequest) -> Result<(Vec<Value>, Value), AskError> {
+        let mut client = ControlClient::connect(&self.data_dir().map_err(AskError::NoNode)?)?;
         let mut rows = Vec::new();
         let result = client.call(request, &mut |row| rows.push(row))?;
         Ok((rows, result))
     }
 
     pub fn try_change(&self, change: ChangeRequest) -> Result<ChangeOutcome, AskError> {
-        Ok(self.ask(&question::change(change))?.result)
+        let outcome = self.ask(&question::change(change))?.result;
+        outcome.warnings.iter().for_each(|text| warn(text));
+        Ok(outcome)
     }
 
     /// `missing` is the error for an object that does not exist.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{self, Read, stdin};
 
-use api::definitions::refused_objects;
+use api::definitions::{DefinitionOutcome, lines_of};
 use api::request::ControlRequest;
 use cli::join_definitions;
 use serde_json::Value;
@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::call::Call;
 use super::failure::{CtlError, ExitStatus};
 use super::options::{SwitchKind, switch};
-use super::output::Answer;
+use super::output::{Answer, warn};
 use super::verbs::{CtlVerb, verb};
 
 pub(super) static VERBS: [CtlVerb; 2] = [
@@ -32,7 +32,10 @@ pub(super) static VERBS: [CtlVerb; 2] = [
         import,
     )
     .arguments(0, 1)
-    .switches(&[switch("format", SwitchKind::Text)])
+    .switches(&[
+        switch("format", SwitchKind::Text),
+        switch("skip_if_unchanged", SwitchKind::Flag),
+    ])
     .banner(|call| match call.options.arguments.first() {
         None => "Importing definitions in JSON from standard input ...".to_owned(),
         Some(path) => format!("Importing definitions in JSON from a file at \"{path}\" ..."),
@@ -84,7 +87,13 @@ fn import(call: &Call) -> Result<Answer, CtlError> {
     })?;
     let imported = call.ask(&api::definitions::import(None, definitions));
     let differences = imported.map_err(|error| call.failure(error))?.rows;
-    let refused = refused_objects(&differences);
+    if call.options.is_set("skip_if_unchanged") {
+        warn("no effect of --skip-if-unchanged: the definitions were imported");
+    }
+    for line in lines_of(&differences, DefinitionOutcome::Approximated) {
+        warn(&line);
+    }
+    let refused = lines_of(&differences, DefinitionOutcome::Refused);
     if !refused.is_empty() {
         return Err(CtlError::new(ExitStatus::Unavailable, &refused.join("\n")));
     }
@@ -92,8 +101,7 @@ fn import(call: &Call) -> Result<Answer, CtlError> {
         (true, _) => Answer::Done,
         (false, 0) => Answer::Text("Successfully imported definitions.".to_owned()),
         (false, count) => Answer::Text(format!(
-            "Imported definitions. {count} objects are not as defined: see the server's log, or \
-             use `troika definitions import`."
+            "Imported definitions. {count} objects are not as defined."
         )),
     })
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::call::Call;
 use super::failure::{CtlError, ExitStatus};
-use super::listeners::{ListenerRow, listener_lines, listeners, protocol_name};
+use super::listeners::{ListenerRow, listener_lines, listeners};
 use super::output::Answer;
 use super::status::alarm_lines;
 use super::verbs::{CtlVerb, verb};
@@ -290,7 +290,7 @@ fn check_listener(
     let (node, wanted) = (call.node(), call.argument(0));
     let status = call.status()?;
     let mut found: Vec<_> = listeners(call, &status).iter().map(value).collect();
-    if found.iter().any(|found| found == protocol_name(wanted)) {
+    if found.contains(&api::names::checked_protocol(wanted)) {
         let text = format!("A listener for {what} {wanted} is running on node {node}.");
         let object = CtlFoundListener {
             result: OK,

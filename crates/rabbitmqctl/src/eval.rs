@@ -4,12 +4,13 @@
 use std::path::Path;
 
 use api::answer::UserRow;
-use api::request::{AlarmResource, ChangeRequest};
+use api::question;
+use api::request::{AlarmResource, ChangeRequest, ClearPassword};
 use cli::password::read_line;
 use serde_json::Value;
 
 use super::call::Call;
-use super::failure::{CtlError, ExitStatus, quoted};
+use super::failure::{AskError, CtlError, ExitStatus, quoted};
 use super::output::Answer;
 use super::verbs::{CtlVerb, verb};
 
@@ -34,9 +35,16 @@ pub(super) static VERBS: [CtlVerb; 2] = [
     }),
 ];
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 enum EvalExpression {
     Node,
+    /// Puppet asks for it as a fact.
+    PluginsDir,
+    /// Puppet checks the password of each user in each run.
+    CheckLogin {
+        user: String,
+        password: String,
+    },
     LoopbackUsers,
     SetChannelMax(u16),
     ForceAlarm(AlarmResource, bool),
@@ -45,14 +53,15 @@ enum EvalExpression {
 const EXAMPLES: &str = "\
 node().
 application:get_env(rabbit, loopback_users).
+application:get_env(rabbit, plugins_dir).
 application:set_env(rabbit, channel_max, 100).
+rabbit_access_control:check_user_pass_login(<<\"USER\">>, <<\"PASSWORD\">>).
 rabbit_alarm:set_alarm({{resource_limit, memory, node()}, []}).
 rabbit_alarm:clear_alarm({resource_limit, disk, node()}).";
 
 impl EvalExpression {
     fn parse(text: &str) -> Option<EvalExpression> {
-        let mut text = text.to_owned();
-        text.retain(|letter| !letter.is_whitespace());
+        let (text, strings) = split_strings(text)?;
         let text = text.trim_end_matches('.');
         let inner = |start: &str, end: &str| text.strip_prefix(start)?.strip_suffix(end);
         match text {
@@ -60,7 +69,15 @@ impl EvalExpression {
             "application:get_env(rabbit,loopback_users)" => {
                 return Some(EvalExpression::LoopbackUsers);
             }
+            "application:get_env(rabbit,plugins_dir)" => return Some(EvalExpression::PluginsDir),
             _ => {}
+        }
+        if let Some(arguments) = inner("rabbit_access_control:check_user_pass_login(", ")") {
+            let is_binary = |one: &str| ["<<\"\">>", "list_to_binary(\"\")"].contains(&one);
+            let (first, second) = arguments.split_once(',')?;
+            let [user, password] = strings.try_into().ok()?;
+            let login = EvalExpression::CheckLogin { user, password };
+            return (is_binary(first) && is_binary(second)).then_some(login);
         }
         if let Some(limit) = inner("application:set_env(rabbit,channel_max,", ")") {
             return Some(EvalExpression::SetChannelMax(limit.parse().ok()?));
@@ -76,6 +93,56 @@ impl EvalExpression {
     }
 }
 
+/// An expression without blanks and with empty strings, and the contents of those. `None` if one does
+/// not end.
+///
+/// Puppet escapes only the quotes of a password, so other backslashes are kept.
+fn split_strings(text: &str) -> Option<(String, Vec<String>)> {
+    let (mut code, mut strings) = (String::new(), Vec::new());
+    let mut letters = text.chars().peekable();
+    while let Some(letter) = letters.next() {
+        if letter == '"' {
+            let mut string = String::new();
+            loop {
+                match letters.next()? {
+                    '"' => break,
+                    '\\' => string.push(letters.next_if_eq(&'"').unwrap_or('\\')),
+                    other => string.push(other),
+                }
+            }
+            strings.push(string);
+            code += "\"\"";
+        } else if !letter.is_whitespace() {
+            code.push(letter);
+        }
+    }
+    Some((code, strings))
+}
+
+/// A wrong password is a result, not a failure.
+fn check_login(call: &Call, user: String, password: String) -> Result<Answer, CtlError> {
+    let name = binary(&user);
+    let term = match call.ask(&question::check_password(
+        user.clone(),
+        ClearPassword(password),
+    )) {
+        Ok(_) => {
+            let tags = call.find_user(&user)?.map(|user| user.tags.join(","));
+            let tags = tags.unwrap_or_default();
+            format!("{{ok,{{user,{name},[{tags}],[{{rabbit_auth_backend_internal,none}}]}}}}")
+        }
+        Err(AskError::Missing(_) | AskError::Refused(_)) => {
+            format!("{{refused,{name},\"user '~ts' - invalid credentials\",[{name}]}}")
+        }
+        Err(error) => return Err(call.failure(error)),
+    };
+    Ok(Answer::value(call, &term))
+}
+
+fn binary(text: &str) -> String {
+    format!("<<{}>>", Value::from(text))
+}
+
 fn eval(call: &Call, text: &str) -> Result<Answer, CtlError> {
     if text.is_empty() {
         let text = "Expression to evaluate is not provided via argument or stdin";
@@ -83,6 +150,10 @@ fn eval(call: &Call, text: &str) -> Result<Answer, CtlError> {
     }
     let change = match EvalExpression::parse(text) {
         Some(EvalExpression::Node) => return Ok(Answer::value(call, call.node())),
+        Some(EvalExpression::PluginsDir) => return Ok(Answer::value(call, "undefined")),
+        Some(EvalExpression::CheckLogin { user, password }) => {
+            return check_login(call, user, password);
+        }
         Some(EvalExpression::LoopbackUsers) => {
             let users = loopback_users(call)?;
             return Ok(Answer::value(call, &format!("{{ok,[{users}]}}")));
@@ -105,8 +176,8 @@ fn eval(call: &Call, text: &str) -> Result<Answer, CtlError> {
 pub(super) fn loopback_users(call: &Call) -> Result<String, CtlError> {
     let users: Vec<UserRow> = call.all()?;
     let restricted = users.iter().filter(|user| user.loopback_only);
-    let binary = |user: &UserRow| format!("<<{}>>", Value::from(&*user.name));
-    Ok(restricted.map(binary).collect::<Vec<_>>().join(","))
+    let names: Vec<_> = restricted.map(|user| binary(&user.name)).collect();
+    Ok(names.join(","))
 }
 
 #[cfg(test)]
@@ -120,7 +191,13 @@ mod tests {
         let set = "rabbit_alarm:set_alarm({{resource_limit, disk, node()},[]})";
         let raised = EvalExpression::ForceAlarm(AlarmResource::Disk, true);
         assert_eq!(EvalExpression::parse(set), Some(raised));
+        let login = r#"rabbit_access_control:check_user_pass_login(list_to_binary("a b"), list_to_binary("\"),\n"))."#;
+        let (user, password) = ("a b".to_owned(), r#""),\n"#.to_owned());
+        let expected = EvalExpression::CheckLogin { user, password };
+        assert_eq!(EvalExpression::parse(login), Some(expected));
         for unknown in [
+            r#"rabbit_access_control:check_user_pass_login(<<"a">>, <<"b>>)."#,
+            r#"rabbit_access_control:check_user_pass_login(<<"a">>, os:getenv("b"))."#,
             "1 + 1.",
             "application:set_env(rabbit, channel_max, many).",
             "",

@@ -169,7 +169,7 @@ fn execute(tool: RabbitmqTool, words: &[String]) -> Result<(), CtlError> {
 /// Returns what is wrong with the command line.
 fn parse(verb: &'static CtlVerb, words: &[String]) -> Result<Call, UsageError> {
     let (mut options, invalid) = Options::parse(words, verb.switches);
-    if !invalid.is_empty() {
+    if !invalid.is_empty() && !verb.is_refused {
         let invalid = invalid.join("\n");
         return Err(format!("Invalid options for this command:\n{invalid}").into());
     }

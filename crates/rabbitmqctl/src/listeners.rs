@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use api::answer::ServerStatus;
+use api::names::protocol_of_listener;
 use serde::Serialize;
 
 use super::call::Call;
@@ -14,19 +15,6 @@ pub(super) struct ListenerRow<'a> {
     pub port: u16,
     pub protocol: &'a str,
     purpose: &'static str,
-}
-
-/// RabbitMQ's name for the protocol of a listener.
-pub(super) fn protocol_name(listener: &str) -> &str {
-    match listener {
-        "amqps" => "amqp/ssl",
-        "management" => "http",
-        "activemq_api" => "http/activemq",
-        "management_tls" => "https",
-        "metrics" => "http/prometheus",
-        "openwires" => "openwire/ssl",
-        other => other,
-    }
 }
 
 fn purpose(listener: &str) -> &'static str {
@@ -49,7 +37,7 @@ pub(super) fn listeners<'a>(call: &'a Call, status: &'a ServerStatus) -> Vec<Lis
         node: call.node(),
         interface: listener.address,
         port: listener.port,
-        protocol: protocol_name(&listener.name),
+        protocol: protocol_of_listener(&listener.name),
         purpose: purpose(&listener.name),
     });
     rows.collect()

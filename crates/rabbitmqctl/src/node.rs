@@ -7,7 +7,9 @@ use serde::Serialize;
 
 use super::call::Call;
 use super::failure::CtlError;
+use super::options::{SwitchKind, switch};
 use super::output::Answer;
+use super::runtime::unit;
 use super::status::{cluster_status, status};
 use super::verbs::{CtlVerb, verb};
 
@@ -29,6 +31,8 @@ pub(super) static VERBS: [CtlVerb; 5] = [
     }),
     verb("await_startup", "[--timeout <timeout>]", await_startup),
     verb("status", "[--unit <unit>] [--timeout <timeout>]", status)
+        .switches(&[switch("unit", SwitchKind::Text)])
+        .checked(|call| unit(call).map(drop))
         .banner(|call| format!("Status of node {} ...", call.node())),
     verb("cluster_status", "[--timeout <timeout>]", cluster_status)
         .banner(|call| format!("Cluster status of node {} ...", call.node())),

@@ -162,6 +162,12 @@ fn arguments(entries: &Value) -> String {
     format!("[{}]", entries.map(entry).collect::<Vec<_>>().join(","))
 }
 
+/// Names a part of a command that has no effect. Scripts read standard output, so it goes to standard
+/// error.
+pub(super) fn warn(text: &str) {
+    terminal::say::complain_plainly(&format!("Warning: {text}"));
+}
+
 pub(super) fn print(call: &Call, answer: Answer) {
     let is_json = call.format == Format::Json;
     match answer {

@@ -3,13 +3,14 @@
 //! The parameters of a virtual host are its limits and its operator policies. RabbitMQ's plugins for
 //! federation and shovels would add others.
 
+use api::ignored::unknown_keys;
 use api::rabbitmq::{ComponentValue, PolicyRule, RabbitParameter, RabbitPolicy};
 use api::request::{ChangeRequest, ListedObjects, ParameterValue, PolicyChange};
 use serde_json::{Map, Value};
 
 use super::call::Call;
 use super::failure::{CtlError, ExitStatus};
-use super::output::{Answer, Cell};
+use super::output::{Answer, Cell, warn};
 use super::verbs::{CtlVerb, verb};
 
 const LIMITS: &str = "vhost-limits";
@@ -118,8 +119,13 @@ fn set(call: &Call) -> Result<Answer, CtlError> {
             if !missing.is_empty() {
                 return Err(CtlError::invalid(&missing.join("\n")));
             }
+            if let Some(text) = unknown_keys(fields.keys(), &PolicyRule::KEYS) {
+                warn(&text);
+            }
             fields.insert("name".to_owned(), name.into());
-            fields.entry("apply-to").or_insert_with(|| "all".into());
+            fields
+                .entry(RabbitPolicy::APPLY_TO)
+                .or_insert_with(|| "all".into());
             let policy: Result<PolicyChange, _> = serde_json::from_value(fields.into());
             ChangeRequest::SetPolicy {
                 vhost,

@@ -1,11 +1,32 @@
 //! `rabbitmq-plugins`. What RabbitMQ has as a plugin is built in, or does not exist.
+//!
+//! A built-in plugin cannot stop. Disabling makes it *implicitly* enabled, as RabbitMQ does with a plugin
+//! that another one needs. So tools that compare the explicitly enabled plugins with their list, as
+//! Ansible does, find what they have set.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+
+use regex_lite::Regex;
 
 use super::call::Call;
-use super::failure::{CtlError, ExitStatus};
-use super::options::{SwitchKind, switch};
-use super::output::{Answer, Cell};
+use super::failure::{CtlError, ExitStatus, UsageError};
+use super::options::{Switch, SwitchKind, switch};
+use super::output::{Answer, Cell, warn};
 use super::verbs::{CtlVerb, verb};
 use super::verdict::CtlVerdict;
+
+/// In the data directory: a line for each plugin that is only implicitly enabled. The server does not
+/// read it.
+const IMPLICIT_FILE: &str = "disabled_plugins";
+
+const SWITCHES: [Switch; 3] = [
+    switch("all", SwitchKind::Flag),
+    switch("offline", SwitchKind::Flag),
+    switch("online", SwitchKind::Flag),
+];
 
 /// The plugins whose functions this server has, sorted by name.
 const BUILT_IN: [&str; 13] = [
@@ -64,33 +85,111 @@ pub(super) static VERBS: [CtlVerb; 6] = [
         "<plugin1> [ <plugin2>] [--all] [--offline] [--online]",
         enable,
     )
-    .arguments(1, usize::MAX)
-    .switches(&[
-        switch("offline", SwitchKind::Flag),
-        switch("online", SwitchKind::Flag),
-    ])
+    .checked(check_chosen)
+    .switches(&SWITCHES)
     .banner(|call| {
-        let plugins = call.options.arguments.join("\n");
-        format!("Enabling plugins on node {}:\n{plugins}", call.node())
+        format!(
+            "Enabling plugins on node {}:\n{}",
+            call.node(),
+            chosen(call).join("\n")
+        )
     }),
     verb(
         "disable",
         "<plugin1> [ <plugin2>] [--all] [--offline] [--online]",
-        refuse,
+        disable,
     )
-    .arguments(1, usize::MAX),
-    verb(
-        "set",
-        "<plugin1> [ <plugin2>] [--offline] [--online]",
-        refuse,
-    )
-    .arguments(0, usize::MAX),
-    verb("directories", "[--offline] [--online]", refuse).arguments(0, usize::MAX),
+    .checked(check_chosen)
+    .switches(&SWITCHES)
+    .banner(|call| {
+        format!(
+            "Disabling plugins on node {}:\n{}",
+            call.node(),
+            chosen(call).join("\n")
+        )
+    }),
+    verb("set", "<plugin1> [ <plugin2>] [--offline] [--online]", set)
+        .arguments(0, usize::MAX)
+        .switches(&SWITCHES),
+    verb("directories", "[--offline] [--online]", |_| {
+        let text = "plugins are built in: they have no files";
+        Err(CtlError::new(ExitStatus::Unavailable, text))
+    })
+    .refused(),
 ];
 
-fn refuse(_: &Call) -> Result<Answer, CtlError> {
-    let text = "plugins are built in: they have no files and cannot be disabled";
-    Err(CtlError::new(ExitStatus::Unavailable, text))
+fn check_chosen(call: &Call) -> Result<(), UsageError> {
+    match (call.options.is_set("all"), call.options.arguments.len()) {
+        (false, 0) => Err("not enough arguments.".to_owned().into()),
+        (true, 1..) => Err(UsageError::bad_argument(
+            "Cannot set both --all and a list of plugins",
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The plugins that a command names.
+fn chosen(call: &Call) -> Vec<&str> {
+    match call.options.is_set("all") {
+        true => BUILT_IN.to_vec(),
+        false => call.options.arguments.iter().map(String::as_str).collect(),
+    }
+}
+
+/// The plugins that were disabled. Without a data directory there are none.
+fn implicit(call: &Call) -> BTreeSet<&'static str> {
+    let file = call.data_dir().map(|dir| dir.join(IMPLICIT_FILE));
+    let text = file.ok().and_then(|file| fs::read_to_string(file).ok());
+    let is_listed = |plugin: &&str| {
+        text.iter()
+            .flat_map(|text| text.lines())
+            .any(|line| line == *plugin)
+    };
+    BUILT_IN.into_iter().filter(is_listed).collect()
+}
+
+/// `is_implicit` gets a plugin, and whether it was implicitly enabled so far.
+fn configure(call: &Call, is_implicit: impl Fn(&str, bool) -> bool) -> Result<Answer, CtlError> {
+    let before = implicit(call);
+    let plugins = BUILT_IN.into_iter();
+    let after: BTreeSet<_> = plugins
+        .filter(|plugin| is_implicit(plugin, before.contains(plugin)))
+        .collect();
+    // While an image is built, there is no data directory yet.
+    let dir = call.data_dir().ok().filter(|dir| dir.is_dir());
+    if let Some(dir) = dir.filter(|_| after != before) {
+        store(&dir, &after).map_err(|error| {
+            let text = format!(
+                "Could not write to {}: {error}",
+                dir.join(IMPLICIT_FILE).display()
+            );
+            CtlError::new(ExitStatus::Unavailable, &text)
+        })?;
+    }
+    let mut disabled = BUILT_IN.to_vec();
+    disabled.retain(|plugin| is_implicit(plugin, false));
+    if !disabled.is_empty() {
+        warn(&format!(
+            "built-in plugins keep running, and their ports stay open: {}",
+            disabled.join(", ")
+        ));
+    }
+    Ok(Answer::Text(format!(
+        "The following plugins have been configured:\n  {}\nApplying plugin configuration to \
+         {}...\nPlugin configuration unchanged.",
+        BUILT_IN.join("\n  "),
+        call.node()
+    )))
+}
+
+/// Replaces the file. It may be root's, in a directory of the server's user, so no link is followed.
+fn store(dir: &Path, plugins: &BTreeSet<&str>) -> io::Result<()> {
+    let new = dir.join(format!("{IMPLICIT_FILE}.{}", std::process::id()));
+    let mut file = File::create_new(&new)?;
+    plugins
+        .iter()
+        .try_for_each(|plugin| writeln!(file, "{plugin}"))?;
+    fs::rename(new, dir.join(IMPLICIT_FILE))
 }
 
 fn is_built_in(plugin: &str) -> bool {
@@ -106,9 +205,16 @@ fn named(plugins: &[String]) -> String {
 }
 
 fn list(call: &Call) -> Result<Answer, CtlError> {
-    let pattern = call.options.arguments.first();
-    let wanted = |plugin: &&&str| pattern.is_none_or(|pattern| plugin.contains(pattern));
-    let plugins: Vec<&str> = BUILT_IN.iter().filter(wanted).copied().collect();
+    let pattern = Regex::new(call.argument(0)).map_err(|error| {
+        let text = format!("The pattern is no regular expression: {error}");
+        CtlError::new(ExitStatus::Data, &text)
+    })?;
+    let implicit = implicit(call);
+    let only_explicit =
+        call.options.is_set("enabled") && !call.options.is_set("implicitly_enabled");
+    let mut plugins = BUILT_IN.to_vec();
+    plugins
+        .retain(|plugin| pattern.is_match(plugin) && !(only_explicit && implicit.contains(plugin)));
     if call.format.is_machine_readable() {
         let row = |plugin: &&str| vec![Cell::of(plugin)];
         return Ok(Answer::Rows {
@@ -121,9 +227,10 @@ fn list(call: &Call) -> Result<Answer, CtlError> {
     }
     let width = plugins.iter().map(|plugin| plugin.len()).max().unwrap_or(0);
     let version = config::RABBITMQ_VERSION;
-    let lines = plugins
-        .iter()
-        .map(|plugin| format!("\n[E*] {plugin:<width$} {version}"));
+    let lines = plugins.iter().map(|plugin| {
+        let mark = if implicit.contains(plugin) { 'e' } else { 'E' };
+        format!("\n[{mark}*] {plugin:<width$} {version}")
+    });
     let lines: String = lines.collect();
     Ok(Answer::Text(format!(
         " Configured: E = explicitly enabled; e = implicitly enabled\n | Status: * = running on \
@@ -159,22 +266,33 @@ fn capitalized(text: &str) -> String {
     first.into_iter().chain(letters).collect()
 }
 
-fn enable(call: &Call) -> Result<Answer, CtlError> {
-    let unknown = call.options.arguments.iter();
-    let unknown: Vec<_> = unknown
-        .filter(|plugin| !is_built_in(plugin))
-        .cloned()
-        .collect();
+/// The chosen plugins, which must be built in.
+fn available(call: &Call) -> Result<Vec<&str>, CtlError> {
+    let (known, unknown): (Vec<_>, Vec<_>) =
+        chosen(call).into_iter().partition(|one| is_built_in(one));
     match unknown.is_empty() {
-        true => Ok(Answer::Text(format!(
-            "The following plugins have been configured:\n  {}\nApplying plugin configuration to \
-             {}...\nPlugin configuration unchanged.",
-            BUILT_IN.join("\n  "),
-            call.node()
-        ))),
+        true => Ok(known),
         false => Err(CtlError::new(
             ExitStatus::Unavailable,
             &format!("Troika has no {}", unknown.join(", ")),
         )),
     }
+}
+
+fn enable(call: &Call) -> Result<Answer, CtlError> {
+    let enabled = available(call)?;
+    configure(call, |plugin, was| was && !enabled.contains(&plugin))
+}
+
+fn disable(call: &Call) -> Result<Answer, CtlError> {
+    let disabled = chosen(call);
+    for plugin in disabled.iter().filter(|plugin| !is_built_in(plugin)) {
+        warn(&format!("Troika has no {plugin}"));
+    }
+    configure(call, |plugin, was| was || disabled.contains(&plugin))
+}
+
+fn set(call: &Call) -> Result<Answer, CtlError> {
+    let enabled = available(call)?;
+    configure(call, |plugin, _| !enabled.contains(&plugin))
 }

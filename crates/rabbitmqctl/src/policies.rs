@@ -1,5 +1,6 @@
 //! Commands for policies and operator policies.
 
+use api::field;
 use api::rabbitmq::RabbitPolicy;
 use api::request::{ChangeRequest, ListedObjects, PolicyChange};
 
@@ -101,12 +102,12 @@ fn clear(call: &Call) -> Result<Answer, CtlError> {
 
 fn list(call: &Call, objects: ListedObjects) -> Result<Answer, CtlError> {
     let columns = [
-        "vhost",
-        "name",
-        "pattern",
-        "apply-to",
-        "definition",
-        "priority",
+        field!(RabbitPolicy, vhost),
+        field!(RabbitPolicy, name),
+        field!(RabbitPolicy, pattern),
+        RabbitPolicy::APPLY_TO,
+        field!(RabbitPolicy, definition),
+        field!(RabbitPolicy, priority),
     ];
     let policies: Vec<RabbitPolicy> = call.list_in_vhost(objects)?;
     let rows = policies.iter().map(|policy| {

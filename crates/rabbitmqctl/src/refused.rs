@@ -10,7 +10,7 @@ const fn refused(
     usage: &'static str,
     run: fn(&Call) -> Result<Answer, CtlError>,
 ) -> CtlVerb {
-    verb(name, usage, run).arguments(0, usize::MAX)
+    verb(name, usage, run).refused()
 }
 
 const fn of_clusters(name: &'static str, usage: &'static str) -> CtlVerb {

@@ -266,7 +266,7 @@ fn environment(call: &Call) -> Result<Answer, CtlError> {
 }
 
 /// The name of a unit of memory, and its size in bytes.
-fn unit(call: &Call) -> Result<(&str, f64), UsageError> {
+pub(super) fn unit(call: &Call) -> Result<(&str, f64), UsageError> {
     no_arguments(call)?;
     let name = call.options.text("unit").unwrap_or("gb");
     let bytes = match &*name.to_lowercase() {
@@ -274,6 +274,11 @@ fn unit(call: &Call) -> Result<(&str, f64), UsageError> {
         "kb" => 1e3,
         "mb" => 1e6,
         "gb" => 1e9,
+        "tb" => 1e12,
+        "kib" => 1024.0,
+        "mib" => 1024_f64.powi(2),
+        "gib" => 1024_f64.powi(3),
+        "tib" => 1024_f64.powi(4),
         _ => {
             let text = "is not supported. Please use one of: bytes, mb, gb";
             return Err(quoted(&format!("unit '{name}' {text}")));

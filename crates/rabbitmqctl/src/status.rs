@@ -12,6 +12,7 @@ use super::failure::CtlError;
 use super::features::{CtlFeatureFlag, feature_flags};
 use super::listeners::{ListenerRow, listener_lines, listeners};
 use super::output::Answer;
+use super::runtime::unit;
 
 const PRODUCT: &str = "Troika";
 /// How the memory is measured.
@@ -152,8 +153,17 @@ fn status_sections(call: &Call, status: &ServerStatus) -> [String; 7] {
         format!("Node name: {}", call.node()),
     ];
     let directory = vec![format!("Node data directory: {}", status.data_dir)];
-    let used = gigabytes(status.memory_bytes.unwrap_or(0));
-    let limit = status.memory_limit_bytes.map(gigabytes);
+    let (unit, unit_bytes) = unit(call).expect("checked before");
+    // With up to four decimals.
+    let size = |bytes: u64| match unit.to_lowercase() {
+        unit if unit == "bytes" => format!("{bytes} {unit}"),
+        unit => format!(
+            "{:?} {unit}",
+            (bytes as f64 / unit_bytes * 1e4).round() / 1e4
+        ),
+    };
+    let used = size(status.memory_bytes.unwrap_or(0));
+    let limit = status.memory_limit_bytes.map(size);
     let memory = vec![
         format!("Total memory used: {used}"),
         format!("Calculation strategy: {STRATEGY}"),
@@ -162,8 +172,8 @@ fn status_sections(call: &Call, status: &ServerStatus) -> [String; 7] {
             limit.as_deref().unwrap_or("none")
         ),
     ];
-    let limit = gigabytes(status.disk_free_limit_bytes);
-    let free = gigabytes(status.disk_free_bytes.unwrap_or(0));
+    let limit = size(status.disk_free_limit_bytes);
+    let free = size(status.disk_free_bytes.unwrap_or(0));
     let disk = vec![
         format!("Low free disk space watermark: {limit}"),
         format!("Free disk space: {free}"),
@@ -182,11 +192,6 @@ fn status_sections(call: &Call, status: &ServerStatus) -> [String; 7] {
         section("Totals", totals),
         section("Listeners", listener_lines(&listeners(call, status))),
     ]
-}
-
-/// With up to four decimals.
-fn gigabytes(bytes: u64) -> String {
-    format!("{:?} gb", (bytes as f64 / 1e5).round() / 1e4)
 }
 
 pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {

@@ -11,7 +11,7 @@ use super::verbs::{CtlVerb, verb};
 const ALONE: &str =
     "Target node seems to be the only one in a single node cluster, the command does not apply";
 
-pub(super) static VERBS: [CtlVerb; 4] = [
+pub(super) static VERBS: [CtlVerb; 5] = [
     verb("drain", "", drain).banner(|call| {
         let node = call.node();
         format!("Closing the ports and connections of node {node} for maintenance ...")
@@ -40,6 +40,15 @@ pub(super) static VERBS: [CtlVerb; 4] = [
         let seconds = call.options.number("timeout").unwrap_or(120);
         format!("Waiting up to {seconds} s until every queue can spare a node ...")
     }),
+    // RabbitMQ 3 has it, and Ansible calls it.
+    verb(
+        "await_online_synchronized_mirror",
+        "[--timeout <timeout>]",
+        |call| {
+            call.status()?;
+            Ok(Answer::Text(ALONE.to_owned()))
+        },
+    ),
 ];
 
 fn drain(call: &Call) -> Result<Answer, CtlError> {

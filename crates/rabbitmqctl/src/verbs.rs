@@ -19,6 +19,8 @@ pub(super) struct CtlVerb {
     /// How many arguments it takes; `None` if [`CtlVerb::check`] decides.
     arguments: Option<RangeInclusive<usize>>,
     pub switches: &'static [Switch],
+    /// The command is refused whatever its options are, so they are not checked.
+    pub is_refused: bool,
     check: fn(&Call) -> Result<(), UsageError>,
     /// Unless the caller decides.
     pub format: Format,
@@ -95,6 +97,7 @@ pub(super) const fn verb(
         usage,
         arguments: Some(0..=0),
         switches: &[],
+        is_refused: false,
         check: |_| Ok(()),
         format: Format::Table,
         has_header: true,
@@ -119,6 +122,11 @@ impl CtlVerb {
         self.arguments = None;
         self.check = check;
         self
+    }
+
+    pub const fn refused(mut self) -> CtlVerb {
+        self.is_refused = true;
+        self.arguments(0, usize::MAX)
     }
 
     pub const fn formatted(mut self, format: Format) -> CtlVerb {
@@ -168,6 +176,25 @@ impl CtlVerb {
             Some(taken) if count < *taken.start() => Err("not enough arguments.".to_owned().into()),
             Some(taken) if count > *taken.end() => Err("too many arguments.".to_owned().into()),
             Some(_) | None => (self.check)(call),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::Options;
+
+    #[test]
+    fn each_option_in_a_usage_is_known() {
+        let verbs = RabbitmqTool::ALL.into_iter().flat_map(CtlVerb::all);
+        for verb in verbs.filter(|verb| !verb.is_refused) {
+            let words = verb.usage.split([' ', '[', ']', '|', '=']);
+            for option in words.filter(|word| word.starts_with("--") && word.len() > 2) {
+                let words = [option, "1"].map(str::to_owned);
+                let (_, invalid) = Options::parse(&words, verb.switches);
+                assert!(invalid.is_empty(), "{} {option}", verb.name);
+            }
         }
     }
 }

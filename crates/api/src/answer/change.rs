@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::ExplainedQueue;
 
 /// The result of a change of an object. Most changes have none of these fields.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ChangeOutcome {
     /// Messages that were deleted.
@@ -20,6 +20,9 @@ pub struct ChangeOutcome {
     /// Queues of a topic in which a group has a new offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queues: Option<usize>,
+    /// The parts of the change that have no effect, in English.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Where a message of an operator went.

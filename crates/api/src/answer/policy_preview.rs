@@ -13,6 +13,9 @@ pub struct PolicyPreview {
     pub excess: ExcessMessages,
     pub dead_ends: Vec<PreviewedDeadEnd>,
     pub expiring: ExpiringQueues,
+    /// The keys of the policy that have no effect, in English.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -18,9 +18,8 @@ pub struct RabbitVhost {
     /// By node.
     pub cluster_state: BTreeMap<String, String>,
     pub limits: RabbitLimits,
-    /// Only for `rabbitmqctl`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub tracing: Option<bool>,
+    #[serde(default)]
+    pub tracing: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -37,6 +37,14 @@ pub struct RabbitPolicy {
     pub priority: i64,
 }
 
+impl RabbitPolicy {
+    /// The key of `apply_to`. [`field!`](crate::field) does not know of renamed fields.
+    pub const APPLY_TO: &str = {
+        let _ = crate::field!(RabbitPolicy, apply_to);
+        "apply-to"
+    };
+}
+
 /// A policy without its names.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -46,6 +54,15 @@ pub struct PolicyRule {
     pub apply_to: String,
     pub definition: FreeFields,
     pub priority: i64,
+}
+
+impl PolicyRule {
+    pub const KEYS: [&str; 4] = [
+        crate::field!(PolicyRule, pattern),
+        RabbitPolicy::APPLY_TO,
+        crate::field!(PolicyRule, definition),
+        crate::field!(PolicyRule, priority),
+    ];
 }
 
 /// A value that applications and tools store for all virtual hosts.
@@ -81,4 +98,23 @@ pub enum ComponentValue {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RabbitClusterName {
     pub name: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::json::to_json;
+
+    #[test]
+    fn the_key_of_apply_to_is_the_one_in_answers() {
+        let policy = RabbitPolicy {
+            name: String::new(),
+            vhost: String::new(),
+            pattern: String::new(),
+            apply_to: "queues".to_owned(),
+            definition: FreeFields::new(),
+            priority: 0,
+        };
+        assert_eq!(to_json(&policy)[RabbitPolicy::APPLY_TO], "queues");
+    }
 }

@@ -7,9 +7,26 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Map, Value, json};
 
-/// An encoded table as an object: in the HTTP API and in definitions.
+/// An encoded table as an object from which [`to_table`] makes it again: in definitions.
 pub(crate) fn to_json(table: &[u8]) -> FreeFields {
     object(TableRef::parse(table).unwrap_or_default())
+}
+
+/// The same as RabbitMQ's HTTP API shows it.
+pub(super) fn to_shown_json(table: &[u8]) -> FreeFields {
+    let mut fields = to_json(table);
+    fields.values_mut().for_each(show_void);
+    fields
+}
+
+/// RabbitMQ shows a field without a value as the text `undefined`.
+pub fn show_void(value: &mut Value) {
+    match value {
+        Value::Null => *value = "undefined".into(),
+        Value::Array(values) => values.iter_mut().for_each(show_void),
+        Value::Object(fields) => fields.values_mut().for_each(show_void),
+        Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
 }
 
 /// An encoded table as an array of names, types and values: in the output of `rabbitmqctl`.

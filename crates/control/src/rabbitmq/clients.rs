@@ -37,7 +37,7 @@ pub fn connection(
     let ConnectionDetails { peer, report, .. } = connection;
     let amqp = report.amqp.as_ref();
     let properties = match amqp {
-        Some(amqp) => arguments::to_json(&amqp.client_properties),
+        Some(amqp) => arguments::to_shown_json(&amqp.client_properties),
         None => FreeFields::from_iter([(CONNECTION_NAME.into(), (*connection.client).into())]),
     };
     let protocol = match peer.protocol {
@@ -161,7 +161,7 @@ pub fn consumer(
         prefetch_count: consumer.prefetch,
         active,
         activity_status: active.map(|_| "up".to_owned()),
-        arguments: arguments::to_json(&consumer.arguments),
+        arguments: arguments::to_shown_json(&consumer.arguments),
         channel_pid: Some(pid::channel(node, connection.session, channel)),
         typed_arguments: Some(arguments::to_typed_json(&consumer.arguments)),
     }

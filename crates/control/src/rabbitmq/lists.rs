@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api::rabbitmq::{RabbitQueue, RabbitVhost};
 use api::request::{ListRequest, ListedObjects};
 use broker::id::QueueId;
-use broker::topology::{Binding, PolicyLayer, Queue, Topology};
+use broker::topology::{Binding, Namespace, PolicyLayer, Queue, Topology};
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 
 use super::{clients, objects};
@@ -60,14 +60,8 @@ pub fn list(
                 .filter(|vhost| request.matches(&[&vhost.spec.name]))
                 .collect();
             emit_page(request, &vhosts, emit, |slice| {
-                let ids = slice.iter().map(|vhost| vhost.id).collect();
-                let rows = slice.iter().zip(handle.ask(FindTraced(ids))?);
-                Ok(rows
-                    .map(|(vhost, is_traced)| RabbitVhost {
-                        tracing: Some(is_traced),
-                        ..objects::vhost(vhost, node)
-                    })
-                    .collect())
+                let vhosts: Vec<&Namespace> = slice.iter().map(|vhost| **vhost).collect();
+                Ok(vhost_rows(handle, &vhosts)?)
             })
         }
         ListedObjects::Policies => policies(request, PolicyLayer::User, &topology, emit),
@@ -128,6 +122,17 @@ pub fn queue_rows(
             handle.node(),
         ))
     });
+    Ok(rows.collect())
+}
+
+/// The rows of at most [`SLICE_MAX`](crate::queries::SLICE_MAX) virtual hosts.
+pub fn vhost_rows(
+    handle: &ControlHandle,
+    vhosts: &[&Namespace],
+) -> Result<Vec<RabbitVhost>, LoopEnded> {
+    let ids = vhosts.iter().map(|vhost| vhost.id).collect();
+    let rows = vhosts.iter().zip(handle.ask(FindTraced(ids))?);
+    let rows = rows.map(|(vhost, is_traced)| objects::vhost(vhost, is_traced, handle.node()));
     Ok(rows.collect())
 }
 

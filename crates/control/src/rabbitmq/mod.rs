@@ -20,7 +20,7 @@ pub mod objects;
 pub mod parameters;
 pub mod pid;
 pub mod policy;
-mod policy_keys;
+pub(crate) mod policy_keys;
 pub mod stats;
 pub mod terms;
 pub mod tls;

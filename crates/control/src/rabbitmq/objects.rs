@@ -60,7 +60,7 @@ pub fn queue(
         durable: spec.durability == Durability::Durable,
         auto_delete: spec.auto_delete,
         exclusive: spec.owner.is_some(),
-        arguments: arguments::to_json(&arguments),
+        arguments: arguments::to_shown_json(&arguments),
         node: node.leader().to_owned(),
         state: "running".to_owned(),
         user_who_performed_action: spec.declared_by.as_deref().map(str::to_owned),
@@ -153,7 +153,7 @@ pub fn exchange(
         durable: spec.durability == Durability::Durable,
         auto_delete: spec.auto_delete,
         internal: spec.internal,
-        arguments: arguments::to_json(&spec.arguments),
+        arguments: arguments::to_shown_json(&spec.arguments),
         policy: policy.map(str::to_owned),
         message_stats: ExchangeStats {
             publish_in: counters.published,
@@ -178,7 +178,7 @@ pub fn binding(binding: &Binding, ends: (&str, &str, &str), vhost: &str) -> Rabb
         },
         properties_key: properties_key(&spec.key, &spec.arguments),
         routing_key: spec.key.to_string(),
-        arguments: arguments::to_json(&spec.arguments),
+        arguments: arguments::to_shown_json(&spec.arguments),
         typed_arguments: Some(arguments::to_typed_json(&spec.arguments)),
     }
 }
@@ -203,7 +203,7 @@ pub fn connection_name(peer: &Peer) -> String {
     format!("{} -> {}", shown(peer.remote), shown(peer.local))
 }
 
-pub fn vhost(namespace: &Namespace, node: &NodeIdentity) -> RabbitVhost {
+pub fn vhost(namespace: &Namespace, tracing: bool, node: &NodeIdentity) -> RabbitVhost {
     let spec = &namespace.spec;
     let metadata = vhost_metadata(spec);
     RabbitVhost {
@@ -215,7 +215,7 @@ pub fn vhost(namespace: &Namespace, node: &NodeIdentity) -> RabbitVhost {
         metadata,
         cluster_state: [(node.name.clone(), "running".to_owned())].into(),
         limits: limits::of(spec),
-        tracing: None,
+        tracing,
     }
 }
 

@@ -1,17 +1,25 @@
 //! Global parameters: values that applications and tools store under a name, for all virtual hosts.
 //! The parameters of a virtual host are its limits and its operator policies.
 
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
 use api::node::NodeIdentity;
 use api::rabbitmq::{ComponentValue, RabbitParameter, RabbitVhostParameter};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use broker::topology::{Namespace, PolicyLayer, Topology, TopologyChange};
 use gateway::amqp::{CLUSTER_NAME, given_cluster_name};
 use serde_json::Value;
+use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
+use sha2::{Digest, Sha256};
 
 use super::limits;
 use super::policy::PolicyDefinition;
 
 /// The component of the parameter that has the limits of a virtual host.
 pub const LIMITS_COMPONENT: &str = "vhost-limits";
+pub const OPERATOR_POLICY_COMPONENT: &str = "operator_policy";
 /// As JSON text.
 const VALUE_BYTES_MAX: usize = 64 << 10;
 /// The first frame to each AMQP client contains the name, and has at most 4096 bytes.
@@ -44,8 +52,63 @@ pub fn cluster_name(topology: &Topology, node: &NodeIdentity) -> String {
 /// Identifies the cluster, so definitions do not contain it.
 pub(crate) const CLUSTER_ID: &str = "internal_cluster_id";
 
-/// The name and value of each parameter, sorted by name.
-pub fn rows(topology: &Topology) -> impl Iterator<Item = RabbitParameter> + '_ {
+const CLUSTER_TAGS: &str = "cluster_tags";
+const CLUSTER_ID_BYTES: usize = 16;
+
+/// The number that was created with the data directory.
+struct TakeIdentity;
+
+impl LoopQuery for TakeIdentity {
+    type Answer = u128;
+
+    fn answer(self, view: &mut LoopView<'_>) -> u128 {
+        view.event_loop.engine.identity()
+    }
+}
+
+/// The two parameters that RabbitMQ creates at each start. They are not stored.
+#[derive(Default)]
+pub struct DefaultParameters {
+    /// Until the next start.
+    deleted: Mutex<BTreeSet<&'static str>>,
+}
+
+impl DefaultParameters {
+    /// Whether a default parameter with this name existed.
+    pub(crate) fn delete(&self, name: &str) -> bool {
+        let found = [CLUSTER_TAGS, CLUSTER_ID]
+            .into_iter()
+            .find(|one| *one == name);
+        let mut deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
+        found.is_some_and(|name| deleted.insert(name))
+    }
+
+    /// These and the stored parameters, sorted by name.
+    pub fn with_stored(
+        &self,
+        handle: &ControlHandle,
+        topology: &Topology,
+    ) -> Result<Vec<RabbitParameter>, LoopEnded> {
+        let hash = Sha256::digest(handle.ask(TakeIdentity)?.to_be_bytes());
+        let id = URL_SAFE_NO_PAD.encode(&hash[..CLUSTER_ID_BYTES]);
+        let mut found: Vec<_> = rows(topology).collect();
+        let deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
+        for (name, value) in [
+            (CLUSTER_TAGS, Value::Array(Vec::new())),
+            (CLUSTER_ID, format!("rabbitmq-cluster-id-{id}").into()),
+        ] {
+            if topology.parameter(name).is_none() && !deleted.contains(name) {
+                let name = name.to_owned();
+                found.push(RabbitParameter { name, value });
+            }
+        }
+        found.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(found)
+    }
+}
+
+/// The name and value of each stored parameter, sorted by name.
+pub(crate) fn rows(topology: &Topology) -> impl Iterator<Item = RabbitParameter> + '_ {
     topology.parameters().map(|(name, value)| RabbitParameter {
         name: name.to_string(),
         value: serde_json::from_str(value).unwrap_or_default(),
@@ -69,7 +132,7 @@ pub fn of_vhost(
     for policy in policies.filter(|policy| policy.spec.layer == PolicyLayer::Operator) {
         let rule = PolicyDefinition::of_spec(&policy.spec).into();
         rows.push(row(
-            "operator_policy",
+            OPERATOR_POLICY_COMPONENT,
             &policy.spec.name,
             ComponentValue::OperatorPolicy(rule),
         ));

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use server::stored_policy::StoredPolicy;
 
-use super::policy_keys::{DEDUPLICATION, KEYS};
+use super::policy_keys::{DEDUPLICATION, KEYS, OF_PLUGINS};
 use super::terms::{JsonTerm, Pairs};
 
 /// A policy as `rabbitmqctl`, the HTTP API and definitions have it.
@@ -89,6 +89,20 @@ impl PolicyDefinition {
             arguments: stored.to_bytes().into(),
             ..PolicySpec::new(&*self.name, layer, &self.pattern)
         })
+    }
+
+    /// Removes the keys of plugins, unless there are no others. Returns a warning that names them.
+    pub(super) fn remove_keys_of_plugins(&mut self) -> Option<String> {
+        let mut found = OF_PLUGINS.to_vec();
+        found.retain(|name| self.definition.contains_key(*name));
+        if found.is_empty() || found.len() == self.definition.len() {
+            return None;
+        }
+        self.definition.retain(|name, _| !found.contains(&&**name));
+        let names = found.join(", ");
+        Some(format!(
+            "kept without {names}: there is no federation and no sharding of queues"
+        ))
     }
 
     pub fn of_spec(spec: &PolicySpec) -> PolicyDefinition {
@@ -245,6 +259,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::rabbitmq::policy_keys::warnings;
 
     fn policy(definition: Value) -> PolicyDefinition {
         let Value::Object(definition) = definition else {
@@ -280,6 +295,29 @@ mod tests {
         assert_eq!(spec.options, expected);
         assert!(spec.targets.queues && spec.targets.addresses);
         assert_eq!(PolicyDefinition::of_spec(&spec), policy);
+    }
+
+    #[test]
+    fn each_key_has_an_effect_or_a_warning() {
+        #[rustfmt::skip]
+        let values = json!([
+            true, "all", "7D", "lazy", "always", "manual", "balanced", "at-least-once", "reject-publish",
+            16, 2,
+        ]);
+        for key in KEYS {
+            let mut values = values.as_array().unwrap().iter();
+            let value = values.find(|value| (key.is_valid)(value)).unwrap();
+            // What some keys require.
+            let mut required =
+                policy(json!({"delayed-retry-min": 1, "ha-mode": "exactly", "ha-params": 1}));
+            let before = required.options(PolicyLayer::User).unwrap();
+            if !["ha-mode", "ha-params"].contains(&key.name) {
+                required.definition.insert(key.name.into(), value.clone());
+            }
+            let has_effect = required.options(PolicyLayer::User).unwrap() != before;
+            let is_named = warnings(&required.definition).concat().contains(key.name);
+            assert_ne!(has_effect, is_named, "{}", key.name);
+        }
     }
 
     #[test]

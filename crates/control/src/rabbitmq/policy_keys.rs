@@ -1,8 +1,10 @@
 //! The keys that the definition of a policy can have.
 
+use std::collections::BTreeMap;
+
 use broker::topology::QueueType;
 use gateway::amqp::age_ms;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// A key of a definition.
 pub(super) struct Key {
@@ -14,7 +16,24 @@ pub(super) struct Key {
     pub for_operators: bool,
     /// The types of queues that do not have the key.
     pub not_for: &'static [QueueType],
+    /// Why the key has no effect here.
+    pub without_effect: Option<&'static str>,
 }
+
+pub(super) const NO_MIRRORS: &str = "there are no mirrors, and every queue has one copy";
+const NO_REPLICAS: &str = "there are no replicas, and every queue has one copy";
+const ONE_NODE: &str = "there is one node";
+const ONE_LOG: &str = "all queues and streams keep their messages in one log";
+
+/// The keys of RabbitMQ's plugins for federation and sharding. They are refused, as in RabbitMQ without
+/// the plugins, but an import keeps the rest of their policy.
+pub(super) const OF_PLUGINS: [&str; 5] = [
+    "federation-upstream",
+    "federation-upstream-pattern",
+    "federation-upstream-set",
+    "routing-key",
+    "shards-per-node",
+];
 
 const CLASSIC: QueueType = QueueType::Classic;
 const QUORUM: QueueType = QueueType::Quorum;
@@ -27,6 +46,7 @@ const fn key(name: &'static str, is_valid: fn(&Value) -> bool, description: &'st
         description,
         for_operators: false,
         not_for: &[],
+        without_effect: None,
     }
 }
 
@@ -41,14 +61,20 @@ impl Key {
     const fn not_for(self, not_for: &'static [QueueType]) -> Key {
         Key { not_for, ..self }
     }
+
+    const fn without_effect(self, reason: &'static str) -> Key {
+        Key {
+            without_effect: Some(reason),
+            ..self
+        }
+    }
 }
 
 const SEGMENT_BYTES_MAX: u64 = 3_000_000_000;
 /// A key of the plugin for message de-duplication.
 pub(super) const DEDUPLICATION: &str = "x-message-deduplication";
 
-/// Sorted by name. Those without an entry in [`PolicyOptions`](broker::topology::PolicyOptions) have
-/// no effect on one node.
+/// Sorted by name.
 pub(super) static KEYS: &[Key] = &[
     key("alternate-exchange", is_text, "alternate exchange name"),
     key(
@@ -56,7 +82,8 @@ pub(super) static KEYS: &[Key] = &[
         is_count,
         "consumer disconnected timeout",
     )
-    .not_for(&[CLASSIC]),
+    .not_for(&[CLASSIC])
+    .without_effect(ONE_NODE),
     key("consumer-timeout", is_count, "consumer timeout"),
     key("dead-letter-exchange", is_text, "dead letter exchange name").not_for(&[STREAM]),
     key(
@@ -101,42 +128,52 @@ pub(super) static KEYS: &[Key] = &[
         "ha-mode value",
     )
     .for_operators()
-    .not_for(&[QUORUM, STREAM]),
+    .not_for(&[QUORUM, STREAM])
+    .without_effect(NO_MIRRORS),
     key("ha-params", |_| true, "ha-params value")
         .for_operators()
-        .not_for(&[QUORUM, STREAM]),
+        .not_for(&[QUORUM, STREAM])
+        .without_effect(NO_MIRRORS),
     key(
         "ha-promote-on-failure",
         is_promotion,
         "ha-promote-on-failure value",
     )
-    .not_for(&[QUORUM, STREAM]),
+    .not_for(&[QUORUM, STREAM])
+    .without_effect(NO_MIRRORS),
     key(
         "ha-promote-on-shutdown",
         is_promotion,
         "ha-promote-on-shutdown value",
     )
-    .not_for(&[QUORUM, STREAM]),
+    .not_for(&[QUORUM, STREAM])
+    .without_effect(NO_MIRRORS),
     key(
         "ha-sync-batch-size",
         is_positive,
         "ha-sync-batch-size value",
-    ),
+    )
+    .without_effect(NO_MIRRORS),
     key(
         "ha-sync-mode",
         |value| is_one_of(value, &["manual", "automatic"]),
         "ha-sync-mode value",
     )
     .for_operators()
-    .not_for(&[QUORUM, STREAM]),
-    key("initial-cluster-size", is_count, "cluster size").not_for(&[CLASSIC, QUORUM]),
+    .not_for(&[QUORUM, STREAM])
+    .without_effect(NO_MIRRORS),
+    key("initial-cluster-size", is_count, "cluster size")
+        .not_for(&[CLASSIC, QUORUM])
+        .without_effect(NO_REPLICAS),
     key("max-age", is_age, "max age").not_for(&[CLASSIC, QUORUM]),
     key("max-in-memory-bytes", is_count, "maximum memory in bytes")
         .for_operators()
-        .not_for(&[CLASSIC, STREAM]),
+        .not_for(&[CLASSIC, STREAM])
+        .without_effect(ONE_LOG),
     key("max-in-memory-length", is_count, "maximum memory in bytes")
         .for_operators()
-        .not_for(&[CLASSIC, STREAM]),
+        .not_for(&[CLASSIC, STREAM])
+        .without_effect(ONE_LOG),
     key("max-length", is_count, "maximum length")
         .for_operators()
         .not_for(&[STREAM]),
@@ -165,24 +202,39 @@ pub(super) static KEYS: &[Key] = &[
             )
         },
         "queue leader locator value",
-    ),
+    )
+    .without_effect(ONE_NODE),
+    key(
+        "queue-master-locator",
+        |value| {
+            let old = ["min-masters", "random", "least-leaders"];
+            is_one_of(value, &old) || is_one_of(value, &["client-local", "balanced"])
+        },
+        "master locator",
+    )
+    .for_operators()
+    .not_for(&[QUORUM, STREAM])
+    .without_effect(ONE_NODE),
     key(
         "queue-mode",
         |value| is_one_of(value, &["default", "lazy"]),
         "queue-mode value",
     )
-    .not_for(&[QUORUM, STREAM]),
+    .not_for(&[QUORUM, STREAM])
+    .without_effect(ONE_LOG),
     key(
         "queue-version",
         |value| matches!(value.as_u64(), Some(1 | 2)),
         "queue-version value",
     )
-    .for_operators(),
+    .for_operators()
+    .without_effect(ONE_LOG),
     key(
         "stream-filter-size-bytes",
         |value| matches!(value.as_u64(), Some(16..=255)),
         "filter size. Valid range is 16-255",
-    ),
+    )
+    .without_effect("filters of streams are exact"),
     key(
         "stream-max-segment-size-bytes",
         |value| {
@@ -192,10 +244,12 @@ pub(super) static KEYS: &[Key] = &[
         },
         "segment size",
     )
-    .not_for(&[CLASSIC, QUORUM]),
+    .not_for(&[CLASSIC, QUORUM])
+    .without_effect(ONE_LOG),
     key("target-group-size", is_positive, "qq target count value")
         .for_operators()
-        .not_for(&[CLASSIC, STREAM]),
+        .not_for(&[CLASSIC, STREAM])
+        .without_effect(NO_REPLICAS),
     key(
         DEDUPLICATION,
         Value::is_boolean,
@@ -228,4 +282,27 @@ fn is_one_of(value: &Value, names: &[&str]) -> bool {
 
 fn is_promotion(value: &Value) -> bool {
     is_one_of(value, &["always", "when-synced"])
+}
+
+/// A warning for each reason for which some of these keys have no effect.
+pub(crate) fn warnings(definition: &Map<String, Value>) -> Vec<String> {
+    let mut by_reason = BTreeMap::<&str, Vec<&Key>>::new();
+    for key in KEYS.iter().filter(|key| definition.contains_key(key.name)) {
+        if let Some(reason) = key.without_effect {
+            by_reason.entry(reason).or_default().push(key);
+        }
+    }
+    let warning = |(reason, keys): (&str, Vec<&Key>)| {
+        let names: Vec<_> = keys.iter().map(|key| key.name).collect();
+        let mut text = format!("no effect of {}: {reason}", names.join(", "));
+        let is_excluded = |one: &QueueType| keys.iter().any(|key| key.not_for.contains(one));
+        let excluded = QueueType::ALL.into_iter().filter(is_excluded);
+        let excluded: Vec<_> = excluded.map(|one| one.name()).collect();
+        if !excluded.is_empty() {
+            let types = excluded.join(" or ");
+            text += &format!(" (as in RabbitMQ, such a policy applies to no {types} queue)");
+        }
+        text
+    };
+    by_reason.into_iter().map(warning).collect()
 }

@@ -101,6 +101,14 @@ const QUEUE_ARGUMENTS: &[(&str, ArgumentRule)] = &[
     ("x-delayed-retry-max", ArgumentRule::Any),
 ];
 
+/// The names of the arguments that queues have.
+pub fn queue_argument_names() -> impl Iterator<Item = &'static str> {
+    let checked = QUEUE_ARGUMENTS.iter().map(|(name, _)| *name);
+    checked
+        .chain([queue_type::QUEUE_TYPE])
+        .chain(deduplication::ARGUMENTS)
+}
+
 /// Checks the arguments of a new queue.
 pub(super) fn queue_options(
     name: &str,

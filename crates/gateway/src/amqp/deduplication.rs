@@ -19,6 +19,7 @@ const PERSISTENCE: &str = "x-cache-persistence";
 const HEADER: &str = "x-deduplication-header";
 /// The field that identifies a message, instead of a header.
 const PROPERTY: &str = "x-deduplication-property";
+pub(super) const ARGUMENTS: [&str; 6] = [DEDUPLICATION, SIZE, TTL, PERSISTENCE, HEADER, PROPERTY];
 
 /// What `x-message-deduplication` means in a policy for queues.
 pub fn queued_deduplication() -> Arc<DeduplicationSpec> {

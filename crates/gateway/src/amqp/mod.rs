@@ -91,7 +91,9 @@ use coordinator::AmqpCoordinator;
 use input::AmqpInput;
 pub(crate) use rendering::death_headers;
 
-pub use arguments::{dead_letter_strategy, delayed_returns, is_single_active};
+pub use arguments::{
+    dead_letter_strategy, delayed_returns, is_single_active, queue_argument_names,
+};
 pub use deduplication::queued_deduplication;
 pub use definition::{DefinedBinding, DefinedExchange, DefinedQueue};
 pub use exchange_kind::{name_of as exchange_type, type_names as exchange_type_names};

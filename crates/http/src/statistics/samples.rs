@@ -1,5 +1,7 @@
 //! The samples of a counter that a client asks for, as RabbitMQ has them.
 
+use std::cell::Cell;
+
 use api::rabbitmq::{RateDetails, RateSample};
 
 use super::rates::rounded;
@@ -8,6 +10,41 @@ use crate::request::ApiRequest;
 
 /// RabbitMQ's limit of samples in a reply.
 const SAMPLES_MAX: u64 = 500;
+
+/// Of all rows of a reply: about 40 MB.
+const REPLY_SAMPLES_MAX: usize = 1_000_000;
+
+/// The samples of queues, exchanges or virtual hosts that a request asks for.
+pub(crate) struct RequestedSamples<'r> {
+    request: &'r ApiRequest,
+    pub(super) lengths: Option<SampleRange>,
+    pub(super) rates: Option<SampleRange>,
+    /// Of [`REPLY_SAMPLES_MAX`].
+    left: Cell<usize>,
+}
+
+impl RequestedSamples<'_> {
+    pub fn of(request: &ApiRequest) -> Result<RequestedSamples<'_>, ApiError> {
+        Ok(RequestedSamples {
+            request,
+            lengths: SampleRange::of(request, "lengths")?,
+            rates: SampleRange::of(request, "msg_rates")?,
+            left: Cell::new(REPLY_SAMPLES_MAX),
+        })
+    }
+
+    /// Whether the reply has room for the samples of so many counters. If not, it says so.
+    pub(super) fn reserve(&self, counters: usize, range: SampleRange) -> bool {
+        let left = self.left.get().checked_sub(counters * range.count());
+        self.left.set(left.unwrap_or(0));
+        if left.is_none() {
+            self.request.warnings.add(format!(
+                "a reply has at most {REPLY_SAMPLES_MAX} samples, so the last rows have none; ask for a page"
+            ));
+        }
+        left.is_some()
+    }
+}
 
 /// Which samples a client wants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,8 +60,14 @@ impl SampleRange {
             let value = request.query(&format!("{kind}_{what}"));
             value.and_then(|value| value.parse::<i64>().ok())
         };
-        let (Some(age), Some(step)) = (number("age"), number("incr")) else {
-            return Ok(None);
+        let (age, step) = match (number("age"), number("incr")) {
+            (Some(age), Some(step)) => (age, step),
+            (None, None) => return Ok(None),
+            _ => {
+                let text = format!("no samples: {kind}_age and {kind}_incr must both be numbers");
+                request.warnings.add(text);
+                return Ok(None);
+            }
         };
         let seconds = |value| u64::try_from(value).ok().filter(|value| *value > 0);
         match (seconds(age), seconds(step)) {

@@ -52,6 +52,11 @@ fn rendered(output: &Output) -> Vec<String> {
     found
 }
 
+/// The output of a line, in the format of the recording.
+pub fn answer_of(dir: &Path, line: &str) -> Vec<String> {
+    rendered(&run(dir, &words(line)))
+}
+
 /// Exchanges for operators. Which of them a virtual host has depends on plugins.
 const OPERATOR_EXCHANGES: &str = "amq.rabbitmq.";
 

@@ -128,7 +128,7 @@ fn add_objects(
     document.bindings.extend(bindings);
 }
 
-fn queue(queue: &Queue, vhost: Option<&str>) -> ExportedQueue {
+pub(super) fn queue(queue: &Queue, vhost: Option<&str>) -> ExportedQueue {
     let spec = &queue.spec;
     ExportedQueue {
         vhost: vhost.map(str::to_owned),
@@ -146,7 +146,7 @@ fn is_exported(address: &Address) -> bool {
     !is_predeclared && !spec.reserved && spec.owner.is_none() && is_exchange(address)
 }
 
-fn exchange(address: &Address, vhost: Option<&str>) -> ExportedExchange {
+pub(super) fn exchange(address: &Address, vhost: Option<&str>) -> ExportedExchange {
     let spec = &address.spec;
     ExportedExchange {
         vhost: vhost.map(str::to_owned),

@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 use server::apply_changes::ApplyChanges;
 use server::mailbox::session::WORDS;
 
+use super::ignored;
 use super::plan::{self, Plan, PlanContext, PlannedObject};
 use crate::rabbitmq::users;
 
@@ -80,8 +81,12 @@ impl<'a> Definitions<'a> {
         target: &mut T,
     ) -> Result<ImportReport, T::Error> {
         let mut report = ImportReport::default();
-        for (category, plan_object) in plan::CATEGORIES {
-            let objects = self.categories.get(category).and_then(Value::as_array);
+        if let Some(reason) = ignored::of_document(self.categories) {
+            let difference = (DefinitionOutcome::Approximated, reason);
+            report.add("definitions", &Value::Null, Some(difference));
+        }
+        for category in &plan::CATEGORIES {
+            let objects = self.categories.get(category.name).and_then(Value::as_array);
             let objects = objects.map_or(&[][..], Vec::as_slice);
             for slice in objects.chunks(CHANGES_MAX) {
                 // Objects refer to those of earlier categories.
@@ -93,9 +98,9 @@ impl<'a> Definitions<'a> {
                 };
                 let planned = slice.iter().map(|object| PlannedObject {
                     object,
-                    plan: plan_object(&context, object),
+                    plan: category.plan(&context, object),
                 });
-                self.apply(category, planned.collect(), target, &mut report)?;
+                self.apply(category.name, planned.collect(), target, &mut report)?;
             }
         }
         Ok(report)
@@ -137,7 +142,8 @@ impl<'a> Definitions<'a> {
                 false => None,
             };
             let refused = refusal.map(|refusal| (DefinitionOutcome::Refused, refusal.text(&WORDS)));
-            let lost = lost.map(|reason| (DefinitionOutcome::Approximated, reason));
+            let lost =
+                (!lost.is_empty()).then(|| (DefinitionOutcome::Approximated, lost.join("; ")));
             report.add(category, object, refused.or(lost));
         }
         Ok(())

@@ -4,11 +4,14 @@
 //! - [`export`]: what this server contains. RocketMQ's topics and groups are no part of it.
 //! - [`import`]: creates what a document contains. Existing queues, exchanges and bindings stay as
 //!   they are; users, virtual hosts and policies are changed.
-//! - [`plan`]: the change for each object of a document.
+//! - [`plan`]: the change for each object of a document; [`declared`] has those for exchanges, queues
+//!   and bindings. [`ignored`]: the keys that they do not use.
 //! - [`preview`]: what an import would change.
 //! - [`load`]: imports the file of the configuration when the server starts.
 
+mod declared;
 pub mod export;
+mod ignored;
 pub mod import;
 pub mod load;
 mod plan;

@@ -4,38 +4,63 @@ use std::sync::Arc;
 
 use broker::id::NamespaceId;
 use broker::topology::{
-    BindingTargetName, NamespaceSpec, PermissionSpec, PolicyLayer, QueueType, TopicPermissionSpec,
-    Topology, TopologyChange, TopologyScope, UserOrigin, UserSpec, compile_pattern,
+    NamespaceSpec, PermissionSpec, PolicyLayer, QueueType, TopicPermissionSpec, Topology,
+    TopologyChange, TopologyScope, UserOrigin, UserSpec, compile_pattern,
 };
 use gateway::access::stored_topic_pattern;
-use gateway::amqp::{DefinedBinding, DefinedExchange, DefinedQueue};
-use gateway::predeclared::is_reserved_name;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use super::declared::{binding, exchange, queue};
+use super::ignored;
 use crate::rabbitmq::policy::PolicyDefinition;
 use crate::rabbitmq::users::{self, Tags, UserDefinition};
-use crate::rabbitmq::{arguments, limits, parameters};
+use crate::rabbitmq::{limits, parameters, policy_keys};
 
 type PlanObject = fn(&PlanContext<'_>, &Value) -> Result<Plan, String>;
 
-/// The categories of a document in the order in which RabbitMQ imports them.
-pub(super) const CATEGORIES: [(&str, PlanObject); 10] = [
-    ("users", user),
-    ("vhosts", vhost),
-    ("permissions", permission),
-    ("exchanges", exchange),
-    ("topic_permissions", topic_permission),
-    ("global_parameters", global_parameter),
-    ("policies", policy),
-    ("parameters", parameter),
-    ("queues", queue),
-    ("bindings", binding),
+/// A field of a document with its objects.
+pub(super) struct DefinedCategory {
+    pub name: &'static str,
+    plan: PlanObject,
+    /// Those that its objects can have, separated by blanks.
+    keys: &'static str,
+}
+
+const fn category(name: &'static str, plan: PlanObject, keys: &'static str) -> DefinedCategory {
+    DefinedCategory { name, plan, keys }
+}
+
+/// In the order in which RabbitMQ imports them.
+#[rustfmt::skip]
+pub(super) static CATEGORIES: [DefinedCategory; 10] = [
+    category("users", user, "name password password_hash hashing_algorithm tags limits"),
+    category("vhosts", vhost,
+        "name limits metadata tracing description tags default_queue_type protected_from_deletion"),
+    category("permissions", permission, "vhost user configure write read"),
+    category("exchanges", exchange, "vhost name type durable auto_delete internal arguments"),
+    category("topic_permissions", topic_permission, "vhost user exchange write read"),
+    category("global_parameters", global_parameter, "name value"),
+    category("policies", policy, "vhost name pattern apply-to definition priority"),
+    category("parameters", parameter, "vhost component name value"),
+    category("queues", queue, "vhost name type durable auto_delete arguments"),
+    category("bindings", binding, "vhost source destination destination_type routing_key arguments"),
 ];
 
 pub(super) fn is_category(name: &str) -> bool {
-    CATEGORIES.iter().any(|(category, _)| *category == name)
+    CATEGORIES.iter().any(|category| category.name == name)
+}
+
+impl DefinedCategory {
+    /// A refusal names unknown keys, too: they explain a field that is missing.
+    pub fn plan(&self, context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
+        let ignored = ignored::of_object(self.name, self.keys, object);
+        match (self.plan)(context, object) {
+            Ok(plan) => Ok(plan.losing(ignored)),
+            Err(reason) => Err([vec![reason], ignored].concat().join("; ")),
+        }
+    }
 }
 
 /// What a plan depends on.
@@ -57,29 +82,34 @@ pub(super) struct PlannedObject<'a> {
 pub(super) struct Plan {
     /// `None` if nothing is to be done.
     pub change: Option<(NamespaceId, TopologyChange)>,
-    /// The part of the definition that has no effect.
-    pub lost: Option<String>,
+    /// The parts of the definition that have no effect.
+    pub lost: Vec<String>,
 }
 
 impl Plan {
-    fn change(namespace: NamespaceId, change: TopologyChange) -> Plan {
+    pub fn change(namespace: NamespaceId, change: TopologyChange) -> Plan {
         Plan {
             change: Some((namespace, change)),
-            lost: None,
+            lost: Vec::new(),
         }
     }
 
-    fn lost(reason: impl Into<String>) -> Plan {
+    pub fn lost(reason: impl Into<String>) -> Plan {
         Plan {
             change: None,
-            lost: Some(reason.into()),
+            lost: vec![reason.into()],
         }
+    }
+
+    pub fn losing(mut self, reasons: impl IntoIterator<Item = String>) -> Plan {
+        self.lost.extend(reasons);
+        self
     }
 }
 
 impl<'a> PlanContext<'a> {
     /// The names of the virtual host of an object.
-    fn scope<'o>(
+    pub fn scope<'o>(
         &'o self,
         vhost: &'o Option<String>,
     ) -> Result<(TopologyScope<'a>, &'o str), String> {
@@ -92,7 +122,7 @@ impl<'a> PlanContext<'a> {
 }
 
 /// RabbitMQ 3 writes some tables without entries as empty lists.
-fn read<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
+pub(super) fn read<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
     let mut object = object.clone();
     for name in ["arguments", "definition", "limits", "metadata"] {
         if let Some(table) = object.get_mut(name)
@@ -102,15 +132,6 @@ fn read<T: DeserializeOwned>(object: &Value) -> Result<T, String> {
         }
     }
     T::deserialize(object).map_err(|error| error.to_string())
-}
-
-/// RabbitMQ exports some of its own objects, and skips them when it imports them.
-fn is_reserved(name: &str) -> Option<Plan> {
-    is_reserved_name(name).then(|| Plan::lost("the name belongs to the broker"))
-}
-
-fn yes() -> bool {
-    true
 }
 
 fn user(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
@@ -131,10 +152,8 @@ fn user(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
         }
         _ => None,
     };
-    Ok(Plan {
-        change: Some((NamespaceId::DEFAULT, TopologyChange::SetUser(spec))),
-        lost: lost.map(str::to_owned),
-    })
+    let plan = Plan::change(NamespaceId::DEFAULT, TopologyChange::SetUser(spec));
+    Ok(plan.losing(lost.map(str::to_owned)))
 }
 
 #[derive(Deserialize)]
@@ -187,8 +206,21 @@ fn vhost(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
                 .ok_or_else(|| format!("default_queue_type {name:?} is unknown"))?,
         };
     }
+    let mut lost = Vec::new();
+    // As in RabbitMQ, which exports these two in both places.
+    let outside = |key: &str| format!("no effect of {key}: it belongs into metadata");
+    let queue_type = old_metadata.default_queue_type;
+    if queue_type.is_some_and(|name| name != "undefined" && name != spec.queue_type.name()) {
+        lost.push(outside("default_queue_type"));
+    }
+    if old_metadata.protected_from_deletion == Some(!spec.protected) {
+        lost.push(outside("protected_from_deletion"));
+    }
+    if !matches!(object["tracing"], Value::Null | Value::Bool(_)) {
+        lost.push("no effect of tracing: it must be true or false".to_owned());
+    }
     let change = TopologyChange::SetNamespace(spec);
-    Ok(Plan::change(NamespaceId::DEFAULT, change))
+    Ok(Plan::change(NamespaceId::DEFAULT, change).losing(lost))
 }
 
 #[derive(Deserialize)]
@@ -242,111 +274,6 @@ fn checked(pattern: String) -> Result<Arc<str>, String> {
 }
 
 #[derive(Deserialize)]
-struct ExchangeDefinition {
-    vhost: Option<String>,
-    name: String,
-    #[serde(rename = "type")]
-    kind: String,
-    #[serde(default = "yes")]
-    durable: bool,
-    #[serde(default)]
-    auto_delete: bool,
-    #[serde(default)]
-    internal: bool,
-    #[serde(default)]
-    arguments: Map<String, Value>,
-}
-
-fn exchange(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
-    let definition: ExchangeDefinition = read(object)?;
-    if let Some(skipped) = is_reserved(&definition.name) {
-        return Ok(skipped);
-    }
-    let (scope, vhost) = context.scope(&definition.vhost)?;
-    if scope.address(&definition.name).is_some() {
-        return Ok(Plan::default());
-    }
-    let defined = DefinedExchange {
-        name: &definition.name,
-        kind: &definition.kind,
-        durable: definition.durable,
-        auto_delete: definition.auto_delete,
-        internal: definition.internal,
-        arguments: &arguments::to_table(&definition.arguments)?.to_bytes(),
-    };
-    Ok(Plan::change(scope.namespace(), defined.to_change(vhost)?))
-}
-
-#[derive(Deserialize)]
-struct QueueDefinition {
-    vhost: Option<String>,
-    name: String,
-    #[serde(default = "yes")]
-    durable: bool,
-    #[serde(default)]
-    auto_delete: bool,
-    #[serde(default)]
-    arguments: Map<String, Value>,
-}
-
-fn queue(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
-    let definition: QueueDefinition = read(object)?;
-    if let Some(skipped) = is_reserved(&definition.name) {
-        return Ok(skipped);
-    }
-    let (scope, vhost) = context.scope(&definition.vhost)?;
-    if scope.queue(&definition.name).is_some() {
-        return Ok(Plan::default());
-    }
-    let defined = DefinedQueue {
-        name: &definition.name,
-        durable: definition.durable,
-        auto_delete: definition.auto_delete,
-        arguments: &arguments::to_table(&definition.arguments)?.to_bytes(),
-    };
-    Ok(Plan::change(
-        scope.namespace(),
-        defined.to_change(scope, vhost)?,
-    ))
-}
-
-#[derive(Deserialize)]
-struct BindingDefinition {
-    vhost: Option<String>,
-    source: String,
-    destination: String,
-    destination_type: DestinationType,
-    #[serde(default)]
-    routing_key: String,
-    #[serde(default)]
-    arguments: Map<String, Value>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum DestinationType {
-    Queue,
-    Exchange,
-}
-
-fn binding(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
-    let definition: BindingDefinition = read(object)?;
-    let (scope, vhost) = context.scope(&definition.vhost)?;
-    let destination = definition.destination.into();
-    let defined = DefinedBinding {
-        source: &definition.source,
-        target: match definition.destination_type {
-            DestinationType::Queue => BindingTargetName::Queue(destination),
-            DestinationType::Exchange => BindingTargetName::Address(destination),
-        },
-        key: &definition.routing_key,
-        arguments: &arguments::to_table(&definition.arguments)?.to_bytes(),
-    };
-    let change = defined.to_change(scope, vhost)?;
-    Ok(Plan::change(scope.namespace(), change))
-}
-
-#[derive(Deserialize)]
 struct PlacedPolicy {
     vhost: Option<String>,
     #[serde(flatten)]
@@ -356,8 +283,19 @@ struct PlacedPolicy {
 fn policy(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
     let PlacedPolicy { vhost, policy } = read(object)?;
     let (scope, _) = context.scope(&vhost)?;
-    let change = TopologyChange::SetPolicy(policy.to_spec(PolicyLayer::User)?);
-    Ok(Plan::change(scope.namespace(), change))
+    plan_policy(scope, policy, PolicyLayer::User)
+}
+
+/// A misspelt key refuses the whole policy: `max-length` without its `overflow` would drop messages.
+fn plan_policy(
+    scope: TopologyScope<'_>,
+    mut policy: PolicyDefinition,
+    layer: PolicyLayer,
+) -> Result<Plan, String> {
+    let removed = policy.remove_keys_of_plugins();
+    let change = TopologyChange::SetPolicy(policy.to_spec(layer)?);
+    let plan = Plan::change(scope.namespace(), change).losing(removed);
+    Ok(plan.losing(policy_keys::warnings(&policy.definition)))
 }
 
 #[derive(Deserialize)]
@@ -377,13 +315,11 @@ fn parameter(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> 
     } = read(object)?;
     let (scope, vhost) = context.scope(&vhost)?;
     match &*component {
-        "operator_policy" => {
+        parameters::OPERATOR_POLICY_COMPONENT => {
             let fields = value.as_object_mut();
             let fields = fields.ok_or("the value of an operator policy must be an object")?;
             fields.insert("name".to_owned(), name.into());
-            let policy: PolicyDefinition = read(&value)?;
-            let change = TopologyChange::SetPolicy(policy.to_spec(PolicyLayer::Operator)?);
-            Ok(Plan::change(scope.namespace(), change))
+            plan_policy(scope, read(&value)?, PolicyLayer::Operator)
         }
         "vhost-limits" => {
             let known = context.topology.namespace(vhost);

@@ -263,3 +263,145 @@ fn an_empty_list_of_rabbitmq_3_is_an_empty_table() {
     let namespace = topology.namespace("old").unwrap().id;
     assert!(topology.scope(namespace).queue("q").is_some());
 }
+
+/// The outcome and the reason of each note.
+fn reasons(topology: &mut Topology, document: &Value) -> Vec<String> {
+    let notes = import(topology, document, Some("/")).notes.into_iter();
+    let lines = notes.map(|note| format!("{}: {}", note.outcome.name(), note.reason));
+    lines.collect()
+}
+
+/// The pointers to all objects in a document whose keys have a meaning.
+fn places(document: &Value) -> Vec<String> {
+    let mut places = vec![String::new()];
+    for (category, objects) in document.as_object().unwrap() {
+        for (at, object) in objects.as_array().into_iter().flatten().enumerate() {
+            let inner = ["", "/metadata", "/limits", "/definition", "/value"].into_iter();
+            let inner = inner.filter(|inner| object.pointer(inner).is_some_and(Value::is_object));
+            let inner =
+                inner.filter(|inner| (&**category, *inner) != ("global_parameters", "/value"));
+            places.extend(inner.map(|inner| format!("/{category}/{at}{inner}")));
+        }
+    }
+    places
+}
+
+#[test]
+fn an_unknown_key_is_reported_at_every_level() {
+    let document = include_str!("../../../../../fuzz/corpus/definitions/every-category");
+    let document: Value = serde_json::from_str(document).unwrap();
+    let places = places(&document);
+    assert!(places.len() > 15, "{places:?}");
+    for place in places {
+        let mut changed = document.clone();
+        changed.pointer_mut(&place).unwrap()["colour"] = 1.into();
+        let reasons = reasons(&mut started(), &changed).concat();
+        assert!(reasons.contains("\"colour\""), "{place}: {reasons}");
+    }
+    let of_rabbitmq = reasons(&mut started(), &exported());
+    assert_eq!(
+        of_rabbitmq,
+        ["approximated: the name belongs to the broker"]
+    );
+}
+
+#[test]
+fn what_has_no_effect_is_not_as_defined() {
+    let queue = |fields: Value| {
+        let mut queue = json!({"name": "q"});
+        let fields = fields.as_object().unwrap().clone();
+        queue.as_object_mut().unwrap().extend(fields);
+        json!({ "queues": [queue] })
+    };
+    for (document, expected) in [
+        (
+            json!({"policy": []}),
+            r#"unknown key "policy" (did you mean "policies"?) is ignored"#,
+        ),
+        (
+            queue(json!({"args": {}})),
+            r#"unknown key "args" (did you mean "arguments"?) is ignored"#,
+        ),
+        (
+            queue(json!({"arguments": {"message-ttl": 1, "owner": "shop"}})),
+            r#"no effect of argument "message-ttl": did you mean "x-message-ttl"?"#,
+        ),
+        (
+            queue(json!({"arguments": {"x-ha-policy": "all"}})),
+            r#"no effect of argument "x-ha-policy": there are no mirrors, and every queue has one copy"#,
+        ),
+        (
+            queue(json!({"type": "quorum"})),
+            "no effect of type: the argument x-queue-type decides, so this is a classic queue",
+        ),
+        (
+            json!({"exchanges": [{"name": "x", "type": "topic", "arguments": {"x-alternate-exchange": "y"}}]}),
+            r#"no effect of argument "x-alternate-exchange": did you mean "alternate-exchange"?"#,
+        ),
+        (
+            json!({"vhosts": [{"name": "v", "default_queue_type": "quorum"}]}),
+            "no effect of default_queue_type: it belongs into metadata",
+        ),
+        (
+            json!({"vhosts": [{"name": "v", "tracing": "true"}]}),
+            "no effect of tracing: it must be true or false",
+        ),
+    ] {
+        let found = reasons(&mut started(), &document);
+        assert_eq!(found, [format!("approximated: {expected}")]);
+    }
+    let found = reasons(&mut started(), &json!({"queues": [{"Name": "q"}]}));
+    let hint = r#"unknown key "Name" (did you mean "name"?) is ignored"#;
+    assert_eq!(found, [format!("refused: missing field `name`; {hint}")]);
+}
+
+#[test]
+fn an_object_that_exists_otherwise_is_not_as_defined() {
+    let mut topology = started();
+    let mut document = json!({
+        "exchanges": [{"name": "x", "type": "topic"}],
+        "queues": [{"name": "q", "arguments": {"x-max-length": 1, "void": null}}],
+    });
+    for _ in 0..2 {
+        assert_eq!(reasons(&mut topology, &document), [""; 0]);
+    }
+    document["exchanges"][0]["type"] = "fanout".into();
+    document["queues"][0]["arguments"]["x-message-ttl"] = 5.into();
+    let stays = "approximated: it exists and stays as it is, with other values of";
+    let expected = [format!("{stays} type"), format!("{stays} arguments")];
+    assert_eq!(reasons(&mut topology, &document), expected);
+}
+
+#[test]
+fn a_key_without_effect_does_not_lose_its_policy() {
+    for (key, value, reason) in [
+        (
+            "ha-mode",
+            "all",
+            "no effect of ha-mode: there are no mirrors",
+        ),
+        (
+            "queue-master-locator",
+            "min-masters",
+            "no effect of queue-master-locator: there is one node",
+        ),
+        (
+            "federation-upstream-set",
+            "all",
+            "kept without federation-upstream-set",
+        ),
+    ] {
+        let mut topology = started();
+        let document = json!({
+            "policies": [{"name": "p", "pattern": "", "definition": {key: value, "message-ttl": 7}}],
+            "queues": [{"name": "q"}],
+        });
+        let found = reasons(&mut topology, &document).concat();
+        assert!(
+            found.starts_with(&format!("approximated: {reason}")),
+            "{found}"
+        );
+        let queue = topology.scope(NamespaceId::DEFAULT).queue("q").unwrap();
+        assert_eq!(queue.spec.effective_options().message_ttl_ms, Some(7));
+    }
+}

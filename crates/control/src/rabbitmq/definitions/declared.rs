@@ -1,0 +1,168 @@
+//! The change that creates an exchange, a queue or a binding of a document.
+
+use broker::topology::{BindingTargetName, QueueType, TopologyChange};
+use gateway::amqp::{DefinedBinding, DefinedExchange, DefinedQueue};
+use gateway::predeclared::is_reserved_name;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::export;
+use super::plan::{Plan, PlanContext, read};
+use crate::rabbitmq::arguments;
+
+const QUEUE_TYPE: &str = "x-queue-type";
+
+/// RabbitMQ exports some of its own objects, and skips them when it imports them.
+fn is_reserved(name: &str) -> Option<Plan> {
+    is_reserved_name(name).then(|| Plan::lost("the name belongs to the broker"))
+}
+
+fn yes() -> bool {
+    true
+}
+
+/// For a queue or exchange that exists. `fields` says whether each is as defined.
+fn existing(fields: &[(&str, bool)]) -> Plan {
+    let different = fields.iter().filter(|(_, is_same)| !is_same);
+    let names: Vec<_> = different.map(|(name, _)| *name).collect();
+    match names.is_empty() {
+        true => Plan::default(),
+        false => Plan::lost(format!(
+            "it exists and stays as it is, with other values of {}",
+            names.join(", ")
+        )),
+    }
+}
+
+#[derive(Deserialize)]
+struct ExchangeDefinition {
+    vhost: Option<String>,
+    name: String,
+    #[serde(rename = "type")]
+    kind: String,
+    #[serde(default = "yes")]
+    durable: bool,
+    #[serde(default)]
+    auto_delete: bool,
+    #[serde(default)]
+    internal: bool,
+    #[serde(default)]
+    arguments: Map<String, Value>,
+}
+
+pub(super) fn exchange(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
+    let definition: ExchangeDefinition = read(object)?;
+    if let Some(skipped) = is_reserved(&definition.name) {
+        return Ok(skipped);
+    }
+    let (scope, vhost) = context.scope(&definition.vhost)?;
+    if let Some(known) = scope.address(&definition.name) {
+        let known = export::exchange(known, None);
+        return Ok(existing(&[
+            ("type", known.r#type == definition.kind),
+            ("durable", known.durable == definition.durable),
+            ("auto_delete", known.auto_delete == definition.auto_delete),
+            ("internal", known.internal == definition.internal),
+            ("arguments", known.arguments == definition.arguments),
+        ]));
+    }
+    let defined = DefinedExchange {
+        name: &definition.name,
+        kind: &definition.kind,
+        durable: definition.durable,
+        auto_delete: definition.auto_delete,
+        internal: definition.internal,
+        arguments: &arguments::to_table(&definition.arguments)?.to_bytes(),
+    };
+    Ok(Plan::change(scope.namespace(), defined.to_change(vhost)?))
+}
+
+#[derive(Deserialize)]
+struct QueueDefinition {
+    vhost: Option<String>,
+    name: String,
+    /// Exports have it, but only the argument decides, as in RabbitMQ.
+    #[serde(rename = "type", default)]
+    kind: Value,
+    #[serde(default = "yes")]
+    durable: bool,
+    #[serde(default)]
+    auto_delete: bool,
+    #[serde(default)]
+    arguments: Map<String, Value>,
+}
+
+pub(super) fn queue(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
+    let definition: QueueDefinition = read(object)?;
+    if let Some(skipped) = is_reserved(&definition.name) {
+        return Ok(skipped);
+    }
+    let (scope, vhost) = context.scope(&definition.vhost)?;
+    let has_type = |name: &str| {
+        let kind = definition.kind.as_str().and_then(QueueType::from_name);
+        kind.is_none_or(|kind| kind.name() == name)
+    };
+    if let Some(known) = scope.queue(&definition.name) {
+        let mut known = export::queue(known, None);
+        if !definition.arguments.contains_key(QUEUE_TYPE) {
+            known.arguments.remove(QUEUE_TYPE);
+        }
+        return Ok(existing(&[
+            ("type", has_type(known.r#type)),
+            ("durable", known.durable == definition.durable),
+            ("auto_delete", known.auto_delete == definition.auto_delete),
+            ("arguments", known.arguments == definition.arguments),
+        ]));
+    }
+    let defined = DefinedQueue {
+        name: &definition.name,
+        durable: definition.durable,
+        auto_delete: definition.auto_delete,
+        arguments: &arguments::to_table(&definition.arguments)?.to_bytes(),
+    };
+    let change = defined.to_change(scope, vhost)?;
+    let lost = match &change {
+        TopologyChange::DeclareQueue(spec) if !has_type(spec.queue_type.name()) => Some(format!(
+            "no effect of type: the argument {QUEUE_TYPE} decides, so this is a {} queue",
+            spec.queue_type.name()
+        )),
+        _ => None,
+    };
+    Ok(Plan::change(scope.namespace(), change).losing(lost))
+}
+
+#[derive(Deserialize)]
+struct BindingDefinition {
+    vhost: Option<String>,
+    source: String,
+    destination: String,
+    destination_type: DestinationType,
+    #[serde(default)]
+    routing_key: String,
+    #[serde(default)]
+    arguments: Map<String, Value>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum DestinationType {
+    Queue,
+    Exchange,
+}
+
+pub(super) fn binding(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
+    let definition: BindingDefinition = read(object)?;
+    let (scope, vhost) = context.scope(&definition.vhost)?;
+    let destination = definition.destination.into();
+    let defined = DefinedBinding {
+        source: &definition.source,
+        target: match definition.destination_type {
+            DestinationType::Queue => BindingTargetName::Queue(destination),
+            DestinationType::Exchange => BindingTargetName::Address(destination),
+        },
+        key: &definition.routing_key,
+        arguments: &arguments::to_table(&definition.arguments)?.to_bytes(),
+    };
+    let change = defined.to_change(scope, vhost)?;
+    Ok(Plan::change(scope.namespace(), change))
+}

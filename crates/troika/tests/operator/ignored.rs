@@ -1,0 +1,185 @@
+//! What has no effect is reported, whichever way it comes in.
+
+use std::fs;
+
+use serde_json::json;
+
+use crate::http::{self, GUEST, Reply, call};
+use crate::rabbitmqctl::answer_of;
+
+const MISSPELT: &str = r#"{
+    "queues": [{"vhost": "/", "name": "orders", "args": {"x-message-ttl": 60000}}],
+    "bindings": [{"vhost": "/", "source": "amq.topic", "destination": "orders", "destination_type": "queue",
+                  "routingKey": "order.#"}],
+    "policies": [{"vhost": "/", "name": "ha", "pattern": "^orders",
+                  "definition": {"ha-mode": "all", "queue-master-locator": "min-masters", "message-ttl": 60000}}],
+    "permission": []
+}"#;
+const NO_MIRRORS: &str = "no effect of ha-mode: there are no mirrors, and every queue has one copy";
+
+fn warnings(reply: &Reply) -> Vec<&str> {
+    let lines = reply.head.lines();
+    let values = lines.filter_map(|line| line.strip_prefix("warning: 299 - "));
+    values.map(|value| value.trim_matches('"')).collect()
+}
+
+#[test]
+fn each_import_names_misspelt_keys_and_missing_mirrors() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    fs::write(dir.join("definitions.json"), MISSPELT).unwrap();
+    let config = "[definitions]\nfile = \"definitions.json\"\n";
+    fs::write(dir.join("troika.toml"), config).unwrap();
+    let (server, api) = http::start(dir);
+    let at_start = server.log();
+    let posted = call(api, GUEST, "POST", "/definitions", MISSPELT);
+    assert_eq!(posted.status, 200);
+    let commands = [
+        "definitions import definitions.json",
+        "definitions import --dry-run definitions.json",
+        "rabbitmqctl -q import_definitions definitions.json",
+    ];
+    let commands = commands.map(|line| answer_of(dir, line).join("\n"));
+    for report in [at_start, posted.body].iter().chain(&commands) {
+        let report = report.replace('\\', "");
+        for named in ["\"args\"", "\"routingKey\"", "\"permission\"", NO_MIRRORS] {
+            assert!(report.contains(named), "{named} is not in {report}");
+        }
+        assert!(!report.contains("\nexit "), "{report}");
+    }
+    let queue = call(api, GUEST, "GET", "/queues/%2F/orders", "").json();
+    assert_eq!(queue["effective_policy_definition"]["message-ttl"], 60000);
+}
+
+#[test]
+fn each_way_to_set_a_policy_says_that_there_are_no_mirrors() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (server, api) = http::start(dir);
+    for command in [
+        "policy set",
+        "policy set --dry-run",
+        "rabbitmqctl -q set_policy",
+    ] {
+        let lines = answer_of(dir, &format!(r#"{command} ha ^a '{{"ha-mode":"all"}}'"#));
+        let last = lines.last().unwrap();
+        assert!(
+            last.starts_with('!') && last.contains(NO_MIRRORS),
+            "{lines:?}"
+        );
+    }
+    let policy = r#"{"name": "b", "pattern": "^b", "definition": {"ha-mode": "all"}}"#;
+    let put = call(api, GUEST, "PUT", "/policies/%2F/b", policy);
+    assert_eq!(put.status, 201);
+    assert!(
+        warnings(&put).concat().starts_with(NO_MIRRORS),
+        "{}",
+        put.head
+    );
+    let preview = call(api, GUEST, "POST", "/troika/policies/%2F/preview", policy).json();
+    assert_eq!(preview["warnings"], json!(warnings(&put)));
+    server.says(NO_MIRRORS);
+}
+
+#[test]
+fn a_reply_names_the_fields_and_parameters_that_are_ignored() {
+    let dir = tempfile::tempdir().unwrap();
+    let (server, api) = http::start(dir.path());
+    let message = r#"{"routing_key": "q", "payload": "", "payload_encoding": "string",
+        "properties": {"deliveryMode": 2}}"#;
+    #[rustfmt::skip]
+    let requests = [
+        ("PUT /queues/%2F/q", r#"{"durable": true, "args": {}}"#, "'args' (did you mean 'arguments'?)"),
+        ("PUT /exchanges/%2F/x", r#"{"kind": "topic"}"#, "'kind'"),
+        ("POST /bindings/%2F/e/x/q/q", r#"{"routingKey": "k"}"#, "'routingKey'"),
+        ("PUT /vhosts/v", r#"{"defaultQueueType": "quorum"}"#, "'defaultQueueType'"),
+        ("PUT /users/u", r#"{"tags": "", "pasword": "x"}"#, "'pasword'"),
+        ("PUT /policies/%2F/p", r#"{"pattern": "a", "definition": {"expires": 1}, "apply_to": "queues"}"#,
+            "'apply_to'"),
+        ("POST /exchanges/%2F/amq.default/publish", message, "'deliveryMode'"),
+        ("GET /queues?name=other", "", "parameter 'name' is ignored"),
+        ("GET /queues?sort_reverse=yes", "", "it must be true or false"),
+        ("GET /queues?lengths_age=60", "", "lengths_age and lengths_incr must both be numbers"),
+    ];
+    for (request, body, named) in requests {
+        let (method, path) = request.split_once(' ').unwrap();
+        let reply = call(api, GUEST, method, path, body);
+        let found = warnings(&reply);
+        assert!(reply.status < 300, "{request}: {}", reply.body);
+        assert!(
+            found.len() == 1 && found[0].contains(named),
+            "{request}: {found:?}"
+        );
+    }
+    server.says("routingKey");
+    let usual =
+        r#"{"name": "q", "vhost": "/", "durable": true, "arguments": [], "exclusive": null}"#;
+    for (method, path, body) in [
+        ("PUT", "/queues/%2F/q", usual),
+        (
+            "GET",
+            "/queues?page=1&page_size=9&name=q&use_regex=false&sort=name&columns=name",
+            "",
+        ),
+    ] {
+        let reply = call(api, GUEST, method, path, body);
+        assert!(
+            reply.status < 300 && warnings(&reply).is_empty(),
+            "{}",
+            reply.head
+        );
+    }
+}
+
+#[test]
+fn a_value_of_the_wrong_type_is_not_taken_for_an_empty_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = http::start(dir.path());
+    let status = |method, path, body: &str| call(api, GUEST, method, path, body).status;
+    let publish = "/exchanges/%2F/amq.default/publish";
+    let message = |key, properties| {
+        let message = json!({
+            "routing_key": key, "properties": properties, "payload": "", "payload_encoding": "string",
+        });
+        message.to_string()
+    };
+    assert_eq!(status("PUT", "/queues/%2F/q", r#"{"durable": true}"#), 201);
+    assert_eq!(
+        status("POST", publish, &message(json!("q"), json!([]))),
+        200
+    );
+    for (method, path, body) in [
+        (
+            "PUT",
+            "/queues/%2F/other",
+            r#"{"durable": true, "arguments": "{\"x-max-length\": 1}"}"#,
+        ),
+        ("PUT", "/exchanges/%2F/x", r#"{"type": ["topic"]}"#),
+        (
+            "POST",
+            "/bindings/%2F/e/amq.direct/q/q",
+            r#"{"routing_key": 7}"#,
+        ),
+        ("PUT", "/vhosts/v", r#"{"tracing": "on"}"#),
+        ("PUT", "/users/u", r#"{"tags": "", "password": true}"#),
+        (
+            "PUT",
+            "/users/u",
+            r#"{"tags": "", "limits": {"connections": 1}}"#,
+        ),
+        ("POST", publish, &message(json!(7), json!({}))),
+        (
+            "POST",
+            publish,
+            &message(json!("q"), json!({"headers": "a=1"})),
+        ),
+        // The queue has a message.
+        ("DELETE", "/queues/%2F/q?if-empty=True", ""),
+        ("DELETE", "/queues/%2F/q?if_empty=true", ""),
+        ("DELETE", "/queues/%2F/q?if-empty=please", ""),
+    ] {
+        assert_eq!(status(method, path, body), 400, "{method} {path} {body}");
+    }
+    assert_eq!(status("GET", "/users/u", ""), 404);
+    assert_eq!(status("DELETE", "/queues/%2F/q?if-empty=false", ""), 204);
+}
