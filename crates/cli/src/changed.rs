@@ -1,14 +1,20 @@
 //! What a change did, for scripts: `--json` prints the object as lists show it afterwards, with the
 //! numbers that the change returned.
 
-use api::answer::BindingRow;
+use api::answer::{
+    BindingRow, BindingTargetKind, ConnectionRow, ExchangeRow, GroupRow, QueueRow, TopicRow,
+    UserRow, VhostRow,
+};
 use api::field;
+use api::json::to_json;
 use api::object_request::{BindingChange, GroupReset, NewExchange, TopicDeclaration};
+use api::question::ListedRow;
+use api::rabbitmq::{RabbitParameter, RabbitPermission, RabbitPolicy, RabbitTopicPermission};
 use api::request::{
     ChangeRequest, ControlRequest, ListRequest, ListedObjects, PermissionChange,
     TopicPermissionChange, UserChange, VhostChange,
 };
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::ServerOptions;
 use crate::failure::CommandFailure;
@@ -23,22 +29,51 @@ pub(super) struct ChangedObject {
     identity: Map<String, Value>,
 }
 
+/// The object whose row has the type `$row`. Each variable has the name of its field; the first one
+/// filters the list.
+macro_rules! changed {
+    ($list:expr => $row:ty: $first:ident $(, $field:ident)*) => {
+        ChangedObject {
+            list: $list,
+            name: String::clone($first),
+            identity: Map::from_iter([
+                (field!($row, $first).to_owned(), to_json($first)),
+                $((field!($row, $field).to_owned(), to_json($field)),)*
+            ]),
+        }
+    };
+}
+
+/// The same for an object that exists after the change.
+macro_rules! kept {
+    ($row:ty: $($field:ident),+) => {
+        changed!(Some(<$row as ListedRow>::OBJECTS) => $row: $($field),+)
+    };
+}
+
+/// Rows that have a virtual host have it in this field.
+const VHOST: &str = field!(RabbitPolicy, vhost);
+
 impl ChangedObject {
     /// `None` if the change concerns more than one object, or the whole server.
     pub fn of(change: &ChangeRequest) -> Option<ChangedObject> {
-        use ListedObjects as List;
-        let named = |list, vhost: &str, name: &str| {
-            object(list, name, json!({ "vhost": vhost, "name": name }))
-        };
-        let global = |list, name: &str| object(list, name, json!({ "name": name }));
         Some(match change {
             ChangeRequest::DeclareQueue { vhost, name, .. }
-            | ChangeRequest::PurgeQueue { vhost, name } => named(Some(List::Queues), vhost, name),
+            | ChangeRequest::PurgeQueue { vhost, name } => kept!(QueueRow: name).in_vhost(vhost),
+            ChangeRequest::DeleteQueue { vhost, name, .. } => {
+                changed!(None => QueueRow: name).in_vhost(vhost)
+            }
             ChangeRequest::DeclareTopic(TopicDeclaration { vhost, name, .. }) => {
-                named(Some(List::Topics), vhost, name)
+                kept!(TopicRow: name, vhost)
+            }
+            ChangeRequest::DeleteTopic { vhost, name, .. } => {
+                changed!(None => TopicRow: name, vhost)
             }
             ChangeRequest::DeclareExchange(NewExchange { vhost, name, .. }) => {
-                named(Some(List::Exchanges), vhost, name)
+                kept!(ExchangeRow: name).in_vhost(vhost)
+            }
+            ChangeRequest::DeleteExchange { vhost, name, .. } => {
+                changed!(None => ExchangeRow: name).in_vhost(vhost)
             }
             ChangeRequest::SetPolicy {
                 vhost,
@@ -46,54 +81,51 @@ impl ChangedObject {
                 policy,
             } => {
                 let list = match operator {
-                    true => List::OperatorPolicies,
-                    false => List::Policies,
+                    true => ListedObjects::OperatorPolicies,
+                    false => ListedObjects::Policies,
                 };
-                named(Some(list), vhost, &policy.name)
+                let name = &policy.name;
+                changed!(Some(list) => RabbitPolicy: name, vhost)
+            }
+            ChangeRequest::DeletePolicy { vhost, name, .. } => {
+                changed!(None => RabbitPolicy: name, vhost)
             }
             ChangeRequest::DeclareGroup { vhost, name, .. }
             | ChangeRequest::ResetGroup(GroupReset {
                 vhost, group: name, ..
-            }) => named(Some(List::Groups), vhost, name),
-            ChangeRequest::DeleteQueue { vhost, name, .. }
-            | ChangeRequest::DeleteTopic { vhost, name, .. }
-            | ChangeRequest::DeleteGroup { vhost, name, .. }
-            | ChangeRequest::DeleteExchange { vhost, name, .. }
-            | ChangeRequest::DeletePolicy { vhost, name, .. } => named(None, vhost, name),
-            ChangeRequest::SetVhost(VhostChange { name, .. }) => global(Some(List::Vhosts), name),
+            }) => kept!(GroupRow: name, vhost),
+            ChangeRequest::DeleteGroup { vhost, name, .. } => {
+                changed!(None => GroupRow: name, vhost)
+            }
+            ChangeRequest::SetVhost(VhostChange { name, .. }) => kept!(VhostRow: name),
+            ChangeRequest::DeleteVhost { name } => changed!(None => VhostRow: name),
             ChangeRequest::AddUser(UserChange { name, .. })
-            | ChangeRequest::ChangeUser(UserChange { name, .. }) => global(Some(List::Users), name),
-            ChangeRequest::SetParameter { name, .. } => global(Some(List::Parameters), name),
-            ChangeRequest::DeleteVhost { name }
-            | ChangeRequest::DeleteUser { name }
-            | ChangeRequest::DeleteParameter { name } => global(None, name),
-            ChangeRequest::Bind(binding) => of_binding(Some(List::Bindings), binding),
+            | ChangeRequest::ChangeUser(UserChange { name, .. }) => kept!(UserRow: name),
+            ChangeRequest::DeleteUser { name } => changed!(None => UserRow: name),
+            ChangeRequest::SetParameter { name, .. } => kept!(RabbitParameter: name),
+            ChangeRequest::DeleteParameter { name } => {
+                changed!(None => RabbitParameter: name)
+            }
+            ChangeRequest::Bind(binding) => of_binding(Some(BindingRow::OBJECTS), binding),
             ChangeRequest::Unbind(binding) => of_binding(None, binding),
             ChangeRequest::SetPermission(PermissionChange { vhost, user, .. }) => {
-                let identity = json!({ "vhost": vhost, "user": user });
-                object(Some(List::Permissions), user, identity)
+                kept!(RabbitPermission: user, vhost)
             }
             ChangeRequest::DeletePermission { vhost, user } => {
-                object(None, user, json!({ "vhost": vhost, "user": user }))
+                changed!(None => RabbitPermission: user, vhost)
             }
             ChangeRequest::SetTopicPermission(TopicPermissionChange {
                 vhost,
                 user,
                 exchange,
                 ..
-            }) => {
-                let identity = json!({ "vhost": vhost, "user": user, "exchange": exchange });
-                object(Some(List::TopicPermissions), user, identity)
-            }
+            }) => kept!(RabbitTopicPermission: user, vhost, exchange),
             ChangeRequest::DeleteTopicPermission {
                 vhost,
                 user,
                 exchange,
-            } => {
-                let identity = json!({ "vhost": vhost, "user": user, "exchange": exchange });
-                object(None, user, identity)
-            }
-            ChangeRequest::CloseConnection { id, .. } => object(None, id, json!({ "id": id })),
+            } => changed!(None => RabbitTopicPermission: user, vhost, exchange),
+            ChangeRequest::CloseConnection { id, .. } => changed!(None => ConnectionRow: id),
             ChangeRequest::SetVhostLimits { .. }
             | ChangeRequest::ChangeVhostLimits { .. }
             | ChangeRequest::SetUserLimits { .. }
@@ -109,6 +141,12 @@ impl ChangedObject {
             | ChangeRequest::SetLogLevel { .. }
             | ChangeRequest::Trace { .. } => return None,
         })
+    }
+
+    /// For a row that does not repeat its virtual host.
+    fn in_vhost(mut self, vhost: &str) -> ChangedObject {
+        self.identity.insert(VHOST.to_owned(), vhost.into());
+        self
     }
 
     /// The object after the change, with the `result` of the change.
@@ -128,7 +166,7 @@ impl ChangedObject {
         server: &ServerOptions,
         list: ListedObjects,
     ) -> Result<Map<String, Value>, CommandFailure> {
-        let vhost = self.identity.get("vhost").and_then(Value::as_str);
+        let vhost = self.identity.get(VHOST).and_then(Value::as_str);
         let (rows, _) = server.call(&ControlRequest::List(ListRequest {
             vhost: vhost.map(str::to_owned),
             name: Some(self.name.clone()),
@@ -147,24 +185,11 @@ impl ChangedObject {
     }
 }
 
-fn object(list: Option<ListedObjects>, name: &str, identity: Value) -> ChangedObject {
-    let Value::Object(identity) = identity else {
-        unreachable!("an identity has fields");
-    };
-    ChangedObject {
-        list,
-        name: name.to_owned(),
-        identity,
-    }
-}
-
 fn of_binding(list: Option<ListedObjects>, binding: &BindingChange) -> ChangedObject {
-    let identity = json!({
-        "vhost": binding.vhost,
-        field!(BindingRow, source): binding.source,
-        field!(BindingRow, target): binding.target,
-        field!(BindingRow, target_type): if binding.to_exchange { "exchange" } else { "queue" },
-        field!(BindingRow, key): binding.key,
-    });
-    object(list, &binding.target, identity)
+    let (source, target, key) = (&binding.source, &binding.target, &binding.key);
+    let target_type = &match binding.to_exchange {
+        true => BindingTargetKind::Exchange,
+        false => BindingTargetKind::Queue,
+    };
+    changed!(list => BindingRow: target, source, target_type, key).in_vhost(&binding.vhost)
 }
