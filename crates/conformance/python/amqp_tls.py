@@ -4,6 +4,7 @@ import base64
 import json
 import socket
 import ssl
+import subprocess
 import time
 import urllib.request
 
@@ -121,4 +122,43 @@ def received(connection):
         return b""
 
 
-run(passwords, certificates, wrong_certificates, http_api, wrong_ports, half_handshakes)
+def issue_version_1(s, name, common_name, authority="ca"):
+    """Replaces a certificate as the usual guides do it: with OpenSSL, and without extensions."""
+    def openssl(words, given=None):
+        done = subprocess.run(["openssl", *words.split()], input=given, capture_output=True, cwd=s.args["tls"])
+        s.equal(0, done.returncode, f"openssl {words}: {done.stderr!r}")
+        return done.stdout
+
+    new = f"req -new -newkey rsa:2048 -nodes -keyout {name}-key.pem -subj /CN={common_name}"
+    signed = f"-CA {authority}.pem -CAkey {authority}-key.pem -out {name}.pem"
+    openssl(f"x509 -req -set_serial 1 {signed}", openssl(new))
+    if b"Version: 1" not in openssl(f"x509 -noout -text -in {name}.pem"):
+        # OpenSSL 3.2 and later must be asked for it.
+        openssl(f"{new} -config /dev/null -x509v1 {signed}")
+    s.check(b"Version: 1" in openssl(f"x509 -noout -text -in {name}.pem"), f"{name} has version 1")
+
+
+def version_1(s):
+    """Server and client have certificates of X.509 version 1."""
+    issue_version_1(s, "server", "localhost")
+    issue_version_1(s, "old", "ann")
+    issue_version_1(s, "strangers/old", "ann", authority="strangers/ca")
+    s.kill_server()
+    for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
+        def log_in(client, version=version):
+            tls = context(s, client)
+            tls.minimum_version = tls.maximum_version = version
+            # Python 3.13 asks for extensions by default.
+            tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+            return connect(s, tls, pika.credentials.ExternalCredentials())
+
+        exchange(s, log_in("old"), "CN=ann")
+        try:
+            log_in("strangers/old")
+        except (pika.exceptions.AMQPError, OSError) as refused:
+            s.ok(f"version 1 of another authority, {version.name}: {refused!r}")
+            continue
+        raise AssertionError("a certificate of version 1 of another authority was accepted")
+
+
+run(passwords, certificates, wrong_certificates, http_api, wrong_ports, half_handshakes, version_1)

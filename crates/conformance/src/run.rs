@@ -339,9 +339,13 @@ fn program(run: &str, server: &mut ServerUnderTest, dir: &Path, case: &Case) -> 
         | ServerSetup::IgnoresSyncs => None,
     };
     let mut shared = Vec::from_iter(rabbitmqctl);
-    if case.needs.contains(&ScenarioNeed::Prometheus) {
-        let files = ScenarioNeed::Prometheus.installed()?;
-        shared.push(format!("prometheus={}", files.display()));
+    for (name, need) in [
+        ("prometheus", ScenarioNeed::Prometheus),
+        ("ansible", ScenarioNeed::Ansible),
+    ] {
+        if case.needs.contains(&need) {
+            shared.push(format!("{name}={}", need.installed()?.display()));
+        }
     }
     let mut running: Vec<RunningProgram> = Vec::new();
     for (index, part) in programs.iter().enumerate() {

@@ -160,16 +160,25 @@ impl ServerUnderTest {
         let ServerUnderTest::Troika(troika) = self else {
             return Err("only a single Troika server has a rabbitmqctl".into());
         };
-        let path = troika.dir.join("rabbitmqctl");
-        let text = format!(
-            "#!/bin/sh\nexec '{}' rabbitmqctl --data-dir '{}' \"$@\"\n",
-            troika.binary.display(),
-            troika.dir.join("data").display()
-        );
-        fs::write(&path, text)
-            .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o755)))
-            .map_err(|error| format!("{}: {error}", path.display()))?;
-        Ok(path)
+        let binary = std::path::absolute(&troika.binary).map_err(|error| error.to_string())?;
+        // The other tools are beside it.
+        for tool in [
+            "rabbitmqctl",
+            "rabbitmq-diagnostics",
+            "rabbitmq-plugins",
+            "rabbitmq-upgrade",
+        ] {
+            let path = troika.dir.join(tool);
+            let text = format!(
+                "#!/bin/sh\nexec '{}' {tool} --data-dir '{}' \"$@\"\n",
+                binary.display(),
+                troika.dir.join("data").display()
+            );
+            fs::write(&path, text)
+                .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o755)))
+                .map_err(|error| format!("{}: {error}", path.display()))?;
+        }
+        Ok(troika.dir.join("rabbitmqctl"))
     }
 
     /// Kills the server with SIGKILL and starts it with the same data and ports. Of a pair, the

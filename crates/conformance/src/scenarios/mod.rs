@@ -186,6 +186,7 @@ const SLOW_DISK: &[(&str, &str)] = &[("FORGETFUL_SYNC_MS", "500")];
 const LONGEST: &[&str] = &[
     "console",
     "guides",
+    "ansible",
     "guide README",
     "guide docs/start",
     "guide docs/from-",
@@ -339,6 +340,11 @@ fn by_subject() -> Vec<Case> {
         needs: &[ScenarioNeed::Prometheus],
         ..plain(ProgramLanguage::Python, "metrics")
     });
+    cases.push(Case {
+        needs: &[ScenarioNeed::Ansible],
+        setup: ServerSetup::Asked,
+        ..plain(ProgramLanguage::Python, "ansible_collection")
+    });
     cases.push(Case::new("hostile clients", CaseKind::Hostile));
     cases.extend(encrypted());
     access::access(&mut cases);
@@ -407,7 +413,10 @@ fn by_subject() -> Vec<Case> {
 /// Clients that use TLS.
 fn encrypted() -> impl Iterator<Item = Case> {
     let checked = [
-        plain(ProgramLanguage::Python, "amqp_tls"),
+        Case {
+            needs: &[ScenarioNeed::Tool(system::OPENSSL_COMMAND)],
+            ..plain(ProgramLanguage::Python, "amqp_tls")
+        },
         java("amqp.Encrypted", "amqp-5"),
         java("openwire.Encrypted", "openwire-5.15"),
         java("openwire.Encrypted", "openwire-5.18"),

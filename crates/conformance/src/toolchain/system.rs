@@ -33,6 +33,7 @@ pub const PHP_AMQPLIB: SystemTool = tool(
     "php-cli php-amqplib",
 );
 pub const AMQP_TOOLS: SystemTool = tool(&["amqp-publish"], "amqp-tools");
+pub const OPENSSL_COMMAND: SystemTool = tool(&["openssl"], "openssl");
 pub const OPENSSL: SystemTool = tool(&["pkg-config", "--exists", "openssl"], "libssl-dev pkgconf");
 
 const fn tool(check: &'static [&'static str], packages: &'static str) -> SystemTool {
