@@ -1,5 +1,7 @@
 //! `troika queue show` and others: one object with everything that belongs to it.
 
+use api::answer::{ShownConnection, ShownExchange, ShownGroup, ShownQueue, ShownTopic};
+use api::field;
 use api::request::{ControlRequest, ShownObject};
 use clap::Args;
 use serde_json::{Map, Value};
@@ -46,7 +48,14 @@ pub fn show(object: ShownObject, options: ShowOptions) -> Result<(), CommandFail
 
 fn print_details(object: ShownObject, details: &Value, format: OutputFormat) {
     let empty = Map::new();
-    let fields = details[object.name()].as_object().unwrap_or(&empty);
+    let key = match object {
+        ShownObject::Queue => field!(ShownQueue, queue),
+        ShownObject::Exchange => field!(ShownExchange, exchange),
+        ShownObject::Topic => field!(ShownTopic, topic),
+        ShownObject::Group => field!(ShownGroup, group),
+        ShownObject::Connection => field!(ShownConnection, connection),
+    };
+    let fields = details[key].as_object().unwrap_or(&empty);
     for (field, value) in main_fields(object, fields).chain(other_fields(object, fields, format)) {
         say!("{}: {}", field.replace('_', " "), shown(value));
     }
