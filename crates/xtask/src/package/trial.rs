@@ -11,7 +11,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use conformance::stall::{STALL_LIMIT, StallClock};
 
 use super::debian::DebianCompression;
 use super::image::podman;
@@ -33,9 +35,6 @@ const SERVICE: &str = include_str!("trial/trial.service");
 
 /// Messages from clients of each protocol to RocketMQ's, and from those to the others.
 const SCENARIOS: &str = "matrix rocketmq-topic";
-
-/// A container is ready within this time.
-const START_TIME_MAX: Duration = Duration::from_secs(30);
 
 pub fn check(binary: &Path) -> Result<(), String> {
     install::containers()?;
@@ -177,9 +176,9 @@ fn use_container(name: &str, processor: &Processor) -> Result<(), String> {
     let user = ["--env=TROIKA_USER=ops", "--env=TROIKA_PASSWORD=secret"];
     let named = ["--detach", "--name", name, name];
     run(podman(&start).args(user).args(named).args(command))?;
-    let limit = Instant::now() + START_TIME_MAX;
+    let mut clock = StallClock::new(STALL_LIMIT);
     while let Err(unhealthy) = run(&mut podman(&["healthcheck", "run", name])) {
-        if Instant::now() > limit {
+        if clock.has_expired() {
             let log = run(&mut podman(&["logs", name]));
             return Err(format!("{unhealthy}\n{log:?}"));
         }
