@@ -170,7 +170,7 @@ fn manifest(crate_name: &str) -> String {
     fs::read_to_string(path).expect("a manifest")
 }
 
-/// The lines of code, without comments, that contain one of the words. Plain words match only as
+/// The lines, comments too, that contain one of the words. Plain words match only as
 /// whole words.
 fn violations(text: &str, words: &[&str]) -> Vec<String> {
     let is_word = |c: char| c.is_alphanumeric();
