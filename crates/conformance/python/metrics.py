@@ -18,9 +18,13 @@ MAY_BE_EMPTY = {"Queues that wait for a consumer", "Consumer groups behind", "Ro
 
 
 def free_port():
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        return free.getsockname()[1]
+    """It stays bound, so that the system gives it to nobody else. A server can still listen at it."""
+    free = socket.socket()
+    free.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    free.bind(("127.0.0.1", 0))
+    port = free.getsockname()[1]
+    free.detach()
+    return port
 
 
 class Prometheus:

@@ -1,13 +1,14 @@
 //! The server under test: a `troika` process, or a peer that is already running.
 
+use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 use std::thread;
 
 use rustix::process::Signal;
@@ -37,6 +38,9 @@ pub struct ServerPorts {
 /// The first port to try. It is below the range for outgoing connections, so that the ports are
 /// still free for a restart.
 static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
+/// The claims on the ports of the latest servers. Older servers have ended.
+static CLAIMS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
+const CLAIMS_MAX: usize = 128;
 
 impl ServerPorts {
     pub const WELL_KNOWN: ServerPorts = ServerPorts {
@@ -52,12 +56,11 @@ impl ServerPorts {
         openwires: 61617,
     };
 
-    /// Ten free ports. The first one depends on the process id, so that parallel runs rarely
-    /// conflict.
+    /// Ten free ports. Parallel runs get different ones: each claims the first port for UDP.
     pub fn free() -> ServerPorts {
         static START: std::sync::Once = std::sync::Once::new();
         START.call_once(|| {
-            let offset = (std::process::id() % 1000) as u16 * 12;
+            let offset = (std::process::id() % 1000) as u16 * 10;
             NEXT_PORT.store(20_000 + offset, Ordering::Relaxed);
         });
         loop {
@@ -66,11 +69,17 @@ impl ServerPorts {
                 NEXT_PORT.store(20_000, Ordering::Relaxed);
                 continue;
             }
+            let Ok(claim) = UdpSocket::bind((Ipv4Addr::LOCALHOST, base)) else {
+                continue;
+            };
             let block: Vec<u16> = (base..base + 10).collect();
             if block
                 .iter()
                 .all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok())
             {
+                let mut claims = CLAIMS.lock().expect("nothing panics under it");
+                claims.push_front(claim);
+                claims.truncate(CLAIMS_MAX);
                 return ServerPorts {
                     amqp: base,
                     openwire: base + 1,

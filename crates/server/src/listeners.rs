@@ -179,6 +179,11 @@ impl ClosedPort {
                 socket
             }
         };
+        // It stays reserved, so that the system gives it to no connection before the next attempt.
+        if let Err(source) = socket.listen(BACKLOG) {
+            self.reserved = Some(socket);
+            return Err(ServerError::Listen { name, at, source });
+        }
         let port = ReservedPort {
             name,
             at,
@@ -362,6 +367,19 @@ mod tests {
                 reserved.listen().unwrap_or_else(|fault| panic!("{fault}"));
             }
         }
+    }
+
+    #[test]
+    fn a_port_stays_reserved_while_another_process_listens_at_it() {
+        let port = reserve(&config(&["127.0.0.1"])).unwrap().remove(0);
+        let mut closed = port.listen().unwrap().close();
+        let other = std::net::TcpListener::bind(closed.at).unwrap();
+        assert!(closed.open().is_err());
+        drop(other);
+        // Without `SO_REUSEADDR`, like the socket of a connection.
+        let stranger = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        assert!(stranger.bind(&closed.at.into()).is_err());
+        closed.open().unwrap();
     }
 
     #[test]

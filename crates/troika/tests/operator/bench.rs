@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::Value;
 
 use crate::ports;
+use crate::server::free_address;
 
 const MESSAGES: u64 = 2_000;
 
@@ -24,7 +25,7 @@ impl BenchTestServer {
             .current_dir(dir)
             .args(["serve", "--data-dir"])
             .arg(dir.join("data"));
-        ports::choose(&mut command, free_port());
+        ports::choose(&mut command, free_address().port());
         let spawned = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
         let mut running = BenchTestServer {
             child: spawned.unwrap(),
@@ -57,12 +58,6 @@ impl BenchTestServer {
         let text = std::fs::read_to_string(&json).unwrap();
         serde_json::from_str(&text).unwrap()
     }
-}
-
-/// A port that is free at the moment.
-fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().port()
 }
 
 impl Drop for BenchTestServer {
@@ -174,7 +169,7 @@ fn churn_counts_whole_cycles() {
 
 #[test]
 fn a_broker_that_is_not_there_is_an_error() {
-    let port = free_port().to_string();
+    let port = free_address().port().to_string();
     let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
     let output = command
         .args(["bench", "amqp", "--port", &port])

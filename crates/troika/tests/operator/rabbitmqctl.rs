@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::holding_consumer::listener;
 use crate::http::{GUEST, call, send};
-use crate::server::{OperatorServer, command, refusal};
+use crate::server::{OperatorServer, command, free_address, refusal};
 use crate::verdict::finding;
 use crate::{control, http};
 
@@ -185,8 +185,11 @@ fn the_server_can_be_closed_to_clients_and_stopped() {
 fn a_port_that_was_taken_meanwhile_is_opened_later() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let (mut server, api) = crate::http::start(dir);
-    let address = listener(dir, "amqp");
+    let address = free_address();
+    let mut server =
+        OperatorServer::start(dir, "log", &["--amqp-port", &address.port().to_string()]);
+    server.ready();
+    let api = listener(dir, "management");
     let ready = || send(api, b"GET /health/ready HTTP/1.0\r\n\r\n").status;
     run(dir, &words("rabbitmqctl suspend_listeners"));
     let other = TcpListener::bind(address).unwrap();

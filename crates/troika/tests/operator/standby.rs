@@ -39,8 +39,8 @@ fn a_standby_finds_at_its_start_what_would_keep_it_from_taking_over() {
     open.args(["--standby", "--bind", "0.0.0.0"]);
     let said = refusal(open);
     assert!(said.contains("nobody may log in from there"), "{said}");
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = taken.local_addr().unwrap();
+    let address = free_address();
+    let taken = TcpListener::bind(address).unwrap();
     let port = address.port().to_string();
     let mut standby = OperatorServer::start(dir.path(), "b", &["--standby", "--amqp-port", &port]);
     assert_eq!(standby.line(), "troika standby\n");
