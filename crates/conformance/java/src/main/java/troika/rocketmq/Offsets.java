@@ -3,8 +3,14 @@ package troika.rocketmq;
 import java.util.List;
 import java.util.Queue;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.store.OffsetStore;
+import org.apache.rocketmq.client.consumer.store.ReadOffsetType;
+import org.apache.rocketmq.client.consumer.store.RemoteBrokerOffsetStore;
+import org.apache.rocketmq.client.impl.MQClientManager;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.common.message.MessageQueue;
 import troika.Scenario;
 
 /** A group goes on where it stopped: over its own restart and over a SIGKILL of the server. */
@@ -41,6 +47,29 @@ public final class Offsets {
     s.check(round(s, topic, "four", 1).contains("d0"), "after the kill");
     p.shutdown();
     s.ok("offsets and messages survive the server");
+    newGroup(s);
+  }
+
+  /** If the broker answered "no offset" for an empty queue, the client would begin at whatever end it finds later. */
+  static void newGroup(Scenario s) throws Exception {
+    String topic = s.name("OffsetsEmpty");
+    DefaultMQProducer p = Rocket.producer(s, "PG_empty");
+    MessageQueue used = p.send(Rocket.message(topic, "T", "creates the topic")).getMessageQueue();
+    List<MessageQueue> empty = p.fetchPublishMessageQueues(topic).stream().filter(q -> !q.equals(used)).toList();
+    DefaultMQPushConsumer c = Rocket.consumer(s, "CG_empty", "new");
+    c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_LAST_OFFSET);
+    c.subscribe(topic, "*");
+    Queue<MessageExt> seen = Rocket.collect(c);
+    c.start();
+    p.send(Rocket.message(topic, "T", "just after the start"), empty.get(0));
+    // The consumer may have asked before or after that send. This asks for a group that has never stored an offset.
+    OffsetStore offsets =
+        new RemoteBrokerOffsetStore(MQClientManager.getInstance().getOrCreateMQClientInstance(c), s.name("CG_never"));
+    s.equal(0L, offsets.readOffset(empty.get(1), ReadOffsetType.READ_FROM_STORE), "the offset in an empty queue");
+    s.await("the message sent after the start", 30, () -> Rocket.sortedTexts(seen).contains("just after the start"));
+    c.shutdown();
+    p.shutdown();
+    s.ok("a new group begins at 0 in an empty queue, and gets a message sent just after its start");
   }
 
   static List<String> round(Scenario s, String topic, String instance, int count) throws Exception {
