@@ -128,6 +128,8 @@ impl DeliveryOutcome {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DeliveryOutcome {
     Accept,
+    /// An operator deletes the message. It counts as purged.
+    Discard,
     /// Returns the message to its queue, marked as redelivered. Queues with
     /// [`ReturnOptions::first`](crate::topology::ReturnOptions::first) count all such returns.
     Release,

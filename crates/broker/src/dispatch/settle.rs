@@ -38,7 +38,25 @@ impl Dispatch {
             return;
         }
         match outcome {
-            DeliveryOutcome::Accept => self.accept(session, queue, positions, shard_state),
+            DeliveryOutcome::Accept => {
+                self.finish(
+                    session,
+                    queue,
+                    positions,
+                    SettleReason::Accepted,
+                    shard_state,
+                );
+            }
+            DeliveryOutcome::Discard => {
+                let count = self.finish(
+                    session,
+                    queue,
+                    positions,
+                    SettleReason::Dropped,
+                    shard_state,
+                );
+                self.drops.count(DropReason::Purged, count);
+            }
             DeliveryOutcome::Release
             | DeliveryOutcome::ReleaseFailed
             | DeliveryOutcome::ReleaseCounted
@@ -95,16 +113,19 @@ impl Dispatch {
         })
     }
 
-    fn accept(
+    /// Settles those messages that this session can settle, and returns their number.
+    fn finish(
         &mut self,
         session: SessionId,
         queue: QueueId,
         positions: &[Position],
+        reason: SettleReason,
         shard_state: &ShardState,
-    ) {
+    ) -> u64 {
         let Some((state, known)) = Self::queue(&mut self.queues, queue, shard_state) else {
-            return;
+            return 0;
         };
+        let mut count = 0;
         for position in positions {
             match state.settleable(known, session, *position) {
                 Some(Settleable::Leased { .. }) => state.end_lease(*position),
@@ -114,12 +135,13 @@ impl Dispatch {
                 None => continue,
             }
             let range = *position..position.next();
-            self.pending_facts
-                .settle(queue, range, SettleReason::Accepted);
+            self.pending_facts.settle(queue, range, reason);
+            count += 1;
         }
         if state.consumers.has_successor() {
             self.mark_dirty(queue, shard_state);
         }
+        count
     }
 
     /// Removes those messages that this session can settle.

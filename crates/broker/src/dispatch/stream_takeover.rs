@@ -41,6 +41,7 @@ impl UnfinishedReads {
             | DeliveryOutcome::ReleaseUntouched => {}
             DeliveryOutcome::Accept
             | DeliveryOutcome::Reject { .. }
+            | DeliveryOutcome::Discard
             | DeliveryOutcome::Expired
             | DeliveryOutcome::Forward(_) => {
                 self.positions.remove(&position);

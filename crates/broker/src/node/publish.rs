@@ -38,7 +38,7 @@ impl Node {
                 Admission::Refused => return,
             }
         }
-        let (mut first, mut deleted) = (None, 0);
+        let (mut first, mut deleted, mut resent) = (None, 0, 0);
         for shard in ShardId::ALL {
             let Some(copy) = copies[shard] else { continue };
             first = first.or(Some((shard, copy)));
@@ -46,6 +46,7 @@ impl Node {
             let writes = &mut context.writes[shard];
             let head = &mut writes.draft.batch.heads[usize::from(copy.slot)];
             if again {
+                resent += head.destinations.as_slice().len() as u64;
                 head.destinations = Destinations::none();
                 continue;
             }
@@ -58,6 +59,9 @@ impl Node {
         }
         // The publisher gets the id of the durable copy, if there is one.
         let (shard, copy) = first.expect("a published message has a copy");
+        if again {
+            self.count_drops(DropReason::Duplicate, resent);
+        }
         if deleted > 0 && (is_stored || if_deleted == IfDeleted::Notify) {
             self.count_drops(DropReason::Deleted, deleted);
         }

@@ -98,7 +98,7 @@ pub enum SettleReason {
     Purged,
     /// Stored elsewhere by the same log entry.
     Moved,
-    /// Dropped for lack of space.
+    /// Dropped for lack of space, because it is damaged, or by an operator.
     Dropped,
     /// Removed from its queue and sent to another shard, which has not confirmed it yet. Not
     /// written as long as there is only one log shard.

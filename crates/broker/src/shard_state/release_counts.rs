@@ -21,6 +21,7 @@ impl ReleaseCounts {
             DeliveryOutcome::ReleaseUntouched
             | DeliveryOutcome::Accept
             | DeliveryOutcome::Reject { .. }
+            | DeliveryOutcome::Discard
             | DeliveryOutcome::Expired
             | DeliveryOutcome::Forward(_) => return None,
         };

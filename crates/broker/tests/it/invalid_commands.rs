@@ -50,6 +50,7 @@ fn outcomes() -> Vec<DeliveryOutcome> {
             fallback: None,
             cause: None,
         },
+        DeliveryOutcome::Discard,
         DeliveryOutcome::Expired,
         DeliveryOutcome::Forward(forward),
     ]

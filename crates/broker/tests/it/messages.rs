@@ -178,6 +178,7 @@ impl ScriptWorld {
                 }),
                 cause: words.value("cause").map(Box::from),
             },
+            Some("discard") => DeliveryOutcome::Discard,
             Some("expired") => DeliveryOutcome::Expired,
             Some("forward") => {
                 let token = self.world.token();

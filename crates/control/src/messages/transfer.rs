@@ -300,7 +300,7 @@ impl LoopQuery for DeleteReady {
         let settle = Command::Settle {
             queue: self.queue,
             positions: Positions::Many(self.positions),
-            outcome: DeliveryOutcome::Accept,
+            outcome: DeliveryOutcome::Discard,
         };
         view.event_loop.commands.push(self.session, settle);
         count

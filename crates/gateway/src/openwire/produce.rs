@@ -280,6 +280,9 @@ impl OpenwireConnection {
             DestinationKind::TempTopic => (name, ""),
         };
         let Some(routed) = scope.cx.names.address(address) else {
+            // A temporary topic was deleted before the commit.
+            self.counters.dropped += 1;
+            scope.shared.counters.dropped += 1;
             return false;
         };
         let view = OpenwireView::new(&outgoing.record);

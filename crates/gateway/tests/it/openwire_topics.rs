@@ -1,5 +1,6 @@
 //! Tests of virtual topics, replayed advisories, retained messages and slow topic consumers.
 
+use gateway::frontend::Protocol;
 use openwire::*;
 
 use crate::openwire_client::{OpenwireTestClient, harness, queue, topic};
@@ -242,4 +243,26 @@ fn a_wildcard_below_a_virtual_topic_is_a_queue() {
         .map(|given| given.message.original_destination.clone().expect("moved"))
         .collect();
     assert_eq!(seen, [topic("VirtualTopic.x"), topic("VirtualTopic.x.y.z")]);
+}
+
+#[test]
+fn a_message_whose_temporary_topic_is_gone_at_the_commit_is_counted() {
+    let mut world = harness();
+    let mut owner = OpenwireTestClient::open(&mut world, "ID:owner");
+    let temporary = Destination::new(DestinationKind::TempTopic, "ID:owner:1");
+    let info = DestinationInfo {
+        connection_id: owner.connection_info().connection_id,
+        destination: Some(temporary.clone()),
+        operation_type: DestinationInfo::ADD,
+        ..DestinationInfo::default()
+    };
+    owner.request(&mut world, OpenwireCommand::DestinationInfo(info));
+    let mut sender = OpenwireTestClient::open(&mut world, "ID:sender");
+    let mut message = sender.text(temporary, "reply");
+    message.transaction_id = sender.transaction(1);
+    sender.request(&mut world, sender.step(1, TransactionStep::Begin));
+    sender.request(&mut world, OpenwireCommand::Message(message));
+    world.disconnect(owner.session);
+    sender.request(&mut world, sender.step(1, TransactionStep::CommitOnePhase));
+    assert_eq!(world.counters(Protocol::Openwire).dropped, 1);
 }

@@ -368,7 +368,9 @@ impl BrokerModel {
                 }
                 DeliveryOutcome::Release => message.marked = true,
                 DeliveryOutcome::ReleaseUntouched => message.untouched = true,
-                DeliveryOutcome::Expired | DeliveryOutcome::Forward(_) => {}
+                DeliveryOutcome::Discard
+                | DeliveryOutcome::Expired
+                | DeliveryOutcome::Forward(_) => {}
             }
             let positions = Positions::One(position);
             self.world.commands.push(
