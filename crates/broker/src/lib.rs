@@ -41,6 +41,7 @@ pub mod deduplication_key;
 pub mod dispatch;
 pub mod drops;
 pub mod event;
+pub mod exhaustion;
 pub mod filter;
 pub mod id;
 pub mod index_entry;

@@ -32,7 +32,7 @@ use broker::node::PublisherPace;
 use broker::topology::Topology;
 
 use crate::access::Access;
-use crate::frontend::{Alarms, Connections, Context, DiskUsage, Frontend, Peer};
+use crate::frontend::{Alarms, Connections, Context, DiskUsage, Frontend, Peer, Protocol};
 use crate::frontends::Frontends;
 use crate::input_shares::InputShares;
 use crate::internal_event::{InternalEvent, RecordReaders};
@@ -266,6 +266,11 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.shares.begin_read(session, pace, self.now)
     }
 
+    /// A read has left bytes in the socket. Must be called before its bytes are passed on.
+    pub fn left_input(&mut self, session: SessionId) {
+        self.shares.left_input(session);
+    }
+
     /// The connections that were not read, and may be read again. Must be called after each turn.
     pub fn take_released(&mut self) -> Vec<SessionId> {
         let pace = |session| self.engine.publisher_pace(session, self.now);
@@ -280,7 +285,16 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         });
         let pace = self.engine.publisher_pace(session, self.now);
         let publishes = self.commands.publishes_after(earlier);
-        self.shares.end_read(session, pace, consumed, publishes);
+        let is_amqp = Protocol::of(session) == Some(Protocol::Amqp);
+        // AMQP also has tokens for messages that may be returned.
+        let is_confirmed = move |token| !is_amqp || crate::amqp::is_confirmed(token);
+        let confirmed = publishes.map(move |token| token.is_some_and(is_confirmed));
+        if self
+            .shares
+            .end_read(session, (pace, self.now), consumed, confirmed)
+        {
+            self.commands.mark_flood(earlier);
+        }
         consumed
     }
 

@@ -7,16 +7,22 @@
 //! Short turns do not help a consumer that waits for the disk. If its queue grows meanwhile, the
 //! connections that publish there are not read until it has caught up.
 //!
+//! Nor do they help a consumer whose answers take many turns. A *flood* is a publisher that wants no
+//! confirms and sends more than is read. If it is ahead of its consumers, it waits for them as long as its
+//! [`FloodAllowance`] lasts.
+//!
 //! Caveat: all other commands of such a connection wait, too, each time for at most [`HELD_MS_MAX`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::id::{Millis, SessionId, Token};
+use broker::id::{Millis, SessionId};
 use broker::node::PublisherPace;
 
-/// The messages in one limited read, if their publisher wants no answers.
+use crate::flood_allowance::FloodAllowance;
+
+/// The messages in one limited read, if their publisher wants no confirms.
 const UNANSWERED_MAX: usize = 64;
-/// This many messages with answers count like one without: their publisher has a window, and needs large
+/// This many messages with confirms count like one without: their publisher has a window, and needs large
 /// groups for each sync.
 const ANSWERED_PER_UNANSWERED: usize = 16;
 /// The range of limits; a higher one ends.
@@ -25,6 +31,8 @@ const READ_BYTES_MAX: usize = 256 << 10;
 /// A held connection is read once after this time, well within the shortest heartbeat timeout.
 const HELD_MS_MAX: u64 = 500;
 
+type FloodAllowances = BTreeMap<SessionId, FloodAllowance>;
+
 #[derive(Debug, Default)]
 pub(crate) struct InputShares {
     read_bytes_max: BTreeMap<SessionId, usize>,
@@ -32,6 +40,10 @@ pub(crate) struct InputShares {
     held: BTreeMap<SessionId, Millis>,
     /// Connections whose wait has ended.
     released: BTreeSet<SessionId>,
+    /// Of the connections that have flooded.
+    allowances: FloodAllowances,
+    /// The connection that is being read, if the read has left bytes in its socket.
+    unfinished: Option<SessionId>,
 }
 
 impl InputShares {
@@ -42,7 +54,8 @@ impl InputShares {
         pace: PublisherPace,
         now: Millis,
     ) -> Option<usize> {
-        if !self.released.remove(&session) && pace == PublisherPace::Held {
+        self.unfinished = None;
+        if !self.released.remove(&session) && must_wait(&mut self.allowances, session, pace, now) {
             self.held.entry(session).or_insert(now.plus(HELD_MS_MAX));
             return None;
         }
@@ -54,20 +67,29 @@ impl InputShares {
         )
     }
 
-    /// Adapts the limit of a connection to the publishes that were in these bytes.
+    pub fn left_input(&mut self, session: SessionId) {
+        self.unfinished = Some(session);
+    }
+
+    /// Adapts the limit of a connection to the publishes that were in these bytes. `confirmed` says for
+    /// each whether it gets a confirm. Returns whether they belong to a flood that waits for its consumers.
     pub fn end_read(
         &mut self,
         session: SessionId,
-        pace: PublisherPace,
+        (pace, now): (PublisherPace, Millis),
         bytes: usize,
-        publishes: impl Iterator<Item = Option<Token>>,
-    ) {
+        confirmed: impl Iterator<Item = bool> + Clone,
+    ) -> bool {
         const WEIGHT_MAX: usize = UNANSWERED_MAX * ANSWERED_PER_UNANSWERED;
+        let weight_of = |is_confirmed| match is_confirmed {
+            true => 1,
+            false => ANSWERED_PER_UNANSWERED,
+        };
         let weight = match pace {
-            PublisherPace::Free => 0,
-            PublisherPace::Shared | PublisherPace::Held => publishes
-                .map(|token| token.map_or(ANSWERED_PER_UNANSWERED, |_| 1))
-                .sum(),
+            PublisherPace::Free | PublisherPace::Ahead { is_shared: false } => 0,
+            PublisherPace::Shared
+            | PublisherPace::Ahead { is_shared: true }
+            | PublisherPace::Held => confirmed.clone().map(weight_of).sum(),
         };
         if weight > WEIGHT_MAX {
             let bytes_max = READ_BYTES_MIN.max(bytes * WEIGHT_MAX / weight);
@@ -80,6 +102,9 @@ impl InputShares {
                 self.read_bytes_max.remove(&session);
             }
         }
+        self.unfinished.take() == Some(session)
+            && confirmed.take(1).any(|is_confirmed| !is_confirmed)
+            && self.allowances.entry(session).or_default().floods(now)
     }
 
     /// The held connections that may be read again.
@@ -89,7 +114,7 @@ impl InputShares {
         pace: impl Fn(SessionId) -> PublisherPace,
     ) -> Vec<SessionId> {
         let is_free = |session: &SessionId, until: &mut Millis| {
-            *until <= now || pace(*session) != PublisherPace::Held
+            !must_wait(&mut self.allowances, *session, pace(*session), now) || *until <= now
         };
         let free = self.held.extract_if(.., is_free);
         let free: Vec<SessionId> = free.map(|(session, _)| session).collect();
@@ -98,12 +123,29 @@ impl InputShares {
     }
 
     pub fn deadline(&self) -> Option<Millis> {
-        self.held.values().copied().min()
+        let ends = self.held.iter().map(|(session, until)| {
+            let allowance = self.allowances.get(session);
+            let used_up = allowance.and_then(FloodAllowance::deadline);
+            used_up.map_or(*until, |at| at.min(*until))
+        });
+        ends.min()
     }
 
     pub fn closed(&mut self, session: SessionId) {
         self.read_bytes_max.remove(&session);
         self.held.remove(&session);
         self.released.remove(&session);
+        self.allowances.remove(&session);
     }
+}
+
+fn must_wait(
+    allowances: &mut FloodAllowances,
+    session: SessionId,
+    pace: PublisherPace,
+    now: Millis,
+) -> bool {
+    let is_ahead = matches!(pace, PublisherPace::Ahead { .. });
+    let allowance = allowances.get_mut(&session);
+    allowance.is_some_and(|allowance| allowance.waits(is_ahead, now)) || pace == PublisherPace::Held
 }

@@ -26,6 +26,7 @@ pub mod access;
 pub mod amqp;
 pub mod convert;
 pub mod event_loop;
+mod flood_allowance;
 pub mod frontend;
 pub mod frontends;
 pub mod implicit_binding;

@@ -20,6 +20,7 @@
 
 mod changes;
 mod drops;
+mod exhaustions;
 mod handshakes;
 mod lead;
 mod lingering;
@@ -56,6 +57,7 @@ use crate::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::tls::ServerTls;
 use crate::turn_pacer::{TurnPacer, TurnStats};
 use drops::ReportedDrops;
+use exhaustions::ReportedExhaustions;
 use handshakes::HandshakeLimits;
 pub use ports::PortClosures;
 
@@ -114,6 +116,7 @@ pub(crate) struct Reactor {
     tls: Arc<ServerTls>,
     audit: AuditLog,
     drops: ReportedDrops,
+    exhaustions: ReportedExhaustions,
     /// Limits log lines about failed TLS connections, by their reason.
     tls_log: KeyedThrottle<String>,
     event_loop: ServerEventLoop,
@@ -173,6 +176,7 @@ impl Reactor {
             tls,
             audit,
             drops: ReportedDrops::default(),
+            exhaustions: ReportedExhaustions::default(),
             tls_log: KeyedThrottle::new(1),
             event_loop,
             clock,
@@ -244,6 +248,7 @@ impl Reactor {
         work.messages += self.event_loop.commit()?.unwrap_or(0);
         self.record_changes();
         self.report_drops();
+        self.report_exhaustions();
         self.flush();
         self.release_held();
         self.close_ended();
@@ -256,7 +261,9 @@ impl Reactor {
             commands: gathered,
             read_bytes: work.read_bytes,
         };
-        if let Some(pause) = self.pacer.pause(start, Instant::now(), turn) {
+        if let Some(pause) = self.pacer.pause(start, Instant::now(), turn)
+            && !self.event_loop.connections.has_ready()
+        {
             std::thread::sleep(pause);
         }
         Ok(())

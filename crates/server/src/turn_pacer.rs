@@ -12,6 +12,7 @@
 //! - below about hundred thousand commands a second: there is enough CPU, and the pause would only
 //!   add latency;
 //! - after a long wait for events;
+//! - while a socket has input that was not read;
 //! - after a turn with a large batch: the pause would limit the throughput of an efficient client.
 
 use std::time::{Duration, Instant};

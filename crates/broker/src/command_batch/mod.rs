@@ -14,6 +14,8 @@ pub use message_batch::{
     Destination, Destinations, IndexSummary, MessageBatch, MessageHead, record_ranges,
 };
 
+use std::ops::Range;
+
 use message_batch::BatchSize;
 
 use crate::id::{SessionId, ShardId, Token};
@@ -26,6 +28,8 @@ use crate::topology::Hold;
 pub struct CommandBatch {
     pub(crate) commands: Vec<(SessionId, Command)>,
     pub(crate) batches: PerShard<Vec<MessageBatch>>,
+    /// The commands that [`CommandBatch::mark_flood`] has marked.
+    pub(crate) floods: Vec<Range<usize>>,
     /// Between [`CommandBatch::begin`] and [`CommandBatch::commit`].
     in_transaction: bool,
     /// The size of the last message batch. The next one is probably similar, so its first message
@@ -77,12 +81,25 @@ impl CommandBatch {
     }
 
     /// The tokens of the publishes behind the first `skipped` commands.
-    pub fn publishes_after(&self, skipped: usize) -> impl Iterator<Item = Option<Token>> + '_ {
+    pub fn publishes_after(
+        &self,
+        skipped: usize,
+    ) -> impl Iterator<Item = Option<Token>> + Clone + '_ {
         let commands = self.commands.iter().skip(skipped);
         commands.filter_map(|(_, command)| match command {
             Command::Publish { token, .. } => Some(*token),
             _ => None,
         })
+    }
+
+    /// The commands behind the first `skipped` come from one publisher that wants no confirms and sends more
+    /// than is read: see [`PublisherPace::Ahead`](crate::node::PublisherPace::Ahead).
+    pub fn mark_flood(&mut self, skipped: usize) {
+        self.floods.push(skipped..self.commands.len());
+    }
+
+    pub(crate) fn head(&self, shard: ShardId, copy: BatchSlot) -> &MessageHead {
+        &self.batches[shard][copy.batch as usize].heads[usize::from(copy.slot)]
     }
 
     /// Returns the collected commands and starts the next batch.

@@ -2,10 +2,14 @@
 //! requests missing pages and records.
 
 use super::awaited_records::AwaitedRecords;
+use super::filters::FilterEvaluator;
 use super::lag::DeliveryLag;
+use super::leads::FloodLeads;
 use super::{Dispatch, PendingFacts, PendingLoads, QueueDispatch, RECORDS_MAX, StallReason};
+use crate::command_batch::Destination;
 use crate::drops::DropCounters;
 use crate::event::{Effects, Records};
+use crate::filter::Predicate;
 use crate::id::{Millis, Position, QueueId, ShardId};
 use crate::shard_state::{EntryLookup, QueueState, ShardState};
 
@@ -33,6 +37,8 @@ pub(super) struct DeliveryStep<'a> {
     pub pending_loads: &'a mut PendingLoads,
     pub awaited: &'a mut AwaitedRecords,
     pub lag: &'a mut DeliveryLag,
+    pub leads: &'a mut FloodLeads,
+    pub filters: &'a FilterEvaluator,
     pub drops: &'a mut DropCounters,
     /// How many more messages the step may examine.
     pub entries_left: u32,
@@ -76,6 +82,7 @@ impl Dispatch {
         }
         let loading = self.loading.max(self.stalled.len() + self.waiting.len());
         let ahead_bytes_max = AHEAD_BYTES_MAX.min(self.pending_loads.share_of(loading));
+        let delivered_before = queue.counters.deliveries.delivered;
         let bytes_before = *bytes_left;
         let mut step = DeliveryStep {
             id,
@@ -89,6 +96,8 @@ impl Dispatch {
             pending_loads: &mut self.pending_loads,
             awaited: &mut self.awaited,
             lag: &mut self.lag,
+            leads: &mut self.leads,
+            filters: &self.filters,
             drops: &mut self.drops,
             entries_left: ENTRIES_EXAMINED_MAX,
             bytes_left,
@@ -123,7 +132,7 @@ impl Dispatch {
         if known.has_priorities() {
             step.note_offered(&mut queue);
         }
-        step.note_lag(&queue, bytes_before);
+        step.note_lag(&queue, bytes_before, delivered_before);
         step.mark_ahead(&mut queue);
         let mark_check = step.next_mark_check(&queue);
         // The limit of the step can hide that of the removals.
@@ -180,6 +189,13 @@ impl DeliveryStep<'_> {
     pub fn must_wait_for_removals(&mut self) -> bool {
         self.waits_for_removals |= self.pending_facts.is_removal_backlogged();
         self.waits_for_removals
+    }
+
+    /// Whether a record of this queue matches the filter of a consumer.
+    pub fn matches(&self, filter: &Predicate, record: &[u8]) -> bool {
+        let of = Destination::Queue(self.id);
+        self.filters
+            .matches_record(filter, of, record, self.records)
     }
 
     /// Counts records that were delivered.
@@ -241,11 +257,22 @@ impl DeliveryStep<'_> {
             && !queue.waits_for_marks(self.known)
     }
 
-    /// `bytes_before` is what the step was allowed to deliver.
-    fn note_lag(&mut self, queue: &QueueDispatch, bytes_before: u64) {
+    /// `bytes_before` is what the step was allowed to deliver, `delivered_before` the queue's count before it.
+    fn note_lag(&mut self, queue: &QueueDispatch, bytes_before: u64, delivered_before: u64) {
         let ready = queue.ready(self.known);
         if ready > 0 && *self.bytes_left < bytes_before {
             self.lag.served_backlog(self.now);
+        }
+        let delivered = queue.counters.deliveries.delivered - delivered_before;
+        // A consumer that has room and does not wait for the broker wants none of the ready messages.
+        let consumers = &queue.consumers;
+        if ready == 0
+            || consumers.receivers() == 0
+            || !self.lags && consumers.has_waiting_receivers()
+        {
+            self.leads.drained(self.id);
+        } else if delivered > 0 {
+            self.leads.delivered(self.id, delivered);
         }
         match self.lags {
             true => self.lag.lags(self.id, ready, self.known),

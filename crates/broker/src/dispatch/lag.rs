@@ -2,7 +2,7 @@
 //!
 //! A queue *lags* while a consumer has room for a message, but must wait for a mark, a record or the next
 //! step. It is *congested* if it has grown by more than [`LEAD_MESSAGES_MAX`] meanwhile. A consumer that is
-//! slow itself has no room, so its queue takes any number of messages at full speed.
+//! slow itself has no room, so its queue does not lag: see [`leads`](super::leads).
 //!
 //! Caveat: streams, partitions and consumers with filters cause no congestion. They may read old
 //! messages for any length of time.
@@ -60,6 +60,10 @@ impl DeliveryLag {
         if self.backlog_turns > 0 && std::mem::replace(&mut self.turn, now) != now {
             self.backlog_turns -= 1;
         }
+    }
+
+    pub fn is_lagging(&self, queue: QueueId) -> bool {
+        self.lagging.contains_key(&queue)
     }
 
     pub fn has_congested(&self) -> bool {

@@ -23,7 +23,9 @@ mod consumers;
 mod delivery_marks;
 mod delivery_step;
 mod expiry_sweep;
+mod filters;
 mod lag;
+mod leads;
 mod lease_ages;
 mod length_limits;
 mod message_groups;
@@ -48,17 +50,18 @@ use std::collections::{BTreeSet, VecDeque};
 use crate::counters::{QueueCounters, StoredCounters};
 use crate::drops::{DropCounters, DropReason};
 use crate::event::{Effects, Event, PageSlot, Records};
-use crate::filter::Predicate;
 use crate::id::{ConsumerId, MessageRef, Millis, Position, QueueId, SessionId, ShardId};
 use crate::map::IdMap;
-use crate::record::Record;
 use crate::shard_state::{Fact, QueueState, ShardState};
 use awaited_records::AwaitedRecords;
 use consumers::{Consumer, SessionDispatch};
 use delivery_marks::DeliveryMarks;
 use delivery_step::DELIVERED_BYTES_MAX;
 use expiry_sweep::ExpirySweep;
+use filters::FilterEvaluator;
 use lag::DeliveryLag;
+use leads::FloodLeads;
+pub(crate) use leads::LeadTarget;
 pub use length_limits::MessageTotals;
 use length_limits::{IncomingMessages, MovedMessages};
 use pending_facts::PendingFacts;
@@ -97,6 +100,8 @@ pub struct Dispatch {
     pending_loads: PendingLoads,
     awaited: AwaitedRecords,
     pub(crate) lag: DeliveryLag,
+    pub(crate) leads: FloodLeads,
+    pub(crate) filters: FilterEvaluator,
     sweep: ExpirySweep,
     /// The queues that refuse messages when they are full.
     refusing: IdMap<QueueId, IncomingMessages>,
@@ -126,6 +131,8 @@ impl Dispatch {
             pending_loads: PendingLoads::default(),
             awaited: AwaitedRecords::default(),
             lag: DeliveryLag::default(),
+            leads: FloodLeads::default(),
+            filters: FilterEvaluator::default(),
             sweep: ExpirySweep::IDLE,
             refusing: IdMap::default(),
             moved: MovedMessages::default(),
@@ -202,6 +209,7 @@ impl Dispatch {
     pub fn removed(&mut self, queue: QueueId, stored: &StoredCounters, effects: &mut Effects) {
         self.refusing.remove(&queue);
         self.lag.keeps_up(queue);
+        self.leads.drained(queue);
         self.removed.stored.add(stored);
         let Some(mut state) = self.queues.remove(&queue) else {
             return;
@@ -302,6 +310,7 @@ impl Dispatch {
     ) {
         self.pending_loads.advance(now);
         self.lag.advance(now);
+        self.leads.advance(now);
         self.check_marks(shard_state, now);
         self.return_overdue(shard_state, now, effects);
         self.loading = self.stalled.len() + self.waiting.len();
@@ -358,11 +367,14 @@ impl Dispatch {
         for slot in self.pending_facts.unread_pages() {
             self.pending_loads.request_page(slot, now, effects);
         }
-        let loads = &mut self.pending_loads;
-        if self
-            .reads
-            .advance(shard_state, now, records, loads, effects)
-        {
+        let context = reads::ReadContext {
+            shard_state,
+            now,
+            records,
+            filters: &self.filters,
+        };
+        let (loads, leads) = (&mut self.pending_loads, &mut self.leads);
+        if self.reads.advance(context, loads, leads, effects) {
             self.lag.served_backlog(now);
         }
         let is_free = |id, position| match (self.queues.get(&id), shard_state.queue(id)) {
@@ -431,15 +443,4 @@ impl Dispatch {
             }
         }
     }
-}
-
-/// Whether a record matches a filter. An undecodable record matches none.
-fn matches_filter(filter: &Predicate, bytes: &[u8], records: &dyn Records) -> bool {
-    let mut matches = false;
-    if let Ok(record) = Record::decode(bytes) {
-        records.with_properties(&record, &mut |properties| {
-            matches = filter.matches(properties);
-        });
-    }
-    matches
 }

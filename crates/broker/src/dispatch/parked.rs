@@ -25,6 +25,7 @@ use super::consumer_list::ConsumerRank;
 use super::consumers::Consumer;
 use super::delivery_step::DeliveryStep;
 use crate::band::Frontier;
+use crate::command_batch::Destination;
 use crate::filter::Predicate;
 use crate::id::{ConsumerId, Position};
 use crate::map::IdMap;
@@ -179,7 +180,12 @@ impl ParkedConsumers {
     }
 
     /// Adds the filters that match a message. Returns the number of lookups and evaluations.
-    fn find(&self, properties: &dyn Properties, found: &mut Vec<ConsumerFilter>) -> usize {
+    fn find(
+        &self,
+        properties: &dyn Properties,
+        matches: impl Fn(&Predicate) -> bool,
+        found: &mut Vec<ConsumerFilter>,
+    ) -> usize {
         let indexed = self.by_text.iter().filter_map(|(name, texts)| {
             let value = properties.property(name)?;
             texts.get(value.as_bytes()?)
@@ -187,7 +193,7 @@ impl ParkedConsumers {
         let mut evaluated = self.by_text.len();
         for filter in indexed.flatten().chain(&self.others) {
             evaluated += 1;
-            if filter.predicate.matches(properties) {
+            if matches(&filter.predicate) {
                 found.push(filter.clone());
             }
         }
@@ -310,7 +316,9 @@ impl DeliveryStep<'_> {
         let bytes = self.records.record(self.shard_state.message(entry))?;
         if let Ok(record) = Record::decode(bytes) {
             self.records.with_properties(&record, &mut |properties| {
-                *evaluations += queue.consumers.parked.find(properties, &mut found);
+                let of = Destination::Queue(self.id);
+                let matches = |filter: &Predicate| self.filters.matches(filter, of, properties);
+                *evaluations += queue.consumers.parked.find(properties, matches, &mut found);
             });
         }
         Some(found)

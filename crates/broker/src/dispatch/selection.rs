@@ -4,7 +4,7 @@
 use super::consumers::Consumer;
 use super::delivery_step::DeliveryStep;
 use super::message_groups::MessageRequester;
-use super::{OutstandingState, QueueDispatch, RemovalReason, StallReason, matches_filter};
+use super::{OutstandingState, QueueDispatch, RemovalReason, StallReason};
 use crate::band::{Band, Frontier};
 use crate::command_batch::AckMode;
 use crate::drops::DropReason;
@@ -138,7 +138,7 @@ impl<'a> DeliveryStep<'a> {
                         return NextMessage::Stalled;
                     };
                     let group = message_group_of(entry, bytes);
-                    if matches_filter(filter, bytes, self.records)
+                    if self.matches(filter, bytes)
                         && is_available_to(queue, requester, group, position)
                     {
                         if !self.is_marked(queue, position, credit) {
@@ -188,7 +188,7 @@ impl<'a> DeliveryStep<'a> {
                 }
                 Some(_) | None => !entry.has_expired(self.now),
             };
-            if is_shown && filter.is_none_or(|filter| matches_filter(filter, bytes, self.records)) {
+            if is_shown && filter.is_none_or(|filter| self.matches(filter, bytes)) {
                 return NextMessage::Found(FreeMessage {
                     position,
                     entry,

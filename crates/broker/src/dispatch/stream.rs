@@ -14,7 +14,7 @@ use super::delivery_step::DeliveryStep;
 use super::reads::MessageScan;
 use super::serve::{has_turn, is_served};
 use super::stream_takeover::UnfinishedReads;
-use super::{QueueDispatch, StallReason, matches_filter};
+use super::{QueueDispatch, StallReason};
 use crate::band::Band;
 use crate::command_batch::{AckMode, StreamStart};
 use crate::event::{Delivery, Event, Load};
@@ -206,7 +206,7 @@ impl DeliveryStep<'_> {
         let filter = consumer.options.filter.as_deref();
         let scanned = scan.run(self.shard_state, self.records, |position, record| {
             !consumer.skips(position, record)
-                && filter.is_none_or(|filter| matches_filter(filter, record, self.records))
+                && filter.is_none_or(|filter| self.matches(filter, record))
         });
         let next = match &scanned {
             Ok(found) => found.next,

@@ -79,7 +79,16 @@ impl EvaluatedValue<'_> {
 impl Predicate {
     /// Returns true only if the predicate is true. Unknown and failed evaluations do not match.
     pub fn matches(&self, properties: &dyn Properties) -> bool {
-        self.truth(&mut FilterEvaluation::new(properties)) == Ok(Some(true))
+        self.try_matches(properties) == Ok(true)
+    }
+
+    /// The same, but fails if the evaluation has used up its steps.
+    pub fn try_matches(&self, properties: &dyn Properties) -> Result<bool, OutOfSteps> {
+        let mut run = FilterEvaluation::new(properties);
+        match self.truth(&mut run) {
+            Err(EvaluationFailed) if run.budget.left() == 0 => Err(OutOfSteps),
+            truth => Ok(truth == Ok(Some(true))),
+        }
     }
 
     fn truth(&self, run: &mut FilterEvaluation<'_>) -> Result<Option<bool>, EvaluationFailed> {

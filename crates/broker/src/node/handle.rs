@@ -25,6 +25,7 @@ impl Node {
     ) {
         self.flush_republished(now, effects);
         self.note_congesting(&batch);
+        self.note_floods(&batch);
         let CommandBatch {
             commands, batches, ..
         } = batch;
@@ -331,7 +332,10 @@ impl Node {
                     shard.dispatch.resume_session(session, &shard.state);
                 }
             }
-            Command::End { token } => self.end_session(session, token),
+            Command::End { token } => {
+                self.paced.ended(session);
+                self.end_session(session, token);
+            }
         }
     }
 

@@ -68,8 +68,7 @@ use crate::counters::DeadLetterCounters;
 use crate::dispatch::{PendingLoads, Reads, Removal};
 use crate::drops::DropReason;
 use crate::event::{Effects, Event, OrphanedMessages, PageSlot, Records};
-use crate::id::{Index, Millis, QueueId, SessionId, ShardId};
-use crate::map::IdMap;
+use crate::id::{Index, Millis, QueueId, ShardId};
 use crate::per_shard::PerShard;
 use crate::record::MESSAGE_VERSION;
 pub use crate::shard_state::Retention;
@@ -85,6 +84,7 @@ use history::HistoryCopies;
 use page_cache::PageCache;
 use pending_barriers::PendingBarriers;
 use pending_removals::PendingRemovals;
+use publisher_pace::PacedSessions;
 pub use publisher_pace::PublisherPace;
 use republisher::Republisher;
 use retention::RetentionProgress;
@@ -146,8 +146,7 @@ pub struct Node {
     disk_full: bool,
     /// Messages that full queues refused and dead-letter.
     refused: RefusedMessages,
-    /// Sessions that have published to a congested queue, each with one of these queues.
-    congesting: IdMap<SessionId, QueueId>,
+    paced: PacedSessions,
     dead_letters: DeadLetterCounters,
     /// For a record of what was lost.
     orphaned: Vec<OrphanedMessages>,
@@ -215,7 +214,7 @@ impl Node {
             advanced: Millis(0),
             disk_full: false,
             refused: RefusedMessages::default(),
-            congesting: IdMap::default(),
+            paced: PacedSessions::default(),
             orphaned: Vec::new(),
         }
     }
@@ -293,6 +292,9 @@ impl Node {
         self.trim(now);
         for shard in self.shards.values_mut() {
             shard.dispatch.advance(&shard.state, now, records, effects);
+            while let Some(source) = shard.dispatch.filters.next_exhausted() {
+                self.visible.note_exhausted_consumer(source);
+            }
         }
         self.take_removals();
         self.copy_histories(now, records, effects);

@@ -3,7 +3,9 @@
 
 use super::Node;
 use crate::command_batch::{Command, CommandBatch, Destination};
+use crate::dispatch::LeadTarget;
 use crate::id::{Millis, QueueId, SessionId, ShardId};
+use crate::map::IdMap;
 
 /// How fast a session may publish.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -11,20 +13,41 @@ pub enum PublisherPace {
     Free,
     /// Consumers are working through a backlog. They need turns, so batches should be small.
     Shared,
+    /// It has flooded a queue or partition, and is ahead of consumers that have no room. It should wait for
+    /// them unless they are slow. Otherwise its pace is `Shared` or `Free`.
+    Ahead {
+        is_shared: bool,
+    },
     /// It has published to a queue whose consumers wait for the broker and have fallen behind.
     Held,
 }
 
+/// The sessions whose consumers have fallen behind.
+#[derive(Default)]
+pub(super) struct PacedSessions {
+    /// Have published to a congested queue; each with one of these queues.
+    congesting: IdMap<SessionId, QueueId>,
+    /// Have flooded a target where floods are ahead; each with one of these targets.
+    leading: IdMap<SessionId, LeadTarget>,
+}
+
 impl Node {
     pub fn publisher_pace(&self, session: SessionId, now: Millis) -> PublisherPace {
-        let queue = self.congesting.get(&session);
-        let mut lags = self.shards.values().map(|shard| &shard.dispatch.lag);
+        let queue = self.paced.congesting.get(&session);
         if queue.is_some_and(|queue| self.is_congested(*queue)) {
-            PublisherPace::Held
-        } else if lags.any(|lag| lag.serves_backlog(now)) {
-            PublisherPace::Shared
-        } else {
-            PublisherPace::Free
+            return PublisherPace::Held;
+        }
+        let lag = |shard: ShardId| &self.shards[shard].dispatch.lag;
+        let mut shards = self.shards.values();
+        let is_shared = shards.any(|shard| shard.dispatch.lag.serves_backlog(now));
+        let target = self.paced.leading.get(&session);
+        match target.filter(|target| self.is_ahead(**target)) {
+            Some(LeadTarget::Queue(queue)) if lag(queue.shard()).is_lagging(*queue) => {
+                PublisherPace::Held
+            }
+            Some(_) => PublisherPace::Ahead { is_shared },
+            None if is_shared => PublisherPace::Shared,
+            None => PublisherPace::Free,
         }
     }
 
@@ -32,33 +55,67 @@ impl Node {
         self.shards[queue.shard()].dispatch.lag.is_congested(queue)
     }
 
+    fn is_ahead(&self, target: LeadTarget) -> bool {
+        let mut shards = self.shards.values();
+        shards.any(|shard| shard.dispatch.leads.is_ahead(target))
+    }
+
     /// Notes the sessions that publish to congested queues.
     pub(super) fn note_congesting(&mut self, batch: &CommandBatch) {
         let mut shards = self.shards.values();
         if !shards.any(|shard| shard.dispatch.lag.has_congested()) {
-            return self.congesting.clear();
+            return self.paced.congesting.clear();
         }
         for (session, command) in &batch.commands {
-            match command {
-                Command::Publish { copies, .. } => {
-                    let heads = ShardId::ALL.into_iter().filter_map(|shard| {
-                        let copy = copies[shard]?;
-                        Some(
-                            &batch.batches[shard][copy.batch as usize].heads
-                                [usize::from(copy.slot)],
-                        )
-                    });
-                    for destination in heads.flat_map(|head| head.destinations.as_slice()) {
-                        if let Destination::Queue(queue) = *destination
-                            && self.is_congested(queue)
-                        {
-                            self.congesting.insert(*session, queue);
+            let Command::Publish { copies, .. } = command else {
+                continue;
+            };
+            for shard in ShardId::ALL {
+                let Some(copy) = copies[shard] else { continue };
+                let head = batch.head(shard, copy);
+                for destination in head.destinations.as_slice() {
+                    if let Destination::Queue(queue) = *destination
+                        && self.is_congested(queue)
+                    {
+                        self.paced.congesting.insert(*session, queue);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Adds the messages of floods to the leads, and notes the sessions that are ahead.
+    pub(super) fn note_floods(&mut self, batch: &CommandBatch) {
+        let mut shards = self.shards.values();
+        if batch.floods.is_empty() || shards.all(|shard| shard.dispatch.leads.is_empty()) {
+            return;
+        }
+        let floods = batch.floods.iter();
+        for flood in floods.filter_map(|range| batch.commands.get(range.clone())) {
+            let mut ahead = None;
+            for (session, command) in flood {
+                let Command::Publish { copies, .. } = command else {
+                    continue;
+                };
+                for shard in ShardId::ALL {
+                    let Some(copy) = copies[shard] else { continue };
+                    let head = batch.head(shard, copy);
+                    let leads = &mut self.shards[shard].dispatch.leads;
+                    for destination in head.destinations.as_slice() {
+                        if let Some(target) = leads.flooded(*destination, head.size) {
+                            ahead = Some((*session, target));
                         }
                     }
                 }
-                Command::End { .. } => drop(self.congesting.remove(session)),
-                _ => {}
             }
+            self.paced.leading.extend(ahead);
         }
+    }
+}
+
+impl PacedSessions {
+    pub fn ended(&mut self, session: SessionId) {
+        self.congesting.remove(&session);
+        self.leading.remove(&session);
     }
 }

@@ -57,7 +57,7 @@ impl Topology {
     }
 
     pub(super) fn set_permission(&mut self, spec: &PermissionSpec) {
-        let permission = Arc::new(Permission::new(spec.clone()));
+        let permission = Arc::new(Permission::new(spec.clone(), self.exhaustions.clone()));
         self.change_grants(spec.namespace, &spec.user, |names| {
             let user = Arc::clone(&spec.user);
             names.permissions.insert_mut(user, permission);
@@ -79,7 +79,11 @@ impl Topology {
         else {
             return;
         };
-        let permission = Arc::new(TopicPermission::new(spec.clone(), &namespace.spec.name));
+        let permission = Arc::new(TopicPermission::new(
+            spec.clone(),
+            &namespace.spec.name,
+            self.exhaustions.clone(),
+        ));
         self.change_grants(spec.namespace, &spec.user, |names| {
             change_inner(&mut names.topic_permissions, &spec.user, |of_user| {
                 of_user.insert_mut(Arc::clone(&spec.address), permission);

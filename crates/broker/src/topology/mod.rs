@@ -37,6 +37,7 @@ mod chooser;
 mod deduplication;
 mod encode;
 mod equivalence;
+mod exhausted;
 mod explain;
 mod grants;
 mod name_pattern;
@@ -72,6 +73,7 @@ use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync;
 
+use crate::exhaustion::Exhaustions;
 use crate::id::{
     AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId,
 };
@@ -175,6 +177,7 @@ pub struct Topology {
     access_version: u64,
     implicit_binding: ImplicitBindingRule,
     limits: TopologyLimits,
+    exhaustions: Exhaustions,
     counters: IdCounters,
     /// Every namespace has these.
     predeclared: Arc<[AddressSpec]>,
@@ -227,6 +230,7 @@ impl Topology {
             ..spec.clone()
         };
         let mut topology = Topology {
+            exhaustions: Exhaustions::default(),
             version: 0,
             access_version: 0,
             implicit_binding,

@@ -16,6 +16,8 @@ use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
 use super::spec::TopologyFact;
 use super::user::UserSpec;
 use super::{Topology, TopologyScope};
+use crate::budget::{OutOfSteps, StepBudget};
+use crate::exhaustion::{Exhaustions, MatcherKind};
 use crate::id::NamespaceId;
 use crate::refusal::{Refusal, ResourceKind};
 
@@ -89,6 +91,7 @@ pub struct Permission {
     configure: LazyPattern,
     write: LazyPattern,
     read: LazyPattern,
+    exhaustions: Exhaustions,
 }
 
 /// What a user may do in a namespace.
@@ -112,8 +115,9 @@ impl NamespaceAccess<'_> {
 }
 
 impl Permission {
-    pub fn new(spec: PermissionSpec) -> Permission {
+    pub fn new(spec: PermissionSpec, exhaustions: Exhaustions) -> Permission {
         Permission {
+            exhaustions,
             configure: LazyPattern::new(Arc::clone(&spec.configure)),
             write: LazyPattern::new(Arc::clone(&spec.write)),
             read: LazyPattern::new(Arc::clone(&spec.read)),
@@ -128,7 +132,12 @@ impl Permission {
             Action::Write => &self.write,
             Action::Read => &self.read,
         };
-        pattern.matches(name)
+        pattern.matches(name).unwrap_or_else(|OutOfSteps| {
+            let (namespace, user) = (self.spec.namespace, &self.spec.user);
+            self.exhaustions
+                .note(MatcherKind::Permission, namespace, user, name);
+            false
+        })
     }
 }
 
@@ -138,10 +147,15 @@ pub struct TopicPermission {
     pub spec: TopicPermissionSpec,
     write: LazyPattern,
     read: LazyPattern,
+    exhaustions: Exhaustions,
 }
 
 impl TopicPermission {
-    pub(super) fn new(spec: TopicPermissionSpec, namespace: &str) -> TopicPermission {
+    pub(super) fn new(
+        spec: TopicPermissionSpec,
+        namespace: &str,
+        exhaustions: Exhaustions,
+    ) -> TopicPermission {
         let pattern = |text: &str| {
             let expanded = with_literal(text, "{username}", &spec.user);
             LazyPattern::new(with_literal(&expanded, "{namespace}", namespace).into())
@@ -149,16 +163,23 @@ impl TopicPermission {
         TopicPermission {
             write: pattern(&spec.write),
             read: pattern(&spec.read),
+            exhaustions,
             spec,
         }
     }
 
     pub fn permits(&self, action: Action, key: &str) -> bool {
-        match action {
-            Action::Write => self.write.matches(key),
-            Action::Read => self.read.matches(key),
-            Action::Configure => true,
-        }
+        let pattern = match action {
+            Action::Write => &self.write,
+            Action::Read => &self.read,
+            Action::Configure => return true,
+        };
+        pattern.matches(key).unwrap_or_else(|OutOfSteps| {
+            let (namespace, user) = (self.spec.namespace, &self.spec.user);
+            self.exhaustions
+                .note(MatcherKind::Permission, namespace, user, key);
+            false
+        })
     }
 }
 
@@ -179,16 +200,17 @@ impl LazyPattern {
 
     /// An empty pattern matches only the empty name. One that this version cannot compile matches
     /// nothing.
-    fn matches(&self, name: &str) -> bool {
+    fn matches(&self, name: &str) -> Result<bool, OutOfSteps> {
         match &*self.text {
-            "" => name.is_empty(),
-            ".*" => true,
+            "" => Ok(name.is_empty()),
+            ".*" => Ok(true),
             text => {
                 let compiled = self
                     .compiled
                     .get_or_init(|| NamePattern::stored(text).map(Box::new));
                 let compiled = compiled.as_ref();
-                compiled.is_some_and(|pattern| pattern.matches(name))
+                let mut budget = StepBudget::new(NamePattern::STEPS_MAX);
+                compiled.map_or(Ok(false), |pattern| pattern.search(name, &mut budget))
             }
         }
     }

@@ -146,7 +146,7 @@ impl<'p> MatchingPolicies<'p> {
             };
             if best.is_none_or(|best| rank(&policy.spec) > rank(best))
                 && is_target(&policy.spec)
-                && policy.matches(name, steps)
+                && policy.matches(name, steps, scope.topology().exhaustions())
             {
                 *best = Some(&policy.spec);
             }

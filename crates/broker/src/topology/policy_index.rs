@@ -9,7 +9,8 @@ use rpds::RedBlackTreeMapSync;
 
 use super::name_pattern::NamePattern;
 use super::policy::{PolicyLayer, PolicySpec};
-use crate::budget::StepBudget;
+use crate::budget::{OutOfSteps, StepBudget};
+use crate::exhaustion::{Exhaustions, MatcherKind};
 
 /// A policy with its pattern compiled.
 #[derive(Debug)]
@@ -42,12 +43,20 @@ impl Policy {
     }
 
     /// `steps` counts those of all policies for this name.
-    pub(super) fn matches(&self, name: &str, steps: &mut u64) -> bool {
+    pub(super) fn matches(&self, name: &str, steps: &mut u64, exhaustions: &Exhaustions) -> bool {
         let left = Policy::SHARED_STEPS_MAX.saturating_sub(*steps);
         let mut budget = StepBudget::new(left.clamp(Policy::OWN_STEPS, NamePattern::STEPS_MAX));
         let pattern = self.pattern.as_ref();
         let found = pattern.map(|pattern| pattern.search(name, &mut budget));
         *steps += budget.spent();
+        if found == Some(Err(OutOfSteps)) {
+            exhaustions.note(
+                MatcherKind::Policy,
+                self.spec.namespace,
+                &self.spec.name,
+                name,
+            );
+        }
         found == Some(Ok(true))
     }
 }

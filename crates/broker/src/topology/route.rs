@@ -7,6 +7,7 @@ use super::chooser::{RandomSequence, TargetChooser};
 use super::spec::{BindingTarget, Router};
 use super::visited_set::VisitedSet;
 use super::{Address, Topology};
+use crate::budget::OutOfSteps;
 use crate::id::{AddressId, QueueId};
 use crate::properties::{Properties, Value};
 
@@ -61,12 +62,22 @@ impl Route {
     }
 
     /// Follows a binding if its filter matches.
-    fn follow(&mut self, binding: &Binding, properties: &dyn Properties) -> bool {
+    fn follow(
+        &mut self,
+        topology: &Topology,
+        binding: &Binding,
+        properties: &dyn Properties,
+    ) -> bool {
         self.steps += 1;
         if let Some(filter) = &binding.spec.filter {
             self.differs_per_message = true;
-            if !filter.matches(properties) {
-                return false;
+            match filter.try_matches(properties) {
+                Ok(true) => {}
+                Ok(false) => return false,
+                Err(OutOfSteps) => {
+                    topology.note_exhausted_binding(binding);
+                    return false;
+                }
             }
         }
         self.reach(binding.spec.target);
@@ -205,11 +216,11 @@ impl Topology {
             out.follow_one(&chooser, keys, properties)
         } else if self.has_orphaned_targets() {
             visit_bindings(address, keys, out, |out, binding| {
-                !self.is_removed(binding.spec.target) && out.follow(binding, properties)
+                !self.is_removed(binding.spec.target) && out.follow(self, binding, properties)
             })
         } else {
             visit_bindings(address, keys, out, |out, binding| {
-                out.follow(binding, properties)
+                out.follow(self, binding, properties)
             })
         };
         let into_partition = match address.spec.router {

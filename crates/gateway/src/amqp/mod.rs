@@ -102,6 +102,7 @@ pub use rendering::{death_reason, with_native};
 pub use requester::{ChangeRequester, QueueRefusal};
 pub use settings::AmqpSettings;
 pub use stream::age_ms;
+pub(crate) use token::is_confirmed;
 
 /// RabbitMQ's text when it stops.
 const SHUTDOWN_REASON: &str = "broker forced connection closure with reason 'shutdown'";

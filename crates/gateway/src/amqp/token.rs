@@ -67,6 +67,11 @@ impl AmqpToken {
     }
 }
 
+/// Whether the publish with this token gets a confirm. Confirms are numbered from 1.
+pub(crate) fn is_confirmed(token: Token) -> bool {
+    token.0 as u32 != 0
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

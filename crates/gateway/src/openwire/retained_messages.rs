@@ -8,6 +8,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use broker::budget::OutOfSteps;
+use broker::exhaustion::MatcherKind;
+use broker::filter::Predicate;
 use broker::topology::Pattern;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
 use openwire::{CanonicalMessageRef, Destination, Message, Stamp, encode_canonical};
@@ -151,12 +154,21 @@ impl OpenwireConnection {
         let places = wanted
             .and_then(|to| split_composite(to).ok())
             .map(|(places, _)| places);
+        let (exhaustions, namespace) =
+            (scope.cx.topology.exhaustions(), scope.cx.names.namespace());
         let is_wanted = |topic: &str, record: &[u8]| {
             let on_topic = places.iter().flatten().any(|place| {
                 place.kind.is_topic() && Pattern::new(pattern(&place.name)).matches(topic)
             });
             let filter = consumer.filter.as_deref();
-            on_topic && filter.is_none_or(|filter| filter.matches(&OpenwireView::new(record)))
+            let matches = |filter: &Predicate| {
+                let matches = filter.try_matches(&OpenwireView::new(record));
+                matches.unwrap_or_else(|OutOfSteps| {
+                    exhaustions.note(MatcherKind::Consumer, namespace, topic, "");
+                    false
+                })
+            };
+            on_topic && filter.is_none_or(matches)
         };
         if scope.shared.retained.records.is_empty() {
             return;

@@ -1,5 +1,5 @@
-//! A publisher that wants no answers always has a full socket. Consumers that answer in each turn must
-//! get at least 0.8 of what comes in. Turns are counted, not timed.
+//! A publisher that wants no answers always has a full socket. Consumers must get at least 0.8 of what comes
+//! in, unless they are slow: then they must not delay the publisher. Turns are counted, not timed.
 
 use amqp::{ChannelNumber, DeliveryTag, Method, TableRef, encode};
 use broker::id::SessionId;
@@ -15,11 +15,48 @@ use crate::transcript::harness;
 
 const CHANNEL: ChannelNumber = ChannelNumber(1);
 const SOCKET_BYTES: usize = 256 << 10;
-/// These turns are not counted.
-const FIRST_TURNS: u64 = 12;
-const TURNS: u64 = 40;
-/// As on a machine that is overloaded.
-const TURN_MS: u64 = 50;
+
+#[derive(Clone, Copy)]
+struct FloodTiming {
+    turn_ms: u64,
+    /// These turns are not counted.
+    first_turns: u64,
+    turns: u64,
+    /// The consumer answers once in this many turns.
+    answer_turns: u64,
+}
+
+/// The machine is overloaded, and the consumer answers in each turn.
+const LONG_TURNS: FloodTiming = FloodTiming {
+    turn_ms: 50,
+    first_turns: 12,
+    turns: 40,
+    answer_turns: 1,
+};
+/// With a window of about 100, the consumer takes a third of what short turns let in.
+const LATE_ANSWERS: FloodTiming = FloodTiming {
+    turn_ms: 1,
+    first_turns: 150,
+    turns: 200,
+    answer_turns: 5,
+};
+/// For a consumer with a tiny window.
+const SECONDS: FloodTiming = FloodTiming {
+    turn_ms: 10,
+    first_turns: 0,
+    turns: 300,
+    answer_turns: 2,
+};
+
+/// What has happened in the counted turns.
+#[derive(Debug)]
+struct FloodCounts {
+    turns: u64,
+    /// The turns in which the publisher was not read.
+    waits: u64,
+    published: u64,
+    delivered: u64,
+}
 
 /// A publisher that repeats the bytes which are in its socket at the start.
 struct Flood {
@@ -30,45 +67,63 @@ struct Flood {
 }
 
 impl Flood {
-    /// Returns the numbers of published and delivered messages. `answer` is the consumer's part of a turn.
+    /// `answer` is the consumer's part of a turn.
     fn run(
         &self,
         world: &mut GatewayHarness,
+        timing: FloodTiming,
         mut answer: impl FnMut(&mut GatewayHarness),
-    ) -> (u64, u64) {
+    ) -> FloodCounts {
         let messages = world.socket(self.publisher).clone();
         let mut before = world.counters(self.protocol);
-        for turn in 0..FIRST_TURNS + TURNS {
-            if turn == FIRST_TURNS {
-                before = world.counters(self.protocol);
+        let mut waits = 0;
+        for turn in 0..timing.first_turns + timing.turns {
+            if turn == timing.first_turns {
+                (before, waits) = (world.counters(self.protocol), 0);
             }
             let socket = world.socket(self.publisher);
-            while socket.len() < SOCKET_BYTES {
+            while socket.len() <= SOCKET_BYTES {
                 socket.extend_from_slice(&messages);
             }
+            let sent = socket.len();
             if turn % self.sync_turns == 0 {
                 world.sync();
             }
-            world.read_turn(TURN_MS);
-            answer(world);
+            world.read_turn(timing.turn_ms);
+            waits += u64::from(world.socket(self.publisher).len() == sent);
+            if turn % timing.answer_turns == 0 {
+                answer(world);
+            }
         }
         let after = world.counters(self.protocol);
-        let delivered = after.deliveries.delivered - before.deliveries.delivered;
-        (after.published - before.published, delivered)
+        FloodCounts {
+            turns: timing.turns,
+            waits,
+            published: after.published - before.published,
+            delivered: after.deliveries.delivered - before.deliveries.delivered,
+        }
     }
 }
 
 #[track_caller]
-fn assert_fair((published, delivered): (u64, u64)) {
-    assert!(published >= 32 * TURNS, "only {published} came in");
-    assert!(
-        10 * delivered >= 8 * published,
-        "{delivered} of {published}"
-    );
+fn assert_fair(timing: FloodTiming, run: impl FnOnce(FloodTiming) -> FloodCounts) {
+    let counts = run(timing);
+    let answers = counts.turns / timing.answer_turns;
+    assert!(counts.published >= 32 * answers, "{counts:?}");
+    assert!(10 * counts.delivered >= 8 * counts.published, "{counts:?}");
 }
 
 /// A queue with a consumer, and a publisher of small transient messages.
 fn amqp_flood(
+    prefetch_count: u16,
+    no_ack: bool,
+    sync_turns: u64,
+) -> (GatewayHarness, Flood, SessionId) {
+    amqp_flood_of(false, prefetch_count, no_ack, sync_turns)
+}
+
+fn amqp_flood_of(
+    mandatory: bool,
     prefetch_count: u16,
     no_ack: bool,
     sync_turns: u64,
@@ -95,7 +150,7 @@ fn amqp_flood(
     let publish = Method::BasicPublish {
         exchange: "",
         routing_key: "q",
-        mandatory: false,
+        mandatory,
         immediate: false,
     };
     let properties = PLAIN.to_bytes().unwrap();
@@ -119,18 +174,47 @@ fn amqp_flood(
 #[test]
 fn an_amqp_consumer_without_acks_keeps_up_while_syncs_are_slow() {
     let (mut world, flood, consumer) = amqp_flood(0, true, 4);
-    assert_fair(flood.run(&mut world, |world| drop(world.take(consumer))));
+    assert_fair(LONG_TURNS, |timing| {
+        flood.run(&mut world, timing, |world| drop(world.take(consumer)))
+    });
 }
 
-#[test]
-fn an_amqp_consumer_with_a_window_keeps_up() {
-    let (mut world, flood, consumer) = amqp_flood(100, false, 2);
-    assert_fair(flood.run(&mut world, |world| {
+fn amqp_counts(mandatory: bool, window: u16, timing: FloodTiming) -> FloodCounts {
+    let (mut world, flood, consumer) = amqp_flood_of(mandatory, window, false, 2);
+    flood.run(&mut world, timing, |world| {
         if !world.take(consumer).is_empty() {
             let last = world.counters(Protocol::Amqp).deliveries.delivered;
             encode::ack_up_to(world.socket(consumer), CHANNEL, DeliveryTag(last));
         }
-    }));
+    })
+}
+
+#[test]
+fn an_amqp_consumer_with_a_window_keeps_up() {
+    for mandatory in [false, true] {
+        for timing in [LONG_TURNS, LATE_ANSWERS] {
+            assert_fair(timing, |timing| amqp_counts(mandatory, 100, timing));
+        }
+    }
+}
+
+#[test]
+fn a_publisher_hardly_waits_for_a_slow_consumer() {
+    for counts in [
+        amqp_counts(false, 2, SECONDS),
+        jms_counts(2, SECONDS),
+        rocketmq_counts("1", SECONDS),
+    ] {
+        assert!(
+            counts.delivered > 0 && 10 * counts.delivered < counts.published,
+            "{counts:?}"
+        );
+        // Only for the first trials, which are the most frequent ones.
+        assert!(
+            (1..=counts.turns / 10).contains(&counts.waits),
+            "{counts:?}"
+        );
+    }
 }
 
 #[test]
@@ -198,9 +282,15 @@ fn a_publisher_waits_while_its_consumer_waits_for_the_disk() {
 
 #[test]
 fn a_jms_consumer_keeps_up() {
+    for timing in [LONG_TURNS, LATE_ANSWERS] {
+        assert_fair(timing, |timing| jms_counts(100, timing));
+    }
+}
+
+fn jms_counts(window: i32, timing: FloodTiming) -> FloodCounts {
     let mut world = harness();
     let mut consumer = OpenwireTestClient::open(&mut world, "consumer");
-    consumer.consume(&mut world, 1, queue("q"), 100);
+    consumer.consume(&mut world, 1, queue("q"), window);
     let mut producer = OpenwireTestClient::open(&mut world, "producer");
     world.use_sockets();
     for _ in 0..1000 {
@@ -213,18 +303,24 @@ fn a_jms_consumer_keeps_up() {
         publisher: producer.session,
         sync_turns: 2,
     };
-    assert_fair(flood.run(&mut world, |world| {
+    flood.run(&mut world, timing, |world| {
         consumer.dispatched.clear();
         consumer.receive(world);
         if let Some(last) = consumer.dispatched.len().checked_sub(1) {
             let ack = consumer.ack(AckType::Standard, 0, last);
             consumer.send_commands(world, [OpenwireCommand::MessageAck(ack)]);
         }
-    }));
+    })
 }
 
 #[test]
 fn a_rocketmq_consumer_keeps_up() {
+    for timing in [LONG_TURNS, LATE_ANSWERS] {
+        assert_fair(timing, |timing| rocketmq_counts("32", timing));
+    }
+}
+
+fn rocketmq_counts(messages_per_pull: &str, timing: FloodTiming) -> FloodCounts {
     const QUEUES: [&str; 4] = ["0", "1", "2", "3"];
     let mut world = harness();
     let mut producer = RocketmqTestClient::new(&mut world);
@@ -242,7 +338,7 @@ fn a_rocketmq_consumer_keeps_up() {
         sync_turns: 2,
     };
     let mut offsets = QUEUES.map(|_| "0".to_owned());
-    assert_fair(flood.run(&mut world, |world| {
+    flood.run(&mut world, timing, |world| {
         let mut answers = consumer.take(world);
         answers.sort_by_key(|answer| answer.opaque);
         for (offset, answer) in offsets.iter_mut().zip(answers) {
@@ -251,7 +347,8 @@ fn a_rocketmq_consumer_keeps_up() {
         for (queue, offset) in QUEUES.into_iter().zip(&offsets) {
             let mut fields = pull_fields("T", offset, "*", "4", "0");
             fields[2] = ("queueId", queue);
+            fields[4] = ("maxMsgNums", messages_per_pull);
             consumer.send_request(world, RequestCode::PullMessage, &fields, &[]);
         }
-    }));
+    })
 }

@@ -348,6 +348,10 @@ impl GatewayHarness {
         self.run();
     }
 
+    pub fn topology(&self) -> &Topology {
+        self.event_loop.engine.topology()
+    }
+
     /// The id of an address in the default namespace.
     pub fn address(&self, name: &str) -> AddressId {
         let names = self
@@ -414,7 +418,13 @@ impl GatewayHarness {
             let connection = event_loop.connections.of(session).expect("connected");
             let count = connection.at_peer.len().min(bytes_max).min(READ_BYTES);
             connection.inbox.extend(connection.at_peer.drain(..count));
-            connection.has_input |= count > 0;
+            let has_more = !connection.at_peer.is_empty();
+            if count > 0 {
+                if has_more {
+                    event_loop.left_input(session);
+                }
+                event_loop.offer_unread(session);
+            }
         }
         let Ok(_) = event_loop.turn(|_| self.alarms);
         event_loop.take_released();

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::sync::{Arc, LazyLock};
 
+use broker::exhaustion::Exhaustions;
 use broker::id::{Millis, SessionId};
 use broker::topology::{NamespaceAccess, Permission, PermissionSpec, Topology, TopologyScope};
 use gateway::access::{Access, Credentials, Denied, Login, User};
@@ -86,12 +87,13 @@ impl Access for &HarnessAccess {
 
 static NOT_FORBIDDEN: LazyLock<Permission> = LazyLock::new(|| {
     let pattern: Arc<str> = "^(?!forbidden)".into();
-    Permission::new(PermissionSpec {
+    let spec = PermissionSpec {
         configure: Arc::clone(&pattern),
         write: Arc::clone(&pattern),
         read: pattern,
         ..PermissionSpec::new("")
-    })
+    };
+    Permission::new(spec, Exhaustions::default())
 });
 
 fn user(name: &str) -> User {

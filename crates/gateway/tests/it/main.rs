@@ -7,6 +7,7 @@ mod amqp_command_order;
 mod amqp_handshake;
 mod amqp_interop;
 mod clock;
+mod exhaustions;
 mod floods;
 mod fuzz_corpus;
 mod harness;

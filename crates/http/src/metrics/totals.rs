@@ -6,6 +6,7 @@ use std::time::Duration;
 use api::names::ERLANG_VERSION;
 use broker::counters::{BodySizes, DeadLetterCounters, DeathCounters, ProducerCounters};
 use broker::drops::DropReason;
+use broker::exhaustion::MatcherKind;
 use broker::topology::QueueType;
 use control::queries::{CountDeadLetters, CountDrops};
 use control::rabbitmq::parameters;
@@ -152,6 +153,12 @@ fn write_drops(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
     out.begin((OWN, "messages_dropped_total"), MetricKind::Counter, help);
     for reason in DropReason::ALL {
         out.sample(&[("reason", reason.name())], drops.of(reason) as f64)?;
+    }
+    let help = "Matches that were given up because they took too many steps";
+    out.begin((OWN, "matches_given_up_total"), MetricKind::Counter, help);
+    for kind in MatcherKind::ALL {
+        let count = scrape.topology.exhaustions().count(kind);
+        out.sample(&[("matcher", kind.name())], count as f64)?;
     }
     let help = "Delayed messages that are due and wait for room in a full queue";
     out.begin((OWN, "delayed_messages_waiting"), MetricKind::Gauge, help);

@@ -257,6 +257,9 @@ impl Reactor {
             }
             SocketRead::Bytes(bytes) => bytes,
         };
+        if connection.readable {
+            self.event_loop.left_input(session);
+        }
         if is_encrypted {
             self.tls_progressed(session);
             if bytes == before {

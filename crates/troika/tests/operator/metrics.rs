@@ -418,3 +418,39 @@ fn drops_are_counted_by_reason_and_unexpected_ones_are_logged() {
     assert_eq!(series["troika_delayed_messages_waiting"], 0.0);
     server.process.end();
 }
+
+#[test]
+fn matches_that_take_too_many_steps_are_counted_and_logged_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut server, api, metrics) = start(dir.path());
+    let put = |path: &str, body: serde_json::Value| {
+        let reply = call(api, GUEST, "PUT", path, &body.to_string());
+        assert!(reply.status < 300, "{path}: {}", reply.body);
+    };
+    let (pattern, name) = (r"(a*)*(a*)*\1\2b", "a".repeat(40));
+    let policy = serde_json::json!({"pattern": pattern, "definition": {"max-length": 9}});
+    put("/policies/%2F/costly", policy);
+    for last in ["1", "2"] {
+        put(&format!("/queues/%2F/{name}{last}"), serde_json::json!({}));
+    }
+    put(
+        "/permissions/%2F/guest",
+        serde_json::json!({"configure": pattern, "write": "", "read": ""}),
+    );
+    let refused = call(api, GUEST, "PUT", &format!("/queues/%2F/{name}3"), "{}");
+    assert!(refused.status >= 400, "{}", refused.body);
+    server.says("a permission does not permit: its pattern takes too many steps");
+    let log = server.log();
+    let lines: Vec<_> = log
+        .lines()
+        .filter(|line| line.contains("a policy does not apply"))
+        .collect();
+    assert!(
+        matches!(lines[..], [line] if line.contains("costly") && line.contains(&name)),
+        "{log}"
+    );
+    let series = Samples::get(metrics, "/metrics").series;
+    let count = |kind| series[&format!("troika_matches_given_up_total{{matcher=\"{kind}\"}}")];
+    assert!(count("policy") >= 2.0 && count("permission") >= 1.0 && count("consumer") == 0.0);
+    server.process.end();
+}

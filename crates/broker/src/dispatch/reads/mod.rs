@@ -9,6 +9,8 @@ mod scan;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::filters::FilterEvaluator;
+use super::leads::FloodLeads;
 use super::pending_loads::PendingLoads;
 use crate::command_batch::{self, OffsetBoundary, PartitionRead};
 use crate::event::{DelayedPlace, Effects, Event, Load, LookupCandidate, Records};
@@ -40,6 +42,15 @@ pub struct Reads {
     /// Waiting for candidates from the log, by number.
     lookups: BTreeMap<u64, (SessionId, Token, LogLookup)>,
     next_lookup: u64,
+}
+
+/// What the steps of reads look at.
+#[derive(Clone, Copy)]
+pub(super) struct ReadContext<'a> {
+    pub shard_state: &'a ShardState,
+    pub now: Millis,
+    pub records: &'a dyn Records,
+    pub filters: &'a FilterEvaluator,
 }
 
 #[derive(Clone, Debug)]
@@ -197,12 +208,12 @@ impl Reads {
     /// Returns whether a read has got messages, and more are left for it.
     pub(super) fn advance(
         &mut self,
-        shard_state: &ShardState,
-        now: Millis,
-        records: &dyn Records,
+        context: ReadContext<'_>,
         pending_loads: &mut PendingLoads,
+        leads: &mut FloodLeads,
         effects: &mut Effects,
     ) -> bool {
+        let (shard_state, now) = (context.shard_state, context.now);
         while let Some((until, partition, number)) = self.deadlines.first().copied()
             && until <= now
         {
@@ -212,7 +223,7 @@ impl Reads {
         tasks.append(&mut self.ready);
         let mut is_behind = false;
         for (session, token, task) in tasks {
-            let result = match task.step(shard_state, now, records) {
+            let result = match task.step(context) {
                 ReadStep::Load(load, task) => {
                     match load {
                         Load::Records(messages) => {
@@ -229,7 +240,10 @@ impl Reads {
                     continue;
                 }
                 ReadStep::Wait(read) => read_step::at_end(&read, shard_state),
-                ReadStep::Read(result) => result,
+                ReadStep::Read(partition, result) => {
+                    leads.read(partition, result.next, result.bounds.next);
+                    result
+                }
                 ReadStep::Query(query, lookup) if self.lookups.len() < LOOKUPS_MAX => {
                     let number = self.next_lookup;
                     self.next_lookup += 1;

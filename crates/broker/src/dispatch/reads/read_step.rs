@@ -1,19 +1,18 @@
 //! Executes one step of a read with the pages and records that are in memory.
 
-use super::ReadTask;
 use super::lookup::LogLookup;
 use super::scan::MessageScan;
-use crate::command_batch::PartitionRead;
-use crate::dispatch::matches_filter;
-use crate::event::{CommandAnswer, Load, PartitionBounds, Query, ReadOutcome, ReadResult, Records};
-use crate::id::{Millis, PartitionId, Position};
+use super::{ReadContext, ReadTask};
+use crate::command_batch::{Destination, PartitionRead};
+use crate::event::{CommandAnswer, Load, PartitionBounds, Query, ReadOutcome, ReadResult};
+use crate::id::{PartitionId, Position};
 use crate::refusal::Refusal;
 use crate::shard_state::{EntryLookup as Entry, ShardState};
 
 /// The result of one step.
 pub(super) enum ReadStep {
     Done(Result<CommandAnswer, Refusal>),
-    Read(ReadResult),
+    Read(PartitionId, ReadResult),
     /// A page or record must be loaded first.
     Load(Load, ReadTask),
     /// No message yet; the read waits.
@@ -23,7 +22,8 @@ pub(super) enum ReadStep {
 }
 
 impl ReadTask {
-    pub fn step(self, shard_state: &ShardState, now: Millis, records: &dyn Records) -> ReadStep {
+    pub fn step(self, context: ReadContext<'_>) -> ReadStep {
+        let (shard_state, records) = (context.shard_state, context.records);
         match self {
             ReadTask::Find(message) if records.record(message).is_some() => {
                 ReadStep::Done(Ok(CommandAnswer::Message(message)))
@@ -42,7 +42,7 @@ impl ReadTask {
                 }
                 ReadStep::Done(Ok(CommandAnswer::Bounds(bounds(partition, shard_state))))
             }
-            ReadTask::Read(read) => read_step(read, shard_state, now, records),
+            ReadTask::Read(read) => read_step(read, context),
             ReadTask::Search(search) => search.step(shard_state, records),
         }
     }
@@ -73,19 +73,23 @@ pub(super) fn at_end(read: &PartitionRead, shard_state: &ShardState) -> ReadResu
     }
 }
 
-fn read_step(
-    read: PartitionRead,
-    shard_state: &ShardState,
-    now: Millis,
-    records: &dyn Records,
-) -> ReadStep {
+fn read_step(read: PartitionRead, context: ReadContext<'_>) -> ReadStep {
+    let ReadContext {
+        shard_state,
+        now,
+        records,
+        filters,
+    } = context;
     let answer = |outcome, next, messages| {
-        ReadStep::Read(ReadResult {
-            outcome,
-            next,
-            bounds: bounds(read.partition, shard_state),
-            messages,
-        })
+        ReadStep::Read(
+            read.partition,
+            ReadResult {
+                outcome,
+                next,
+                bounds: bounds(read.partition, shard_state),
+                messages,
+            },
+        )
     };
     let waits = read.wait_until.is_some_and(|until| until > now);
     let Some((pages, first)) = shard_state.partition(read.partition) else {
@@ -106,7 +110,7 @@ fn read_step(
         return if waits {
             ReadStep::Wait(read)
         } else {
-            ReadStep::Read(at_end(&read, shard_state))
+            ReadStep::Read(read.partition, at_end(&read, shard_state))
         };
     }
     let scan = MessageScan {
@@ -118,8 +122,10 @@ fn read_step(
         tags: read.tags.as_deref(),
     };
     let filter = read.filter.as_deref();
-    let matches =
-        |_, record: &[u8]| filter.is_none_or(|filter| matches_filter(filter, record, records));
+    let of = Destination::Partition(read.partition);
+    let matches = |_, record: &[u8]| {
+        filter.is_none_or(|filter| filters.matches_record(filter, of, record, records))
+    };
     match scan.run(shard_state, records, matches) {
         Err((load, offset)) => {
             ReadStep::Load(load, ReadTask::Read(PartitionRead { offset, ..read }))

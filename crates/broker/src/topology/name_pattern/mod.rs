@@ -93,11 +93,6 @@ impl NamePattern {
         NamePattern::new(pattern, PatternFlags::default(), PatternLimits::STORED).ok()
     }
 
-    /// Whether the name matches. It does not if that takes more than [`NamePattern::STEPS_MAX`] steps.
-    pub fn matches(&self, name: &str) -> bool {
-        self.search(name, &mut StepBudget::new(NamePattern::STEPS_MAX)) == Ok(true)
-    }
-
     /// Whether the name matches, if the budget suffices to find out.
     pub fn search(&self, name: &str, budget: &mut StepBudget) -> Result<bool, OutOfSteps> {
         search::is_found(&self.0, name, budget)
