@@ -12,6 +12,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use broker::id::Millis;
+use gateway::user_shares::UserShares;
 
 use crate::throttle::network;
 
@@ -21,17 +22,30 @@ pub const TOO_MANY_FAILURES: &str = "too many failed logins of this user from th
 /// Failures in one window. Then the user cannot log in from there until the window ends.
 const FAILURES_MAX: u32 = 100;
 const WINDOW_MS: u64 = 60_000;
-/// Users and addresses that are counted at the same time. More are not limited.
+/// An address's share of the counts. Its further users have one count together.
 const COUNTED_MAX: usize = 10_000;
+/// Between two searches for counts whose window has ended.
+const SWEEP_MS: u64 = 1000;
 
 #[derive(Default)]
 pub struct LoginThrottle {
     failures: HashMap<(IpAddr, Arc<str>), FailureCount>,
+    /// Of `failures`, by address.
+    shares: UserShares,
+    /// The counts of at most [`COUNTED_MAX`] addresses without room in `failures`. More are not limited.
+    further_users: HashMap<IpAddr, FailureCount>,
+    swept: Millis,
 }
 
 struct FailureCount {
     since: Millis,
     count: u32,
+}
+
+impl FailureCount {
+    fn is_open(&self, now: Millis) -> bool {
+        now.since(self.since) < WINDOW_MS
+    }
 }
 
 impl LoginThrottle {
@@ -45,26 +59,43 @@ impl LoginThrottle {
         is_proven: bool,
     ) -> bool {
         let is_local = address.to_canonical().is_loopback();
-        if is_proven && self.failures.is_empty() || is_local {
+        if is_proven && self.failures.is_empty() && self.further_users.is_empty() || is_local {
             return false;
         }
-        let is_over = |count: &FailureCount| now.since(count.since) >= WINDOW_MS;
         let key = (network(address), Arc::clone(user));
-        if let Some(known) = self.failures.get_mut(&key).filter(|known| !is_over(known)) {
+        let is_open = |count: &&mut FailureCount| count.is_open(now);
+        let own = self.failures.get_mut(&key).filter(is_open);
+        if let Some(known) = own.or_else(|| self.further_users.get_mut(&key.0).filter(is_open)) {
             known.count = known.count.saturating_add(u32::from(!is_proven));
             return known.count > FAILURES_MAX;
         }
-        if self.failures.len() >= COUNTED_MAX {
-            self.failures.retain(|_, count| !is_over(count));
-        }
-        if !is_proven && self.failures.len() < COUNTED_MAX {
-            let first = FailureCount {
-                since: now,
-                count: 1,
-            };
-            self.failures.insert(key, first);
+        if !is_proven {
+            self.begin_count(now, key);
         }
         false
+    }
+
+    fn begin_count(&mut self, now: Millis, key: (IpAddr, Arc<str>)) {
+        if now.since(self.swept) >= SWEEP_MS {
+            self.swept = now;
+            self.further_users.retain(|_, count| count.is_open(now));
+            for ((address, _), _) in self.failures.extract_if(|_, count| !count.is_open(now)) {
+                self.shares.release(&address.to_string(), 1);
+            }
+        }
+        let first = FailureCount {
+            since: now,
+            count: 1,
+        };
+        let address: Arc<str> = key.0.to_string().into();
+        if let Some(ended) = self.failures.get_mut(&key) {
+            *ended = first;
+        } else if self.shares.has_room(&address, 1, COUNTED_MAX) {
+            self.shares.take(&address, 1);
+            self.failures.insert(key, first);
+        } else if self.further_users.len() < COUNTED_MAX {
+            self.further_users.insert(key.0, first);
+        }
     }
 }
 
@@ -102,10 +133,29 @@ mod tests {
     #[test]
     fn the_memory_is_limited() {
         let mut throttle = LoginThrottle::default();
-        for number in 0..COUNTED_MAX as u32 + 10 {
+        for number in 0..3 * COUNTED_MAX as u32 + 10 {
             let address = Ipv4Addr::from_bits(10 << 24 | number).into();
             throttle.refuses(Millis(0), address, &"ann".into(), false);
         }
-        assert_eq!(throttle.failures.len(), COUNTED_MAX);
+        assert!(throttle.failures.len() <= 2 * COUNTED_MAX);
+        assert_eq!(throttle.further_users.len(), COUNTED_MAX);
+    }
+
+    #[test]
+    fn an_address_that_fills_its_share_changes_nothing_for_others() {
+        let mut throttle = LoginThrottle::default();
+        let mut login = |at, host: u8, user: &str, is_proven| {
+            throttle.refuses(Millis(at), [10, 0, 0, host].into(), &user.into(), is_proven)
+        };
+        for number in 0..COUNTED_MAX {
+            assert!(!login(0, 7, &format!("user-{number}"), false));
+        }
+        for host in [7, 8] {
+            (0..FAILURES_MAX).for_each(|_| assert!(!login(0, host, "ann", false)));
+            assert!(login(0, host, "ann", false), "{host} does not escape");
+        }
+        assert!(!login(0, 8, "bob", true));
+        assert!(!login(WINDOW_MS, 7, "ann", false));
+        assert_eq!(throttle.shares.held_by("10.0.0.7"), 1);
     }
 }
