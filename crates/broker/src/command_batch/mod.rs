@@ -70,6 +70,18 @@ pub struct ProducerSequence<'a> {
     pub sequence: u64,
 }
 
+impl ProducerSequence<'_> {
+    /// The name of a user's producer. It is stored in the log, so its form must not change.
+    pub fn name_of(user: &str, id: &dyn std::fmt::Display) -> String {
+        format!("{user}\0{id}")
+    }
+
+    /// The parts of a name. The user is empty if the name has none.
+    pub(crate) fn user_and_id(name: &str) -> (&str, &str) {
+        name.split_once('\0').unwrap_or(("", name))
+    }
+}
+
 impl CommandBatch {
     pub fn is_empty(&self) -> bool {
         self.commands.is_empty()

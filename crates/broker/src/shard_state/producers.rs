@@ -1,41 +1,72 @@
-//! The last sequence number of each producer that numbers its messages. The number of producers is
-//! bounded; the least recently active one is evicted first.
+//! The last sequence number of each producer that numbers its messages.
+//!
+//! The number of producers is bounded. A user who exceeds the share, or who has the most in a full
+//! table, loses the least recently active one. The user is a part of the producer's name: see
+//! [`ProducerSequence::name_of`].
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
+use crate::command_batch::ProducerSequence;
 use crate::id::Millis;
 
-/// The maximum number of producers.
+/// The producers of one user. All users together have twice as many.
 const PRODUCERS_MAX: usize = 8192;
+
+/// The least recently active producer is the first.
+type ProducersByAge = BTreeSet<(Millis, Arc<str>)>;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ProducerSequences {
-    last: BTreeMap<Box<str>, (u64, Millis)>,
-    by_age: BTreeSet<(Millis, Box<str>)>,
+    /// Each value repeats its key, for `by_user`.
+    last: BTreeMap<Arc<str>, (u64, Millis, Arc<str>)>,
+    by_user: BTreeMap<Box<str>, ProducersByAge>,
 }
 
 impl ProducerSequences {
     pub fn last(&self, name: &str) -> Option<u64> {
-        self.last.get(name).map(|(sequence, _)| *sequence)
+        // Older versions stored the id alone.
+        let older = || self.last.get(ProducerSequence::user_and_id(name).1);
+        let last = self.last.get(name).or_else(older);
+        last.map(|(sequence, ..)| *sequence)
     }
 
     pub fn stored(&mut self, name: &str, sequence: u64, time: Millis) {
-        let before = self.last.insert(name.into(), (sequence, time));
-        if let Some((_, then)) = before {
-            self.by_age.remove(&(then, name.into()));
+        let (user, _) = ProducerSequence::user_and_id(name);
+        if let Some((last, then, name)) = self.last.get_mut(name) {
+            *last = sequence;
+            if *then != time {
+                let own = self.by_user.get_mut(user).expect("it has this producer");
+                own.remove(&(std::mem::replace(then, time), Arc::clone(name)));
+                own.insert((time, Arc::clone(name)));
+            }
+            return;
         }
-        self.by_age.insert((time, name.into()));
-        if self.last.len() > PRODUCERS_MAX
-            && let Some((_, oldest)) = self.by_age.pop_first()
-        {
+        let name = Arc::<str>::from(name);
+        let own = self.by_user.entry(user.into()).or_default();
+        own.insert((time, Arc::clone(&name)));
+        let exceeds_share = own.len() > PRODUCERS_MAX;
+        self.last.insert(Arc::clone(&name), (sequence, time, name));
+        if exceeds_share || self.last.len() > 2 * PRODUCERS_MAX {
+            self.evict();
+        }
+    }
+
+    /// Removes the least recently active producer of the user who has the most.
+    fn evict(&mut self) {
+        let rank = |own: &ProducersByAge| (own.len(), Reverse(own.first().map(|(at, _)| *at)));
+        let most = self.by_user.values_mut().max_by_key(|own| rank(own));
+        if let Some((_, oldest)) = most.and_then(BTreeSet::pop_first) {
             self.last.remove(&oldest);
         }
+        self.by_user.retain(|_, own| !own.is_empty());
     }
 
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_number(self.last.len() as u64);
-        for (name, (sequence, time)) in &self.last {
+        for (name, (sequence, time, _)) in &self.last {
             out.put_str(name);
             out.put_number(*sequence);
             out.put_number(time.0);
@@ -73,5 +104,36 @@ mod tests {
             ProducerSequences::decode(&mut ByteReader::new(&bytes)),
             Ok(producers)
         );
+    }
+
+    #[test]
+    fn a_user_evicts_no_producer_of_a_user_who_has_fewer() {
+        let mut producers = ProducerSequences::default();
+        let name = |user: &str, id: usize| ProducerSequence::name_of(user, &id);
+        producers.stored(&name("ann", 0), 7, Millis(0));
+        for user in ["bob", "cid", "dan"] {
+            for id in 0..PRODUCERS_MAX + 10 {
+                producers.stored(&name(user, id), 99, Millis(1 + id as u64));
+            }
+            assert_eq!(producers.last(&name(user, 9)), None);
+            let has_share = producers.last(&name(user, 10)).is_some();
+            assert!(has_share || user != "bob");
+        }
+        assert_eq!(producers.last(&name("ann", 0)), Some(7));
+        assert_eq!(producers.last.len(), 2 * PRODUCERS_MAX);
+        let mut bytes = Vec::new();
+        producers.encode(&mut bytes);
+        let decoded = ProducerSequences::decode(&mut ByteReader::new(&bytes));
+        assert!(decoded == Ok(producers));
+    }
+
+    #[test]
+    fn a_producer_that_was_stored_without_its_user_is_recognized() {
+        let mut producers = ProducerSequences::default();
+        let name = ProducerSequence::name_of("ann", &"ID:1");
+        producers.stored("ID:1", 7, Millis(0));
+        assert_eq!(producers.last(&name), Some(7));
+        producers.stored(&name, 8, Millis(1));
+        assert_eq!(producers.last(&name), Some(8));
     }
 }

@@ -48,7 +48,8 @@ impl OpenwireConnection {
                 self.register_topic(place, scope);
             }
             self.advise_producer_opened(&info, scope);
-            self.sessions.add_producer(&id, info);
+            let user = self.client.user_name().map_or("", |user| user);
+            self.sessions.add_producer(&id, info, user);
         }
         self.respond(base, scope);
         Ok(CommandProgress::Done)

@@ -401,11 +401,12 @@ fn numbered(
     let producer = id.producer_id.as_ref()?;
     let sequence = u64::try_from(id.producer_sequence_id).ok()?;
     let known = conn.sessions.producer(producer);
+    let unknown = || Numbered::name_of(conn.client.user_name().map_or("", |user| user), producer);
     let name = match (known, copy) {
         (Some(known), 0) => known.name.clone(),
         (Some(known), copy) => format!("{}#{copy}", known.name).into(),
-        (None, 0) => producer.to_string().into(),
-        (None, copy) => format!("{producer}#{copy}").into(),
+        (None, 0) => unknown().into(),
+        (None, copy) => format!("{}#{copy}", unknown()).into(),
     };
     Some((name, sequence))
 }

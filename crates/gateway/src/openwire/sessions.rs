@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use broker::command_batch::ProducerSequence;
 use openwire::{ProducerId, ProducerInfo, SessionId};
 
 use super::error::OpenwireError;
@@ -21,7 +22,7 @@ fn key(id: &ProducerId) -> ProducerKey {
 /// A registered producer.
 pub(super) struct OpenwireProducer {
     pub info: ProducerInfo,
-    /// The producer id as text, the key for duplicate detection.
+    /// The user and the producer id, the key for duplicate detection.
     pub name: Arc<str>,
 }
 
@@ -87,9 +88,9 @@ impl OpenwireSessions {
     }
 
     /// Adds a producer to an open session.
-    pub fn add_producer(&mut self, id: &ProducerId, info: ProducerInfo) {
+    pub fn add_producer(&mut self, id: &ProducerId, info: ProducerInfo, user: &str) {
         debug_assert!(self.sessions.contains(&id.session_id));
-        let name = id.to_string().into();
+        let name = ProducerSequence::name_of(user, id).into();
         let producer = OpenwireProducer { info, name };
         self.producers.insert(key(id), producer);
     }
@@ -125,7 +126,7 @@ mod tests {
         sessions.open(&session).unwrap();
         sessions.check_open(&session, "producer").unwrap();
         for id in [producer(1, 1), producer(1, 2), producer(DEFAULT_SESSION, 1)] {
-            sessions.add_producer(&id, ProducerInfo::default());
+            sessions.add_producer(&id, ProducerInfo::default(), "ann");
         }
         assert_eq!(sessions.close(&session).map(|closed| closed.len()), Some(2));
         assert!(sessions.close(&session).is_none());

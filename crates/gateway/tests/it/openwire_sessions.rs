@@ -212,6 +212,45 @@ fn malformed_bytes_close_the_connection() {
 }
 
 #[test]
+fn a_producer_id_belongs_to_its_user() {
+    let mut world = harness();
+    let sends = [
+        ("guest", "a"),
+        ("admin", "b"),
+        ("guest", "resent"),
+        ("admin", "resent"),
+    ];
+    for (user, text) in sends {
+        let options = OpenwireTestClient::plain();
+        let mut client = OpenwireTestClient::negotiate(&mut world, "ID:f", &options);
+        let info = ConnectionInfo {
+            user_name: Some(user.into()),
+            password: Some(user.into()),
+            fault_tolerant: true,
+            ..client.connection_info()
+        };
+        client.request(&mut world, OpenwireCommand::ConnectionInfo(info));
+        client.send_commands(&mut world, [client.session_info(1)]);
+        // A producer need not be registered.
+        if text == "resent" {
+            let producer = ProducerInfo {
+                producer_id: Some(client.producer_id()),
+                ..ProducerInfo::default()
+            };
+            client.send_commands(&mut world, [OpenwireCommand::ProducerInfo(producer)]);
+        }
+        let answer = client.send(&mut world, queue("q"), text);
+        assert!(answer[0].starts_with("Response"), "{answer:?}");
+        world.disconnect(client.session);
+    }
+    let mut reader = OpenwireTestClient::open(&mut world, "ID:r");
+    assert_eq!(
+        reader.consume(&mut world, 1, queue("q"), 10)[1..],
+        ["Dispatch 1 queue://q a", "Dispatch 1 queue://q b"]
+    );
+}
+
+#[test]
 fn failover_resends_are_deduplicated() {
     let mut world = harness();
     let connect = |world: &mut crate::harness::GatewayHarness, reconnect: bool| {
