@@ -214,6 +214,11 @@ pub struct PartitionRead {
     pub wait_until: Option<Millis>,
 }
 
+impl PartitionRead {
+    /// At most this many reads wait for messages; further ones are answered immediately.
+    pub const WAITING_MAX: usize = 132_096;
+}
+
 /// A search by key. The function that extracts the keys of a message defines what `scope` and
 /// `word` mean.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -226,6 +231,11 @@ pub struct KeySearch {
     pub stored: RangeInclusive<Millis>,
     /// If more messages match, the newest are returned.
     pub messages_max: u32,
+}
+
+impl KeySearch {
+    /// At most this many searches by key or by id wait for the log; further ones are refused.
+    pub const WAITING_MAX: usize = 2048;
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -81,10 +81,7 @@ impl RocketmqConnection {
         };
         let change = TopologyChange::SetPartitions(topic::spec(&header.topic, partitions));
         let key = format!("update {}", header.topic).into();
-        scope
-            .shared
-            .changes
-            .request(Prerequisite { key, change }, responder, scope.cx);
+        scope.request_change(Prerequisite { key, change }, responder);
         Ok(())
     }
 
@@ -114,10 +111,7 @@ impl RocketmqConnection {
                     condition: UnusedCondition::NotRequired,
                 };
                 let key = format!("delete {}", header.topic).into();
-                scope
-                    .shared
-                    .changes
-                    .request(Prerequisite { key, change }, responder, scope.cx);
+                scope.request_change(Prerequisite { key, change }, responder);
                 Ok(())
             }
             // RocketMQ tools cannot delete an AMQP exchange.
@@ -216,10 +210,7 @@ impl RocketmqConnection {
         let spec = ConsumerGroupSpec::new(name, to_vec(&config));
         let key = format!("update group {name}").into();
         let change = TopologyChange::SetGroup(spec);
-        scope
-            .shared
-            .changes
-            .request(Prerequisite { key, change }, responder, scope.cx);
+        scope.request_change(Prerequisite { key, change }, responder);
         Ok(())
     }
 
@@ -245,10 +236,7 @@ impl RocketmqConnection {
         let change = TopologyChange::DeleteGroup {
             name: header.group_name.as_ref().into(),
         };
-        scope
-            .shared
-            .changes
-            .request(Prerequisite { key, change }, responder, scope.cx);
+        scope.request_change(Prerequisite { key, change }, responder);
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use broker::command_batch::Command;
+use broker::command_batch::{Command, KeySearch};
 use broker::counters::ClientCounters;
 use broker::id::{MessageRef, SessionId, Token};
 use remoting::message::OffsetMessageId;
@@ -21,6 +21,9 @@ use crate::frontend::{Context, Peer};
 /// With more unsent bytes, responses with messages are delayed.
 pub const UNSENT_BYTES_MAX: usize = 32 << 20;
 
+/// A user's share of the waiting searches by key or by id.
+const LOOKUPS_MAX: usize = KeySearch::WAITING_MAX / 2;
+
 /// What a connection may use during a call.
 pub(super) struct RocketmqScope<'a, 'c> {
     pub cx: &'a mut Context<'c>,
@@ -36,6 +39,23 @@ impl RocketmqScope<'_, '_> {
         command: impl FnOnce(Token) -> Command,
     ) -> Result<(), RocketmqError> {
         let token = self.shared.pending.add(responder, continuation)?;
+        self.cx.commands.push(responder.session, command(token));
+        Ok(())
+    }
+
+    /// Like [`RocketmqScope::ask_broker`], for a command that searches the log.
+    pub fn search_log(
+        &mut self,
+        responder: Responder,
+        continuation: RequestContinuation,
+        command: impl FnOnce(Token) -> Command,
+    ) -> Result<(), RocketmqError> {
+        let user = self.shared.connections.user(responder.session);
+        if !self.shared.lookups.has_room(&user, LOOKUPS_MAX) {
+            return Err(RocketmqError::busy("searches"));
+        }
+        let token = self.shared.pending.add(responder, continuation)?;
+        self.shared.lookups.take(token, responder.session, user);
         self.cx.commands.push(responder.session, command(token));
         Ok(())
     }

@@ -217,7 +217,7 @@ impl RocketmqConnection {
                 if !direct.is_readable && self.authorize_message(message, &[], scope).is_err() =>
             {
                 let continuation = RequestContinuation::Direct(Box::new(direct));
-                scope.ask_broker(responder, continuation, |token| Command::Locate {
+                scope.search_log(responder, continuation, |token| Command::Locate {
                     token,
                     message,
                 })

@@ -17,6 +17,7 @@ use super::locks::QueueLocks;
 use super::open_connections::OpenConnections;
 use super::pending::{PendingRequest, PendingRequests, RequestContinuation, RocketmqContinuation};
 use super::query::QueryReaders;
+use super::request_shares::RequestShares;
 use super::reset::OffsetResets;
 use super::settings::RocketmqSettings;
 use super::traffic::Traffic;
@@ -30,6 +31,9 @@ pub(super) struct RocketmqCoordinator {
     pub settings: Arc<RocketmqSettings>,
     pub connections: OpenConnections,
     pub pending: PendingRequests,
+    pub held_pulls: RequestShares,
+    /// Searches of the log, by key or by id.
+    pub lookups: RequestShares,
     pub changes: PendingChanges,
     pub clients: RocketmqClients,
     pub calls: ClientCalls,
@@ -69,6 +73,8 @@ impl RocketmqCoordinator {
             connections: OpenConnections::new(&settings),
             settings: Arc::new(settings),
             pending: PendingRequests::default(),
+            held_pulls: RequestShares::default(),
+            lookups: RequestShares::default(),
             changes: PendingChanges::default(),
             clients: RocketmqClients::default(),
             calls: ClientCalls::default(),
@@ -112,6 +118,8 @@ impl RocketmqCoordinator {
         self.clients.remove(session);
         self.fail_calls_to(session, cx);
         self.pending.close(session);
+        self.held_pulls.close(session);
+        self.lookups.close(session);
         self.forget_queries(session, cx);
     }
 

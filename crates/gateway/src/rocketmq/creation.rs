@@ -2,7 +2,7 @@
 //! applied, so all changes go through one internal session, one after the other, and no connection
 //! blocks. A request that needs a change is [`deferred`](super::deferred).
 
-use std::collections::VecDeque;
+use std::sync::Arc;
 
 use broker::id::{SessionId, Token};
 use broker::refusal::Refusal;
@@ -10,17 +10,19 @@ use broker::topology::{ConsumerGroupSpec, TopologyChange};
 use remoting::body::{SubscriptionGroupConfig, to_vec};
 use remoting::header::HeaderError;
 
+use super::connection::RocketmqScope;
 use super::coordinator::RocketmqCoordinator;
 use super::deferred::DeferredRequest;
 use super::error::RocketmqError;
 use super::responder::Responder;
 use super::topic;
+use super::user_turns::UserTurns;
 use crate::frontend::Context;
 
 /// The internal session for all topology changes.
 pub const SETUP_SESSION: SessionId = super::own_session(1);
 
-/// Maximum number of pending changes.
+/// A user's share of the pending changes.
 const CHANGES_MAX: usize = 4096;
 
 /// A resource that must exist before a request can continue.
@@ -103,48 +105,70 @@ pub struct PendingChange {
     pub waiters: Vec<ChangeWaiter>,
 }
 
-/// Pending changes in order; the first one is in flight.
+/// Pending changes; the first one is in flight.
 #[derive(Debug, Default)]
 pub struct PendingChanges {
-    changes: VecDeque<PendingChange>,
+    changes: UserTurns<PendingChange>,
 }
 
 impl PendingChanges {
     /// Whether [`PendingChanges::join`] is possible.
-    pub fn check_room(&self, key: &str) -> Result<(), RocketmqError> {
-        if self.changes.len() < CHANGES_MAX || self.changes.iter().any(|known| *known.key == *key) {
+    pub fn check_room(&self, key: &str, user: &str) -> Result<(), RocketmqError> {
+        let is_pending = || self.changes.iter().any(|known| *known.key == *key);
+        if self.changes.has_room(user, CHANGES_MAX) || is_pending() {
             return Ok(());
         }
         Err(RocketmqError::busy("pending topic changes"))
     }
 
     /// Requests a change, or joins an equal pending one.
-    pub fn join(&mut self, wanted: Prerequisite, waiter: ChangeWaiter, cx: &mut Context<'_>) {
-        let mut changes = self.changes.iter_mut();
-        match changes.find(|known| known.key == wanted.key) {
+    pub fn join(
+        &mut self,
+        wanted: Prerequisite,
+        user: Arc<str>,
+        waiter: ChangeWaiter,
+        cx: &mut Context<'_>,
+    ) {
+        let known = self
+            .changes
+            .iter_mut()
+            .find(|known| known.key == wanted.key);
+        match known {
             Some(known) => known.waiters.push(waiter),
-            None => self.push(wanted, waiter, cx),
+            None => self.push(wanted, user, waiter, cx),
         }
     }
 
     /// Requests a change and answers when it is applied. Changes are never joined: each request may
     /// want another result.
-    pub fn request(&mut self, wanted: Prerequisite, responder: Responder, cx: &mut Context<'_>) {
-        if self.changes.len() < CHANGES_MAX {
-            self.push(wanted, ChangeWaiter::Respond(responder), cx);
+    pub fn request(
+        &mut self,
+        wanted: Prerequisite,
+        user: Arc<str>,
+        responder: Responder,
+        cx: &mut Context<'_>,
+    ) {
+        if self.changes.has_room(&user, CHANGES_MAX) {
+            self.push(wanted, user, ChangeWaiter::Respond(responder), cx);
         } else {
             responder.refuse(&RocketmqError::busy("pending topic changes"), cx);
         }
     }
 
-    fn push(&mut self, wanted: Prerequisite, waiter: ChangeWaiter, cx: &mut Context<'_>) {
+    fn push(
+        &mut self,
+        wanted: Prerequisite,
+        user: Arc<str>,
+        waiter: ChangeWaiter,
+        cx: &mut Context<'_>,
+    ) {
         let Prerequisite { key, change } = wanted;
-        self.changes.push_back(PendingChange {
+        let pending = PendingChange {
             key,
             change,
             waiters: vec![waiter],
-        });
-        if self.changes.len() == 1 {
+        };
+        if self.changes.push(user, pending) {
             self.send_first(cx);
         }
     }
@@ -163,6 +187,16 @@ impl PendingChanges {
             cx.commands
                 .push(SETUP_SESSION, command.requested_by(requester));
         }
+    }
+}
+
+impl RocketmqScope<'_, '_> {
+    /// See [`PendingChanges::request`].
+    pub fn request_change(&mut self, wanted: Prerequisite, responder: Responder) {
+        let user = self.shared.connections.user(responder.session);
+        self.shared
+            .changes
+            .request(wanted, user, responder, self.cx);
     }
 }
 

@@ -77,10 +77,14 @@ impl RocketmqConnection {
             deferred.responder.refuse(&refused, scope.cx);
             return;
         }
-        match scope.shared.changes.check_room(&prerequisite.key) {
+        let user = scope.shared.connections.user(self.session);
+        match scope.shared.changes.check_room(&prerequisite.key, &user) {
             Ok(()) => {
                 let waiter = ChangeWaiter::Retry(deferred);
-                scope.shared.changes.join(prerequisite, waiter, scope.cx);
+                scope
+                    .shared
+                    .changes
+                    .join(prerequisite, user, waiter, scope.cx);
             }
             Err(refused) => self.resume(deferred, &prerequisite.key, Some(refused), scope),
         }

@@ -143,6 +143,7 @@ impl RocketmqConnection {
                 .cx
                 .enter_own_namespace(self.session, user)
                 .map_err(entry_error)?;
+            scope.shared.connections.set_user(self.session, &user.name);
             self.has_entered = true;
         }
         Ok(())

@@ -44,7 +44,7 @@ impl RocketmqConnection {
             positions: None,
         };
         let continuation = RequestContinuation::View(Box::new(view));
-        scope.ask_broker(request.responder, continuation, |token| Command::Locate {
+        scope.search_log(request.responder, continuation, |token| Command::Locate {
             token,
             message,
         })?;

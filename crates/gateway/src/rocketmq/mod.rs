@@ -68,6 +68,7 @@ mod recent_totals;
 mod refused_change;
 mod reply;
 mod report;
+mod request_shares;
 mod resend;
 mod reset;
 mod responder;
@@ -89,6 +90,7 @@ mod transaction;
 mod transaction_checks;
 mod transaction_recovery;
 mod unique;
+mod user_turns;
 pub mod view;
 
 use broker::command_batch::Command;
@@ -158,6 +160,8 @@ impl RocketmqFrontend {
         result: Result<CommandAnswer, Refusal>,
         cx: &mut Context<'_>,
     ) {
+        self.shared.lookups.release(token);
+        self.shared.held_pulls.release(token);
         let Some(request) = self.shared.pending.done(token, &result) else {
             return;
         };
@@ -262,6 +266,7 @@ impl Frontend for RocketmqFrontend {
                 self.command_done(token, Err(refusal), cx);
             }
             Event::Read { token, result, .. } => {
+                self.shared.held_pulls.release(token);
                 let time = || {
                     let (_, message) = result.messages.first()?;
                     Some(cx.record(*message)?.envelope.received)

@@ -2,6 +2,7 @@
 //! view of the broker's address, and requests to clients.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use broker::id::{MessageRef, SessionId};
 use broker::map::IdMap;
@@ -28,6 +29,8 @@ struct OpenConnection {
     host: SocketAddr,
     /// The last opaque number of the broker's own requests.
     opaque: i32,
+    /// The user for whom the connection counts.
+    user: Arc<str>,
 }
 
 impl OpenConnections {
@@ -40,8 +43,24 @@ impl OpenConnections {
     }
 
     pub fn open(&mut self, session: SessionId, host: SocketAddr) {
-        let connection = OpenConnection { host, opaque: 0 };
+        let connection = OpenConnection {
+            host,
+            opaque: 0,
+            user: Arc::default(),
+        };
         self.connections.insert(session, connection);
+    }
+
+    pub fn set_user(&mut self, session: SessionId, user: &Arc<str>) {
+        if let Some(connection) = self.connections.get_mut(&session) {
+            connection.user = Arc::clone(user);
+        }
+    }
+
+    /// The first user of a connection; empty for the broker's own sessions.
+    pub fn user(&self, session: SessionId) -> Arc<str> {
+        let connection = self.connections.get(&session);
+        connection.map_or_else(Arc::default, |connection| Arc::clone(&connection.user))
     }
 
     pub fn close(&mut self, session: SessionId) {

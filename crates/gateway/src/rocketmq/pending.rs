@@ -150,6 +150,10 @@ impl PendingRequests {
         Ok(token)
     }
 
+    pub fn count(&self) -> usize {
+        self.requests.count()
+    }
+
     pub fn take(&mut self, token: Token) -> Option<PendingRequest> {
         let request = self.requests.take(token)?;
         let session = request.responder.session;

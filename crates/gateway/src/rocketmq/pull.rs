@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use broker::command_batch::{Command, PartitionRead};
 use broker::event::{ReadOutcome, ReadResult};
-use broker::id::{ConsumerGroupId, Millis, PartitionId, Position};
+use broker::id::{ConsumerGroupId, Millis, PartitionId, Position, Token};
 use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
@@ -30,6 +30,10 @@ const MESSAGES_MAX: u32 = 32;
 const BYTES_MAX: u32 = 256 * 1024;
 /// Maximum waiting time of a pull.
 const HOLD_MS_MAX: u64 = 120_000;
+/// While fewer requests are pending, a waiting pull counts for no user, which is cheaper.
+const UNCOUNTED_MAX: usize = 1024;
+/// A user's share of the other waiting pulls. Further ones are answered immediately.
+const HELD_MAX: usize = (PartitionRead::WAITING_MAX - UNCOUNTED_MAX) / 2;
 
 /// A pull in progress.
 #[derive(Debug)]
@@ -184,7 +188,7 @@ impl RocketmqConnection {
         responder: Responder,
         pull: PullRequest,
         scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
+    ) -> Result<Token, RocketmqError> {
         let (tags, filter) = match &pull.selection {
             Selection::All => (None, None),
             Selection::Tags(tags) => (Some(Arc::clone(tags)), None),
@@ -199,12 +203,11 @@ impl RocketmqConnection {
             filter,
             wait_until: if pull.is_held { pull.hold_until } else { None },
         };
-        scope.ask_broker(
-            responder,
-            RequestContinuation::Pull(Box::new(pull)),
-            |token| Command::Read { token, read },
-        )?;
-        Ok(())
+        let continuation = RequestContinuation::Pull(Box::new(pull));
+        let token = scope.shared.pending.add(responder, continuation)?;
+        let command = Command::Read { token, read };
+        scope.cx.commands.push(responder.session, command);
+        Ok(token)
     }
 
     pub fn pulled(
@@ -234,12 +237,21 @@ impl RocketmqConnection {
         // A held pull that ends without new messages has timed out: answer it instead of reading
         // again.
         if waits && !(pull.is_held && result.outcome != ReadOutcome::NoneMatched) {
+            let is_counted = scope.shared.pending.count() >= UNCOUNTED_MAX;
+            let user = is_counted.then(|| scope.shared.connections.user(self.session));
+            if let Some(user) = &user
+                && !scope.shared.held_pulls.has_room(user, HELD_MAX)
+            {
+                return self.answer_pull(responder, &pull, result, scope);
+            }
             if result.outcome == ReadOutcome::NoneMatched {
                 pull.offset = result.next;
             }
             pull.is_held = true;
-            if let Err(refused) = self.start_read(responder, pull, scope) {
-                refuse(responder, &refused, scope.cx);
+            match (self.start_read(responder, pull, scope), user) {
+                (Ok(token), Some(user)) => scope.shared.held_pulls.take(token, self.session, user),
+                (Ok(_), None) => {}
+                (Err(refused), _) => refuse(responder, &refused, scope.cx),
             }
             return;
         }
@@ -316,6 +328,7 @@ impl RocketmqConnection {
             result.messages.len(),
             bytes,
             scope.cx.now,
+            || scope.shared.connections.user(responder.session),
         );
     }
 }

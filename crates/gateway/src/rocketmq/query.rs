@@ -2,7 +2,6 @@
 //! positions. Their records are then read one by one, for one query at a time, so that many queries
 //! need no more memory than one.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use broker::command_batch::{Command, KeySearch};
@@ -19,9 +18,11 @@ use super::coordinator::RocketmqCoordinator;
 use super::creation::RequestError;
 use super::delivery;
 use super::dispatch::Request;
+use super::error::RocketmqError;
 use super::pending::{RequestContinuation, SharedContinuation};
 use super::responder::Responder;
 use super::topic::{self, TopicLookup as Topic};
+use super::user_turns::UserTurns;
 use crate::access::{Action, Resource};
 use crate::convert::to_rocketmq::{RocketmqLocation, message_of_key};
 use crate::frontend::Context;
@@ -33,6 +34,8 @@ const MESSAGES_MAX: i32 = 64;
 const UNIQUE_MESSAGES_MAX: i32 = 32;
 /// Maximum body size, so that the response fits a frame; the newest messages have priority.
 const BYTES_MAX: usize = 15 << 20;
+/// A user's share of the queries that wait for their messages to be read.
+const READERS_MAX: usize = 16_384;
 
 /// A query for a key.
 #[derive(Clone, Debug)]
@@ -60,7 +63,7 @@ struct QueryReader {
 
 /// Queries with known results; the messages of the first one are being read.
 #[derive(Debug, Default)]
-pub struct QueryReaders(VecDeque<QueryReader>);
+pub struct QueryReaders(UserTurns<QueryReader>);
 
 impl RocketmqConnection {
     /// Request 12: find messages by key.
@@ -100,7 +103,7 @@ impl RocketmqConnection {
             word: (&*header.key).into(),
             named: named.and_then(|key: UniqueKey| message_of_key(&key)),
         };
-        scope.ask_broker(
+        scope.search_log(
             responder,
             RequestContinuation::Query(Box::new(query)),
             |token| Command::Search { token, search },
@@ -126,7 +129,7 @@ impl RocketmqConnection {
             && let Some(message) = query.named.take()
         {
             let continuation = RequestContinuation::Query(Box::new(query));
-            let asked = scope.ask_broker(responder, continuation, |token| Command::Locate {
+            let asked = scope.search_log(responder, continuation, |token| Command::Locate {
                 token,
                 message,
             });
@@ -138,15 +141,19 @@ impl RocketmqConnection {
         let Some(address) = scope.cx.topology.address_by_id(query.topic) else {
             return answer_no_match(responder, scope.cx);
         };
-        scope.shared.queries.0.push_back(QueryReader {
+        let user = scope.shared.connections.user(responder.session);
+        if !scope.shared.queries.0.has_room(&user, READERS_MAX) {
+            return responder.refuse(&RocketmqError::busy("searches"), scope.cx);
+        }
+        let reader = QueryReader {
             responder,
             query,
             topic: Arc::clone(&address.spec.name),
             unread: rest,
             body: Vec::new(),
             ends: Vec::new(),
-        });
-        if scope.shared.queries.0.len() == 1 {
+        };
+        if scope.shared.queries.0.push(user, reader) {
             scope.shared.read_next(scope.cx);
         }
     }
@@ -175,7 +182,7 @@ impl RocketmqCoordinator {
     /// Handles a message of the first query, which may have been deleted.
     pub fn query_read(&mut self, result: Result<CommandAnswer, Refusal>, cx: &mut Context<'_>) {
         let own_host = self.settings.own_host();
-        if let Some(reading) = self.queries.0.front_mut()
+        if let Some(reading) = self.queries.0.iter_mut().next()
             && let Some(found) = reading.unread.pop()
             && let Ok(CommandAnswer::Message(message)) = result
             && let Some(bytes) = cx.records.record(message)

@@ -129,7 +129,7 @@ impl RocketmqConnection {
                     && self.authorize_message(message, &[], scope).is_err() =>
             {
                 let continuation = RequestContinuation::SendBack(Box::new(send_back.clone()));
-                let asked = scope.ask_broker(responder, continuation, |token| Command::Locate {
+                let asked = scope.search_log(responder, continuation, |token| Command::Locate {
                     token,
                     message,
                 });
@@ -249,7 +249,7 @@ impl RocketmqConnection {
             Some(scope.shared.pending.add(responder, continuation)?)
         };
         self.store(&store_target, token, &native, scope);
-        count_sent_back(&original, &send_back.group, native.len(), scope);
+        count_sent_back(&original, &send_back.group, native.len(), responder, scope);
         Ok(())
     }
 
@@ -308,14 +308,16 @@ fn count_sent_back(
     original: &Stored<'_>,
     group: &str,
     bytes: usize,
+    responder: Responder,
     scope: &mut RocketmqScope<'_, '_>,
 ) {
     let first = RemotingProperties::new(original.properties).get(name::RETRY_TOPIC);
     let names = scope.cx.names;
     let topic = topic::find(names, first.unwrap_or(original.topic));
     if let (TopicLookup::Topic(topic, _), Some(group)) = (topic, names.group(group)) {
+        let user = || scope.shared.connections.user(responder.session);
         let topics = &mut scope.shared.traffic.topics;
-        topics.add_sent_back(topic.id, group.id, bytes, scope.cx.now);
+        topics.add_sent_back(topic.id, group.id, bytes, scope.cx.now, user);
     }
 }
 

@@ -192,6 +192,7 @@ impl RocketmqCoordinator {
             destinations.len(),
             token.is_none(),
             cx.now,
+            || self.connections.user(target.session),
         );
         cx.commands
             .publish_and_hold(target.session, publish, others.holds(), &[native]);

@@ -76,6 +76,10 @@ impl<T> TokenMap<T> {
         Some(Token(generation | (at as u64) << PART_BITS))
     }
 
+    pub fn count(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
     pub fn get_mut(&mut self, token: Token) -> Option<&mut T> {
         let slot = self.slots.get_mut(slot_index(token))?;
         if slot.generation == generation(token) {

@@ -5,15 +5,17 @@
 //! sent; in Apache's broker, when it is due.
 
 use std::hash::Hash;
+use std::sync::Arc;
 
 use broker::id::{AddressId, ConsumerGroupId, Millis};
 use broker::map::IdMap;
 use remoting::body::{BrokerStatsData, BrokerStatsItem};
 
 use super::recent_totals::RecentTotals;
+use crate::user_shares::UserShares;
 
-/// Maximum number of histories in each table. Each needs up to 1.5 KB. Further topics and groups are
-/// not counted until others have been idle for a day.
+/// A user's share of the histories in each table. Each needs up to 1.5 KB. The user's further topics
+/// and groups are not counted until others have been idle for a day.
 const HISTORIES_MAX: usize = 10_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -34,15 +36,22 @@ pub struct MessageHistory {
     day: RecentTotals<TrafficTotals, 3_600_000, 24>,
 }
 
-/// The histories of topics and groups.
+/// A history counts for the user whose message began it.
+#[derive(Debug)]
+pub struct HistoryTable<K> {
+    histories: IdMap<K, (MessageHistory, Arc<str>)>,
+    shares: UserShares,
+}
+
+/// The histories of topics and groups. A `user` is asked for only when a history begins.
 #[derive(Debug, Default)]
 pub struct TopicTraffic {
     /// Messages that producers sent to a topic.
-    pub sent: IdMap<AddressId, MessageHistory>,
+    pub sent: HistoryTable<AddressId>,
     /// Messages of a topic that a group pulled.
-    pub pulled: IdMap<(AddressId, ConsumerGroupId), MessageHistory>,
+    pub pulled: HistoryTable<(AddressId, ConsumerGroupId)>,
     /// Messages of a topic that a group sent back.
-    pub sent_back: IdMap<(AddressId, ConsumerGroupId), MessageHistory>,
+    pub sent_back: HistoryTable<(AddressId, ConsumerGroupId)>,
     pub all_sent: MessageHistory,
     pub all_pulled: MessageHistory,
 }
@@ -95,8 +104,14 @@ impl MessageHistory {
 }
 
 impl TopicTraffic {
-    pub fn add_sent(&mut self, topic: AddressId, bytes: usize, now: Millis) {
-        count(&mut self.sent, topic, 1, bytes, now);
+    pub fn add_sent(
+        &mut self,
+        topic: AddressId,
+        bytes: usize,
+        now: Millis,
+        user: impl FnOnce() -> Arc<str>,
+    ) {
+        self.sent.count(topic, 1, bytes, now, user);
         self.all_sent.count(1, bytes, now);
     }
 
@@ -107,8 +122,10 @@ impl TopicTraffic {
         messages: usize,
         bytes: usize,
         now: Millis,
+        user: impl FnOnce() -> Arc<str>,
     ) {
-        count(&mut self.pulled, (topic, group), messages, bytes, now);
+        self.pulled
+            .count((topic, group), messages, bytes, now, user);
         self.all_pulled.count(messages, bytes, now);
     }
 
@@ -118,8 +135,9 @@ impl TopicTraffic {
         group: ConsumerGroupId,
         bytes: usize,
         now: Millis,
+        user: impl FnOnce() -> Arc<str>,
     ) {
-        count(&mut self.sent_back, (topic, group), 1, bytes, now);
+        self.sent_back.count((topic, group), 1, bytes, now, user);
     }
 
     /// Messages per second that producers send to a topic.
@@ -135,22 +153,54 @@ impl TopicTraffic {
 
     /// Forgets what has been idle for a day, also deleted topics and groups.
     pub fn expire(&mut self, now: Millis) {
-        self.sent.retain(|_, history| !history.is_idle(now));
-        self.pulled.retain(|_, history| !history.is_idle(now));
-        self.sent_back.retain(|_, history| !history.is_idle(now));
+        self.sent.expire(now);
+        self.pulled.expire(now);
+        self.sent_back.expire(now);
     }
 }
 
-fn count<K: Eq + Hash>(
-    histories: &mut IdMap<K, MessageHistory>,
-    key: K,
-    messages: usize,
-    bytes: usize,
-    now: Millis,
-) {
-    if histories.len() < HISTORIES_MAX || histories.contains_key(&key) {
-        let history = histories.entry(key).or_default();
-        history.count(messages, bytes, now);
+impl<K> Default for HistoryTable<K> {
+    fn default() -> HistoryTable<K> {
+        HistoryTable {
+            histories: IdMap::default(),
+            shares: UserShares::default(),
+        }
+    }
+}
+
+impl<K: Eq + Hash> HistoryTable<K> {
+    pub fn get(&self, key: &K) -> Option<&MessageHistory> {
+        self.histories.get(key).map(|(history, _)| history)
+    }
+
+    fn count(
+        &mut self,
+        key: K,
+        messages: usize,
+        bytes: usize,
+        now: Millis,
+        user: impl FnOnce() -> Arc<str>,
+    ) {
+        if let Some((history, _)) = self.histories.get_mut(&key) {
+            return history.count(messages, bytes, now);
+        }
+        let user = user();
+        if self.shares.has_room(&user, 1, HISTORIES_MAX) {
+            self.shares.take(&user, 1);
+            let mut history = MessageHistory::default();
+            history.count(messages, bytes, now);
+            self.histories.insert(key, (history, user));
+        }
+    }
+
+    fn expire(&mut self, now: Millis) {
+        self.histories.retain(|_, (history, user)| {
+            let is_idle = history.is_idle(now);
+            if is_idle {
+                self.shares.release(user, 1);
+            }
+            !is_idle
+        });
     }
 }
 
@@ -187,16 +237,18 @@ mod tests {
     #[test]
     fn histories_are_limited() {
         let mut traffic = TopicTraffic::default();
-        let topics = HISTORIES_MAX as u64;
+        let (topics, ann) = (HISTORIES_MAX as u64, || "ann".into());
         for topic in 0..=topics {
-            traffic.add_sent(AddressId(topic), 1, Millis(topic));
+            traffic.add_sent(AddressId(topic), 1, Millis(topic), ann);
         }
-        assert_eq!(traffic.sent.len(), HISTORIES_MAX);
-        assert!(!traffic.sent.contains_key(&AddressId(topics)));
-        traffic.add_sent(AddressId(0), 1, Millis(DAY_MS));
+        assert_eq!(traffic.sent.histories.len(), HISTORIES_MAX);
+        assert!(traffic.sent.get(&AddressId(topics)).is_none());
+        traffic.add_sent(AddressId(topics + 1), 1, Millis(topics), || "bob".into());
+        assert!(traffic.sent.get(&AddressId(topics + 1)).is_some());
+        traffic.add_sent(AddressId(0), 1, Millis(DAY_MS), ann);
         traffic.expire(Millis(DAY_MS));
-        assert_eq!(traffic.sent.len(), 1, "one is not idle");
-        traffic.add_sent(AddressId(topics), 1, Millis(DAY_MS));
-        assert_eq!(traffic.sent.len(), 2);
+        assert_eq!(traffic.sent.histories.len(), 1, "one is not idle");
+        traffic.add_sent(AddressId(topics), 1, Millis(DAY_MS), ann);
+        assert_eq!(traffic.sent.histories.len(), 2);
     }
 }

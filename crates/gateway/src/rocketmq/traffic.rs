@@ -2,6 +2,8 @@
 //!
 //! Caveat: days begin at midnight UTC.
 
+use std::sync::Arc;
+
 use broker::counters::{ClientCounters, ProducerCounters};
 use broker::id::{AddressId, MessageRef, Millis};
 
@@ -79,9 +81,10 @@ impl Traffic {
         destinations: usize,
         is_one_way: bool,
         now: Millis,
+        user: impl FnOnce() -> Arc<str>,
     ) {
         self.at(now).clients.publish(native.len());
-        self.topics.add_sent(topic, native.len(), now);
+        self.topics.add_sent(topic, native.len(), now, user);
         self.producer_counters
             .publish(body_range(native).len(), !is_one_way);
         self.producer_counters.destinations += destinations as u64;
@@ -142,7 +145,8 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let traffic = &mut scope.shared.traffic;
-        traffic.put(half_topic, native, 1, false, scope.cx.now);
+        let user = || scope.shared.connections.user(self.session);
+        traffic.put(half_topic, native, 1, false, scope.cx.now, user);
         self.counters.publish(native.len());
     }
 

@@ -39,9 +39,10 @@ impl RocketmqCoordinator {
             }
             (Some(_), None) => {
                 let wanted = Prerequisite::group(group::TRANSACTION_GROUP);
-                if self.changes.check_room(&wanted.key).is_ok() {
+                if self.changes.check_room(&wanted.key, "").is_ok() {
                     self.halves.begin_recovery();
-                    self.changes.join(wanted, ChangeWaiter::Transactions, cx);
+                    self.changes
+                        .join(wanted, "".into(), ChangeWaiter::Transactions, cx);
                 } else {
                     self.retry_later(cx.now);
                 }

@@ -195,16 +195,23 @@ impl GatewayHarness {
 
     /// Sends bytes to the front end.
     pub fn send(&mut self, session: SessionId, bytes: &[u8]) {
+        if self.send_later(session, bytes) {
+            self.run();
+        }
+    }
+
+    /// Leaves bytes for the next turn. Returns whether the server has read them.
+    pub fn send_later(&mut self, session: SessionId, bytes: &[u8]) -> bool {
         let Some(connection) = self.event_loop.connections.of(session) else {
-            return;
+            return false;
         };
         if connection.read_paused || self.has_sockets {
             connection.at_peer.extend_from_slice(bytes);
-            return;
+            return false;
         }
         connection.inbox.extend_from_slice(bytes);
         connection.has_input = true;
-        self.run();
+        true
     }
 
     /// The output since the last call.

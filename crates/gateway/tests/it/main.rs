@@ -35,6 +35,7 @@ mod rocketmq_dead_letters;
 mod rocketmq_limits;
 mod rocketmq_queries;
 mod rocketmq_sending;
+mod rocketmq_shares;
 mod rocketmq_transactions;
 mod traffic;
 mod transcript;

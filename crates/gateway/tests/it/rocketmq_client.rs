@@ -143,11 +143,21 @@ impl RocketmqTestClient {
         code: RequestCode,
         fields: &[(&str, &str)],
     ) {
+        let out = self.encode_requests(times, code, fields);
+        world.send(self.session, &out);
+    }
+
+    pub fn encode_requests(
+        &mut self,
+        times: usize,
+        code: RequestCode,
+        fields: &[(&str, &str)],
+    ) -> Vec<u8> {
         let mut out = Vec::new();
         for _ in 0..times {
             self.client.request_fields(code, fields, &[], &mut out);
         }
-        world.send(self.session, &out);
+        out
     }
 
     pub fn oneway(

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::filters::FilterEvaluator;
 use super::leads::FloodLeads;
 use super::pending_loads::PendingLoads;
-use crate::command_batch::{self, OffsetBoundary, PartitionRead};
+use crate::command_batch::{KeySearch, OffsetBoundary, PartitionRead};
 use crate::event::{DelayedPlace, Effects, Event, Load, LookupCandidate, Records};
 use crate::id::{MessageRef, Millis, PartitionId, SessionId, Token};
 use crate::refusal::Refusal;
@@ -22,11 +22,6 @@ use lookup::LogLookup;
 use offset_search::OffsetSearch;
 use read_step::ReadStep;
 pub(super) use scan::MessageScan;
-
-/// At most this many reads wait for messages; further ones are answered immediately.
-const WAITING_MAX: usize = 65_536;
-/// At most this many lookups wait for the log; further ones are refused.
-const LOOKUPS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
 pub struct Reads {
@@ -99,7 +94,7 @@ impl Reads {
         &mut self,
         session: SessionId,
         token: Token,
-        search: command_batch::KeySearch,
+        search: KeySearch,
         shard_state: &ShardState,
     ) {
         let lookup = ReadTask::Lookup(LogLookup::by_key(search, shard_state));
@@ -235,7 +230,7 @@ impl Reads {
                     self.loading.push((session, token, task));
                     continue;
                 }
-                ReadStep::Wait(read) if self.waiting.len() < WAITING_MAX => {
+                ReadStep::Wait(read) if self.waiting.len() < PartitionRead::WAITING_MAX => {
                     self.wait(session, token, read);
                     continue;
                 }
@@ -244,7 +239,7 @@ impl Reads {
                     leads.read(partition, result.next, result.bounds.next);
                     result
                 }
-                ReadStep::Query(query, lookup) if self.lookups.len() < LOOKUPS_MAX => {
+                ReadStep::Query(query, lookup) if self.lookups.len() < KeySearch::WAITING_MAX => {
                     let number = self.next_lookup;
                     self.next_lookup += 1;
                     self.lookups.insert(number, (session, token, lookup));
@@ -254,7 +249,7 @@ impl Reads {
                 ReadStep::Query(..) => {
                     let refusal = Refusal::LimitReached {
                         limit: "searches",
-                        max: LOOKUPS_MAX as u64,
+                        max: KeySearch::WAITING_MAX as u64,
                     };
                     self.ready
                         .push((session, token, ReadTask::Refused(refusal)));
