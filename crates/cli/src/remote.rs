@@ -105,7 +105,8 @@ impl ServerProfile {
         let Some(file) = &self.ca else {
             return Ok(RootCerts::WebPki);
         };
-        let text = read(file)?;
+        let text = config::text_file::read_pem(file);
+        let text = text.map_err(|error| usage(format!("{}: {error}", file.display())))?;
         let certificates = parse_pem(text.as_bytes()).filter_map(|item| match item {
             Ok(PemItem::Certificate(certificate)) => Some(certificate),
             _ => None,

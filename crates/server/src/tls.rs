@@ -207,7 +207,12 @@ fn client_verifier(
         true => builder.build(),
         false => builder.allow_unauthenticated().build(),
     };
-    let webpki = webpki.map_err(|error| in_lists(error.to_string()))?;
+    let webpki = webpki.map_err(|error| {
+        in_lists(format!(
+            "{error}. A list must be of version 2, which `openssl ca -gencrl` writes if its configuration \
+             has `crlnumber`"
+        ))
+    })?;
     let verifier = ClientVerifier::new(webpki, &authorities, &lists);
     Ok(Arc::new(
         verifier.map_err(|error| in_lists(error.to_string()))?,

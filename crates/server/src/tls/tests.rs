@@ -147,6 +147,33 @@ fn revoked_certificates_are_refused() {
             (revoked.clone(), Ok(()))
         );
     }
+    // However the newer one was appended.
+    let utf16 = |text: &str| -> Vec<u8> {
+        let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
+        units.flat_map(u16::to_le_bytes).collect()
+    };
+    for (first, second) in [
+        (empty_list.clone().into(), utf16(&newer)),
+        (utf16(&empty_list), newer.clone().into()),
+        (empty_list.trim_end().into(), newer.clone().into()),
+        (
+            empty_list.clone().into(),
+            format!("  {}", newer.replace('\n', "\n  ")).into(),
+        ),
+    ] {
+        fs::write(path("revoked"), [first, second].concat()).unwrap();
+        assert_eq!(accepted("ann"), revoked);
+    }
+    let der = rustls::pki_types::CertificateRevocationListDer::from_pem_slice(newer.as_bytes());
+    for (second, remedy) in [
+        (&der.unwrap()[..], "`openssl crl -inform der`"),
+        (&newer.as_bytes()[..99], "END line is missing"),
+        (&newer.as_bytes()[99..], "END line is missing"),
+    ] {
+        fs::write(path("revoked"), [empty_list.as_bytes(), second].concat()).unwrap();
+        let refused = client_verifier(&config, &path("ca")).err().unwrap();
+        assert!(refused.to_string().contains(remedy), "{refused}");
+    }
     fs::write(path("revoked"), "").unwrap();
     let refused = client_verifier(&config, &path("ca")).err().unwrap();
     assert!(
