@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::login::Permitted;
-use super::reply::{ApiReply, ApiResult, JSON};
+use super::reply::{ApiResult, ConstantAnswer, JSON};
 use super::request::ApiRequest;
 use super::routes::{ApiMethod, ApiOperation, ApiRoute, ROUTES};
 
@@ -43,7 +43,13 @@ impl Described for OpenapiDocument {
     const SHAPE: BodyShape = BodyShape::Object;
 }
 
+/// Anyone may ask for it, so it is encoded once, and all replies share the text.
 pub(super) fn document(_: &ApiRequest) -> ApiResult<OpenapiDocument> {
+    static TEXT: ConstantAnswer<OpenapiDocument> = ConstantAnswer::new(whole_document);
+    Ok(TEXT.reply())
+}
+
+fn whole_document() -> OpenapiDocument {
     let paths = ROUTES
         .iter()
         .map(|route| (route.path.to_owned(), path_item(route)));
@@ -54,7 +60,7 @@ pub(super) fn document(_: &ApiRequest) -> ApiResult<OpenapiDocument> {
         ((*name).to_owned(), described)
     });
     let schemas: Value = serde_json::from_slice(SCHEMAS.as_bytes()).expect("generated");
-    Ok(ApiReply::json(&OpenapiDocument(json!({
+    OpenapiDocument(json!({
         "openapi": "3.1.0",
         "info": {
             "title": "RabbitMQ's management API, served by Troika",
@@ -67,7 +73,7 @@ pub(super) fn document(_: &ApiRequest) -> ApiResult<OpenapiDocument> {
             "schemas": schemas,
         },
         "paths": paths.collect::<Map<_, _>>(),
-    }))))
+    }))
 }
 
 fn path_item(route: &ApiRoute) -> Value {

@@ -3,6 +3,7 @@
 mod error;
 
 use std::marker::PhantomData;
+use std::sync::OnceLock;
 
 use api::field;
 use api::json::to_json;
@@ -40,6 +41,7 @@ pub(super) struct EncodedReply {
 #[derive(Debug)]
 enum ReplyBody {
     Whole(Vec<u8>),
+    Constant(&'static [u8]),
     /// One line for each change, until the client leaves.
     Events(OpenPage),
 }
@@ -48,6 +50,7 @@ impl From<ReplyBody> for Body {
     fn from(body: ReplyBody) -> Body {
         match body {
             ReplyBody::Whole(bytes) => Body::from(bytes),
+            ReplyBody::Constant(bytes) => Body::from(bytes),
             ReplyBody::Events(page) => Body::from_stream(events::lines(page)),
         }
     }
@@ -55,6 +58,29 @@ impl From<ReplyBody> for Body {
 
 pub(super) fn encode(answer: &Value) -> Vec<u8> {
     serde_json::to_vec(answer).expect("a buffer accepts everything")
+}
+
+/// An answer that never changes, encoded at its first use.
+pub(super) struct ConstantAnswer<T> {
+    make: fn() -> T,
+    text: OnceLock<Vec<u8>>,
+}
+
+impl<T: Serialize> ConstantAnswer<T> {
+    pub const fn new(make: fn() -> T) -> ConstantAnswer<T> {
+        ConstantAnswer {
+            make,
+            text: OnceLock::new(),
+        }
+    }
+
+    pub fn reply(&'static self) -> ApiReply<T> {
+        let text = self.text.get_or_init(|| encode(&to_json(&(self.make)())));
+        ApiReply::of(EncodedReply {
+            body: ReplyBody::Constant(text),
+            ..EncodedReply::json_text(Vec::new())
+        })
+    }
 }
 
 /// A list that is encoded item by item, because items need much less memory as text.
