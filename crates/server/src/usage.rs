@@ -49,6 +49,8 @@ pub fn usable_memory_bytes() -> Option<u64> {
 fn cgroup_limit(root: &Path, groups: &str) -> Option<u64> {
     let versions = [
         ("", root.to_owned(), "memory.max"),
+        // Above it, the kernel throttles the process.
+        ("", root.to_owned(), "memory.high"),
         ("memory", root.join("memory"), "memory.limit_in_bytes"),
     ];
     let limit = |(controller, mounted, file): (&str, PathBuf, &str)| {
@@ -108,6 +110,7 @@ mod tests {
             Some(900)
         );
         assert_eq!(limit("a.slice/memory.max", "800\n"), Some(800));
+        assert_eq!(limit("a.slice/memory.high", "750\n"), Some(750));
         assert_eq!(limit("memory/memory.limit_in_bytes", "700\n"), Some(700));
         assert_eq!(
             limit("memory/docker/1f/memory.limit_in_bytes", "600\n"),

@@ -165,7 +165,7 @@ fn escaped(text: &str) -> String {
             '<' => escaped.push_str("&lt;"),
             '>' => escaped.push_str("&gt;"),
             '"' => escaped.push_str("&quot;"),
-            c if c.is_control() => escaped.push('\u{fffd}'),
+            c if terminal::say::is_hidden(c) => escaped.push('\u{fffd}'),
             other => escaped.push(other),
         }
     }
@@ -178,6 +178,9 @@ mod tests {
 
     #[test]
     fn a_name_cannot_end_its_attribute() {
-        assert_eq!(escaped("a\"><b&\u{1}é"), "a&quot;&gt;&lt;b&amp;\u{fffd}é");
+        assert_eq!(
+            escaped("a\"><b&\u{1}\u{202e}é"),
+            "a&quot;&gt;&lt;b&amp;\u{fffd}\u{fffd}é"
+        );
     }
 }
