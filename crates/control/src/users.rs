@@ -8,14 +8,14 @@ use api::request::{
 };
 use broker::id::NamespaceId;
 use broker::topology::{
-    PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange, UserOrigin,
-    UserSpec, compile_pattern,
+    PermissionSpec, SigningSecret, TopicPermissionSpec, Topology, TopologyChange, UserSpec,
+    compile_pattern,
 };
 use config::{SecretKey, password};
 use gateway::access::stored_topic_pattern;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
-use server::users::is_built_in;
+use server::users::{is_built_in, origin_after_change, secret_after_change};
 
 use super::changes::change_in;
 use super::lists::scope;
@@ -43,15 +43,15 @@ pub(super) fn add_user(handle: &ControlHandle, change: &UserChange) -> Result<()
     set_user(handle, spec, change)
 }
 
-/// From now on, the user stays if it is missing in the configuration.
 pub(super) fn change_user(handle: &ControlHandle, change: &UserChange) -> Result<(), ControlError> {
     let _alone = handle.lock_rewriting();
     let topology = handle.ask(TakeTopology)?;
-    let known = UserSpec {
-        origin: UserOrigin::Runtime,
-        ..find_user(&topology, &change.name)?.clone()
+    let known = find_user(&topology, &change.name)?;
+    let spec = UserSpec {
+        origin: origin_after_change(known),
+        ..known.clone()
     };
-    set_user(handle, known, change)
+    set_user(handle, spec, change)
 }
 
 pub(super) fn set_user_limits(
@@ -80,7 +80,9 @@ fn set_user(
             // It was restricted for its password, which each login checks, too.
             spec.loopback_only = false;
         }
-        spec.password_hash = password_hash(password)?.into();
+        let hash = password_hash(password)?;
+        spec.signing_secret = secret_after_change(&spec, &hash);
+        spec.password_hash = hash.into();
     }
     if let Some(SecretKey(secret)) = &change.secret_key {
         spec.signing_secret = (!secret.is_empty()).then(|| SigningSecret::new(secret));

@@ -230,7 +230,7 @@ impl Logins {
             }
             _ => verified,
         };
-        self.enter(name, verified, topology, peer)
+        self.enter(name, verified, peer)
     }
 
     /// The user of an earlier login, whose password had this hash.
@@ -246,7 +246,7 @@ impl Logins {
             Some(user) if *user.password_hash != *password_hash => Err("password was changed"),
             Some(user) => Ok(user),
         };
-        self.enter(name, verified, topology, peer)
+        self.enter(name, verified, peer)
     }
 
     /// Logs a refusal, and refuses users who may not log in from this peer.
@@ -254,7 +254,6 @@ impl Logins {
         &self,
         name: &str,
         verified: Result<&Arc<UserSpec>, &str>,
-        topology: &Topology,
         peer: &HttpPeer,
     ) -> Result<ApiUser, ApiError> {
         let user = verified.map_err(|reason| {
@@ -262,7 +261,7 @@ impl Logins {
             ApiError::wrong_credentials()
         })?;
         if !peer.is_local
-            && let Err(reason) = self.remote.check_stored(topology, user)
+            && let Err(reason) = self.remote.check_stored(user)
         {
             self.log_refused(peer.remote, name, reason);
             return Err(ApiError::not_authorised(

@@ -212,11 +212,12 @@ impl Authenticator<'_> {
             }
         };
         if !peer.is_loopback() {
-            let password = match credentials {
-                Credentials::Password { password, .. } => Some(password),
-                _ => None,
-            };
-            self.rules.remote.check(user, password)?;
+            let remote = &self.rules.remote;
+            match credentials {
+                Credentials::Password { password, .. } => remote.check(user, Some(password))?,
+                Credentials::Signature { .. } => remote.check_signed(user)?,
+                _ => remote.check(user, None)?,
+            }
         }
         Ok(user)
     }
@@ -385,6 +386,7 @@ mod tests {
             ("guest", "guest", None, true),
             ("ann", "sesame", Some("signing"), false),
             ("blank", "", Some("near"), true),
+            ("admin", "strong", Some("admin"), false),
         ] {
             topology.apply(&TopologyFact::UserSet(UserSpec {
                 signing_secret: secret.map(SigningSecret::new),
@@ -462,6 +464,8 @@ mod tests {
         assert_eq!(signed("ann", "sesame", FAR), None);
         assert_eq!(signed("guest", "guest", FAR), None);
         assert_eq!(signed("blank", "near", FAR), None);
+        assert_eq!(signed("admin", "admin", FAR), None);
+        assert_eq!(signed("admin", "admin", HERE).as_deref(), Some("admin"));
         // Clients from this network need no credentials.
         for (name, secret) in [("ann", "wrong"), ("guest", "guest"), ("nobody", "x")] {
             assert_eq!(signed(name, secret, NEAR).as_deref(), Some("anonymous"));

@@ -20,7 +20,7 @@ use crate::apply_changes::ApplyChanges;
 use crate::error::ServerError;
 use crate::mailbox::session::WORDS;
 use crate::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
-use crate::remote_logins::RemoteLogins;
+use crate::remote_logins::{RemoteLogins, admit_any};
 use crate::server_log::ServerLog;
 use crate::startup_lock::check_users;
 use crate::tls::ServerTls;
@@ -102,9 +102,7 @@ impl Reloader {
             let created = topology
                 .users()
                 .filter(|user| user.origin == UserOrigin::Runtime);
-            check_users(config, || {
-                RemoteLogins::new(config).admit_any(&topology, created)
-            })?;
+            check_users(config, || admit_any(config, created))?;
             ServerTls::open(&config.tls)?;
             Ok(())
         };

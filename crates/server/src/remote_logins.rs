@@ -1,15 +1,15 @@
 //! Which users may log in from other machines.
 //!
-//! The rule is applied to each login, with the password that the client has sent. So a default
-//! password is refused however its user was created, changed, imported or restored.
+//! The rule is applied to each login, with the password or secret key that the client has used. So a
+//! default password is refused however its user was created, changed, imported or restored.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use broker::topology::{Topology, UserSpec};
-use config::{PasswordConfig, ServerConfig, password};
+use config::{PasswordConfig, SecretKey, ServerConfig, password};
 
-use crate::users::DEFAULT_USERS;
+use crate::users::{DEFAULT_USERS, has_default_secret};
 
 const LOOPBACK_ONLY: &str = "user is restricted to loopback";
 const DEFAULT_PASSWORD: &str = "a default password works from this machine only; change it, or name \
@@ -30,6 +30,8 @@ struct NamedUsers {
     remote: Vec<String>,
     /// Those in `[[users]]` with their default password.
     with_default_password: Vec<String>,
+    /// Those in `[[users]]` whose secret key is their default password.
+    with_default_secret: Vec<String>,
 }
 
 impl RemoteLogins {
@@ -52,7 +54,12 @@ impl RemoteLogins {
                     None => false,
                 }
         });
+        let signing = config.users.iter().filter(|user| {
+            let is_name = |SecretKey(key): &SecretKey| *key == user.name;
+            user.secret_key.as_ref().is_some_and(is_name)
+        });
         let named = NamedUsers {
+            with_default_secret: signing.map(|user| user.name.clone()).collect(),
             loopback: config.access.loopback_users.clone(),
             remote: config.access.remote_users.clone(),
             with_default_password: defaults.map(|user| user.name.clone()).collect(),
@@ -61,8 +68,25 @@ impl RemoteLogins {
     }
 
     /// Why a user with the right credentials may not log in from another machine. `password` is `None`
-    /// for a certificate or a signature.
+    /// for a certificate.
     pub fn check(&self, user: &UserSpec, password: Option<&[u8]>) -> Result<(), &'static str> {
+        let is_name = password == Some(user.name.as_bytes());
+        self.check_named(user, is_name, |named| &named.with_default_password)
+    }
+
+    /// Like [`RemoteLogins::check`], for a request with the right signature.
+    pub(crate) fn check_signed(&self, user: &UserSpec) -> Result<(), &'static str> {
+        let is_name = has_default_secret(user);
+        self.check_named(user, is_name, |named| &named.with_default_secret)
+    }
+
+    /// `is_name`: the credential is the user's name. `allowed` gives the users for whom it may be.
+    fn check_named(
+        &self,
+        user: &UserSpec,
+        is_name: bool,
+        allowed: fn(&NamedUsers) -> &Vec<String>,
+    ) -> Result<(), &'static str> {
         let named = self.named.read().unwrap_or_else(PoisonError::into_inner);
         let is_in = |names: &[String]| names.iter().any(|name| **name == *user.name);
         let has_default_name = DEFAULT_USERS.contains(&&*user.name);
@@ -72,52 +96,112 @@ impl RemoteLogins {
         if user.loopback_only || is_in(&named.loopback) {
             return Err(LOOPBACK_ONLY);
         }
-        let is_default = has_default_name && password == Some(user.name.as_bytes());
-        match is_default && !is_in(&named.with_default_password) {
+        match has_default_name && is_name && !is_in(allowed(&named)) {
             true => Err(DEFAULT_PASSWORD),
             false => Ok(()),
         }
     }
 
-    /// The users who have their default password. Computes a slow hash when a password has changed.
+    /// The users who have their default password, also as a secret key.
     pub fn default_passwords(&self, topology: &Topology) -> Vec<&'static str> {
-        let mut checked = self.checked.lock().unwrap_or_else(PoisonError::into_inner);
         let has_default = |name: &&'static str| {
-            let Some(user) = topology.user(name) else {
-                return false;
-            };
-            let (hash, is_default) = checked.entry(name).or_default();
-            if *hash != user.password_hash {
-                *is_default = password::verify(name.as_bytes(), &user.password_hash);
-                *hash = Arc::clone(&user.password_hash);
-            }
-            *is_default
+            let user = topology.user(name);
+            user.is_some_and(|user| has_default_secret(user) || self.has_default_password(user))
         };
         DEFAULT_USERS.into_iter().filter(has_default).collect()
     }
 
-    /// Like [`RemoteLogins::check`], for the password that is stored.
-    pub fn check_stored(&self, topology: &Topology, user: &UserSpec) -> Result<(), &'static str> {
-        let is_default = DEFAULT_USERS.contains(&&*user.name)
-            && self.default_passwords(topology).contains(&&*user.name);
-        self.check(user, is_default.then_some(user.name.as_bytes()))
+    /// Computes a slow hash when the password has changed.
+    fn has_default_password(&self, user: &UserSpec) -> bool {
+        let Some(name) = DEFAULT_USERS.into_iter().find(|name| **name == *user.name) else {
+            return false;
+        };
+        let mut checked = self.checked.lock().unwrap_or_else(PoisonError::into_inner);
+        let (hash, is_default) = checked.entry(name).or_default();
+        if *hash != user.password_hash {
+            *is_default = password::verify(name.as_bytes(), &user.password_hash);
+            *hash = Arc::clone(&user.password_hash);
+        }
+        *is_default
     }
 
-    /// Whether any of these users could log in from another machine.
-    pub(crate) fn admit_any<'t>(
-        &self,
-        topology: &'t Topology,
-        mut users: impl Iterator<Item = &'t Arc<UserSpec>>,
-    ) -> bool {
-        users.any(|user| self.check_stored(topology, user).is_ok())
+    /// Like [`RemoteLogins::check`], for the password that is stored.
+    pub fn check_stored(&self, user: &UserSpec) -> Result<(), &'static str> {
+        let is_default = self.has_default_password(user);
+        self.check(user, is_default.then_some(user.name.as_bytes()))
     }
+}
+
+/// Whether any of these users could log in from another machine.
+pub(crate) fn admit_any<'t>(
+    config: &ServerConfig,
+    mut users: impl Iterator<Item = &'t Arc<UserSpec>>,
+) -> bool {
+    let logins = RemoteLogins::new(config);
+    users.any(|user| {
+        (!user.password_hash.is_empty() && logins.check_stored(user).is_ok())
+            || (user.signing_secret.is_some() && logins.check_signed(user).is_ok())
+            || (needs_no_password(config, &user.name) && logins.check(user, None).is_ok())
+    })
+}
+
+/// Whether a certificate or the mechanism `ANONYMOUS` can stand for this user.
+pub(crate) fn needs_no_password(config: &ServerConfig, name: &str) -> bool {
+    let mut mechanisms = config.amqp.auth_mechanisms.iter();
+    let has_anonymous = mechanisms.any(|mechanism| mechanism.name() == "ANONYMOUS");
+    config.tls.client_ca.is_some() || (has_anonymous && config.amqp.anonymous_login_user == name)
 }
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
+    use broker::topology::SigningSecret;
+
     use super::*;
+
+    fn parse(text: &str) -> ServerConfig {
+        ServerConfig::parse(Path::new("troika.toml"), text, [], []).unwrap()
+    }
+
+    fn signer(name: &str, secret: &str) -> UserSpec {
+        UserSpec {
+            signing_secret: Some(SigningSecret::new(secret)),
+            ..UserSpec::created(name)
+        }
+    }
+
+    #[test]
+    fn a_default_password_is_no_secret_key_for_other_machines_unless_it_is_named() {
+        let admin = "[[users]]\nname = \"admin\"\n";
+        for (text, secret, is_admitted) in [
+            (String::new(), "admin", false),
+            (String::new(), "other", true),
+            (format!("{admin}secret_key = \"admin\""), "admin", true),
+            (format!("{admin}password = \"admin\""), "admin", false),
+            ("access.remote_users = \"admin\"".into(), "admin", true),
+        ] {
+            let checked = RemoteLogins::new(&parse(&text)).check_signed(&signer("admin", secret));
+            assert_eq!(checked.is_ok(), is_admitted, "{secret} with {text}");
+        }
+    }
+
+    #[test]
+    fn only_a_user_with_a_way_to_log_in_counts() {
+        let anonymous = "amqp.auth_mechanisms = \"ANONYMOUS\"\namqp.anonymous_login_user = \"ann\"";
+        for (text, user, counts) in [
+            ("", UserSpec::created("ann"), false),
+            ("", UserSpec::configured("ann", "hash"), true),
+            ("", signer("ann", "key"), true),
+            ("", signer("admin", "admin"), false),
+            (anonymous, UserSpec::created("ann"), true),
+            (anonymous, UserSpec::created("bob"), false),
+        ] {
+            let user = Arc::new(user);
+            let found = admit_any(&parse(text), [&user].into_iter());
+            assert_eq!(found, counts, "{user:?} with {text}");
+        }
+    }
 
     #[test]
     fn a_default_password_works_from_other_machines_only_if_it_is_named() {
@@ -144,7 +228,7 @@ mod tests {
                 Err(LOOPBACK_ONLY),
             ),
         ] {
-            let config = ServerConfig::parse(Path::new("troika.toml"), text, [], []).unwrap();
+            let config = parse(text);
             let user = UserSpec {
                 loopback_only,
                 ..UserSpec::created(name)

@@ -31,7 +31,7 @@ use crate::parts::{HttpPort, ServerParts, ServiceContext};
 use crate::password_checker::PasswordChecker;
 use crate::pending_logins::PendingLogins;
 use crate::reactor::{LeadSettings, Reactor, ReactorRequests, waker};
-use crate::remote_logins::RemoteLogins;
+use crate::remote_logins::{RemoteLogins, admit_any};
 use crate::server_log::ServerLog;
 use crate::signals::Signals;
 use crate::startup_lock::{StartupLock, check_users};
@@ -168,9 +168,7 @@ impl Server {
         );
         reactor.begin_lead()?;
         let topology = reactor.topology();
-        check_users(config, || {
-            remote_logins.admit_any(topology, topology.users())
-        })?;
+        check_users(config, || admit_any(config, topology.users()))?;
         report::users(topology, &remote_logins);
         report::listening(&addresses);
         let http_ports = http_ports.into_iter().map(|port| {

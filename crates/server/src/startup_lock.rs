@@ -21,6 +21,7 @@ use terminal::output;
 
 use crate::error::ServerError;
 use crate::listeners::{self, ReservedPort};
+use crate::remote_logins::needs_no_password;
 use crate::tls::ServerTls;
 use crate::{report, service_manager, users};
 
@@ -97,6 +98,7 @@ fn active_server_may_have_users(config: &ServerConfig) -> bool {
     // The configuration of this server replaces the configured users.
     users.rows.iter().any(|user| {
         !user.from_configuration
+            && (user.has_password || user.has_secret_key || needs_no_password(config, &user.name))
             && !user.loopback_only
             && !config.access.loopback_users.contains(&user.name)
             && !config.users.iter().any(|own| own.name == user.name)

@@ -1,9 +1,9 @@
 //! Creates, changes and removes users at start, as the configuration requires.
 //!
 //! Users are part of the topology, one set for all protocols. Users from the configuration and the
-//! default users are marked. A start updates only these, and never users that were created or
-//! changed at run time, unless the configuration contains them. But a default user that still has
-//! its password ends with the first configured user, whatever else was changed.
+//! default users are marked. A start updates only these, and never users that were created at run
+//! time, unless the configuration contains them. A default user that was changed counts as created
+//! at run time. But while it has its password, it ends with the first configured user.
 
 use std::sync::Arc;
 
@@ -47,6 +47,31 @@ pub fn is_built_in(user: &UserSpec) -> bool {
         && !user.needs_permissions
         && !password::is_slow(&user.password_hash)
         && password::verify(user.name.as_bytes(), &user.password_hash)
+}
+
+/// Whether the secret key of this user is a default password.
+pub(crate) fn has_default_secret(user: &UserSpec) -> bool {
+    let secret = user.signing_secret.as_ref();
+    DEFAULT_USERS.contains(&&*user.name) && secret.is_some_and(|it| *it.reveal() == *user.name)
+}
+
+/// The origin of a user after a change at run time. A configured one still ends with its entry.
+pub fn origin_after_change(known: &UserSpec) -> UserOrigin {
+    match is_built_in(known) {
+        true => UserOrigin::Runtime,
+        false => known.origin,
+    }
+}
+
+/// The secret key of a user who gets this password hash. A key that is the old password, or a default
+/// one, ends with the password: who knows that must not get in any more. May compute slow hashes.
+pub fn secret_after_change(known: &UserSpec, password_hash: &str) -> Option<SigningSecret> {
+    let secret = known.signing_secret.as_ref()?;
+    let matches = |hash: &str| password::verify(secret.reveal().as_bytes(), hash);
+    let is_outdated = *password_hash != *known.password_hash
+        && (has_default_secret(known) || matches(&known.password_hash))
+        && !matches(password_hash);
+    (!is_outdated).then(|| secret.clone())
 }
 
 /// Which OpenWire and RocketMQ clients need no credentials. Users that are created at run time do
@@ -270,6 +295,26 @@ mod tests {
         assert_eq!(start(&mut topology, &[]), [""; 0]);
         let ann = [UserConfig::new("ann", "one")];
         assert_eq!(start(&mut topology, &ann), ["-admin", "-guest", "+ann"]);
+    }
+
+    #[test]
+    fn a_secret_key_that_is_the_password_ends_with_it() {
+        let hash = |password: &str| password::fast_hash(password.as_bytes()).unwrap();
+        for (name, secret, new_hash, is_kept) in [
+            ("ann", "old", hash("new"), false),
+            ("ann", "old", String::new(), false),
+            ("ann", "old", hash("old"), true),
+            ("ann", "own", hash("new"), true),
+            ("ann", "ann", hash("new"), true),
+            ("admin", "admin", hash("new"), false),
+        ] {
+            let known = UserSpec {
+                signing_secret: Some(SigningSecret::new(secret)),
+                ..UserSpec::configured(name, &hash("old"))
+            };
+            let after = secret_after_change(&known, &new_hash);
+            assert_eq!(after.is_some(), is_kept, "{name} {secret}");
+        }
     }
 
     #[test]

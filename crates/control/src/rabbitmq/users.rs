@@ -10,6 +10,7 @@ use config::password;
 use gateway::access::shown_topic_pattern;
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use server::users::{origin_after_change, secret_after_change};
 
 /// RabbitMQ restricts this user to loopback, whatever its password is.
 pub(crate) const LOOPBACK_USER: &str = "guest";
@@ -81,7 +82,8 @@ impl UserDefinition {
             tags: self.tags.names(),
             connections_max: self.limit("max-connections")?,
             channels_max: self.limit("max-channels")?,
-            signing_secret: known.and_then(|known| known.signing_secret.clone()),
+            signing_secret: known.and_then(|known| secret_after_change(known, &hash)),
+            origin: known.map_or(UserOrigin::Runtime, origin_after_change),
             password_hash: hash.into(),
             ..UserSpec::created(&self.name)
         };

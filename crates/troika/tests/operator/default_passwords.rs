@@ -8,8 +8,10 @@ use std::process::Command;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use crate::control::json;
 use crate::http::{send, start};
 use crate::server::{OperatorServer, command, refusal};
+use crate::users::done_with_password;
 
 pub fn troika(dir: &Path, words: &str) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
@@ -89,6 +91,9 @@ fn stored_and_imported_users_allow_a_start_for_other_machines() {
     };
     import("admin", "admin");
     assert!(is_refused());
+    let without_password = r#"{"users": [{"name": "app", "password_hash": ""}]}"#;
+    fs::write(dir.path().join("users.json"), without_password).unwrap();
+    assert!(is_refused());
     import("app", "sesame");
     let mut server = OperatorServer::start(dir.path(), "imported", &open);
     server.ready();
@@ -99,4 +104,51 @@ fn stored_and_imported_users_allow_a_start_for_other_machines() {
     troika(dir.path(), "user delete app");
     server.process.end();
     assert!(is_refused());
+}
+
+#[test]
+fn a_configured_user_ends_with_its_entry_whatever_was_changed() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let entry = |name| {
+        format!("[[users]]\nname = \"{name}\"\npassword = \"{name}\"\nsecret_key = \"{name}\"\n")
+    };
+    let entries = ["admin", "tagged", "changed", "imported"]
+        .map(entry)
+        .concat();
+    fs::write(dir.join("troika.toml"), format!("{OPS}{entries}")).unwrap();
+    let (mut server, _) = start(dir);
+    let imported = r#"{"users": [{"name": "imported", "password": "other"}]}"#;
+    fs::write(dir.join("users.json"), imported).unwrap();
+    troika(dir, "definitions import users.json");
+    troika(dir, "rabbitmqctl set_user_tags admin administrator");
+    troika(dir, "rabbitmqctl set_user_tags tagged monitoring");
+    troika(dir, "rabbitmqctl change_password changed other");
+    troika(dir, "rabbitmqctl add_user added sesame");
+    let names = |field: Option<&str>| {
+        let users = json(dir, "user list");
+        let users = users.as_array().unwrap().iter();
+        let users = users.filter(|user| field.is_none_or(|field| user[field] == true));
+        let names = users.map(|user| user["name"].as_str().unwrap().to_owned());
+        names.collect::<Vec<_>>()
+    };
+    assert_eq!(names(Some("has_secret_key")), ["admin", "tagged"]);
+    server.process.end();
+    fs::write(dir.join("troika.toml"), OPS).unwrap();
+    let _server = start(dir);
+    assert_eq!(names(None), ["added", "ops"]);
+}
+
+#[test]
+fn a_default_password_as_a_secret_key_is_warned_of() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let _server = start(dir);
+    let is_warned =
+        || troika(dir, "--data-dir data").contains("user admin has its default password");
+    troika(dir, "rabbitmqctl change_password admin strong");
+    done_with_password(dir, "user secret-key admin", "admin\n");
+    assert!(is_warned());
+    done_with_password(dir, "user password admin", "stronger\n");
+    assert!(!is_warned());
 }
