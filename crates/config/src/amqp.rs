@@ -1,6 +1,8 @@
 //! `[amqp]`: what AMQP clients are told, and their limits. Keys of `rabbitmq.conf` have the same name
 //! and unit here.
 
+use std::ops::RangeInclusive;
+
 use amqp::{FrameMax, SaslMechanism};
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -9,6 +11,9 @@ use super::list::one_or_more;
 
 /// The version of RabbitMQ whose commands and protocol the server has.
 pub const RABBITMQ_VERSION: &str = "4.3.6";
+
+/// From the minimum of the specification. A whole frame is buffered before it is read.
+const FRAME_BYTES: RangeInclusive<u64> = 4096..=16 << 20;
 
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
@@ -82,12 +87,38 @@ impl AmqpConfig {
             let text = "amqp.auth_mechanisms names no mechanism";
             return Err(ConfigError::Value(text.into()));
         }
+        for (key, value, range) in self.numbers() {
+            if !range.contains(&value) {
+                let (min, max) = range.into_inner();
+                return Err(ConfigError::Value(format!(
+                    "amqp.{key} must be from {min} to {max}, not {value}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// The values that a key of this section may have, if it is a number.
+    pub(crate) fn range(key: &str) -> Option<RangeInclusive<u64>> {
+        let widest = AmqpConfig {
+            frame_max: *FRAME_BYTES.end(),
+            ..AmqpConfig::default()
+        };
+        let mut numbers = widest.numbers().into_iter();
+        numbers.find_map(|(name, _, range)| (name == key).then_some(range))
+    }
+
+    /// Each key with its value, and the values that it may have.
+    fn numbers(&self) -> Vec<(&'static str, u64, RangeInclusive<u64>)> {
         let any = u64::from(u32::MAX);
-        for (key, value, range) in [
+        vec![
             ("heartbeat", self.heartbeat, 0..=u16::MAX.into()),
-            // The minimum of the specification. A whole frame is buffered before it is read.
-            ("frame_max", self.frame_max, 4096..=16 << 20),
-            ("frame_max_min", self.frame_max_min, 4096..=self.frame_max),
+            ("frame_max", self.frame_max, FRAME_BYTES),
+            (
+                "frame_max_min",
+                self.frame_max_min,
+                *FRAME_BYTES.start()..=self.frame_max,
+            ),
             ("connection_max", self.connection_max, 0..=any),
             ("channel_max", self.channel_max, 0..=u16::MAX.into()),
             ("channel_max_per_node", self.channel_max_per_node, 0..=any),
@@ -112,14 +143,6 @@ impl AmqpConfig {
             // The log takes messages of up to 512 MB, with their properties.
             ("max_message_size", self.max_message_size, 1..=511 << 20),
             ("handshake_timeout", self.handshake_timeout, 1..=any),
-        ] {
-            if !range.contains(&value) {
-                let (min, max) = range.into_inner();
-                return Err(ConfigError::Value(format!(
-                    "amqp.{key} must be from {min} to {max}, not {value}"
-                )));
-            }
-        }
-        Ok(())
+        ]
     }
 }

@@ -7,7 +7,7 @@ use toml::{Table, Value};
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 69] = [
+pub(super) const KEYS: [&str; 70] = [
     "data_dir",
     "standby",
     "listeners.bind",
@@ -36,6 +36,7 @@ pub(super) const KEYS: [&str; 69] = [
     "tls.cert_login_san_type",
     "tls.cert_login_san_index",
     "access.anonymous_networks",
+    "access.default_users",
     "access.loopback_users",
     "access.remote_users",
     "broker.name",
@@ -219,9 +220,10 @@ enum ConfigValueKind {
 impl ConfigValueKind {
     fn of(key: &str) -> ConfigValueKind {
         match key {
-            "standby" | "definitions.skip_if_unchanged" | "tls.require_client_certificate" => {
-                ConfigValueKind::Choice
-            }
+            "standby"
+            | "access.default_users"
+            | "definitions.skip_if_unchanged"
+            | "tls.require_client_certificate" => ConfigValueKind::Choice,
             "broker.advertised_host" => ConfigValueKind::Address,
             "listeners.bind" => ConfigValueKind::Addresses,
             "listeners.proxies" | "access.anonymous_networks" => ConfigValueKind::Networks,

@@ -114,7 +114,7 @@ impl Default for DataDir {
 }
 
 /// Which clients need no credentials, and from where users may log in.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AccessConfig {
     /// OpenWire and RocketMQ clients from these networks need no credentials. Default: this machine
@@ -124,6 +124,8 @@ pub struct AccessConfig {
         serialize_with = "list::optional_texts"
     )]
     pub anonymous_networks: Option<Vec<Network>>,
+    /// `guest` and `admin` exist while no user is configured.
+    pub default_users: bool,
     /// These users log in from this machine only.
     #[serde(deserialize_with = "list::one_or_more")]
     pub loopback_users: Vec<String>,
@@ -131,6 +133,17 @@ pub struct AccessConfig {
     /// named here, or have these passwords in `[[users]]`.
     #[serde(deserialize_with = "list::one_or_more")]
     pub remote_users: Vec<String>,
+}
+
+impl Default for AccessConfig {
+    fn default() -> AccessConfig {
+        AccessConfig {
+            anonymous_networks: None,
+            default_users: true,
+            loopback_users: Vec::new(),
+            remote_users: Vec::new(),
+        }
+    }
 }
 
 /// Compaction of old log segments: live messages are copied, settled ones removed.
@@ -274,8 +287,13 @@ impl ServerConfig {
             set(&mut table, key, value.clone(), &ConfigOrigin::Flag)?;
         }
         let conf = named_conf.or_else(|| rabbitmq_file(&table));
-        let translation = foreign::rabbitmq::translate(conf.as_deref(), &environment)?;
+        let is_image = table
+            .get("rabbitmq")
+            .is_some_and(|it| it.get("volume").is_some());
+        let mut translation =
+            foreign::rabbitmq::translate(conf.as_deref(), &environment, is_image)?;
         translation.check()?;
+        translation.note_overrides(&table);
         translation.fill(&mut table);
         let mut config: ServerConfig =
             Value::Table(table)

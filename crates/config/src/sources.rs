@@ -29,10 +29,8 @@ impl ServerConfig {
             environment: environment
                 .filter(|(name, _)| {
                     name.starts_with(ENV_PREFIX)
-                        || USER_VARIABLES
-                            .iter()
-                            .chain(&rabbitmq::VARIABLES)
-                            .any(|known| known == name)
+                        || name.starts_with(rabbitmq::VARIABLE_PREFIX)
+                        || USER_VARIABLES.contains(&name.as_str())
                 })
                 .collect(),
             flags: flags.into_iter().collect(),

@@ -87,6 +87,7 @@ fn every_listed_key_is_read() {
             "rabbitmq.file" => Value::String(env!("CARGO_MANIFEST_DIR").into()),
             "log.level" => Value::String("warn".into()),
             "amqp.auth_mechanisms" => Value::String("PLAIN,ANONYMOUS".into()),
+            "access.default_users" => Value::Boolean(false),
             "amqp.frame_max" | "amqp.frame_max_min" => Value::Integer(8192),
             "standby" | "definitions.skip_if_unchanged" | "tls.require_client_certificate" => {
                 plain_value(key, "true")

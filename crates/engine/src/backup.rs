@@ -93,7 +93,7 @@ mod tests {
         options.segment_bytes = 64 << 10;
         let disk = Arc::new(SimDisk::new());
         let settings = EngineSettings::default();
-        let opened = BrokerEngine::open_with(&settings, disk, options, &mut Clock::default());
+        let opened = BrokerEngine::open_with(&settings, disk, options, &mut Clock::default(), None);
         let mut engine = opened.unwrap();
         let begin = |engine: &mut BrokerEngine, now| engine.begin_backup(Millis(now));
         let (first, files) = begin(&mut engine, 0).unwrap();

@@ -29,6 +29,9 @@ pub enum EngineError {
     NewerOption(#[from] NewerOption),
     #[error("the data directory has the format of release f290469 and cannot be upgraded: {0}")]
     Upgrade(#[from] UpgradeError),
+    /// With the reason of the [`StartCheck`](crate::StartCheck).
+    #[error("{0}")]
+    StartRefused(String),
     #[error("stored data cannot be read back: {reason}")]
     Load { reason: LoadError },
     #[error("log entry {index} of {bytes} bytes is too large")]
@@ -68,7 +71,8 @@ pub(crate) fn remedy(error: &StoreError) -> String {
     let another = "choose another data directory with --data-dir";
     match source.kind() {
         io::ErrorKind::PermissionDenied => format!(
-            "; this process runs as {}: give that user the data directory with chown -R, or {another}",
+            "; this process runs as {}: create the data directory if it is missing, and give it to that \
+             user with chown -R, but not the directory above it; or {another}",
             process_user()
         ),
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {

@@ -76,6 +76,9 @@ const SHARD: LogShard = LogShard::new(ShardId::LOG.0);
 /// Always 0: without a cluster there are no elections.
 const TERM: Term = Term(0);
 
+/// Gets the stored topology before a start changes the data directory, and may refuse the start.
+pub type StartCheck<'a> = &'a dyn Fn(&Topology) -> Result<(), String>;
+
 pub struct BrokerEngine {
     node: Node,
     records: StoredRecords,
@@ -132,6 +135,17 @@ impl BrokerEngine {
         wake: Arc<dyn Fn() + Send + Sync>,
         clock: &mut Clock,
     ) -> Result<BrokerEngine, EngineError> {
+        BrokerEngine::open_checked(settings, disk, wake, clock, None)
+    }
+
+    /// Like [`BrokerEngine::open`], unless `check` refuses.
+    pub fn open_checked(
+        settings: &EngineSettings,
+        disk: Arc<dyn Disk>,
+        wake: Arc<dyn Fn() + Send + Sync>,
+        clock: &mut Clock,
+        check: Option<StartCheck<'_>>,
+    ) -> Result<BrokerEngine, EngineError> {
         let mut node_id = [0; 16];
         getrandom::fill(&mut node_id)?;
         let mut options = StoreOptions::new(NodeId(u128::from_le_bytes(node_id)), wake);
@@ -139,7 +153,7 @@ impl BrokerEngine {
         if let Some(bytes) = sizes::disk_bytes(&settings.data_dir) {
             sizes::fit(&mut options, bytes);
         }
-        BrokerEngine::open_with(settings, disk, options, clock)
+        BrokerEngine::open_with(settings, disk, options, clock, check)
     }
 
     /// Like [`BrokerEngine::open`], with other store options: tests use small files.
@@ -148,13 +162,15 @@ impl BrokerEngine {
         disk: Arc<dyn Disk>,
         mut options: StoreOptions,
         clock: &mut Clock,
+        check: Option<StartCheck<'_>>,
     ) -> Result<BrokerEngine, EngineError> {
         options.keys = lookup::KEYS;
         let wake = Arc::clone(&options.waker);
         let held = Arc::new(LockedDisk::hold(Arc::clone(&disk))?);
         let withdraw = |_: &EngineError| held.withdraw();
-        let checked = upgrade::read(held.clone(), options, settings).inspect_err(withdraw)?;
-        let recovered = BrokerEngine::recover(settings, checked, |floor| {
+        let checked =
+            upgrade::read(held.clone(), options, settings, check).inspect_err(withdraw)?;
+        let recovered = BrokerEngine::recover_checked(settings, checked, check, |floor| {
             *clock = Clock::not_before(floor);
             clock.now()
         });
@@ -168,7 +184,16 @@ impl BrokerEngine {
     /// Restores the node from the checkpoint and the log. `now` gets the newest time in the log.
     fn recover(
         settings: &EngineSettings,
+        checked: CheckedStore,
+        now: impl FnOnce(Millis) -> Millis,
+    ) -> Result<BrokerEngine, EngineError> {
+        BrokerEngine::recover_checked(settings, checked, None, now)
+    }
+
+    fn recover_checked(
+        settings: &EngineSettings,
         mut checked: CheckedStore,
+        check: Option<StartCheck<'_>>,
         now: impl FnOnce(Millis) -> Millis,
     ) -> Result<BrokerEngine, EngineError> {
         let started = Instant::now();
@@ -180,6 +205,9 @@ impl BrokerEngine {
         node.set_retention(settings.retention);
         let entries = checked.replay();
         let replayed = restore::replay(&mut node, entries, &mut |entry| checked.cache(entry))?;
+        if let Some(check) = check {
+            check(node.topology()).map_err(EngineError::StartRefused)?;
+        }
         // From here on, the directory is changed.
         let (store, recovered) = checked.open()?;
         let identity = recovered.node;

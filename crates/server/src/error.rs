@@ -35,7 +35,8 @@ pub enum ServerError {
     #[error(
         "other machines can reach {at}, and nobody may log in from there: add [[users]] with name \
              and password to troika.toml, or set TROIKA_USER and TROIKA_PASSWORD, or listeners.bind to localhost; \
-             guest and admin with their default passwords count only in access.remote_users"
+             guest and admin with their default passwords count only if access.remote_users names them, or \
+             loopback_users.guest = false in rabbitmq.conf"
     )]
     UnprotectedListener { at: IpAddr },
     #[error(

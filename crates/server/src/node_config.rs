@@ -4,8 +4,12 @@ use broker::id::NamespaceId;
 use broker::topology::{Topology, TopologyChange};
 use config::ServerConfig;
 
+use crate::apply_changes::ApplyChanges;
 use crate::error::ServerError;
 use crate::frontends::rocketmq_settings;
+use crate::parts::CheckDefinitions;
+use crate::remote_logins::admit_any;
+use crate::startup_lock::check_users;
 use crate::{users, vhosts};
 
 /// The changes that make names and users match the configuration, and the namespaces in which they are
@@ -24,9 +28,36 @@ pub(crate) fn configured_changes(
         };
         changes.push((namespace.id, TopologyChange::Reserve(reserved)));
     }
-    let users = users::changes(topology, &config.users)?.into_iter();
+    let users = users::changes(topology, config)?.into_iter();
     changes.extend(users.map(|change| (NamespaceId::DEFAULT, change)));
     Ok(changes)
+}
+
+/// Refuses a configuration that would fail with this stored topology, before the data directory is
+/// changed. The users are worked out only if the answer depends on them: their hashes are slow.
+pub(crate) fn rehearse(
+    stored: &Topology,
+    config: &ServerConfig,
+    check_definitions: CheckDefinitions,
+) -> Result<(), ServerError> {
+    let apply = |topology: &mut Topology, changes: Vec<TopologyChange>| {
+        let changes = changes
+            .into_iter()
+            .map(|change| (NamespaceId::DEFAULT, change));
+        let Ok(results) = ApplyChanges::apply(topology, changes.collect());
+        results
+            .into_iter()
+            .collect::<Result<(), _>>()
+            .map_err(ServerError::Refused)
+    };
+    let mut topology = stored.clone();
+    apply(&mut topology, vhosts::changes(stored, config))?;
+    if check_users(config, || false).is_ok() {
+        return check_definitions(config, None);
+    }
+    apply(&mut topology, users::changes(stored, config)?)?;
+    check_definitions(config, Some(&mut topology))?;
+    check_users(config, || admit_any(config, topology.users()))
 }
 
 #[cfg(test)]

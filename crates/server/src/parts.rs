@@ -6,6 +6,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use api::node::NodeIdentity;
+use broker::topology::Topology;
 use config::{ListenerName, ServerConfig};
 use gateway::frontend::Frontend;
 
@@ -20,9 +21,13 @@ use crate::tls::ServerTls;
 
 pub struct ServerParts {
     pub create_frontends: CreateFrontends,
+    pub check_definitions: CheckDefinitions,
     pub load_definitions: LoadDefinitions,
     pub start_services: StartServices,
 }
+
+/// Fails if the definitions file of the configuration cannot be imported. Adds its users to a topology.
+pub type CheckDefinitions = fn(&ServerConfig, Option<&mut Topology>) -> Result<(), ServerError>;
 
 /// Starts the services for operators. They stop when the result is dropped.
 pub type StartServices = fn(ServiceContext<'_>) -> Result<Box<dyn Any>, ServerError>;
@@ -58,6 +63,7 @@ impl ServerParts {
     ) -> ServerParts {
         ServerParts {
             create_frontends: Box::new(frontends),
+            check_definitions: |_, _| Ok(()),
             load_definitions: |_, _| Ok(Vec::new()),
             start_services: |_| Ok(Box::new(())),
         }

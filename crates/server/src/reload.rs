@@ -139,7 +139,7 @@ impl Reloader {
         let _alone = handle.lock_rewriting();
         let topology = handle.take_topology()?;
         let mut changes = vhosts::changes(&topology, config);
-        match users::changes(&topology, &config.users) {
+        match users::changes(&topology, config) {
             Ok(users) => changes.extend(users),
             Err(error) => tracing::error!("users stay as they are: {error}"),
         }

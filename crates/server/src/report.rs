@@ -28,7 +28,9 @@ pub(crate) fn starting(config: &ServerConfig) {
     for key in &config.foreign.keys {
         match key.outcome {
             KeyOutcome::Taken(_) => tracing::info!("{key}"),
-            KeyOutcome::WithoutEffect(_) | KeyOutcome::Refused(_) => tracing::warn!("{key}"),
+            KeyOutcome::Changed(_) | KeyOutcome::WithoutEffect(_) | KeyOutcome::Refused(_) => {
+                tracing::warn!("{key}")
+            }
         }
     }
     tracing::info!("data directory: {}", absolute_path(&config.data_dir.0));

@@ -10,6 +10,7 @@ use std::time::Instant;
 use mio::{Poll, Waker};
 
 use api::node::NodeIdentity;
+use broker::topology::Topology;
 use config::{ListenerName, ServerConfig};
 use engine::BrokerEngine;
 use engine::clock::Clock;
@@ -27,14 +28,15 @@ use crate::engine_settings::engine_settings;
 use crate::entropy::Entropy;
 use crate::error::ServerError;
 use crate::mailbox::mailbox;
+use crate::node_config::rehearse;
 use crate::parts::{HttpPort, ServerParts, ServiceContext};
 use crate::password_checker::PasswordChecker;
 use crate::pending_logins::PendingLogins;
 use crate::reactor::{LeadSettings, Reactor, ReactorRequests, waker};
-use crate::remote_logins::{RemoteLogins, admit_any};
+use crate::remote_logins::RemoteLogins;
 use crate::server_log::ServerLog;
 use crate::signals::Signals;
-use crate::startup_lock::{StartupLock, check_users};
+use crate::startup_lock::StartupLock;
 use crate::tls::ServerTls;
 use crate::{reload, report, service_manager, users};
 
@@ -118,7 +120,11 @@ impl Server {
             let _ = waker.wake();
         });
         let mut clock = Clock::default();
-        let engine = BrokerEngine::open(&engine_settings(config), disk, wake, &mut clock)?;
+        let check = |stored: &Topology| {
+            rehearse(stored, config, parts.check_definitions).map_err(|error| error.to_string())
+        };
+        let settings = engine_settings(config);
+        let engine = BrokerEngine::open_checked(&settings, disk, wake, &mut clock, Some(&check))?;
         let anonymous = users::anonymous(config);
         report::anonymous(&anonymous.networks);
         let connections = ConnectionTable::new(config.limits.clone());
@@ -167,9 +173,7 @@ impl Server {
             reloader,
         );
         reactor.begin_lead()?;
-        let topology = reactor.topology();
-        check_users(config, || admit_any(config, topology.users()))?;
-        report::users(topology, &remote_logins);
+        report::users(reactor.topology(), &remote_logins);
         report::listening(&addresses);
         let http_ports = http_ports.into_iter().map(|port| {
             let (name, tls) = (port.name, port.tls.map(|_| Arc::clone(&tls)));

@@ -92,27 +92,32 @@ pub fn anonymous(config: &ServerConfig) -> Anonymous {
 /// Whether the configuration alone lets any client on another machine log in.
 pub(crate) fn admit_others(config: &ServerConfig) -> bool {
     let networks = config.access.anonymous_networks.iter().flatten();
+    let access = &config.access;
+    let is_released =
+        |name: &String| DEFAULT_USERS.contains(&&**name) && access.remote_users.contains(name);
     let is_remote = |user: &UserConfig| {
-        !user.loopback_only && !config.access.loopback_users.contains(&user.name)
+        (!user.loopback_only || is_released(&user.name))
+            && !access.loopback_users.contains(&user.name)
     };
-    let is_released = |name: &String| DEFAULT_USERS.contains(&&**name);
+    let has_default_users = config.users.is_empty() && access.default_users;
     config.users.iter().any(is_remote)
-        || config.access.remote_users.iter().any(is_released)
+        || (has_default_users && access.remote_users.iter().any(is_released))
         || networks.into_iter().any(|network| !network.is_loopback())
 }
 
 /// The changes that make the users match the configuration.
 pub fn changes(
     topology: &Topology,
-    configured: &[UserConfig],
+    config: &ServerConfig,
 ) -> Result<Vec<TopologyChange>, ServerError> {
-    let wanted = match configured {
-        [] => default_users(topology)?,
-        configured => configured.to_vec(),
+    let has_default_users = config.users.is_empty() && config.access.default_users;
+    let wanted = match has_default_users {
+        true => default_users(topology)?,
+        false => config.users.clone(),
     };
     let is_wanted = |name: &str| wanted.iter().any(|user| user.name == name);
     let is_replaced = |user: &UserSpec| {
-        user.origin == UserOrigin::Configuration || (!configured.is_empty() && is_built_in(user))
+        user.origin == UserOrigin::Configuration || (!has_default_users && is_built_in(user))
     };
     let mut changes: Vec<TopologyChange> = topology
         .users()
@@ -189,7 +194,11 @@ mod tests {
     /// Starts with these users and returns the changes.
     fn start(topology: &mut Topology, configured: &[UserConfig]) -> Vec<String> {
         let mut told = Vec::new();
-        for change in changes(topology, configured).unwrap() {
+        let config = ServerConfig {
+            users: configured.to_vec(),
+            ..ServerConfig::default()
+        };
+        for change in changes(topology, &config).unwrap() {
             let fact = match change {
                 TopologyChange::SetUser(spec) => {
                     told.push(format!("+{}", spec.name));

@@ -1,8 +1,9 @@
 //! `troika import`: prints the `troika.toml` for the configuration of another broker.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
+use config::ServerConfig;
 use config::foreign::TranslatedSettings;
 use terminal::say::{complain_plainly, print};
 
@@ -22,8 +23,15 @@ pub fn import(options: &ImportOptions) -> Result<(), String> {
     for key in &translation.keys {
         complain_plainly(&key.to_string());
     }
-    print(format_args!("{}", translation.to_toml()));
+    let text = translation.to_toml();
+    print(format_args!("{text}"));
     let refused =
         |_| "some keys are refused: the printed configuration does not have them".to_owned();
-    translation.check().map_err(refused)
+    translation.check().map_err(refused)?;
+    match ServerConfig::parse(Path::new("troika.toml"), &text, [], []) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(format!(
+            "a server would refuse the printed configuration: {error}"
+        )),
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 
-use control::rabbitmq::definitions::load::load;
+use control::rabbitmq::definitions::load::{check, load};
 use control::service::{ControlService, ControlState};
 use http::service::{HttpService, WebPages};
 use server::error::ServerError;
@@ -13,6 +13,7 @@ use server::parts::{ServerParts, ServiceContext};
 pub fn server_parts() -> ServerParts {
     ServerParts {
         create_frontends: Box::new(frontends),
+        check_definitions: check,
         load_definitions: load,
         start_services,
     }

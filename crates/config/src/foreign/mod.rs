@@ -15,6 +15,9 @@ use toml::{Table, Value};
 
 use crate::ConfigError;
 
+/// What the keys of a user are taken as.
+const USER_ENTRY: &str = "a part of [[users]]";
+
 /// Our settings for those of another broker.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct TranslatedSettings {
@@ -40,6 +43,8 @@ pub struct TranslatedKey {
 pub enum KeyOutcome {
     /// With our setting for it.
     Taken(String),
+    /// Taken, but not as it is written. With the difference.
+    Changed(String),
     /// With the reason.
     WithoutEffect(String),
     /// With the reason. The server does not start.
@@ -51,6 +56,7 @@ impl fmt::Display for TranslatedKey {
         let TranslatedKey { place, key, .. } = self;
         match &self.outcome {
             KeyOutcome::Taken(ours) => write!(f, "{place}: {key} is taken as {ours}"),
+            KeyOutcome::Changed(how) => write!(f, "{place}: {key} is taken with a change: {how}"),
             KeyOutcome::WithoutEffect(why) => write!(f, "{place}: {key} is without effect: {why}"),
             KeyOutcome::Refused(why) => write!(f, "{place}: {key} is refused: {why}"),
         }
@@ -60,7 +66,7 @@ impl fmt::Display for TranslatedKey {
 impl TranslatedSettings {
     /// Translates a file of another broker, or a folder of them.
     pub fn of_file(path: &Path) -> Result<TranslatedSettings, ConfigError> {
-        rabbitmq::translate(Some(path), &[])
+        rabbitmq::translate(Some(path), &[], false)
     }
 
     /// Translates the text of such a file. `variable` returns the value of an environment variable.
@@ -91,6 +97,39 @@ impl TranslatedSettings {
     pub(crate) fn set(&mut self, key: &'static str, value: Value, place: &str) {
         self.settings.retain(|(known, ..)| *known != key);
         self.settings.push((key, value, place.to_owned()));
+    }
+
+    /// Corrects the outcome of the keys for which a configuration has other values of its own.
+    pub(crate) fn note_overrides(&mut self, table: &Table) {
+        // A list of one may be written without brackets.
+        let as_list = |value: &Value| value.as_array().cloned().unwrap_or(vec![value.clone()]);
+        for (ours, value, _) in &self.settings {
+            let (section, name) = ours.split_once('.').expect("all are in a section");
+            let own = table.get(section).and_then(|section| section.get(name));
+            let Some(own) = own.filter(|own| as_list(own) != as_list(value)) else {
+                continue;
+            };
+            let own = serde_json::to_string(own).expect("plain data");
+            let reason = || format!("Troika's own setting {ours} = {own} overrides it");
+            for key in &mut self.keys {
+                let KeyOutcome::Taken(taken) = &key.outcome else {
+                    continue;
+                };
+                if taken == ours {
+                    key.outcome = KeyOutcome::WithoutEffect(reason());
+                } else if taken.split([' ', ',', ';']).any(|word| word == *ours) {
+                    key.outcome = KeyOutcome::Changed(format!("{} in part", reason()));
+                }
+            }
+        }
+        let own = table.get("users").and_then(Value::as_array);
+        let mut names = own.into_iter().flatten().map(|user| user.get("name"));
+        if names.any(|name| self.users.iter().any(|user| user.get("name") == name)) {
+            let taken = KeyOutcome::Taken(USER_ENTRY.into());
+            for key in self.keys.iter_mut().filter(|key| key.outcome == taken) {
+                key.outcome = KeyOutcome::WithoutEffect("[[users]] has this user, too".into());
+            }
+        }
     }
 
     /// Adds to a configuration what it does not set itself.

@@ -26,13 +26,13 @@ use std::time::{Duration, Instant};
 
 use broker::bytes::Undecodable;
 use broker::id::{Index, Millis};
-use broker::node::Node;
+use broker::node::{Node, NodeConfig};
 use store::{
     CheckedStore, Disk, Inspection, LogIndex, LogReplay, StoreError, StoreOptions,
     TranslatedMessage, Translation, WritePage,
 };
 
-use crate::{EngineError, EngineSettings, megabytes, node_config, restore};
+use crate::{EngineError, EngineSettings, StartCheck, megabytes, node_config, restore};
 use topology::AddressIds;
 
 /// The log reports the progress of a long upgrade this often.
@@ -71,13 +71,20 @@ pub(crate) fn read(
     disk: Arc<dyn Disk>,
     options: StoreOptions,
     settings: &EngineSettings,
+    check: Option<StartCheck<'_>>,
 ) -> Result<CheckedStore, EngineError> {
     let checked = CheckedStore::read(Arc::clone(&disk), options.clone())?;
     if !is_needed(checked.state(), checked.replay()) {
         return Ok(checked);
     }
     drop(checked);
-    run(&disk, settings)?;
+    let source = inspect(&disk)?;
+    if let Some(check) = check {
+        let (node, _) = preview(&source, settings)?;
+        check(node.topology()).map_err(EngineError::StartRefused)?;
+    }
+    run(&disk, &source, settings)?;
+    drop(source);
     Ok(CheckedStore::read(disk, options)?)
 }
 
@@ -93,12 +100,20 @@ pub(crate) fn is_needed(state: Option<&[u8]>, replay: LogReplay) -> bool {
     }
 }
 
-fn run(disk: &Arc<dyn Disk>, settings: &EngineSettings) -> Result<(), UpgradeError> {
-    let started = Instant::now();
+fn inspect(disk: &Arc<dyn Disk>) -> Result<Inspection, UpgradeError> {
     let mut source = store::inspect(Arc::clone(disk))?;
-    if let Some(refusal) = source.refusal.take() {
-        return Err(refusal.into());
+    match source.refusal.take() {
+        Some(refusal) => Err(refusal.into()),
+        None => Ok(source),
     }
+}
+
+fn run(
+    disk: &Arc<dyn Disk>,
+    source: &Inspection,
+    settings: &EngineSettings,
+) -> Result<(), UpgradeError> {
+    let started = Instant::now();
     tracing::warn!(
         "the data directory has the format of release f290469 and is upgraded; that release cannot \
          open it afterwards"
@@ -106,8 +121,8 @@ fn run(disk: &Arc<dyn Disk>, settings: &EngineSettings) -> Result<(), UpgradeErr
     for note in &source.notes {
         tracing::warn!("{note}");
     }
-    let upgrade = FormatUpgrade::new(settings, Some(&source));
-    store::rewrite(disk, &source, &upgrade)?;
+    let upgrade = FormatUpgrade::new(settings, Some(source));
+    store::rewrite(disk, source, &upgrade)?;
     let seconds = started.elapsed().as_secs_f32();
     tracing::info!("data directory upgraded and verified in {seconds:.2} s");
     Ok(())
@@ -120,12 +135,16 @@ pub(crate) fn preview(
     settings: &EngineSettings,
 ) -> Result<(Node, u64), UpgradeError> {
     let upgrade = FormatUpgrade::new(settings, None);
+    let config = NodeConfig {
+        limits: settings.topology_limits,
+        ..node_config()
+    };
     let mut node = match source.checkpoint() {
         Some(checkpoint) => {
             let state = upgrade.state(&checkpoint.state, &mut |_, _| Ok(()))?;
-            Node::restore(node_config(), &state)?
+            Node::restore(config, &state)?
         }
-        None => Node::new(node_config()),
+        None => Node::new(config),
     };
     let mut replayed = 0;
     for entry in source.replay() {

@@ -20,7 +20,7 @@ fn held(disk: &SimDisk) -> Arc<dyn Disk> {
 /// A start, up to the point where the node is restored.
 fn start(disk: &SimDisk) -> Result<(), EngineError> {
     let options = StoreOptions::new(NodeId(1), Arc::new(|| {}));
-    read(held(disk), options, &EngineSettings::default()).map(drop)
+    read(held(disk), options, &EngineSettings::default(), None).map(drop)
 }
 
 #[test]

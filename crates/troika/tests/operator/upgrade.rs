@@ -1,12 +1,13 @@
 //! An installation of release f290469 keeps working with this binary: its command line, its
 //! configuration file and its data directory.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::control::{done, json};
-use crate::server::{OperatorProcess, free_address};
+use crate::server::{OperatorProcess, command, free_address, refusal};
 
 const CONFIG: &str = r#"
 [limits]
@@ -109,4 +110,45 @@ fn command_line_configuration_and_data_of_f290469_start_a_server() {
         0
     );
     server.end();
+}
+
+fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            found.extend(files(&path));
+        } else if !path.ends_with("lock") {
+            found.insert(path.clone(), fs::read(path).unwrap());
+        }
+    }
+    found
+}
+
+#[test]
+fn a_refused_start_leaves_the_data_of_each_release_as_it_is() {
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/tests/fixtures/releases");
+    let nobody = "listeners.bind = \"0.0.0.0\"\n\
+        access.loopback_users = [\"ann\", \"early-bob\", \"late-bob\"]";
+    let vhosts = "amqp.vhost_max = 1\n[[vhosts]]\nname = \"one more\"";
+    for release in ["f290469", "b27e9dff"] {
+        let dir = tempfile::tempdir().unwrap();
+        let (dir, data) = (dir.path(), dir.path().join("data"));
+        copy(&fixtures.join(release).join("data"), &data);
+        fs::write(dir.join("broken.json"), "{").unwrap();
+        let before = files(&data);
+        for (config, reason) in [
+            (nobody, "nobody may log in from there"),
+            (
+                "definitions.file = \"broken.json\"",
+                "cannot import broken.json",
+            ),
+            (vhosts, "could not be set up"),
+        ] {
+            fs::write(dir.join("troika.toml"), config).unwrap();
+            let said = refusal(command(dir));
+            assert!(said.contains(reason), "{release}: {said}");
+            assert!(files(&data) == before, "{release}: {said}");
+        }
+    }
 }

@@ -5,9 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 
 use toml::{Table, Value};
 
+use super::default_user::{self, ConfUser, GUEST, REPLACING_KEYS};
 use super::ignored;
-use super::sources::{ConfLine, DEFAULT_USER};
-use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings};
+use super::sources::ConfLine;
+use crate::AmqpConfig;
+use crate::foreign::{KeyOutcome, TranslatedKey, TranslatedSettings, USER_ENTRY};
 use crate::keys::{KEYS, mismatch, plain_value};
 
 /// Keys whose value stays as it is. Those of our section `[amqp]` have the same name in RabbitMQ.
@@ -29,21 +31,21 @@ const RENAMED: [(&str, &str); 12] = [
     ),
 ];
 
-const GUEST: &str = "guest";
-const USER_ENTRY: &str = "a part of [[users]]";
-
 /// The error is the reason for a refusal.
 type KeyResult = Result<KeyOutcome, String>;
 
 struct ConfTranslator<'a> {
     /// The last line of each key.
     lines: HashMap<&'a str, &'a ConfLine>,
+    user: ConfUser,
     translation: TranslatedSettings,
 }
 
-pub(super) fn translate(lines: &[ConfLine]) -> TranslatedSettings {
+pub(super) fn translate(lines: &[ConfLine], is_image: bool) -> TranslatedSettings {
+    let last_lines = lines.iter().map(|line| (&*line.key, line)).collect();
     let mut translator = ConfTranslator {
-        lines: lines.iter().map(|line| (&*line.key, line)).collect(),
+        user: default_user::translate(&last_lines, is_image),
+        lines: last_lines,
         translation: TranslatedSettings::default(),
     };
     for line in lines {
@@ -58,8 +60,8 @@ pub(super) fn translate(lines: &[ConfLine]) -> TranslatedSettings {
             outcome,
         });
     }
-    translator.add_user();
     translator.add_vhosts(lines);
+    translator.translation.users.extend(translator.user.entry);
     translator.translation
 }
 
@@ -74,6 +76,9 @@ impl<'a> ConfTranslator<'a> {
 
     fn take(&mut self, line: &ConfLine) -> KeyResult {
         let (key, value) = (&*line.key, &*line.value);
+        if REPLACING_KEYS.contains(&key) {
+            self.set("access.default_users", false, line)?;
+        }
         if let Some((_, ours)) = RENAMED.iter().find(|(theirs, _)| *theirs == key) {
             return self.copy(ours, line);
         }
@@ -88,9 +93,9 @@ impl<'a> ConfTranslator<'a> {
                 true => self.add("access.loopback_users", user, line),
                 false => self.add("access.remote_users", user, line),
             },
-            ["default_user" | "default_pass"] => Ok(KeyOutcome::Taken(USER_ENTRY.into())),
-            ["default_user_tags" | "default_permissions", _] if !self.has_user() => {
-                without_effect("default_user and default_pass are not set")
+            ["default_user" | "default_pass"] => Ok(self.user.outcome.clone()),
+            ["default_user_tags" | "default_permissions", _] if self.user.entry.is_none() => {
+                Ok(self.user.outcome.clone())
             }
             ["default_user_tags", _] => is_on(value).map(|_| KeyOutcome::Taken(USER_ENTRY.into())),
             ["default_permissions", "configure" | "read" | "write"] => match value {
@@ -108,6 +113,14 @@ impl<'a> ConfTranslator<'a> {
                 )),
                 _ => Err("it must be classic, quorum or stream".into()),
             },
+            ["anonymous_login_user"] if value == "none" => Ok(KeyOutcome::Taken(
+                "no ANONYMOUS among the mechanisms".into(),
+            )),
+            ["auth_mechanisms", _]
+                if value == "ANONYMOUS" && self.value("anonymous_login_user") == Some("none") =>
+            {
+                without_effect("anonymous_login_user is none")
+            }
             ["auth_mechanisms", _] => self.add("amqp.auth_mechanisms", value, line),
             ["auth_backends", _]
                 if ["internal", "rabbit_auth_backend_internal"].contains(&value) =>
@@ -137,7 +150,7 @@ impl<'a> ConfTranslator<'a> {
                 let mut ours = KEYS.into_iter().filter(|ours| *ours != "amqp.version");
                 match ours.find(|ours| ours.strip_prefix("amqp.") == Some(key)) {
                     Some(_) if value == "infinity" => without_effect("Troika's default stays"),
-                    Some(ours) => self.copy(ours, line),
+                    Some(ours) => self.take_amqp(ours, line),
                     None => Ok(ignored::outcome(key)),
                 }
             }
@@ -155,6 +168,25 @@ impl<'a> ConfTranslator<'a> {
 
     fn copy(&mut self, key: &'static str, line: &ConfLine) -> KeyResult {
         self.set(key, plain_value(key, line.value.trim_matches('"')), line)
+    }
+
+    /// A number above our maximum becomes that. For `frame_max`, 0 means no limit.
+    fn take_amqp(&mut self, ours: &'static str, line: &ConfLine) -> KeyResult {
+        let (Some(range), Ok(number)) = (AmqpConfig::range(&line.key), line.value.parse::<u64>())
+        else {
+            return self.copy(ours, line);
+        };
+        let (min, max) = range.into_inner();
+        if number > max || (number == 0 && line.key == "frame_max") {
+            self.set(ours, max as i64, line)?;
+            return Ok(KeyOutcome::Changed(format!(
+                "{ours} is {max}, the most that Troika allows"
+            )));
+        }
+        match number < min {
+            true => Err(format!("it must be at least {min}")),
+            false => self.copy(ours, line),
+        }
     }
 
     /// Adds a text to a list.
@@ -263,44 +295,6 @@ impl<'a> ConfTranslator<'a> {
         Ok(KeyOutcome::Taken(ours.into()))
     }
 
-    fn has_user(&self) -> bool {
-        self.value("default_user")
-            .or(self.value("default_pass"))
-            .is_some()
-    }
-
-    /// The default user. What is missing is `guest`, as in RabbitMQ.
-    fn add_user(&mut self) {
-        if !self.has_user() {
-            return;
-        }
-        let name = self.value("default_user").unwrap_or(GUEST);
-        let tags = self.lines.iter().filter_map(|(key, line)| {
-            let tag = key.strip_prefix("default_user_tags.")?;
-            (is_on(&line.value) == Ok(true)).then_some(tag)
-        });
-        let mut tags: Vec<&str> = tags.collect();
-        if self.value("default_user_tags.administrator").is_none() {
-            tags.push("administrator");
-        }
-        tags.sort_unstable();
-        let password = self.value("default_pass").unwrap_or(GUEST);
-        // With that password, `guest` stays on this machine unless it is released, or named for a
-        // container.
-        let is_named = self
-            .lines
-            .get("default_user")
-            .is_some_and(|line| line.place == DEFAULT_USER);
-        let is_restricted = name == GUEST && password == GUEST && !is_named;
-        let fields: [(&str, Value); 4] = [
-            ("name", name.into()),
-            ("password", password.into()),
-            ("tags", tags.into()),
-            ("loopback_only", is_restricted.into()),
-        ];
-        self.translation.users.push(table(fields));
-    }
-
     fn add_vhosts(&mut self, lines: &[ConfLine]) {
         let is_refused = |key: &TranslatedKey| matches!(key.outcome, KeyOutcome::Refused(_));
         let mut outcomes = lines.iter().zip(&self.translation.keys);
@@ -316,12 +310,12 @@ impl<'a> ConfTranslator<'a> {
     }
 }
 
-fn table(fields: impl IntoIterator<Item = (&'static str, Value)>) -> Table {
+pub(super) fn table(fields: impl IntoIterator<Item = (&'static str, Value)>) -> Table {
     let fields = fields.into_iter();
     fields.map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
-fn is_on(value: &str) -> Result<bool, String> {
+pub(super) fn is_on(value: &str) -> Result<bool, String> {
     match value {
         "true" | "on" => Ok(true),
         "false" | "off" => Ok(false),

@@ -1,24 +1,10 @@
-//! The places from which RabbitMQ takes settings, as one list of keys and values.
+//! The files from which RabbitMQ takes settings, as one list of keys and values.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::variables::RabbitmqVariables;
 use crate::{ConfigError, text_file};
-
-const CONFIG_FILE: &str = "RABBITMQ_CONFIG_FILE";
-const ERLANG_ARGUMENTS: &str = "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS";
-pub(super) const DEFAULT_USER: &str = "RABBITMQ_DEFAULT_USER";
-
-/// The environment variables that are read.
-pub(crate) const VARIABLES: [&str; 5] = [
-    DEFAULT_USER,
-    "RABBITMQ_DEFAULT_PASS",
-    "RABBITMQ_DEFAULT_VHOST",
-    ERLANG_ARGUMENTS,
-    CONFIG_FILE,
-];
-/// The keys of the first of them.
-const VARIABLE_KEYS: [&str; 3] = ["default_user", "default_pass", "default_vhost"];
 
 /// Stands for a file in Erlang's syntax.
 pub(super) const ERLANG_FILE: &str = "this file";
@@ -32,7 +18,7 @@ pub(super) struct ConfLine {
 }
 
 impl ConfLine {
-    fn new(place: impl ToString, key: &str, value: &str) -> ConfLine {
+    pub fn new(place: impl ToString, key: &str, value: &str) -> ConfLine {
         ConfLine {
             place: place.to_string(),
             key: key.to_owned(),
@@ -53,28 +39,45 @@ pub(crate) fn is_conf(path: &Path, text: &str) -> bool {
 /// Reads a file, or those of a folder: `rabbitmq.conf`, then `conf.d/*.conf` by their names.
 pub(super) fn read(
     path: &Path,
-    environment: &[(String, String)],
+    variables: &mut RabbitmqVariables<'_>,
 ) -> Result<Vec<ConfLine>, ConfigError> {
-    if !path.is_dir() {
-        return read_file(path);
+    let mut lines = match path.is_dir() {
+        true => read_folder(path, variables)?,
+        false => read_file(path)?,
+    };
+    // As in RabbitMQ, a listener in a file comes first.
+    if !lines
+        .iter()
+        .any(|line| line.key.starts_with("listeners.tcp"))
+    {
+        lines.extend(variables.take_line("RABBITMQ_NODE_PORT", "listeners.tcp.default"));
     }
+    Ok(lines)
+}
+
+fn read_folder(
+    path: &Path,
+    variables: &mut RabbitmqVariables<'_>,
+) -> Result<Vec<ConfLine>, ConfigError> {
     let mut lines = Vec::new();
     // RabbitMQ's image has loaded this file by itself.
     let definitions = path.join("definitions.json");
     if definitions.is_file() {
         let name = definitions.to_string_lossy();
-        lines.push(ConfLine::new(&name, "load_definitions", &name));
+        lines.push(ConfLine::new(&name, "management.load_definitions", &name));
     }
-    let named = environment.iter().find(|(name, _)| name == CONFIG_FILE);
-    let main = match named.map(|(_, file)| PathBuf::from(file)) {
+    let main = match variables.take("RABBITMQ_CONFIG_FILE").map(PathBuf::from) {
         Some(file) if file.extension().is_none() => Some(file.with_extension("conf")),
         Some(file) => Some(file),
         None => Some(path.join("rabbitmq.conf")).filter(|file| file.exists()),
     };
-    let entries = fs::read_dir(path.join("conf.d")).into_iter().flatten();
-    let mut others: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-    others.retain(|file| file.extension().is_some_and(|ending| ending == "conf"));
-    others.sort();
+    let others = match variables.take("RABBITMQ_CONFIG_FILES") {
+        None => conf_files(&path.join("conf.d")),
+        Some(named) => match Path::new(named.strip_suffix("*.conf").unwrap_or(named)) {
+            folder if folder.is_dir() => conf_files(folder),
+            _ => vec![named.into()],
+        },
+    };
     for file in main.into_iter().chain(others) {
         lines.extend(read_file(&file)?);
     }
@@ -82,6 +85,15 @@ pub(super) fn read(
     let erlang = erlang.iter().filter(|file| file.exists());
     lines.extend(erlang.map(|file| ConfLine::new(file.display(), ERLANG_FILE, "")));
     Ok(lines)
+}
+
+/// In the order of their names.
+fn conf_files(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten();
+    let mut files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    files.retain(|file| file.extension().is_some_and(|ending| ending == "conf"));
+    files.sort();
+    files
 }
 
 fn read_file(path: &Path) -> Result<Vec<ConfLine>, ConfigError> {
@@ -147,37 +159,4 @@ fn interpolate(mut rest: &str, variable: fn(&str) -> Option<String>) -> Result<S
         rest = after;
     }
     Ok(value + rest)
-}
-
-/// An empty variable is not set: Compose passes unknown ones on like that.
-pub(super) fn of_environment(environment: &[(String, String)]) -> Vec<ConfLine> {
-    let value = |wanted: &str| {
-        let found = environment.iter().find(|(name, _)| name == wanted);
-        found
-            .map(|(_, value)| value)
-            .filter(|value| !value.is_empty())
-    };
-    let named = VARIABLES.into_iter().zip(VARIABLE_KEYS);
-    let named = named.filter_map(|(name, key)| Some(ConfLine::new(name, key, value(name)?)));
-    let arguments = value(ERLANG_ARGUMENTS).map(|text| of_erlang_arguments(text));
-    arguments.into_iter().flatten().chain(named).collect()
-}
-
-/// Reads `-rabbit KEY VALUE`. The other arguments are for Erlang's runtime.
-fn of_erlang_arguments(text: &str) -> Vec<ConfLine> {
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let line = |words: &[&str]| {
-        let [application, key, value] = *words else {
-            return None;
-        };
-        let value = value.trim_matches(['"', '\'', '\\']);
-        let (key, value) = match (application, key, value) {
-            ("-rabbit" | "-rabbitmq_management", "load_definitions", _) => (key.into(), value),
-            ("-rabbit", "loopback_users", "[]") => (key.into(), "none"),
-            _ if application.starts_with("-rabbit") => (format!("{application} {key}"), ""),
-            _ => return None,
-        };
-        Some(ConfLine::new(ERLANG_ARGUMENTS, &key, value))
-    };
-    words.windows(3).filter_map(line).collect()
 }

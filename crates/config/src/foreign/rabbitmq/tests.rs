@@ -32,7 +32,10 @@ hipe_compile = false
 
 fn translate(text: &str) -> TranslatedSettings {
     let variable = |name: &str| (name == "HEARTBEAT").then(|| "30".to_owned());
-    keys::translate(&sources::parse(Path::new("rabbitmq.conf"), text, variable).unwrap())
+    keys::translate(
+        &sources::parse(Path::new("rabbitmq.conf"), text, variable).unwrap(),
+        false,
+    )
 }
 
 fn load(file: &Path, environment: &[(&str, &str)]) -> Result<ServerConfig, String> {
@@ -91,6 +94,23 @@ fn each_key_is_taken_without_effect_or_refused() {
     for (line, expected) in [
         ("channel_max = 100", "taken as amqp.channel_max"),
         ("channel_max = many", "refused: it must be a whole number"),
+        (
+            "max_message_size = 536870912",
+            "taken with a change: amqp.max_message_size is 535822336",
+        ),
+        (
+            "frame_max = 0",
+            "taken with a change: amqp.frame_max is 16777216",
+        ),
+        ("frame_max = 100", "refused: it must be at least 4096"),
+        (
+            "anonymous_login_user = none\nauth_mechanisms.1 = ANONYMOUS",
+            "without effect",
+        ),
+        (
+            "default_user = app",
+            "taken with a change: user app has the default password",
+        ),
         ("chanel_max = 100", "refused: Troika does not know"),
         ("version = 1", "refused: Troika does not know"),
         ("mqtt.listeners.tcp.default = 1883", "without effect"),
@@ -163,6 +183,150 @@ fn a_folder_and_the_variables_of_a_container_are_read() {
     );
 }
 
+/// Loads a `rabbitmq.conf` with the variables of our container image.
+fn load_in_image(conf: &str, variables: &[(&str, &str)]) -> Result<ServerConfig, String> {
+    let dir = tempfile::tempdir().unwrap();
+    let own = dir.path().join("troika.toml");
+    fs::write(&own, "").unwrap();
+    fs::write(dir.path().join("rabbitmq.conf"), conf).unwrap();
+    let image = [
+        ("TROIKA__RABBITMQ__FILE", dir.path().to_str().unwrap()),
+        ("TROIKA__RABBITMQ__VOLUME", "/var/lib/rabbitmq"),
+        ("TROIKA__LISTENERS__BIND", "0.0.0.0"),
+    ];
+    load(&own, &[&image[..], variables].concat())
+}
+
+fn report(config: &ServerConfig) -> String {
+    let lines: Vec<String> = config
+        .foreign
+        .keys
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    lines.join("\n")
+}
+
+#[test]
+fn a_default_password_is_for_other_machines_only_if_it_was_chosen() {
+    let (user, pass) = ("RABBITMQ_DEFAULT_USER", "RABBITMQ_DEFAULT_PASS");
+    let guest = "default_user = guest\ndefault_pass = guest\n";
+    let replaced = format!("{guest}loopback_users = none\nload_definitions = a");
+    for (conf, variables, is_remote) in [
+        ("default_user = app", &[][..], Some(false)),
+        ("default_user = guest", &[], Some(false)),
+        ("", &[(user, "app")], Some(false)),
+        ("", &[(user, "app"), (pass, "")], Some(false)),
+        ("", &[(user, "app"), (pass, "guest")], Some(true)),
+        ("", &[(user, "guest")], Some(true)),
+        ("", &[(pass, "sesame")], Some(true)),
+        (guest, &[], Some(true)),
+        (&replaced, &[], None),
+        (
+            "load_definitions = a",
+            &[(user, "app"), (pass, "x")],
+            Some(true),
+        ),
+    ] {
+        let users = load_in_image(conf, variables).unwrap().users;
+        let found = users.first().map(|user| !user.loopback_only);
+        assert_eq!(found, is_remote, "{conf} {variables:?}");
+    }
+    let outside = translate(guest);
+    assert_eq!(outside.users[0]["loopback_only"], true.into());
+    assert!(
+        outside.keys[0]
+            .to_string()
+            .ends_with("loopback_users.guest = false")
+    );
+}
+
+#[test]
+fn definitions_replace_the_default_users_as_in_rabbitmq() {
+    for (key, has_default_users) in [
+        ("load_definitions", false),
+        ("definitions.local.path", false),
+        ("management.load_definitions", true),
+    ] {
+        let config = load_in_image(&format!("{key} = a"), &[]).unwrap();
+        assert_eq!(config.access.default_users, has_default_users, "{key}");
+    }
+}
+
+#[test]
+fn each_variable_is_read_or_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("my.conf"), "heartbeat = 7").unwrap();
+    let folder = dir.path().to_str().unwrap();
+    for files in [
+        folder,
+        &format!("{folder}/*.conf"),
+        &format!("{folder}/my.conf"),
+    ] {
+        let variables = [
+            ("RABBITMQ_CONFIG_FILES", files),
+            ("RABBITMQ_NODE_PORT", "5673"),
+            ("RABBITMQ_ERLANG_COOKIE", "sesame"),
+        ];
+        let config = load_in_image("", &variables).unwrap();
+        assert_eq!((config.amqp.heartbeat, config.listeners.amqp), (7, 5673));
+        let told = report(&config);
+        assert!(
+            told.contains("RABBITMQ_ERLANG_COOKIE is without effect") && !told.contains("sesame")
+        );
+    }
+    let config = load_in_image("listeners.tcp.a = 1", &[("RABBITMQ_NODE_PORT", "2")]).unwrap();
+    assert!(report(&config).contains("RABBITMQ_NODE_PORT is without effect"));
+    for name in ["RABBITMQ_DEFAULT_PASS_FILE", "RABBITMQ_SSL_CERTFILE"] {
+        let refusal = load_in_image("", &[(name, "a")]).unwrap_err();
+        assert!(refusal.contains(&format!("{name} is refused")), "{refusal}");
+        let outside = load(Path::new("/dev/null"), &[(name, "a")]).unwrap();
+        assert!(report(&outside).contains("is without effect"));
+    }
+}
+
+#[test]
+fn a_key_that_our_own_setting_overrides_is_reported() {
+    let heartbeat = [("TROIKA__AMQP__HEARTBEAT", "5")];
+    for (conf, expected) in [
+        (
+            "listeners.tcp.local = 127.0.0.1:5672",
+            "with a change: Troika's own setting listeners.bind = \"0.0.0.0\" overrides",
+        ),
+        (
+            "listeners.tcp.all = 0.0.0.0:5672",
+            "taken as listeners.amqp",
+        ),
+        (
+            "heartbeat = 6",
+            "without effect: Troika's own setting amqp.heartbeat = 5 overrides it",
+        ),
+        ("heartbeat = 5", "taken as amqp.heartbeat"),
+    ] {
+        let told = report(&load_in_image(conf, &heartbeat).unwrap());
+        assert!(told.contains(expected), "{told}");
+    }
+}
+
+#[test]
+fn a_server_starts_with_each_number_that_is_not_refused() {
+    let ours = crate::keys::KEYS
+        .into_iter()
+        .filter_map(|key| key.strip_prefix("amqp."));
+    // The two limits of a frame depend on each other.
+    for key in ours.filter(|key| *key != "frame_max_min" && crate::AmqpConfig::range(key).is_some())
+    {
+        for value in ["0", "1", "4096", "536870912", "9223372036854775807", "none"] {
+            let translation = translate(&format!("{key} = {value}"));
+            if translation.check().is_ok() {
+                let text = translation.to_toml();
+                ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap();
+            }
+        }
+    }
+    assert_eq!(translate("anonymous_login_user = none").to_toml(), "");
+}
+
 #[test]
 fn the_option_names_a_file_of_either_kind() {
     let dir = tempfile::tempdir().unwrap();
@@ -216,7 +380,7 @@ fn no_file_causes_a_panic() {
             .map(|_| pieces[next() % pieces.len()])
             .collect();
         if let Ok(lines) = sources::parse(Path::new("a"), &format!("{start}{text}"), |_| None) {
-            toml::from_str::<toml::Table>(&keys::translate(&lines).to_toml()).unwrap();
+            toml::from_str::<toml::Table>(&keys::translate(&lines, false).to_toml()).unwrap();
         }
     }
 }

@@ -22,14 +22,19 @@ impl RabbitmqConfig {
     }
 }
 
-/// Some compose files mount only the folder of RabbitMQ's database.
+/// Some compose files mount only the folder of RabbitMQ's databases, or that of one node in it.
 fn in_volume(volume: &Path, mountinfo: &str) -> Option<PathBuf> {
-    let is_mounted = |folder: &PathBuf| {
-        let mut mount_points = mountinfo.lines().filter_map(|line| line.split(' ').nth(4));
-        mount_points.any(|point| Path::new(point) == folder)
+    let databases = volume.join("mnesia");
+    let is_of_node = |point: &Path| {
+        let name = point.file_name().unwrap_or_default();
+        point.parent() == Some(&*databases) && name.as_encoded_bytes().contains(&b'@')
     };
-    let mut folders = [volume.into(), volume.join("mnesia")].into_iter();
-    Some(folders.find(is_mounted)?.join(OWN_FOLDER))
+    let mount_points = mountinfo.lines().filter_map(|line| line.split(' ').nth(4));
+    let ours = mount_points
+        .map(Path::new)
+        .filter(|point| *point == volume || *point == databases || is_of_node(point));
+    // A folder comes before those in it.
+    Some(ours.min()?.join(OWN_FOLDER))
 }
 
 #[test]
@@ -40,6 +45,11 @@ fn only_a_mounted_volume_gets_the_data() {
         in_volume(Path::new("/var/lib/rabbitmq"), &mountinfo)
     };
     assert_eq!(found("/var/lib/troika"), None);
+    assert_eq!(found("/var/lib/rabbitmq/.erlang.cookie"), None);
+    assert_eq!(
+        found("/var/lib/rabbitmq/mnesia/rabbit@host"),
+        Some("/var/lib/rabbitmq/mnesia/rabbit@host/troika".into())
+    );
     assert_eq!(
         found("/var/lib/rabbitmq"),
         Some("/var/lib/rabbitmq/troika".into())

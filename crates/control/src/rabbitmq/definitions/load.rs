@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use api::definitions::{DefinitionNote, DefinitionOutcome};
+use broker::topology::Topology;
 use config::{ServerConfig, text_file};
 use serde_json::{Map, Value};
 use server::apply_changes::ApplyChanges;
@@ -61,6 +62,30 @@ pub fn load(
         tracing::warn!("cannot write {}: {error}", hash_path.display());
     }
     Ok(definitions.traced())
+}
+
+/// Fails if [`load`] would, and changes no file. `users` gets the users that it would import.
+pub fn check(config: &ServerConfig, users: Option<&mut Topology>) -> Result<(), ServerError> {
+    let Some(path) = &config.definitions.file else {
+        return Ok(());
+    };
+    let unusable = |reason: String| ServerError::Definitions {
+        path: path.clone(),
+        reason,
+    };
+    let (mut document, hash) = read(path).map_err(unusable)?;
+    if config.definitions.skip_if_unchanged && is_stored(&config.data_dir.0.join(HASH_FILE), &hash)
+    {
+        return Ok(());
+    }
+    Definitions::new(&document, None).map_err(unusable)?;
+    if let (Some(topology), Some(categories)) = (users, document.as_object_mut()) {
+        categories.retain(|name, _| name == "users");
+        let Ok(_) = Definitions::new(&document, None)
+            .map_err(unusable)?
+            .import(topology);
+    }
+    Ok(())
 }
 
 /// Reads a file, or joins those of a folder in the order of their names. Returns their hash, too.

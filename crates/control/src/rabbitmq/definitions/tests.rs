@@ -19,7 +19,7 @@ fn started() -> Topology {
     let node = node_config();
     let mut topology = Topology::new(&node.addresses, node.implicit_binding, node.limits);
     let vhosts = vhosts::changes(&topology, &Default::default());
-    let users = users::changes(&topology, &[]).unwrap();
+    let users = users::changes(&topology, &config::ServerConfig::default()).unwrap();
     let changes = vhosts.into_iter().chain(users);
     let changes = changes
         .map(|change| (NamespaceId::DEFAULT, change))
