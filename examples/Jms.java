@@ -20,22 +20,26 @@ public class Jms {
             System.exit(2);
         }
         Connection connection = new ActiveMQConnectionFactory("tcp://127.0.0.1:61616").createConnection();
-        connection.start();
-        Session session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
-        Queue orders = session.createQueue("orders");
-        if (sends) {
-            session.createProducer(orders).send(session.createTextMessage(args[1]));
-            System.out.println("JMS: sent " + args[1]);
-        } else {
-            MessageConsumer consumer = session.createConsumer(orders);
-            for (Message message; (message = consumer.receive(2000)) != null; ) {
-                // What a foreign client did not call text arrives as bytes.
-                String text = message instanceof TextMessage
-                    ? ((TextMessage) message).getText()
-                    : new String(message.getBody(byte[].class));
-                System.out.println("JMS: received " + text);
+        // An open connection would keep the program running after an error.
+        try {
+            connection.start();
+            Session session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
+            Queue orders = session.createQueue("orders");
+            if (sends) {
+                session.createProducer(orders).send(session.createTextMessage(args[1]));
+                System.out.println("JMS: sent " + args[1]);
+            } else {
+                MessageConsumer consumer = session.createConsumer(orders);
+                for (Message message; (message = consumer.receive(2000)) != null; ) {
+                    // What a foreign client did not call text arrives as bytes.
+                    String text = message instanceof TextMessage
+                        ? ((TextMessage) message).getText()
+                        : new String(message.getBody(byte[].class));
+                    System.out.println("JMS: received " + text);
+                }
             }
+        } finally {
+            connection.close();
         }
-        connection.close();
     }
 }
