@@ -216,7 +216,7 @@ fn print_queue(queue: &ExplainedQueue) {
 fn print_topic(topic: &ExplainedTopic) {
     say!("\ntopic {}", shown_text(&topic.name));
     if topic.groups.is_empty() {
-        say!("  no connected group reads it: the message waits for later ones");
+        say!("  no connected group reads it: the message is kept for groups that connect later");
     }
     for group in &topic.groups {
         let verb = match group.receives {

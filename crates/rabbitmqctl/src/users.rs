@@ -192,8 +192,7 @@ fn add(call: &Call) -> Result<Answer, CtlError> {
     if call.is_quiet() && call.format != Format::Json {
         return Ok(Answer::Done);
     }
-    let text =
-        "Done. The user may enter no virtual host yet: see 'rabbitmqctl help set_permissions'.";
+    let text = "Done. The user has no permissions yet: see 'rabbitmqctl help set_permissions'.";
     let object = CtlAddedUser {
         status: OK,
         node: call.node(),

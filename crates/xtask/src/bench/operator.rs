@@ -38,8 +38,7 @@ const IDLE_WINDOWS_MAX: usize = 600;
 pub fn run(plan: &BenchPlan) -> Result<(), String> {
     let troika = troika_binary(plan.troika.as_deref())?;
     let mut text = format!(
-        "Measured on {}. CPU time of the server in milliseconds; the median of {} runs. A job whose cost is \
-         in proportion to its size has a growth of {GROWTH}. The last column is an upper bound, at {GROWTH} n.\n\n\
+        "Measured on {}. CPU time of the server in milliseconds; the median of {} runs.\n\n\
          | job | n | at n | at {GROWTH} n | growth | longest turn |\n|---|---:|---:|---:|---:|---:|\n",
         report::machine(),
         plan.rounds
