@@ -5,7 +5,7 @@ use std::path::Path;
 use config::text_file;
 use rustls::pki_types::pem::PemObject;
 
-const TRUSTED: &str = "a TRUSTED CERTIFICATE, which is OpenSSL's own format, cannot be used; convert it with `openssl x509`";
+const TRUSTED: &str = "a TRUSTED CERTIFICATE cannot be used; convert it with `openssl x509`";
 
 /// All items of this type, at least one. The error is for operators; `what` names the type.
 pub(super) fn read<T: PemObject>(path: &Path, what: &str) -> Result<Vec<T>, String> {
