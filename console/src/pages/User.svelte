@@ -69,7 +69,9 @@
                 <td colspan="3" class="none">{t('permission.none')}</td>
               {/if}
               <td class="actions">
-                <button class="quiet" onclick={() => (edited = vhost)}>{t('change')}</button>
+                <button class="quiet" onclick={() => (edited = vhost)}>
+                  {t(permission ? 'change' : 'permission.grant')}
+                </button>
               </td>
             </tr>
           {/each}

@@ -54,7 +54,9 @@
         </button>
       {/if}
       <button type="button" onclick={onclose}>{t('cancel')}</button>
-      <button class="primary" disabled={action.isRunning}>{t('save')}</button>
+      <button class="primary" disabled={action.isRunning}>
+        {t(permission ? 'save' : 'permission.grant')}
+      </button>
     </div>
   </form>
 </Dialog>

@@ -14,9 +14,11 @@
   }
   const { url, names, values, ondone }: Props = $props();
   const action = new Action();
-  const typed = $state(Object.fromEntries(names.map((name) => [name, values[name]])));
+  /** RabbitMQ's tools set -1 for no limit. */
+  const limits = Object.fromEntries(Object.entries(values).filter(([, value]) => value >= 0));
+  const typed = $state(Object.fromEntries(names.map((name) => [name, limits[name]])));
   /** What the fields began with. A limit that somebody else has changed since then stays. */
-  const read: Record<string, number | undefined> = { ...values };
+  const read: Record<string, number | undefined> = { ...limits };
 
   async function submit(event: SubmitEvent) {
     event.preventDefault();

@@ -467,6 +467,7 @@ export const en = {
     'Regular expressions for the names of queues and exchanges. An empty one permits nothing.',
   'permission.title': '{user} in {vhost}',
   'permission.none': 'No access',
+  'permission.grant': 'Grant access',
   'permission.remove': 'Revoke access',
   'permission.remove.title': 'Revoke access to this virtual host?',
   'permission.remove.loss': '{user} will lose all permissions in {vhost}.',

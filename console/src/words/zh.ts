@@ -419,6 +419,7 @@ export const zh: Record<keyof typeof en, string> = {
   'permissions.about': '匹配队列和交换机名称的正则表达式；留空表示不允许任何操作。',
   'permission.title': '{user} 在 {vhost} 中的权限',
   'permission.none': '无访问权限',
+  'permission.grant': '授予访问权限',
   'permission.remove': '撤销访问权限',
   'permission.remove.title': '撤销对此虚拟主机的访问权限？',
   'permission.remove.loss': '{user} 将失去在 {vhost} 中的所有权限。',

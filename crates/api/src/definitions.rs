@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::ignored::quoted_key;
 use crate::question::Question;
+use crate::repeated_key;
 use crate::request::ControlRequest;
 
 /// What an import does with an object, unless it exists as defined already.
@@ -74,7 +76,19 @@ pub struct ImportPreview {
     pub objects: Vec<DefinitionNote>,
 }
 
-/// `vhost` is the virtual host of objects that name none.
+/// A note if the text of a document repeats a key. Its parsed value does not show that.
+pub fn repeated_key(text: &[u8]) -> Option<DefinitionNote> {
+    let key = quoted_key(&repeated_key::find(text)?);
+    Some(DefinitionNote {
+        outcome: DefinitionOutcome::Approximated,
+        category: "definitions".to_owned(),
+        vhost: None,
+        name: String::new(),
+        reason: format!("key {key} is repeated in one object: only its last value is used"),
+    })
+}
+
+/// With a `vhost`, nothing outside of it is changed.
 pub fn import(vhost: Option<String>, definitions: Value) -> Question<DefinitionNote, ImportTotals> {
     Question::new(ControlRequest::ImportDefinitions { vhost, definitions })
 }

@@ -15,15 +15,28 @@ pub fn unknown_keys<'a>(
     keys: impl IntoIterator<Item = &'a String>,
     known: &[&str],
 ) -> Option<String> {
-    let mut unknown = keys.into_iter().filter(|key| !known.contains(&&***key));
+    unknown("key", &mut keys.into_iter().map(String::as_str), known)
+}
+
+/// The same for the values of a parameter.
+pub fn unknown_values<'a>(
+    parameter: &str,
+    mut values: impl Iterator<Item = &'a str>,
+    known: &[&str],
+) -> Option<String> {
+    unknown("value", &mut values, known).map(|text| format!("in {parameter}: {text}"))
+}
+
+fn unknown(noun: &str, names: &mut dyn Iterator<Item = &str>, known: &[&str]) -> Option<String> {
+    let mut unknown = names.filter(|name| !known.contains(name));
     let named = unknown.by_ref().take(NAMED_MAX);
     let named: Vec<String> = named.map(|key| with_suggestion(key, known)).collect();
     Some(match (&named[..], unknown.count()) {
         ([], _) => return None,
-        ([one], _) => format!("unknown key {one} is ignored"),
-        (_, 0) => format!("unknown keys {} are ignored", named.join(", ")),
+        ([one], _) => format!("unknown {noun} {one} is ignored"),
+        (_, 0) => format!("unknown {noun}s {} are ignored", named.join(", ")),
         (_, more) => format!(
-            "unknown keys {} and {more} more are ignored",
+            "unknown {noun}s {} and {more} more are ignored",
             named.join(", ")
         ),
     })

@@ -28,6 +28,7 @@ pub mod node;
 pub mod object_request;
 pub mod question;
 pub mod rabbitmq;
+mod repeated_key;
 pub mod report;
 pub mod request;
 pub mod schema;

@@ -134,7 +134,7 @@ pub enum ChangeRequest {
         vhost: String,
         limits: Map<String, Value>,
     },
-    /// Changes the limits that are given. A negative number is no limit.
+    /// Changes the limits that are given. A negative number is no limit, and `null` removes one.
     ChangeVhostLimits {
         #[serde(default = "default_vhost")]
         vhost: String,

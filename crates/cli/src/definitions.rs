@@ -59,13 +59,14 @@ pub fn definitions(verb: DefinitionsVerb) -> Result<(), CommandFailure> {
             dry_run,
             server,
         } => {
-            let definitions = read(&file)?;
+            let (definitions, repeated) = read(&file)?;
             let question = match dry_run {
                 true => definitions::preview(vhost, definitions),
                 false => definitions::import(vhost, definitions),
             };
             let answer = server.ask(&question)?;
-            let (kept, notes) = (answer.result.kept, answer.rows);
+            let (kept, mut notes) = (answer.result.kept, answer.rows);
+            notes.extend(repeated);
             if server.format() == OutputFormat::Json {
                 let notes = notes.clone();
                 print_json(&to_json(&ApproximatedImport { kept, notes }));
@@ -110,7 +111,8 @@ fn check_refused(notes: &[DefinitionNote]) -> Result<(), String> {
     }
 }
 
-fn read(file: &Path) -> Result<Value, String> {
+/// The document, and a note if it repeats a key.
+fn read(file: &Path) -> Result<(Value, Option<DefinitionNote>), String> {
     let text = match file == Path::new("-") {
         false => fs::read(file),
         true => {
@@ -122,7 +124,8 @@ fn read(file: &Path) -> Result<Value, String> {
         |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
     let text = text.and_then(|bytes| config::text_file::decode(&bytes));
     let text = text.map_err(|error| unusable(&error))?;
-    serde_json::from_str(&text).map_err(|error| unusable(&error))
+    let document = serde_json::from_str(&text).map_err(|error| unusable(&error))?;
+    Ok((document, definitions::repeated_key(text.as_bytes())))
 }
 
 /// Puts the objects of an export, each as `{CATEGORY: OBJECT}`, into the document.

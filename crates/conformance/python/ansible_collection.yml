@@ -37,6 +37,8 @@
       rabbitmq_user_limits: {user: app, max_connections: 5, max_channels: 10}
     - name: limits of a virtual host
       rabbitmq_vhost_limits: {vhost: shop, max_connections: 20, max_queues: 30}
+    - name: one limit only
+      rabbitmq_vhost_limits: {vhost: /, max_queues: 1000}
     - name: policy by the tool
       rabbitmq_policy:
         name: limit

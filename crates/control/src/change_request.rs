@@ -2,7 +2,7 @@
 
 use api::answer::{ChangeOutcome, TransferOutcome};
 use api::json::to_json;
-use api::request::ChangeRequest;
+use api::request::{ChangeRequest, UserChange};
 use broker::command_batch::DeleteCondition;
 use broker::topology::UnusedCondition;
 use config::LEVELS;
@@ -15,7 +15,7 @@ use super::runtime::{ChangeAlarm, SetChannelMax, SuspendListeners, resume_listen
 use super::service::ControlState;
 use super::{addresses, bindings, changes, group_offsets, groups, parameters, policies, users};
 use crate::error::ControlError;
-use crate::rabbitmq;
+use crate::rabbitmq::{self, without_effect};
 
 /// The result of any change.
 pub(super) struct ChangeResult {
@@ -53,6 +53,23 @@ impl ControlState {
                 ..nothing()
             })
         };
+        let warned = |warnings: Vec<String>| {
+            ChangeResult::from(ChangeOutcome {
+                warnings,
+                ..nothing()
+            })
+        };
+        let logged = |warnings: Vec<String>| {
+            for reason in &warnings {
+                tracing::warn!(reason, "a part of a change has no effect");
+            }
+            warned(warnings)
+        };
+        let of_tags = |change: &UserChange| {
+            logged(without_effect::of_tags(
+                change.tags.as_deref().unwrap_or_default(),
+            ))
+        };
         match request {
             ChangeRequest::SetVhost(change) => changes::set_vhost(handle, change).map(done),
             ChangeRequest::DeleteVhost { name } => changes::delete_vhost(handle, name).map(done),
@@ -68,21 +85,18 @@ impl ControlState {
                 vhost,
                 operator,
                 policy,
-            } => {
-                let warnings = policies::set(handle, vhost, policies::layer(*operator), policy)?;
-                Ok(ChangeOutcome {
-                    warnings,
-                    ..nothing()
-                }
-                .into())
-            }
+            } => policies::set(handle, vhost, policies::layer(*operator), policy).map(warned),
             ChangeRequest::DeletePolicy {
                 vhost,
                 operator,
                 name,
             } => policies::delete(handle, vhost, policies::layer(*operator), name).map(done),
-            ChangeRequest::AddUser(change) => users::add_user(handle, change).map(done),
-            ChangeRequest::ChangeUser(change) => users::change_user(handle, change).map(done),
+            ChangeRequest::AddUser(change) => {
+                users::add_user(handle, change).map(|()| of_tags(change))
+            }
+            ChangeRequest::ChangeUser(change) => {
+                users::change_user(handle, change).map(|()| of_tags(change))
+            }
             ChangeRequest::SetUserLimits { user, limits } => {
                 users::set_user_limits(handle, user, limits).map(done)
             }
@@ -106,7 +120,10 @@ impl ControlState {
                 vhost,
                 name,
                 arguments,
-            } => changes::declare_queue(handle, vhost, name, arguments).map(done),
+            } => {
+                changes::declare_queue(handle, vhost, name, arguments)?;
+                Ok(logged(without_effect::of_queue(arguments)))
+            }
             ChangeRequest::DeleteQueue {
                 vhost,
                 name,
@@ -141,7 +158,8 @@ impl ControlState {
                 transfer::delete_messages(handle, messages).map(Into::into)
             }
             ChangeRequest::DeclareExchange(declaration) => {
-                addresses::declare_exchange(handle, declaration).map(done)
+                addresses::declare_exchange(handle, declaration)?;
+                Ok(logged(without_effect::of_exchange(&declaration.arguments)))
             }
             ChangeRequest::DeclareGroup {
                 vhost,
@@ -207,7 +225,10 @@ impl ControlState {
                 let condition = UnusedCondition::from_flag(*if_unused);
                 addresses::delete_exchange(handle, vhost, name, condition, delayed).map(messages)
             }
-            ChangeRequest::Bind(binding) => bindings::bind(handle, binding).map(done),
+            ChangeRequest::Bind(binding) => {
+                bindings::bind(handle, binding)?;
+                Ok(logged(without_effect::of_binding(&binding.arguments)))
+            }
             ChangeRequest::Unbind(binding) => bindings::unbind(handle, binding).map(done),
             ChangeRequest::DeclareTopic(declaration) => {
                 let hidden_messages = Some(addresses::declare_topic(handle, declaration)?);

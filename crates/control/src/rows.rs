@@ -17,6 +17,7 @@ use gateway::frontend::Protocol;
 use gateway::report::{ChannelReport, ConnectionState, ConsumerReport, GroupReport, TopicReport};
 
 use super::queries::ConnectionDetails;
+use crate::rabbitmq::{limits, users};
 
 pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
     let QueueReport {
@@ -323,12 +324,13 @@ pub(super) fn vhost(namespace: &Namespace) -> VhostRow {
         tags: spec.tags.iter().map(|tag| tag.to_string()).collect(),
         protected: spec.protected,
         queues: namespace.queue_count(),
-        max_queues: spec.queues_max,
-        max_connections: spec.connections_max,
+        max_queues: limits::effective(spec.queues_max),
+        max_connections: limits::effective(spec.connections_max),
     }
 }
 
 pub(super) fn user(user: &UserSpec) -> UserRow {
+    let unlimited = users::limits(user).into_iter().filter(|(_, max)| *max < 0);
     UserRow {
         name: user.name.to_string(),
         tags: user.tags.iter().map(|tag| tag.to_string()).collect(),
@@ -336,8 +338,9 @@ pub(super) fn user(user: &UserSpec) -> UserRow {
         has_secret_key: user.signing_secret.is_some(),
         loopback_only: user.loopback_only,
         from_configuration: user.origin == UserOrigin::Configuration,
-        max_connections: user.connections_max,
-        max_channels: user.channels_max,
+        max_connections: limits::effective(user.connections_max),
+        max_channels: limits::effective(user.channels_max),
+        unlimited: unlimited.map(|(name, _)| name).collect(),
     }
 }
 

@@ -43,15 +43,19 @@ pub(super) fn add_user(handle: &ControlHandle, change: &UserChange) -> Result<()
     set_user(handle, spec, change)
 }
 
-pub(super) fn change_user(handle: &ControlHandle, change: &UserChange) -> Result<(), ControlError> {
-    let _alone = handle.lock_rewriting();
+/// The user as a change begins with it.
+fn changed_user(handle: &ControlHandle, name: &str) -> Result<UserSpec, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let known = find_user(&topology, &change.name)?;
-    let spec = UserSpec {
+    let known = find_user(&topology, name)?;
+    Ok(UserSpec {
         origin: origin_after_change(known),
         ..known.clone()
-    };
-    set_user(handle, spec, change)
+    })
+}
+
+pub(super) fn change_user(handle: &ControlHandle, change: &UserChange) -> Result<(), ControlError> {
+    let _alone = handle.lock_rewriting();
+    set_user(handle, changed_user(handle, &change.name)?, change)
 }
 
 pub(super) fn set_user_limits(
@@ -60,14 +64,12 @@ pub(super) fn set_user_limits(
     limits: &Map<String, Value>,
 ) -> Result<(), ControlError> {
     let limits = limits::of_user(limits).map_err(ControlError::Invalid)?;
-    let [max_connections, max_channels] = limits;
-    let change = UserChange {
-        name: user.to_owned(),
-        max_connections,
-        max_channels,
-        ..UserChange::default()
-    };
-    change_user(handle, &change)
+    let [connections, channels] = limits.map(|max| max.map(limits::stored));
+    let _alone = handle.lock_rewriting();
+    let mut spec = changed_user(handle, user)?;
+    spec.connections_max = connections.or(spec.connections_max);
+    spec.channels_max = channels.or(spec.channels_max);
+    change_in(handle, NamespaceId::DEFAULT, TopologyChange::SetUser(spec)).map(drop)
 }
 
 fn set_user(

@@ -6,7 +6,7 @@ use api::rabbitmq::RabbitBinding;
 use api::schema::RowList;
 use broker::topology::{BindingTarget, BindingTargetName, Topology, TopologyScope};
 use control::object_change::ObjectChange;
-use control::rabbitmq::{binding_key, objects};
+use control::rabbitmq::{binding_key, objects, without_effect};
 use control::rows::ends;
 use gateway::amqp::DefinedBinding;
 
@@ -162,7 +162,7 @@ pub(super) fn between(request: &ApiRequest) -> ApiResult<RowList<RabbitBinding>>
 
 pub(super) fn bind(request: &ApiRequest) -> ApiResult {
     let ends = Ends::read(request)?;
-    let declaration = Declaration::read(request, &["routing_key"])?;
+    let declaration = Declaration::read(request, &["routing_key"], without_effect::of_binding)?;
     let routing_key = declaration.text("routing_key")?.unwrap_or_default();
     check_name(routing_key)?;
     let arguments = &declaration.arguments;

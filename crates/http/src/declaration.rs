@@ -14,8 +14,13 @@ pub(super) struct Declaration {
 }
 
 impl Declaration {
-    /// `own` are the fields besides `arguments` and `node`.
-    pub fn read(request: &ApiRequest, own: &[&str]) -> Result<Declaration, ApiError> {
+    /// `own` are the fields besides `arguments` and `node`. `warnings_of` names the arguments without
+    /// effect.
+    pub fn read(
+        request: &ApiRequest,
+        own: &[&str],
+        warnings_of: fn(&Map<String, Value>) -> Vec<String>,
+    ) -> Result<Declaration, ApiError> {
         if request.scope().is_none() {
             return Err(ApiError::not_found("vhost_not_found"));
         }
@@ -27,8 +32,11 @@ impl Declaration {
             return Err(ApiError::bad_request(text));
         }
         let empty = Map::new();
-        let arguments = body::table(&fields, "arguments")?;
-        let table = arguments::to_table(arguments.unwrap_or(&empty));
+        let arguments = body::table(&fields, "arguments")?.unwrap_or(&empty);
+        for warning in warnings_of(arguments) {
+            request.warnings.add(warning);
+        }
+        let table = arguments::to_table(arguments);
         Ok(Declaration {
             arguments: table.map_err(ApiError::bad_request)?.to_bytes(),
             fields,

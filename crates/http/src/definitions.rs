@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api::definitions::{self, ApproximatedImport, DefinitionOutcome, ImportPreview, lines_of};
+use api::definitions::{
+    self, ApproximatedImport, DefinitionNote, DefinitionOutcome, ImportPreview, lines_of,
+};
 use api::question::TypedAnswer;
 use api::rabbitmq::RabbitDefinitions;
 use control::rabbitmq::definitions::export;
@@ -36,11 +38,13 @@ pub(super) fn export(request: &ApiRequest) -> ApiResult<RabbitDefinitions> {
 /// only approximately, the reply has the reasons.
 pub(super) fn import(request: &ApiRequest) -> ApiResult<Option<ApproximatedImport>> {
     let vhost = request.head.path("vhost").map(str::to_owned);
-    let question = definitions::import(vhost, document(request)?);
+    let (document, repeated) = document(request)?;
+    let question = definitions::import(vhost, document);
     let TypedAnswer {
-        rows: notes,
+        rows: mut notes,
         result,
     } = request.ask(&question)?;
+    notes.extend(repeated);
     let refused = lines_of(&notes, DefinitionOutcome::Refused);
     if !refused.is_empty() {
         return Err(ApiError::bad_request(refused.join("\n")));
@@ -53,11 +57,13 @@ pub(super) fn import(request: &ApiRequest) -> ApiResult<Option<ApproximatedImpor
 /// What an import would do. Nothing is changed.
 pub(super) fn preview(request: &ApiRequest) -> ApiResult<ImportPreview> {
     let vhost = request.head.path("vhost").map(str::to_owned);
-    let question = definitions::preview(vhost, document(request)?);
+    let (document, repeated) = document(request)?;
+    let question = definitions::preview(vhost, document);
     let TypedAnswer {
         rows: mut objects,
         result,
     } = request.ask(&question)?;
+    objects.extend(repeated);
     let mut counts = BTreeMap::<String, usize>::new();
     for object in &objects {
         *counts.entry(object.outcome.name().to_owned()).or_default() += 1;
@@ -72,8 +78,8 @@ pub(super) fn preview(request: &ApiRequest) -> ApiResult<ImportPreview> {
     }))
 }
 
-/// The definitions in the body, or in the file of a form.
-fn document(request: &ApiRequest) -> Result<Value, ApiError> {
+/// The definitions in the body, or in the file of a form, and a note if they repeat a key.
+fn document(request: &ApiRequest) -> Result<(Value, Option<DefinitionNote>), ApiError> {
     if request.head.path("vhost").is_some() && request.scope().is_none() {
         return Err(ApiError::not_found("vhost_not_found"));
     }
@@ -86,7 +92,12 @@ fn document(request: &ApiRequest) -> Result<Value, ApiError> {
         Some(text) => body::parse(text, body::DEFINITION_VALUES_MAX)?,
         None => None,
     };
-    document.ok_or_else(|| ApiError::bad_request("failed_to_parse_json"))
+    let document = document.ok_or_else(|| ApiError::bad_request("failed_to_parse_json"))?;
+    let text = text.and_then(|text| config::text_file::to_utf8(text).ok());
+    Ok((
+        document,
+        text.and_then(|text| definitions::repeated_key(&text)),
+    ))
 }
 
 /// What separates the parts of a form.

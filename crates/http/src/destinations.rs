@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use api::answer::{DestinationRow, GroupRow, TopicRow};
+use api::ignored::unknown_values;
 use api::schema::RowList;
 use broker::event::QueueStatus;
 use broker::topology::{Address, Queue};
@@ -50,6 +51,15 @@ impl ListedDestination<'_> {
     }
 }
 
+const KINDS: [&str; 6] = [
+    "queue",
+    "stream",
+    "subscription",
+    "exchange",
+    "topic",
+    "group",
+];
+
 /// The kinds in the parameter `kind`, separated by commas. Without it, all are wanted.
 struct WantedKinds<'r>(Option<&'r str>);
 
@@ -62,6 +72,12 @@ impl WantedKinds<'_> {
 
 pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<DestinationRow>> {
     let kinds = WantedKinds(request.query("kind").filter(|kinds| !kinds.is_empty()));
+    if let Some(warning) = kinds
+        .0
+        .and_then(|kinds| unknown_values("kind", kinds.split(','), &KINDS))
+    {
+        request.warnings.add(warning);
+    }
     let mut found = Vec::new();
     for scope in request.scopes()? {
         let vhost = request.vhost_name(scope);

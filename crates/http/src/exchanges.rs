@@ -10,6 +10,7 @@ use control::kinds::{find_exchange, is_exchange};
 use control::object_change::ObjectChange;
 use control::queries::CountAddresses;
 use control::rabbitmq::objects;
+use control::rabbitmq::without_effect;
 use gateway::amqp::DefinedExchange;
 use serde_json::Value;
 
@@ -90,7 +91,11 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitExchangeDetails> {
 pub(super) fn put(request: &ApiRequest) -> ApiResult {
     let name = request.exchange("exchange");
     check_name(name)?;
-    let declaration = Declaration::read(request, &["type", "durable", "auto_delete", "internal"])?;
+    let declaration = Declaration::read(
+        request,
+        &["type", "durable", "auto_delete", "internal"],
+        without_effect::of_exchange,
+    )?;
     let was_there = find(request).is_ok();
     request.change_as_user(&ObjectChange::DeclareExchange(DefinedExchange {
         name,

@@ -2,7 +2,7 @@
 
 use api::fields;
 use api::rabbitmq::{PolicyRule, RabbitUserLimits, RabbitVhostLimits, RabbitVhostParameter};
-use api::request::ChangeRequest;
+use api::request::{ChangeRequest, UserChange};
 use api::schema::RowList;
 use broker::topology::{NamespaceSpec, PolicyLayer};
 use control::rabbitmq::parameters::{LIMITS_COMPONENT, OPERATOR_POLICY_COMPONENT};
@@ -56,14 +56,19 @@ fn set(request: &ApiRequest, value: Value) -> ApiResult {
 
 pub(super) fn put(request: &ApiRequest) -> ApiResult {
     let mut fields = request.fields(&["value"], &[])?;
-    spec(request)?;
-    set(request, fields["value"].take())
+    let mut spec = spec(request)?.clone();
+    let value = fields["value"].take();
+    if value.is_null() {
+        // The change would take it for a removal.
+        limits::set(&mut spec, &limit(request, Value::Null)).map_err(policies::invalid)?;
+    }
+    set(request, value)
 }
 
-/// A negative number is no limit. Deleting one that is not set changes nothing, whatever its name.
+/// Deleting one that is not set changes nothing, whatever its name.
 pub(super) fn delete(request: &ApiRequest) -> ApiResult {
     match limits::of(spec(request)?).contains_key(request.path("name")) {
-        true => set(request, json!(-1)),
+        true => set(request, Value::Null),
         false => Ok(ApiReply::done()),
     }
 }
@@ -85,24 +90,33 @@ pub(super) fn list_of_users(request: &ApiRequest) -> ApiResult<RowList<RabbitUse
     list::reply_rows_by(request, rows.collect(), &fields!(RabbitUserLimits: user))
 }
 
-fn set_of_user(request: &ApiRequest, value: Value) -> ApiResult {
+fn known_user(request: &ApiRequest) -> Result<String, ApiError> {
     let user = request.path("user").to_owned();
     if request.topology.user(&user).is_none() {
         return Err(ApiError::bad_request(json!(["no_such_user", user])));
     }
-    let limits = limit(request, value);
-    request.change(ChangeRequest::SetUserLimits { user, limits })?;
-    Ok(ApiReply::done())
+    Ok(user)
 }
 
 pub(super) fn put_of_user(request: &ApiRequest) -> ApiResult {
     let mut fields = request.fields(&["value"], &[])?;
-    set_of_user(request, fields["value"].take())
+    let (user, limits) = (known_user(request)?, limit(request, fields["value"].take()));
+    request.change(ChangeRequest::SetUserLimits { user, limits })?;
+    Ok(ApiReply::done())
 }
 
-/// A negative number is no limit.
 pub(super) fn delete_of_user(request: &ApiRequest) -> ApiResult {
-    set_of_user(request, json!(-1))
+    let name = known_user(request)?;
+    // In a change of a user, a negative number removes a limit.
+    let removed = limits::of_user(&limit(request, json!(-1)));
+    let [max_connections, max_channels] = removed.map_err(ApiError::bad_request)?;
+    request.change(ChangeRequest::ChangeUser(UserChange {
+        name,
+        max_connections,
+        max_channels,
+        ..UserChange::default()
+    }))?;
+    Ok(ApiReply::done())
 }
 
 /// All parameters of the virtual hosts that the user may enter, or of one component.

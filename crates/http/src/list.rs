@@ -101,6 +101,11 @@ fn encode_rows(
     }
     let name = |row: &Value| row[NAME].as_str().unwrap_or_default().to_owned();
     let page = PageRequest::of(request)?;
+    let is_filtered = page.as_ref().is_some_and(|page| page.name.is_some());
+    if is_filtered && rows.first().is_some_and(|row| row.get(NAME).is_none()) {
+        let warning = "parameter \"name\" finds nothing: the objects of this list have no name";
+        request.warnings.add(warning.to_owned());
+    }
     let page = page.map(|page| page.select(&mut rows, name)).transpose()?;
     let mut text = RowWriter::new(request);
     rows.into_iter().for_each(|row| text.add(row));

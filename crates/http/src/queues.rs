@@ -11,6 +11,7 @@ use broker::topology::{Queue, TopologyScope};
 use control::object_change::ObjectChange;
 use control::queries::{ReportQueues, SLICE_MAX};
 use control::rabbitmq::lists::queue_rows;
+use control::rabbitmq::without_effect;
 use gateway::amqp::DefinedQueue;
 use serde_json::{Value, json};
 
@@ -148,7 +149,11 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<RabbitQueueDetails> {
 pub(super) fn put(request: &ApiRequest) -> ApiResult {
     let name = request.path("queue");
     check_name(name)?;
-    let declaration = Declaration::read(request, &["durable", "auto_delete"])?;
+    let declaration = Declaration::read(
+        request,
+        &["durable", "auto_delete"],
+        without_effect::of_queue,
+    )?;
     let was_there = find(request).is_ok();
     request.change_as_user(&ObjectChange::DeclareQueue(DefinedQueue {
         name,

@@ -86,7 +86,8 @@ fn import(call: &Call) -> Result<Answer, CtlError> {
         CtlError::new(ExitStatus::Data, &text)
     })?;
     let imported = call.ask(&api::definitions::import(None, definitions));
-    let differences = imported.map_err(|error| call.failure(error))?.rows;
+    let mut differences = imported.map_err(|error| call.failure(error))?.rows;
+    differences.extend(api::definitions::repeated_key(text.as_bytes()));
     if call.options.is_set("skip_if_unchanged") {
         warn("no effect of --skip-if-unchanged: the definitions were imported");
     }

@@ -7,7 +7,6 @@ use api::rabbitmq::RabbitLimits;
 use api::request::{ChangeRequest, ClearPassword, HashedPassword, NewPassword, UserChange};
 use cli::password::{read_password, read_secret};
 use serde::Serialize;
-use serde_json::{Map, Value};
 
 use super::call::Call;
 use super::failure::{AskError, CtlError, ExitStatus, UsageError};
@@ -252,25 +251,25 @@ const LIMITS: [&str; 2] = ["max-connections", "max-channels"];
 
 fn set_limits(call: &Call) -> Result<Answer, CtlError> {
     let limits = call.json_argument(1)?;
-    change_limits(call, limits)
+    let user = call.argument(0).to_owned();
+    change_limits(call, ChangeRequest::SetUserLimits { user, limits })
 }
 
 /// A limit with an unknown name is no error.
 fn clear_limits(call: &Call) -> Result<Answer, CtlError> {
     let cleared = call.argument(1);
-    let names = LIMITS.into_iter();
-    let names = names.filter(|name| ["all", name].contains(&cleared));
-    change_limits(
-        call,
-        names
-            .map(|name| (name.to_owned(), Value::from(-1)))
-            .collect(),
-    )
+    let [max_connections, max_channels] =
+        LIMITS.map(|name| ["all", name].contains(&cleared).then_some(-1));
+    let change = UserChange {
+        name: call.argument(0).to_owned(),
+        max_connections,
+        max_channels,
+        ..UserChange::default()
+    };
+    change_limits(call, ChangeRequest::ChangeUser(change))
 }
 
-fn change_limits(call: &Call, limits: Map<String, Value>) -> Result<Answer, CtlError> {
-    let user = call.argument(0).to_owned();
-    let change = ChangeRequest::SetUserLimits { user, limits };
+fn change_limits(call: &Call, change: ChangeRequest) -> Result<Answer, CtlError> {
     call.try_change(change).map_err(|error| match error {
         AskError::Missing(_) => CtlError::no_user_term(call.argument(0)),
         AskError::Invalid(text) => CtlError::new(ExitStatus::Unavailable, &text),
@@ -301,6 +300,7 @@ fn limits(user: &UserRow) -> RabbitLimits {
     let limits = LIMITS
         .into_iter()
         .zip([user.max_connections, user.max_channels]);
-    let set = limits.filter_map(|(name, limit)| Some((name.to_owned(), limit?)));
-    set.collect()
+    let set = limits.filter_map(|(name, limit)| Some((name.to_owned(), limit?.cast_signed())));
+    set.chain(user.unlimited.iter().map(|name| (name.clone(), -1)))
+        .collect()
 }

@@ -164,6 +164,9 @@ pub struct UserRow {
     pub from_configuration: bool,
     pub max_connections: Option<u64>,
     pub max_channels: Option<u64>,
+    /// RabbitMQ's names of the limits that its tools have set to -1, which is no limit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unlimited: Vec<String>,
 }
 
 /// What a user may do with one object.

@@ -8,7 +8,8 @@ use serde_json::Value;
 use super::FreeFields;
 
 /// The limits that are set, by name: `max-connections`, and `max-queues` or `max-channels`.
-pub type RabbitLimits = BTreeMap<String, u64>;
+/// -1 is no limit.
+pub type RabbitLimits = BTreeMap<String, i64>;
 
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -10,6 +10,25 @@ const CONNECTIONS: &str = "max-connections";
 const QUEUES: &str = "max-queues";
 const CHANNELS: &str = "max-channels";
 
+/// Stands for a negative number. It is never reached, and is read back as -1: tools compare what they
+/// read with what they have set.
+const UNLIMITED: u64 = u64::MAX;
+
+/// A given limit as it is stored.
+pub(crate) fn stored(max: i64) -> u64 {
+    u64::try_from(max).unwrap_or(UNLIMITED)
+}
+
+/// A stored limit as RabbitMQ shows it.
+pub(crate) fn shown(max: u64) -> i64 {
+    i64::try_from(max).unwrap_or(-1)
+}
+
+/// A stored limit, unless it is none.
+pub(crate) fn effective(max: Option<u64>) -> Option<u64> {
+    max.filter(|max| *max != UNLIMITED)
+}
+
 /// Only the limits of a virtual host that are set.
 pub fn of(spec: &NamespaceSpec) -> RabbitLimits {
     let limits = [
@@ -17,32 +36,23 @@ pub fn of(spec: &NamespaceSpec) -> RabbitLimits {
         (QUEUES, spec.queues_max),
     ];
     let set = limits.into_iter();
-    set.filter_map(|(name, limit)| Some((name.to_owned(), limit?)))
+    set.filter_map(|(name, limit)| Some((name.to_owned(), shown(limit?))))
         .collect()
 }
 
 /// Replaces all limits of a virtual host. A negative number is no limit.
 pub fn set(spec: &mut NamespaceSpec, limits: &Map<String, Value>) -> Result<(), String> {
-    let mut changed = NamespaceSpec {
-        connections_max: None,
-        queues_max: None,
-        ..spec.clone()
-    };
-    change(&mut changed, limits)?;
-    *spec = changed;
+    let limits = read(limits, [CONNECTIONS, QUEUES], "limits")?;
+    [spec.connections_max, spec.queues_max] = limits.map(|max| max.map(stored));
     Ok(())
 }
 
-/// Changes the limits of a virtual host that are given.
+/// Changes the limits of a virtual host that are given. `null` removes one.
 pub fn change(spec: &mut NamespaceSpec, limits: &Map<String, Value>) -> Result<(), String> {
-    let [connections, queues] = read(limits, [CONNECTIONS, QUEUES], "limits")?;
-    if let Some(max) = connections {
-        spec.connections_max = u64::try_from(max).ok();
-    }
-    if let Some(max) = queues {
-        spec.queues_max = u64::try_from(max).ok();
-    }
-    Ok(())
+    let known = of(spec).into_iter().map(|(name, max)| (name, max.into()));
+    let mut all: Map<String, Value> = known.chain(limits.clone()).collect();
+    all.retain(|_, max| !max.is_null());
+    set(spec, &all)
 }
 
 /// The limits of connections and channels that are given for a user.
@@ -90,7 +100,7 @@ mod tests {
         let both = json!({"max-connections": 10, "max-queues": 0});
         assert_eq!(set(both.clone()), shown(both));
         let one = json!({"max-connections": -1, "max-queues": 5});
-        assert_eq!(set(one), shown(json!({"max-queues": 5})));
+        assert_eq!(set(one.clone()), shown(one));
         for (limits, text) in [
             (
                 json!({"max-foo": 10}),
@@ -110,7 +120,11 @@ mod tests {
                 json!({"max-connections": 1}),
                 json!({"max-connections": 1, "max-queues": 5}),
             ),
-            (json!({"max-queues": -1}), json!({"max-connections": 1})),
+            (
+                json!({"max-queues": -1}),
+                json!({"max-connections": 1, "max-queues": -1}),
+            ),
+            (json!({"max-queues": null}), json!({"max-connections": 1})),
         ] {
             change(&mut spec, limits.as_object().unwrap()).unwrap();
             assert_eq!(json!(of(&spec)), expected);

@@ -25,6 +25,7 @@ pub mod stats;
 pub mod terms;
 pub mod tls;
 pub mod users;
+pub mod without_effect;
 
 use api::names::DEFAULT_VHOST;
 use api::rabbitmq::RabbitEnvironment;

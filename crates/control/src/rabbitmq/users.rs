@@ -12,6 +12,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use server::users::{origin_after_change, secret_after_change};
 
+use super::limits::{shown, stored};
+
 /// RabbitMQ restricts this user to loopback, whatever its password is.
 pub(crate) const LOOPBACK_USER: &str = "guest";
 
@@ -103,7 +105,7 @@ impl UserDefinition {
         let max = limit
             .as_i64()
             .ok_or_else(|| format!("{name} should be a number"))?;
-        Ok(u64::try_from(max).ok())
+        Ok(Some(stored(max)))
     }
 }
 
@@ -127,7 +129,7 @@ pub fn limits(user: &UserSpec) -> RabbitLimits {
         ("max-channels", user.channels_max),
     ];
     let set = limits.into_iter();
-    set.filter_map(|(name, limit)| Some((name.to_owned(), limit?)))
+    set.filter_map(|(name, limit)| Some((name.to_owned(), shown(limit?))))
         .collect()
 }
 

@@ -30,7 +30,7 @@ use std::task::{self, Poll};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONTENT_TYPE, WARNING};
 use axum::http::{HeaderValue, Response, StatusCode, Uri};
 use axum::routing::get;
 use axum::{Extension, Router};
@@ -44,6 +44,7 @@ use super::node::ApiNode;
 use super::reply::ApiError;
 use super::request::HttpPeer;
 use super::slots::NetworkSlots;
+use super::warnings::RequestWarnings;
 use reading::Scrape;
 use rocketmq::RocketmqRates;
 use selection::MetricSelection;
@@ -128,6 +129,12 @@ impl Metrics {
             Ok(None) => return text_response(StatusCode::NOT_FOUND, "Unknown Registry"),
             Err(reason) => return text_response(StatusCode::BAD_REQUEST, reason),
         };
+        let warnings = RequestWarnings::default();
+        if let MetricsPage::Detailed(selection) = &page
+            && let Some(warning) = selection.unknown_families(&rabbitmq::detailed_families())
+        {
+            warnings.add(warning);
+        }
         let slot = self.slots.acquire(peer.remote.ip()).await;
         let (sender, mut pieces) = mpsc::channel(1);
         let metrics = Arc::clone(self);
@@ -135,7 +142,12 @@ impl Metrics {
         match pieces.recv().await {
             Some(Ok(first)) => {
                 let first = Some(first);
-                text_response(StatusCode::OK, Body::new(MetricsBody { first, pieces }))
+                let mut response =
+                    text_response(StatusCode::OK, Body::new(MetricsBody { first, pieces }));
+                for value in warnings.into_headers().flat_map(HeaderValue::try_from) {
+                    response.headers_mut().append(WARNING, value);
+                }
+                response
             }
             // Nothing was sent yet, so the status can say it.
             Some(Err(ScrapeAborted)) | None => {

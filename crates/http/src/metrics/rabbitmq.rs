@@ -18,7 +18,7 @@ use super::catalog::{
     CHANNEL_MESSAGES, CHANNELS, CONNECTION_BYTES, CONNECTIONS, EXCHANGES, LOGINS, NODE,
     QUEUE_CONSUMERS, QUEUES, REMOVALS,
 };
-use super::family::{Labelled, MetricSums, write_each};
+use super::family::{Labelled, MetricFamily, MetricSums, write_each};
 use super::memory::{MEMORY_PARTS, WHOLE_PROCESS};
 use super::reading::{ConnectionTotals, Scrape};
 use super::selection::MetricSelection;
@@ -109,6 +109,27 @@ pub(super) fn per_object(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     write_totals(&totals, scrape, out)?;
     write_queue_info(PREFIX, all, scrape, out)?;
     write_identity("per-object", scrape, out)
+}
+
+/// The families that [`detailed`] can write.
+pub(super) fn detailed_families() -> Vec<&'static str> {
+    fn names<T: 'static>(families: &[MetricFamily<T>]) -> Vec<&'static str> {
+        families.iter().map(|family| family.name).collect()
+    }
+    let of_cluster = vec!["vhost_status", "exchange_bindings", "exchange_names"];
+    [
+        names(NODE),
+        names(QUEUES),
+        names(REMOVALS),
+        names(EXCHANGES),
+        names(CHANNELS),
+        names(CHANNEL_MESSAGES),
+        names(CONNECTION_BYTES),
+        names(CONNECTIONS),
+        vec![LOGINS.name, QUEUE_CONSUMERS.name],
+        of_cluster,
+    ]
+    .concat()
 }
 
 /// `/metrics/detailed`

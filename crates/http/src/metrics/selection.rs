@@ -2,6 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use api::ignored::unknown_values;
 use broker::topology::{ListMatcher, compile_pattern};
 
 use super::family::MetricFamily;
@@ -50,6 +51,12 @@ impl MetricSelection {
                 _ => return Err("Only one 'queue' query parameter is allowed".into()),
             },
         })
+    }
+
+    /// A warning if a selected family is none of these.
+    pub fn unknown_families(&self, known: &[&str]) -> Option<String> {
+        let families = self.families.iter().flatten();
+        unknown_values("family", families.map(String::as_str), known)
     }
 
     pub fn has_vhost(&self, name: &str) -> bool {

@@ -125,12 +125,12 @@ fn changed_fields(user: &UserSpec, before: Option<&UserSpec>) -> Value {
         (
             "max_connections",
             user.connections_max != known.connections_max,
-            user.connections_max.into(),
+            user.connections_max.map(u64::cast_signed).into(),
         ),
         (
             "max_channels",
             user.channels_max != known.channels_max,
-            user.channels_max.into(),
+            user.channels_max.map(u64::cast_signed).into(),
         ),
     ];
     let changed = fields.into_iter().filter(|(_, is_changed, _)| *is_changed);

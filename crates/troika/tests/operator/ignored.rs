@@ -13,7 +13,8 @@ const MISSPELT: &str = r#"{
                   "routingKey": "order.#"}],
     "policies": [{"vhost": "/", "name": "ha", "pattern": "^orders",
                   "definition": {"ha-mode": "all", "queue-master-locator": "min-masters", "message-ttl": 60000}}],
-    "permission": []
+    "permission": [],
+    "users": [], "users": []
 }"#;
 const NO_MIRRORS: &str = "no effect of ha-mode: there are no mirrors, and every queue has one copy";
 
@@ -42,7 +43,13 @@ fn each_import_names_misspelt_keys_and_missing_mirrors() {
     let commands = commands.map(|line| answer_of(dir, line).join("\n"));
     for report in [at_start, posted.body].iter().chain(&commands) {
         let report = report.replace('\\', "");
-        for named in ["\"args\"", "\"routingKey\"", "\"permission\"", NO_MIRRORS] {
+        for named in [
+            "\"args\"",
+            "\"routingKey\"",
+            "\"permission\"",
+            "\"users\" is repeated",
+            NO_MIRRORS,
+        ] {
             assert!(report.contains(named), "{named} is not in {report}");
         }
         assert!(!report.contains("\nexit "), "{report}");
@@ -97,6 +104,13 @@ fn a_reply_names_the_fields_and_parameters_that_are_ignored() {
         ("PUT /policies/%2F/p", r#"{"pattern": "a", "definition": {"expires": 1}, "apply_to": "queues"}"#,
             "'apply_to'"),
         ("POST /exchanges/%2F/amq.default/publish", message, "'deliveryMode'"),
+        ("PUT /queues/%2F/a", r#"{"durable": true, "arguments": {"x-ha-policy": "all"}}"#, "no mirrors"),
+        ("PUT /queues/%2F/b", r#"{"durable": true, "arguments": {"x-mesage-ttl": 5}}"#, "'x-message-ttl'?"),
+        ("PUT /exchanges/%2F/y", r#"{"arguments": {"x-alternate-exchange": "x"}}"#, "'alternate-exchange'?"),
+        ("POST /bindings/%2F/e/amq.match/q/q", r#"{"arguments": {"x-macth": "any"}}"#, "'x-match'?"),
+        ("PUT /users/t", r#"{"tags": "adminstrator,billing"}"#, "'administrator'?"),
+        ("GET /troika/destinations?kind=topic,queues", "", "'queues' (did you mean 'queue'?)"),
+        ("GET /bindings?page=1&name=q", "", "the objects of this list have no name"),
         ("GET /queues?name=other", "", "parameter 'name' is ignored"),
         ("GET /queues?sort_reverse=yes", "", "it must be true or false"),
         ("GET /queues?lengths_age=60", "", "lengths_age and lengths_incr must both be numbers"),
@@ -116,6 +130,12 @@ fn a_reply_names_the_fields_and_parameters_that_are_ignored() {
         r#"{"name": "q", "vhost": "/", "durable": true, "arguments": [], "exclusive": null}"#;
     for (method, path, body) in [
         ("PUT", "/queues/%2F/q", usual),
+        (
+            "GET",
+            "/troika/destinations?kind=queue,stream,subscription,exchange,topic,group",
+            "",
+        ),
+        ("GET", "/users?page=1&name=nobody", ""),
         (
             "GET",
             "/queues?page=1&page_size=9&name=q&use_regex=false&sort=name&columns=name",
@@ -182,4 +202,78 @@ fn a_value_of_the_wrong_type_is_not_taken_for_an_empty_one() {
     }
     assert_eq!(status("GET", "/users/u", ""), 404);
     assert_eq!(status("DELETE", "/queues/%2F/q?if-empty=false", ""), 204);
+}
+
+#[test]
+fn a_command_names_the_arguments_without_effect() {
+    let dir = tempfile::tempdir().unwrap();
+    let _server = http::start(dir.path());
+    for (command, named) in [
+        ("queue declare a --argument x-ha-policy=all", "no mirrors"),
+        (
+            "queue declare b --argument x-mesage-ttl=5",
+            "\"x-message-ttl\"?",
+        ),
+        (
+            "exchange declare x --type direct --argument x-alternate-exchange=y",
+            "\"alternate-exchange\"?",
+        ),
+        (
+            "rabbitmqctl -q set_user_tags admin adminstrator",
+            "\"administrator\"?",
+        ),
+    ] {
+        let lines = answer_of(dir.path(), command);
+        let last = lines.last().unwrap();
+        assert!(last.starts_with('!') && last.contains(named), "{lines:?}");
+    }
+}
+
+#[test]
+fn an_unknown_family_of_metrics_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, metrics) = http::start_at(dir.path(), "metrics");
+    let scrape = |family: &str| {
+        let request = format!("GET /metrics/detailed?family={family} HTTP/1.0\r\n\r\n");
+        let reply = http::send(metrics, request.as_bytes());
+        assert_eq!(reply.status, 200);
+        warnings(&reply).concat()
+    };
+    assert!(scrape("queue_coarse_metric").contains("did you mean 'queue_coarse_metrics'?"));
+    assert_eq!(
+        scrape("queue_coarse_metrics&family=queue_consumer_count&family=vhost_status"),
+        ""
+    );
+}
+
+#[test]
+fn an_import_into_a_virtual_host_changes_nothing_else() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, api) = http::start(dir.path());
+    let status = |method, path| call(api, GUEST, method, path, "").status;
+    assert_eq!(status("PUT", "/vhosts/w"), 201);
+    let document = r#"{
+        "users": [{"name": "boss", "password_hash": "", "tags": "administrator"}],
+        "vhosts": [{"name": "new"}, {"name": "w", "tracing": true}],
+        "queues": [{"vhost": "w", "name": "q"}]
+    }"#;
+    let reply = call(api, GUEST, "POST", "/definitions/%2F", document);
+    assert_eq!(reply.status, 200);
+    let report = reply.body.replace('\\', "");
+    for named in [
+        "\"users\" are left out",
+        "\"vhosts\" are left out",
+        "no effect of vhost \"w\"",
+    ] {
+        assert!(report.contains(named), "{named} is not in {report}");
+    }
+    assert_eq!(reply.json()["notes"][2]["vhost"], "/");
+    for path in ["/users/boss", "/vhosts/new", "/queues/w/q"] {
+        assert_eq!(status("GET", path), 404, "{path}");
+    }
+    assert_eq!(status("GET", "/queues/%2F/q"), 200);
+    assert_eq!(
+        call(api, GUEST, "GET", "/vhosts/w", "").json()["tracing"],
+        false
+    );
 }

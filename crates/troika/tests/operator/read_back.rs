@@ -241,3 +241,57 @@ fn a_disabled_plugin_is_implicitly_enabled() {
     assert!(!succeeds("set rabbitmq_mqtt") && !succeeds("list ("));
     assert_eq!(answer("list -E -m"), both);
 }
+
+#[test]
+fn a_limit_of_minus_one_is_read_back_until_it_is_removed() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let ctl = |line: &str| answer_of(dir, &format!("rabbitmqctl -q {line}")).concat();
+    let of_vhost = r#"{"max-connections":-1,"max-queues":-1}"#;
+    let of_user = r#"{"max-channels":-1,"max-connections":-1}"#;
+    let (server, api) = http::start(dir);
+    put(
+        api,
+        "/users/guest",
+        json!({"tags": "administrator", "password": "guest"}),
+    );
+    ctl(&format!("set_vhost_limits '{of_vhost}'"));
+    ctl(&format!("set_user_limits guest '{of_user}'"));
+    drop(server);
+    let (_server, api) = http::start(dir);
+    assert_eq!(ctl("list_vhost_limits"), format!("| {of_vhost}"));
+    assert_eq!(ctl("list_user_limits"), format!("| {of_user}"));
+    // It needs a connection and a channel.
+    put(api, "/queues/%2F/q", json!({"durable": true}));
+    for list in ["list vhosts", "list users", "changes"] {
+        let shown = answer_of(dir, &format!("{list} --json")).concat();
+        assert!(
+            shown.contains("name") || shown.contains("max_channels"),
+            "{shown}"
+        );
+        assert!(!shown.contains(&u64::MAX.to_string()), "{shown}");
+    }
+    let exported = get(api, "/definitions");
+    let limits =
+        || ["/vhost-limits", "/user-limits"].map(|path| get(api, path)[0]["value"].to_string());
+    let null = call(
+        api,
+        GUEST,
+        "PUT",
+        "/vhost-limits/%2F/max-queues",
+        r#"{"value": null}"#,
+    );
+    assert_eq!(null.status, 400);
+    for path in [
+        "/vhost-limits/%2F/max-queues",
+        "/user-limits/guest/max-channels",
+    ] {
+        assert_eq!(call(api, GUEST, "DELETE", path, "").status, 204);
+    }
+    assert_eq!(limits(), [r#"{"max-connections":-1}"#; 2]);
+    ctl("clear_vhost_limits");
+    ctl("clear_user_limits guest all");
+    assert_eq!(limits(), ["null"; 2]);
+    call(api, GUEST, "POST", "/definitions", &exported.to_string());
+    assert_eq!(limits(), [of_vhost, of_user]);
+}

@@ -1,22 +1,20 @@
 //! The parts of a document that an import does not use. Each function returns reasons for a note.
 
+use std::collections::HashMap;
+
 use api::ignored::{quoted_key, unknown_keys};
 use api::rabbitmq::PolicyRule;
-use config::spelling::closest;
-use gateway::amqp::queue_argument_names;
 use serde_json::{Map, Value};
 
 use super::plan::CATEGORIES;
 use crate::rabbitmq::parameters::OPERATOR_POLICY_COMPONENT;
-use crate::rabbitmq::policy_keys::NO_MIRRORS;
+use crate::rabbitmq::without_effect;
 
 /// What an export says about itself, and about its virtual host.
 const DESCRIPTIONS: &str = "rabbit_version rabbitmq_version product_name product_version \
     rabbitmq_definition_format explanation original_cluster_name original_vhost_name description \
     limits metadata";
 const METADATA: &str = "description tags default_queue_type protected_from_deletion";
-/// More arguments of an object are not compared with the known ones.
-const COMPARED_MAX: usize = 32;
 
 fn words(text: &str) -> Vec<&str> {
     text.split(' ').collect()
@@ -43,25 +41,47 @@ pub(super) fn of_object(category: &str, known: &str, object: &Value) -> Vec<Stri
             reasons.extend(inside("value", &PolicyRule::KEYS));
         }
         ("queues", Some(arguments)) => {
-            reasons.extend(misspelt(arguments, &Vec::from_iter(queue_argument_names())));
+            reasons.extend(without_effect::of_queue(arguments));
         }
         ("exchanges", Some(arguments)) => {
-            reasons.extend(misspelt(arguments, &["alternate-exchange"]));
+            reasons.extend(without_effect::of_exchange(arguments));
         }
+        ("bindings", Some(arguments)) => reasons.extend(without_effect::of_binding(arguments)),
         _ => {}
     }
     reasons
 }
 
-/// Applications store arguments of their own, so only those that resemble a known one are named.
-fn misspelt(arguments: &Map<String, Value>, known: &[&str]) -> Vec<String> {
-    let unknown = arguments.keys().filter(|name| !known.contains(&&***name));
-    let reasons = unknown.take(COMPARED_MAX).filter_map(|name| {
-        let why = match name.starts_with("x-ha-") {
-            true => NO_MIRRORS.to_owned(),
-            false => format!("did you mean \"{}\"?", closest(name, known)?),
-        };
-        Some(format!("no effect of argument {}: {why}", quoted_key(name)))
-    });
-    reasons.collect()
+/// For an import into `vhost`.
+pub(super) fn other_vhost(object: &Value, vhost: &str) -> Option<String> {
+    let named = object["vhost"].as_str().filter(|named| *named != vhost)?;
+    let [named, vhost] = [named, vhost].map(quoted_key);
+    Some(format!(
+        "no effect of vhost {named}: the import is into {vhost}"
+    ))
+}
+
+/// Finds the objects of a category that replace an earlier one of the document.
+#[derive(Default)]
+pub(super) struct EarlierObjects<'a>(HashMap<[Option<&'a str>; 5], &'a Value>);
+
+impl<'a> EarlierObjects<'a> {
+    /// `vhost` is that of the import.
+    pub fn add(
+        &mut self,
+        category: &str,
+        object: &'a Value,
+        vhost: Option<&'a str>,
+    ) -> Option<String> {
+        // These are never replaced.
+        if matches!(category, "exchanges" | "queues" | "bindings") {
+            return None;
+        }
+        let mut identity =
+            ["vhost", "name", "user", "exchange", "component"].map(|key| object[key].as_str());
+        identity[0] = vhost.or(identity[0]);
+        let earlier = self.0.insert(identity, object)?;
+        (earlier != object)
+            .then(|| "it is defined more than once, and replaces the earlier values".to_owned())
+    }
 }

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use server::apply_changes::ApplyChanges;
 use server::mailbox::session::WORDS;
 
-use super::ignored;
+use super::ignored::{self, EarlierObjects};
 use super::plan::{self, Plan, PlanContext, PlannedObject};
 use crate::rabbitmq::users;
 
@@ -18,7 +18,7 @@ const CHANGES_MAX: usize = 256;
 /// A document whose structure was checked.
 pub struct Definitions<'a> {
     categories: &'a Map<String, Value>,
-    /// The virtual host of objects that name none.
+    /// The only virtual host that the import changes.
     vhost: Option<&'a str>,
 }
 
@@ -31,7 +31,8 @@ pub struct ImportReport {
 }
 
 impl<'a> Definitions<'a> {
-    /// Without a `vhost`, all objects must name theirs.
+    /// With a `vhost`, only [`plan::OF_ONE_VHOST`] are imported, all into it. Without one, all objects
+    /// must name theirs.
     pub fn new(document: &'a Value, vhost: Option<&'a str>) -> Result<Definitions<'a>, String> {
         let Value::Object(categories) = document else {
             return Err("definitions must be a JSON object".to_owned());
@@ -65,10 +66,17 @@ impl<'a> Definitions<'a> {
         objects.is_some_and(|objects| !objects.is_empty())
     }
 
+    fn takes(&self, category: &str) -> bool {
+        self.vhost.is_none() || plan::OF_ONE_VHOST.contains(&category)
+    }
+
     /// The virtual hosts whose tracing is to be started or stopped. It is no part of the topology.
     pub fn traced(&self) -> Vec<(String, bool)> {
         let vhosts = self.categories.get("vhosts").and_then(Value::as_array);
-        let vhosts = vhosts.into_iter().flatten();
+        let vhosts = vhosts
+            .filter(|_| self.takes("vhosts"))
+            .into_iter()
+            .flatten();
         let traced = vhosts.filter_map(|vhost| {
             let name = vhost["name"].as_str()?.to_owned();
             Some((name, vhost["tracing"].as_bool()?))
@@ -88,6 +96,17 @@ impl<'a> Definitions<'a> {
         for category in &plan::CATEGORIES {
             let objects = self.categories.get(category.name).and_then(Value::as_array);
             let objects = objects.map_or(&[][..], Vec::as_slice);
+            if !objects.is_empty() && !self.takes(category.name) {
+                let reason = format!(
+                    "\"{}\" are left out: an import into one virtual host takes only {}",
+                    category.name,
+                    plan::OF_ONE_VHOST.join(", ")
+                );
+                let difference = (DefinitionOutcome::Approximated, reason);
+                report.add("definitions", &Value::Null, Some(difference));
+                continue;
+            }
+            let mut earlier = EarlierObjects::default();
             for slice in objects.chunks(CHANGES_MAX) {
                 // Objects refer to those of earlier categories.
                 let topology = target.take_topology()?;
@@ -98,10 +117,19 @@ impl<'a> Definitions<'a> {
                 };
                 let planned = slice.iter().map(|object| PlannedObject {
                     object,
-                    plan: category.plan(&context, object),
+                    plan: category
+                        .plan(&context, object)
+                        .map(|plan| plan.losing(earlier.add(category.name, object, self.vhost))),
                 });
                 self.apply(category.name, planned.collect(), target, &mut report)?;
             }
+        }
+        if let Some(vhost) = self.vhost {
+            let named = report
+                .notes
+                .iter_mut()
+                .filter_map(|note| note.vhost.as_mut());
+            named.for_each(|named| vhost.clone_into(named));
         }
         Ok(report)
     }

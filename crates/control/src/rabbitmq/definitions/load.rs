@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use api::definitions::{DefinitionNote, DefinitionOutcome};
+use api::definitions::{DefinitionNote, DefinitionOutcome, repeated_key};
 use broker::topology::Topology;
 use config::{ServerConfig, text_file};
 use serde_json::{Map, Value};
@@ -39,7 +39,8 @@ pub fn load(
         path: path.clone(),
         reason,
     };
-    let (document, hash) = read(path).map_err(unusable)?;
+    let mut repeated = Vec::new();
+    let (document, hash) = read(path, &mut repeated).map_err(unusable)?;
     let hash_path = config.data_dir.0.join(HASH_FILE);
     let is_unchanged = is_stored(&hash_path, &hash);
     if config.definitions.skip_if_unchanged && is_unchanged {
@@ -50,6 +51,9 @@ pub fn load(
     let before = target.take_topology()?;
     let report = definitions.import(target)?;
     report.log(&path.display().to_string());
+    for warning in repeated {
+        tracing::warn!("definitions from {warning}");
+    }
     let after = target.take_topology()?;
     if after.queue_count() + after.binding_count() <= COMPARED_MAX {
         log_changes(
@@ -73,7 +77,7 @@ pub fn check(config: &ServerConfig, users: Option<&mut Topology>) -> Result<(), 
         path: path.clone(),
         reason,
     };
-    let (mut document, hash) = read(path).map_err(unusable)?;
+    let (mut document, hash) = read(path, &mut Vec::new()).map_err(unusable)?;
     if config.definitions.skip_if_unchanged && is_stored(&config.data_dir.0.join(HASH_FILE), &hash)
     {
         return Ok(());
@@ -89,12 +93,16 @@ pub fn check(config: &ServerConfig, users: Option<&mut Topology>) -> Result<(), 
 }
 
 /// Reads a file, or joins those of a folder in the order of their names. Returns their hash, too.
-fn read(path: &Path) -> Result<(Value, String), String> {
+/// `repeated` gets a warning for each file that repeats a key.
+fn read(path: &Path, repeated: &mut Vec<String>) -> Result<(Value, String), String> {
     let mut hash = Sha256::new();
     let mut read_file = |file: &Path| -> io::Result<Value> {
         let bytes = fs::read(file)?;
         hash.update(&bytes);
-        Ok(serde_json::from_str(&text_file::decode(&bytes)?)?)
+        let text = text_file::decode(&bytes)?;
+        let note = repeated_key(text.as_bytes());
+        repeated.extend(note.map(|note| format!("{}: {}", file.display(), note.reason)));
+        Ok(serde_json::from_str(&text)?)
     };
     let document = if path.is_dir() {
         let entries = fs::read_dir(path)

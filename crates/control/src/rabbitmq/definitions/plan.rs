@@ -16,7 +16,7 @@ use super::declared::{binding, exchange, queue};
 use super::ignored;
 use crate::rabbitmq::policy::PolicyDefinition;
 use crate::rabbitmq::users::{self, Tags, UserDefinition};
-use crate::rabbitmq::{limits, parameters, policy_keys};
+use crate::rabbitmq::{limits, parameters, policy_keys, without_effect};
 
 type PlanObject = fn(&PlanContext<'_>, &Value) -> Result<Plan, String>;
 
@@ -52,10 +52,19 @@ pub(super) fn is_category(name: &str) -> bool {
     CATEGORIES.iter().any(|category| category.name == name)
 }
 
+/// What RabbitMQ takes when it imports into one virtual host.
+pub(super) const OF_ONE_VHOST: [&str; 5] =
+    ["exchanges", "policies", "parameters", "queues", "bindings"];
+
 impl DefinedCategory {
     /// A refusal names unknown keys, too: they explain a field that is missing.
     pub fn plan(&self, context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
-        let ignored = ignored::of_object(self.name, self.keys, object);
+        let mut ignored = ignored::of_object(self.name, self.keys, object);
+        ignored.extend(
+            context
+                .vhost
+                .and_then(|vhost| ignored::other_vhost(object, vhost)),
+        );
         match (self.plan)(context, object) {
             Ok(plan) => Ok(plan.losing(ignored)),
             Err(reason) => Err([vec![reason], ignored].concat().join("; ")),
@@ -66,7 +75,7 @@ impl DefinedCategory {
 /// What a plan depends on.
 pub(super) struct PlanContext<'a> {
     pub topology: &'a Topology,
-    /// The virtual host of objects that name none.
+    /// The virtual host of all objects, whichever they name.
     pub vhost: Option<&'a str>,
     /// Before and after the import there are only default users. They must not become ordinary ones,
     /// because then clients on this machine need credentials.
@@ -113,7 +122,7 @@ impl<'a> PlanContext<'a> {
         &'o self,
         vhost: &'o Option<String>,
     ) -> Result<(TopologyScope<'a>, &'o str), String> {
-        let vhost = vhost.as_deref().or(self.vhost);
+        let vhost = self.vhost.or(vhost.as_deref());
         let vhost = vhost.ok_or("the object names no virtual host")?;
         let namespace = self.topology.namespace(vhost);
         let namespace = namespace.ok_or_else(|| format!("no virtual host \"{vhost}\""))?;
@@ -144,6 +153,7 @@ fn user(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
     if context.has_only_default_users && users::has_default_password(&spec) {
         return Ok(Plan::default());
     }
+    let misspelt = without_effect::of_tags(&spec.tags);
     let is_configured =
         |known: &UserSpec| known.origin == UserOrigin::Configuration && !users::is_default(known);
     let lost = match known {
@@ -153,7 +163,7 @@ fn user(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
         _ => None,
     };
     let plan = Plan::change(NamespaceId::DEFAULT, TopologyChange::SetUser(spec));
-    Ok(plan.losing(lost.map(str::to_owned)))
+    Ok(plan.losing(lost.map(str::to_owned)).losing(misspelt))
 }
 
 #[derive(Deserialize)]

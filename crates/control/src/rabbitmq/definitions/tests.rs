@@ -264,9 +264,25 @@ fn an_empty_list_of_rabbitmq_3_is_an_empty_table() {
     assert!(topology.scope(namespace).queue("q").is_some());
 }
 
+/// Objects that name no virtual host get the default one.
+fn with_vhosts(document: &Value) -> Value {
+    let mut document = document.clone();
+    for (category, objects) in document.as_object_mut().into_iter().flatten() {
+        if !matches!(&**category, "users" | "vhosts" | "global_parameters") {
+            let objects = objects.as_array_mut().into_iter().flatten();
+            for object in objects.filter_map(Value::as_object_mut) {
+                object.entry("vhost").or_insert("/".into());
+            }
+        }
+    }
+    document
+}
+
 /// The outcome and the reason of each note.
 fn reasons(topology: &mut Topology, document: &Value) -> Vec<String> {
-    let notes = import(topology, document, Some("/")).notes.into_iter();
+    let notes = import(topology, &with_vhosts(document), None)
+        .notes
+        .into_iter();
     let lines = notes.map(|note| format!("{}: {}", note.outcome.name(), note.reason));
     lines.collect()
 }
@@ -329,6 +345,31 @@ fn what_has_no_effect_is_not_as_defined() {
         (
             queue(json!({"arguments": {"x-ha-policy": "all"}})),
             r#"no effect of argument "x-ha-policy": there are no mirrors, and every queue has one copy"#,
+        ),
+        (
+            queue(
+                json!({"arguments": {"x-queue-type": "quorum", "x-quorum-initial-group-size": 3}}),
+            ),
+            r#"no effect of argument "x-quorum-initial-group-size": there is one node, and every queue has one copy"#,
+        ),
+        (
+            json!({"users": [{"name": "u", "tags": "adminstrator, billing"}]}),
+            r#"no effect of tag "adminstrator": did you mean "administrator"?"#,
+        ),
+        (
+            json!({"bindings": [{
+                "source": "amq.match", "destination": "amq.topic", "destination_type": "exchange",
+                "arguments": {"x-macth": "any", "match": 1},
+            }]}),
+            r#"no effect of argument "x-macth": did you mean "x-match"?"#,
+        ),
+        (
+            json!({"policies": [
+                {"name": "p", "pattern": "a", "definition": {"max-length": 1}},
+                {"name": "other", "pattern": "b", "definition": {"max-length": 1}},
+                {"name": "p", "pattern": "c", "definition": {"max-length": 1}},
+            ]}),
+            "it is defined more than once, and replaces the earlier values",
         ),
         (
             queue(json!({"type": "quorum"})),
