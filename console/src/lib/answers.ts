@@ -83,7 +83,7 @@ export interface ChangeOutcome {
   queues?: number;
   /** Those of a deleted queue that no consumer had. */
   ready?: number;
-  /** The parts of the change that have no effect, in English. */
+  /** The parts of the change that have no effect or lose messages, in English. */
   warnings?: string[];
 }
 

@@ -37,12 +37,16 @@ pub enum DropReason {
     DeadLetterCycle,
     /// A delayed message has no route when it is due.
     DelayedUnroutable,
+    /// Its producer has not decided about its transaction, however often it was asked.
+    TransactionUndecided,
+    /// Its address was deleted before its transaction was committed.
+    TransactionUnroutable,
     /// Its record cannot be read.
     Damaged,
 }
 
 impl DropReason {
-    pub const ALL: [DropReason; 14] = [
+    pub const ALL: [DropReason; 16] = [
         DropReason::Expired,
         DropReason::Rejected,
         DropReason::DeliveryLimit,
@@ -56,6 +60,8 @@ impl DropReason {
         DropReason::DeadLetterRefused,
         DropReason::DeadLetterCycle,
         DropReason::DelayedUnroutable,
+        DropReason::TransactionUndecided,
+        DropReason::TransactionUnroutable,
         DropReason::Damaged,
     ];
 
@@ -74,6 +80,8 @@ impl DropReason {
             DropReason::DeadLetterRefused => "dead_letter_refused",
             DropReason::DeadLetterCycle => "dead_letter_cycle",
             DropReason::DelayedUnroutable => "delayed_unroutable",
+            DropReason::TransactionUndecided => "transaction_undecided",
+            DropReason::TransactionUnroutable => "transaction_unroutable",
             DropReason::Damaged => "damaged",
         }
     }

@@ -336,6 +336,8 @@ pub struct OrphanedMessages {
     pub namespace: NamespaceId,
     pub address: Arc<str>,
     pub messages: u64,
+    /// The namespace was deleted, too, so the address cannot exist again.
+    pub is_final: bool,
 }
 
 /// Access to the records that are in memory.

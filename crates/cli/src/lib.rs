@@ -283,7 +283,7 @@ impl From<ControlClientError> for CommandFailure {
     }
 }
 
-/// Names the parts of a change that have no effect.
+/// Names the parts of a change that have no effect, and the messages that it loses.
 fn warn(warnings: &[String]) {
     for warning in warnings {
         complain(format_args!("warning: {warning}"));

@@ -15,6 +15,7 @@ use super::lists::{self, scope};
 use super::queries::CountAddresses;
 use crate::error::ControlError;
 use crate::kinds::find_exchange;
+use crate::messages::delayed::{self, DelayedCount};
 use crate::object_change::ObjectChange;
 use crate::rabbitmq::arguments;
 
@@ -112,12 +113,13 @@ fn messages_from(handle: &ControlHandle, topic: &Address, first: u32) -> Result<
     Ok(reports.iter().map(|one| one.next.0 - one.first.0).sum())
 }
 
+/// Returns a warning if delayed messages are lost.
 pub(super) fn delete_topic(
     handle: &ControlHandle,
     vhost: &str,
     name: &str,
     condition: UnusedCondition,
-) -> Result<(), ControlError> {
+) -> Result<Option<String>, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
     let topic = find_topic(handle, scope, name)?;
@@ -128,9 +130,27 @@ pub(super) fn delete_topic(
             return Err(ControlError::Refused(text));
         }
     }
+    // A topic can be deleted even if its delayed messages cannot be read.
+    let count = delayed::count_for(handle, topic).unwrap_or(DelayedCount {
+        messages: 0,
+        is_complete: false,
+    });
+    let amount = match (count.messages, count.is_complete) {
+        (0, true) => None,
+        (0, false) => Some("an unknown number of".to_owned()),
+        (messages, true) => Some(messages.to_string()),
+        (messages, false) => Some(format!("at least {messages}")),
+    };
+    let warning = amount.map(|amount| {
+        format!(
+            "topic \"{name}\" was deleted with {amount} delayed messages: they are lost, unless it is \
+             declared again before they are due"
+        )
+    });
     let name = Arc::clone(&topic.spec.name);
     let change = TopologyChange::DeleteAddress { name, condition };
-    change_in(handle, scope.namespace(), change).map(drop)
+    change_in(handle, scope.namespace(), change)?;
+    Ok(warning)
 }
 
 /// Finds a topic that the list of topics has.

@@ -70,9 +70,10 @@ impl ControlState {
                 change.tags.as_deref().unwrap_or_default(),
             ))
         };
+        let lost = |warning: Option<String>| warned(warning.into_iter().collect());
         match request {
             ChangeRequest::SetVhost(change) => changes::set_vhost(handle, change).map(done),
-            ChangeRequest::DeleteVhost { name } => changes::delete_vhost(handle, name).map(done),
+            ChangeRequest::DeleteVhost { name } => changes::delete_vhost(handle, name).map(lost),
             ChangeRequest::SetVhostLimits { vhost, limits } => {
                 let set = |spec: &mut _| rabbitmq::limits::set(spec, limits);
                 changes::rewrite_vhost_limits(handle, vhost, set).map(done)
@@ -244,7 +245,7 @@ impl ControlState {
                 if_unused,
             } => {
                 let condition = UnusedCondition::from_flag(*if_unused);
-                addresses::delete_topic(handle, vhost, name, condition).map(done)
+                addresses::delete_topic(handle, vhost, name, condition).map(lost)
             }
             ChangeRequest::CloseConnection { id, reason } => {
                 changes::close_connection(handle, id, reason).map(done)

@@ -16,11 +16,14 @@ use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::lists::scope;
-use super::queries::{CloseConnection, FindNamespace, SetTracing};
+use super::queries::{CloseConnection, CountAddresses, FindNamespace, SetTracing};
 use crate::error::ControlError;
 use crate::execute::execute;
 use crate::object_change::{ObjectChange, refused_queue};
 use crate::rabbitmq::{arguments, pid};
+
+/// One query of the event loop counts for at most this many addresses.
+const COUNTED_ADDRESSES_MAX: usize = 256;
 
 pub(super) fn declare_queue(
     handle: &ControlHandle,
@@ -159,7 +162,11 @@ pub(super) fn rewrite_vhost_limits(
 }
 
 /// Deletes a virtual host. Its connections are closed at once; its objects are removed afterwards.
-pub(super) fn delete_vhost(handle: &ControlHandle, name: &str) -> Result<(), ControlError> {
+/// Returns a warning if delayed messages are lost.
+pub(super) fn delete_vhost(
+    handle: &ControlHandle,
+    name: &str,
+) -> Result<Option<String>, ControlError> {
     let _alone = handle.lock_rewriting();
     let topology = handle.ask(TakeTopology)?;
     let namespace = scope(&topology, name)?.namespace();
@@ -175,9 +182,19 @@ pub(super) fn delete_vhost(handle: &ControlHandle, name: &str) -> Result<(), Con
             )));
         }
     }
-    let name = name.into();
-    let change = TopologyChange::DeleteNamespace { name };
-    change_in(handle, NamespaceId::DEFAULT, change).map(drop)
+    let addresses = topology.scope(namespace).addresses();
+    let delaying = addresses.filter(|address| address.spec.delay_property.is_some());
+    let delaying: Vec<_> = delaying.map(|address| address.id).collect();
+    let mut held = 0;
+    for some in delaying.chunks(COUNTED_ADDRESSES_MAX) {
+        let counters = handle.ask(CountAddresses(some.to_vec()))?;
+        held += counters.iter().map(|counters| counters.held).sum::<u64>();
+    }
+    let change = TopologyChange::DeleteNamespace { name: name.into() };
+    change_in(handle, NamespaceId::DEFAULT, change)?;
+    Ok((held > 0).then(|| {
+        format!("virtual host \"{name}\" was deleted with {held} delayed messages: they are lost")
+    }))
 }
 
 /// Starts or stops to trace the messages of a virtual host.

@@ -355,12 +355,18 @@ fn take_orphaned(change: &ReportedChange, orphaned: &mut Vec<OrphanedMessages>) 
 
 fn warn(
     OrphanedMessages {
-        address, messages, ..
+        address,
+        messages,
+        is_final,
+        ..
     }: &OrphanedMessages,
 ) {
+    let fate = match is_final {
+        true => " with its virtual host",
+        false => ", unless it is declared again before they are due",
+    };
     tracing::warn!(
-        "exchange \"{address}\" was deleted with {messages} delayed messages: they are lost, unless it \
-         is declared again before they are due"
+        "exchange \"{address}\" was deleted with {messages} delayed messages: they are lost{fate}"
     );
 }
 

@@ -20,7 +20,7 @@ pub struct ChangeOutcome {
     /// Queues of a topic in which a group has a new offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queues: Option<usize>,
-    /// The parts of the change that have no effect, in English.
+    /// The parts of the change that have no effect or lose messages, in English.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

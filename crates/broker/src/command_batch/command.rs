@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::{AckMode, BatchSlot, ConsumerOptions, Credit, DeliveryOutcome, IfDeleted, Positions};
+use crate::drops::DropReason;
 use crate::event::DelayedPlace;
 use crate::filter::Predicate;
 use crate::id::{
@@ -162,6 +163,9 @@ pub enum Command {
         token: Token,
         search: KeySearch,
     },
+
+    /// Counts a confirmed message that a front end has given up. Not answered.
+    CountDrop(DropReason),
 
     /// Stops deliveries to this session until `Resume`.
     Pause,

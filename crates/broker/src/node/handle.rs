@@ -303,6 +303,7 @@ impl Node {
                 let cursor = self.shards[ShardId::LOG].cursor(group, partition);
                 context.answer(session, token, Ok(CommandAnswer::Offset(cursor)));
             }
+            Command::CountDrop(reason) => self.count_drops(reason, 1),
             Command::SetCursor {
                 group,
                 partition,

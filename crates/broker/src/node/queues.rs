@@ -53,7 +53,9 @@ impl Node {
     fn note_orphaned(&mut self, address: AddressId) {
         let messages = self.held_by(address);
         if let Some(known) = self.planned.address_by_id(address).filter(|_| messages > 0) {
+            let namespace = self.planned.namespace_by_id(known.spec.namespace);
             self.orphaned.push(OrphanedMessages {
+                is_final: namespace.is_none_or(|namespace| !namespace.is_open()),
                 namespace: known.spec.namespace,
                 address: Arc::clone(&known.spec.name),
                 messages,

@@ -153,10 +153,11 @@ impl Node {
         found
     }
 
-    /// The partition that the sender chose, else the next one.
+    /// The partition that the sender chose or its replacement, else the next one.
     fn partition_of(&mut self, id: AddressId, chosen: Option<u32>) -> Option<PartitionId> {
         let address = self.planned.address_by_id(id)?;
         let partitions = address.spec.partitions.as_ref();
+        let chosen = chosen.map(|number| partitions.map_or(number, |all| all.remaining(number)));
         let write = partitions.map_or(1, |partitions| partitions.write.max(1));
         self.next_partition += 1;
         let next = (self.next_partition % u64::from(write)) as u32;

@@ -70,7 +70,7 @@ impl Namespace {
         self.names.queues.size()
     }
 
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.state == NamespaceState::Open
     }
 

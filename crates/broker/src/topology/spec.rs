@@ -178,6 +178,17 @@ pub struct PartitionsSpec {
     pub attributes: Arc<[u8]>,
 }
 
+impl PartitionsSpec {
+    /// The partition for a message whose sender chose `number` earlier: the same one, unless it was
+    /// removed meanwhile. The messages for one removed partition stay together.
+    pub fn remaining(&self, number: u32) -> u32 {
+        match number < self.read.max(self.write) {
+            true => number,
+            false => number % self.read.min(self.write).max(1),
+        }
+    }
+}
+
 /// The declaration of a queue.
 #[derive(Clone, PartialEq, Debug)]
 pub struct QueueSpec {

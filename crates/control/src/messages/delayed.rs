@@ -1,11 +1,14 @@
 //! Reads delayed messages: those that an exchange holds, and those that their sender or a consumer
 //! has delayed. They are in no queue yet.
 
+use std::collections::BTreeSet;
 use std::vec::IntoIter;
 
 use broker::command_batch::Command;
 use broker::event::{CommandAnswer, DelayedMessage, DelayedPlace, Event};
 use broker::id::Token;
+use broker::record::Record;
+use broker::topology::Address;
 use gateway::internal_event::InternalEvent;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded};
@@ -16,6 +19,49 @@ use crate::error::ControlError;
 /// Messages that are listed at once, and those of which the records are read at once.
 const LISTED_MAX: u32 = 512;
 const READ_MAX: usize = 16;
+/// A count reads at most this many messages and bytes.
+const COUNTED_MAX: usize = 10_000;
+const COUNTED_BYTES_MAX: usize = 256 << 20;
+
+/// The delayed messages for a topic.
+pub(crate) struct DelayedCount {
+    pub messages: usize,
+    /// Whether all delayed messages were examined.
+    pub is_complete: bool,
+}
+
+/// Counts the messages that were sent to a topic and are not due. Only their records name the topic.
+pub(crate) fn count_for(
+    handle: &ControlHandle,
+    topic: &Address,
+) -> Result<DelayedCount, ControlError> {
+    let mut browser = DelayedBrowser::open(handle)?;
+    // A message can be listed twice.
+    let mut found = BTreeSet::new();
+    let (mut examined, mut bytes) = (0, 0);
+    let is_complete = loop {
+        let Some((delayed, record)) = browser.next()? else {
+            break true;
+        };
+        if examined >= COUNTED_MAX || bytes >= COUNTED_BYTES_MAX {
+            break false;
+        }
+        examined += 1;
+        bytes += record.len();
+        if let Ok(Record { envelope, .. }) = Record::decode(&record)
+            && envelope.namespace == topic.spec.namespace
+            && *envelope.address == *topic.spec.name
+            // Otherwise it is routed already, and waits for room in a queue.
+            && envelope.delivery_time > Some(envelope.received)
+        {
+            found.insert(delayed.message.as_u64());
+        }
+    };
+    Ok(DelayedCount {
+        messages: found.len(),
+        is_complete,
+    })
+}
 
 pub(super) struct DelayedBrowser<'h> {
     session: ControlSession<'h>,

@@ -15,7 +15,7 @@
 mod browse;
 pub(super) mod dead_letter_path;
 pub(super) mod dead_letters;
-mod delayed;
+pub(super) mod delayed;
 mod described_message;
 pub(crate) mod explain;
 mod explained_queue;

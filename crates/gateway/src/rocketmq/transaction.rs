@@ -1,9 +1,13 @@
 //! Transactions. Half messages are stored in [`topic::HALF`], decisions in [`topic::OP_HALF`]. A
 //! commit writes the real message and the decision in one log entry, so that a crash leaves both or
 //! neither. Producers that do not decide are checked; after too many checks the message goes to
-//! [`topic::CHECKED_OUT`].
+//! [`topic::CHECKED_OUT`]. So does a committed message whose topic was deleted.
+//!
+//! Producers do not wait for the answer to a commit. So if a full queue refuses the message, it is
+//! stored as a delayed message that is due, which waits for room.
 
 use broker::command_batch::{Command, Destination, IfDeleted, PublishCommand};
+use broker::drops::DropReason;
 use broker::event::CommandAnswer;
 use broker::id::{MessageRef, Millis, PartitionId, Position, SessionId, Token};
 use broker::record::Envelope;
@@ -56,9 +60,15 @@ pub enum TransactionTask {
         position: Position,
         decision: TransactionOutcome,
     },
-    /// Writing the decision.
+    /// Writing a decision without a message.
     Decide {
         position: Position,
+    },
+    /// Writing a decision with the message that is made from this half message.
+    Store {
+        position: Position,
+        decision: TransactionOutcome,
+        message: MessageRef,
     },
     /// Fetching the half message to check its producer.
     Check {
@@ -70,6 +80,10 @@ pub enum TransactionTask {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TransactionOutcome {
     Commit,
+    /// A commit that a full queue has refused.
+    WaitingCommit,
+    /// A commit whose topic was deleted.
+    UnroutableCommit,
     Rollback,
     CheckedOut,
 }
@@ -163,9 +177,9 @@ impl RocketmqCoordinator {
             | TransactionTask::DecisionsCursor { .. }
             | TransactionTask::ReadHalves { .. }
             | TransactionTask::ReadDecisions => self.retry_later(cx.now),
-            TransactionTask::Fetch { position, .. } | TransactionTask::Decide { position } => {
-                self.halves.cancel_decision(position)
-            }
+            TransactionTask::Fetch { position, .. }
+            | TransactionTask::Decide { position }
+            | TransactionTask::Store { position, .. } => self.halves.cancel_decision(position),
             // The next round repeats them.
             TransactionTask::DecisionsEnd
             | TransactionTask::HalvesEnd { .. }
@@ -298,6 +312,22 @@ impl RocketmqCoordinator {
                 self.halves.remove(position);
                 responder.done(cx);
             }
+            (
+                TransactionTask::Store {
+                    position, decision, ..
+                },
+                Ok(_),
+            ) => {
+                self.decision_stored(responder, position, decision, cx);
+            }
+            (
+                TransactionTask::Store {
+                    position,
+                    decision: TransactionOutcome::Commit,
+                    message,
+                },
+                Err(Refusal::QueueFull { .. }),
+            ) => self.commit_again(responder, position, message, cx),
             (TransactionTask::Check { position }, Ok(CommandAnswer::Message(message))) => {
                 self.check_producer(position, message, cx);
             }
@@ -307,6 +337,59 @@ impl RocketmqCoordinator {
             }
             // Unreachable: each step has one kind of answer.
             (task, Ok(_)) => self.postpone(task, cx),
+        }
+    }
+
+    /// A decision with a message was stored.
+    fn decision_stored(
+        &mut self,
+        responder: Responder,
+        position: Position,
+        decision: TransactionOutcome,
+        cx: &mut Context<'_>,
+    ) {
+        let mut count = |reason| {
+            cx.commands
+                .push(TRANSACTION_SESSION, Command::CountDrop(reason))
+        };
+        match decision {
+            TransactionOutcome::UnroutableCommit => {
+                count(DropReason::TransactionUnroutable);
+                let name = self.halves.get(position).map_or("", HalfMessage::topic);
+                responder.refuse(&RocketmqError::no_topic(name), cx);
+            }
+            TransactionOutcome::CheckedOut => {
+                count(DropReason::TransactionUndecided);
+                responder.done(cx);
+            }
+            TransactionOutcome::Commit
+            | TransactionOutcome::WaitingCommit
+            | TransactionOutcome::Rollback => responder.done(cx),
+        }
+        self.halves.remove(position);
+    }
+
+    /// Fetches the half message of a commit that a full queue has refused.
+    fn commit_again(
+        &mut self,
+        responder: Responder,
+        position: Position,
+        message: MessageRef,
+        cx: &mut Context<'_>,
+    ) {
+        let decision = TransactionOutcome::WaitingCommit;
+        let task = TransactionTask::Fetch { position, decision };
+        match self
+            .pending
+            .add(responder, SharedContinuation::Transaction(task))
+        {
+            Ok(token) => cx
+                .commands
+                .push(TRANSACTION_SESSION, Command::Find { token, message }),
+            Err(refused) => {
+                self.postpone(task, cx);
+                responder.refuse(&refused, cx);
+            }
         }
     }
 
@@ -350,27 +433,43 @@ impl RocketmqCoordinator {
         };
         let system = SystemProperties::of(stored.properties);
         let mut native = Vec::with_capacity(record.native.len());
+        let decision = match (decision, topic::find(cx.names, stored.topic)) {
+            (_, TopicLookup::Topic(..)) | (TransactionOutcome::CheckedOut, _) => decision,
+            (_, TopicLookup::Taken | TopicLookup::Absent) => TransactionOutcome::UnroutableCommit,
+        };
         let (target, number, due) = match decision {
             // A rollback writes only its decision and never gets here.
-            TransactionOutcome::Commit | TransactionOutcome::Rollback => {
+            TransactionOutcome::Commit
+            | TransactionOutcome::WaitingCommit
+            | TransactionOutcome::Rollback => {
                 let number = u32::try_from(stored.queue_id).unwrap_or(0);
                 let due = system
                     .due(&self.settings, cx.now, cx.ahead_ms)
                     .unwrap_or(DeliveryTime::Now);
                 half.write_committed(due, &mut native)?;
+                let due = match (decision, due) {
+                    (TransactionOutcome::WaitingCommit, DeliveryTime::Now) => {
+                        DeliveryTime::Delayed(cx.now)
+                    }
+                    _ => due,
+                };
                 (stored.topic, number, due)
             }
-            TransactionOutcome::CheckedOut => {
+            TransactionOutcome::CheckedOut | TransactionOutcome::UnroutableCommit => {
                 half.write_checked_out(&mut native)?;
                 (topic::CHECKED_OUT, 0, DeliveryTime::Now)
             }
         };
-        let TopicLookup::Topic(address, _) = topic::find(cx.names, target) else {
+        let TopicLookup::Topic(address, partitions) = topic::find(cx.names, target) else {
             return Err(RocketmqError::no_topic(target));
         };
         let token = self.pending.add(
             responder,
-            SharedContinuation::Transaction(TransactionTask::Decide { position }),
+            SharedContinuation::Transaction(TransactionTask::Store {
+                position,
+                decision,
+                message,
+            }),
         )?;
         cx.commands.begin(TRANSACTION_SESSION);
         let store_target = StoreTarget {
@@ -378,7 +477,7 @@ impl RocketmqCoordinator {
             address,
             partition: PartitionId {
                 address: address.id,
-                number,
+                number: partitions.remaining(number),
             },
             key: system.key(),
             order: system.sharding_key.map_or(Order::Free, Order::Key),

@@ -143,6 +143,7 @@ impl RocketmqCoordinator {
             | TransactionTask::HalvesEnd { .. }
             | TransactionTask::Fetch { .. }
             | TransactionTask::Decide { .. }
+            | TransactionTask::Store { .. }
             | TransactionTask::Check { .. } => {}
         }
     }

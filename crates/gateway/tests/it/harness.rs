@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use broker::command_batch::{Command, CommandBatch, record_ranges};
 use broker::counters::ClientCounters;
+use broker::drops::DropReason;
 use broker::event::{Effects, Event, Load, Records, ShardEntry};
 use broker::id::{AddressId, Index, MessageRef, Millis, NamespaceId, SessionId, ShardId, Token};
 use broker::node::{Node, NodeConfig, PublisherPace};
@@ -353,6 +354,10 @@ impl GatewayHarness {
         self.event_loop
             .for_each_frontend(|frontend, cx| frontend.offsets_moved(moved, cx));
         self.run();
+    }
+
+    pub fn dropped(&self, reason: DropReason) -> u64 {
+        self.event_loop.engine.node.drop_counters().of(reason)
     }
 
     pub fn topology(&self) -> &Topology {

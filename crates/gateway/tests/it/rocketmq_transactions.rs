@@ -1,7 +1,12 @@
 //! Tests of half messages: decided by the producer, decided after a check, and after a crash.
 
+use amqp::Method;
+use broker::drops::DropReason;
+use broker::id::{Durability, NamespaceId};
+use broker::topology::{BindingTargetName, Overflow, QueueSpec, TopologyChange, UnusedCondition};
 use remoting::RequestCode as Code;
 
+use crate::amqp_client::{self, AmqpTestClient};
 use crate::harness::GatewayHarness;
 use crate::rocketmq_client::{
     ReceivedCommand, RocketmqTestClient, frontends, harness, send_fields,
@@ -197,6 +202,7 @@ fn undecided_messages_are_moved_after_the_last_check() {
         assert_eq!(record.properties().get(key), Some(value), "{key}");
     }
     assert_eq!(visible(&mut world, &mut reader), [""; 0]);
+    assert_eq!(world.dropped(DropReason::TransactionUndecided), 1);
 }
 
 /// A received message that its consumer sends again in a transaction still contains its first
@@ -283,4 +289,91 @@ fn half_messages_and_decisions_survive_a_crash() {
     let mut last = RocketmqTestClient::new(&mut world);
     assert_eq!(decide(&mut world, &mut last, &open, "8").code, 0);
     assert_eq!(visible(&mut world, &mut last), ["done", "open"]);
+}
+
+#[test]
+fn a_commit_waits_for_room_in_a_full_queue() {
+    let both = || {
+        frontends()
+            .into_iter()
+            .chain(amqp_client::frontends())
+            .collect()
+    };
+    let mut world = GatewayHarness::new(both());
+    world.advance_time(1);
+    let mut client = RocketmqTestClient::new(&mut world);
+    let sent = ["one", "two", "three"].map(|body| half(&mut world, &mut client, body));
+    let mut queue = QueueSpec::new("q", Durability::Durable);
+    queue.options.messages_max = Some(1);
+    queue.options.overflow = Some(Overflow::Refuse);
+    world.change(TopologyChange::DeclareQueue(queue));
+    world.change(TopologyChange::Bind {
+        source: "T".into(),
+        target: BindingTargetName::Queue("q".into()),
+        key: "#".into(),
+        filter: None,
+        arguments: [].into(),
+    });
+    for sent in &sent {
+        assert_eq!(decide(&mut world, &mut client, sent, "8").code, 0);
+    }
+    world.advance_time(1);
+    let found = client.pull(&mut world, "T", 0, "A");
+    assert_eq!(found.bodies(), ["one", "two", "three"]);
+    assert_eq!(found.records()[1].sys_flag & 12, 8, "committed");
+    assert_eq!(found.records()[1].properties().get("REAL_TOPIC"), None);
+    assert_eq!(world.dropped(DropReason::Refused), 0);
+
+    world.crash(both());
+    world.advance_time(17 * 30_000);
+    let mut rabbit = AmqpTestClient::open(&mut world);
+    let get = [Method::BasicGet {
+        queue: "q",
+        no_ack: true,
+    }];
+    for expected in ["one", "two", "three", "get-empty"] {
+        let got = rabbit.call(&mut world, 1, &get);
+        assert!(got[0].ends_with(expected), "{expected}: {got:?}");
+        world.advance_time(200);
+    }
+    assert_eq!(world.dropped(DropReason::TransactionUndecided), 0);
+}
+
+#[test]
+fn a_commit_to_a_deleted_topic_is_put_aside_and_counted() {
+    let mut world = harness();
+    let mut client = RocketmqTestClient::new(&mut world);
+    let sent = half(&mut world, &mut client, "one");
+    world.change(TopologyChange::DeleteAddress {
+        name: "T".into(),
+        condition: UnusedCondition::from_flag(false),
+    });
+    assert_eq!(decide(&mut world, &mut client, &sent, "8").code, 17);
+    assert_eq!(world.dropped(DropReason::TransactionUnroutable), 1);
+    world.advance_time(17 * 30_000);
+    let mut reader = RocketmqTestClient::new(&mut world);
+    let aside = reader.pull(&mut world, "TRANS_CHECK_MAX_TIME_TOPIC", 0, "*");
+    assert_eq!(aside.bodies(), ["one"], "{}", aside.remark);
+    assert_eq!(aside.records()[0].properties().get("REAL_TOPIC"), Some("T"));
+    assert_eq!(world.dropped(DropReason::TransactionUndecided), 0);
+}
+
+#[test]
+fn half_and_delayed_messages_for_a_removed_queue_go_to_a_remaining_one() {
+    let mut world = harness();
+    let mut client = RocketmqTestClient::new(&mut world);
+    let mut fields = send_fields("T", "3", HALF);
+    fields[5] = ("f", "4");
+    let sent = client.request(&mut world, Code::SendMessageV2, &fields, b"half");
+    assert_eq!(sent.field("queueId"), "3");
+    let delayed = client.send(&mut world, "T", 3, "DELAY\u{1}1\u{2}", "delayed");
+    assert_eq!(delayed.field("queueId"), "3");
+    let names = world.topology().scope(NamespaceId::DEFAULT);
+    let shrink = gateway::rocketmq::declare_topic(names, "T", Some(1));
+    world.change(shrink.unwrap());
+    assert_eq!(decide(&mut world, &mut client, &sent, "8").code, 0);
+    world.advance_time(2_000);
+    let found = client.pull(&mut world, "T", 0, "*");
+    assert_eq!(found.bodies(), ["half", "delayed"]);
+    assert!(found.records().iter().all(|record| record.queue_id == 0));
 }

@@ -21,6 +21,12 @@ fn warning(reason: DropReason) -> Option<&'static str> {
         DropReason::DeadLetterRefused => Some("dead letters were dropped: their target is full"),
         DropReason::DeadLetterCycle => Some("dead letters were dropped: their queues form a cycle"),
         DropReason::DelayedUnroutable => Some("delayed messages were dropped: they reach no queue"),
+        DropReason::TransactionUndecided => Some(
+            "half messages were moved to TRANS_CHECK_MAX_TIME_TOPIC: no producer has decided about them",
+        ),
+        DropReason::TransactionUnroutable => Some(
+            "committed messages were moved to TRANS_CHECK_MAX_TIME_TOPIC: their topic was deleted",
+        ),
         DropReason::Damaged => Some("messages were dropped: they cannot be read"),
         DropReason::Expired
         | DropReason::Rejected

@@ -23,6 +23,13 @@ pub fn done(dir: &Path, words: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// Expects success; returns the warnings.
+pub fn warnings(dir: &Path, words: &str) -> String {
+    let output = troika(dir, words);
+    assert!(output.status.success(), "{words}: {output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
 pub fn json(dir: &Path, words: &str) -> Value {
     serde_json::from_str(&done(dir, &format!("{words} --json"))).unwrap()
 }

@@ -1,13 +1,17 @@
 //! Messages that are lost, or about to be: operators are told, with the right numbers.
 
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Instant;
 
+use remoting::client::RemotingClient;
+use remoting::{RequestCode, Version};
 use serde_json::{Value, json};
 
-use crate::control::{done, fails, fields, json as shown};
+use crate::control::{done, fails, fields, json as shown, warnings};
 use crate::holding_consumer::HoldingConsumer;
-use crate::http::{GUEST, call, start};
+use crate::http::{GUEST, call, start, start_at};
 use crate::server::DEADLINE;
 use crate::verdict::finding;
 
@@ -177,4 +181,74 @@ fn waiting_dead_letters_do_not_end_with_their_policy_unnoticed() {
     done(dir, "policy delete keep");
     queue_with(dir, "jobs", "dead_letters_lost", 1);
     server.process.end();
+}
+
+/// Sends a RocketMQ message that is due in two hours.
+fn send_delayed(at: SocketAddr, topic: &str) {
+    let fields = [
+        ("a", "PG"),
+        ("b", topic),
+        ("c", "TBW102"),
+        ("d", "4"),
+        ("e", "0"),
+        ("f", "0"),
+        ("g", "1600000000000"),
+        ("h", "0"),
+        ("i", "DELAY\u{1}18"),
+    ];
+    let (mut client, mut out) = (RemotingClient::new(Version::V5_3_3), Vec::new());
+    client.request_fields(RequestCode::SendMessageV2, &fields, b"x", &mut out);
+    let mut stream = TcpStream::connect(at).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    stream.write_all(&out).unwrap();
+    let (mut code, mut buffer) = (None, [0; 4096]);
+    while code.is_none() {
+        let count = stream.read(&mut buffer).unwrap();
+        assert!(count > 0, "closed");
+        let read = client.receive(&buffer[..count], |command| {
+            code = Some(command.code);
+            Ok::<_, String>(())
+        });
+        read.unwrap();
+    }
+    assert_eq!(code, Some(0));
+}
+
+#[test]
+fn deleting_a_topic_or_virtual_host_warns_of_its_delayed_messages() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (server, at) = start_at(dir, "remoting");
+    for topic in ["A", "B", "C"] {
+        done(dir, &format!("topic declare {topic}"));
+    }
+    for topic in ["A", "B", "A"] {
+        send_delayed(at, topic);
+    }
+    assert_eq!(warnings(dir, "topic delete C"), "");
+    let said = warnings(dir, "topic delete A");
+    let expected =
+        "warning: topic \"A\" was deleted with 2 delayed messages: they are lost, unless";
+    assert!(said.contains(expected), "{said}");
+
+    done(dir, "vhost add empty");
+    assert_eq!(warnings(dir, "vhost delete empty"), "");
+    done(dir, "vhost add v");
+    let delaying = "--type x-delayed-message --argument x-delayed-type=direct";
+    for name in ["later", "latest"] {
+        done(
+            dir,
+            &format!("exchange declare {name} {delaying} --vhost v"),
+        );
+        done(
+            dir,
+            &format!("send {name} k --body x -H x-delay=86400000 --vhost v"),
+        );
+    }
+    let said = warnings(dir, "vhost delete v");
+    let expected =
+        "warning: virtual host \"v\" was deleted with 2 delayed messages: they are lost\n";
+    assert!(said.ends_with(expected), "{said}");
+    server
+        .says("\"later\" was deleted with 1 delayed messages: they are lost with its virtual host");
 }
