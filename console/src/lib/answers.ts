@@ -476,7 +476,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "other";
 
 /** The answer to a search, for the HTTP API. */
 export interface FoundMessages {
@@ -851,6 +851,8 @@ export interface QueueRow {
   type: string;
   unacknowledged: number;
   waiting_dead_letters: number;
+  /** Delayed messages that are due and wait for room in the queue. */
+  waiting_for_room: number;
 }
 
 /** The messages in several queues. */

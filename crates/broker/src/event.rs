@@ -158,13 +158,21 @@ pub struct QueueStatus {
     pub delayed: u64,
     /// Dead letters that stay in the queue until their targets accept them.
     pub undelivered: u64,
+    /// Delayed messages that are due and wait for room. They are not in the queue yet. Only reports
+    /// and deletions count them.
+    pub awaiting_room: u64,
     pub consumers: u32,
 }
 
 impl QueueStatus {
-    /// All messages that the queue would lose if it were deleted.
+    /// All messages in the queue.
     pub fn messages(&self) -> u64 {
         self.ready + self.unsettled + self.delayed + self.undelivered
+    }
+
+    /// All messages that are lost if the queue is deleted.
+    pub fn lost_with_queue(&self) -> u64 {
+        self.messages() + self.awaiting_room
     }
 }
 

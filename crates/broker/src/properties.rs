@@ -1,8 +1,6 @@
 //! The properties of a message, independent of its message format. Filters and the headers router
 //! read messages only through this trait; the gateway implements it for each format.
 
-use std::num::IntErrorKind;
-
 /// A value of a property. Text and bytes borrow from the record.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Value<'a> {
@@ -31,16 +29,18 @@ impl<'a> Value<'a> {
         let ms = match self {
             Value::Int(ms) | Value::Long(ms) => ms,
             Value::Float(ms) | Value::Double(ms) => ms as i64,
-            Value::Text(text) => match text.parse::<i64>() {
-                Ok(ms) => ms,
-                Err(error) if *error.kind() == IntErrorKind::PosOverflow => i64::MAX,
-                Err(_) => return None,
-            },
-            Value::Null | Value::Bool(_) | Value::Bytes(_) | Value::Structure(_) | Value::Other => {
+            Value::Text(_) | Value::Bytes(_) => whole_number(self.as_bytes()?)?,
+            Value::Null | Value::Bool(_) | Value::Structure(_) | Value::Other => {
                 return None;
             }
         };
         (ms > 0).then_some(ms.min(DELAY_MS_MAX) as u64)
+    }
+
+    /// Whether it is a text, or bytes, that is no whole number.
+    pub fn is_malformed_delay(self) -> bool {
+        self.as_bytes()
+            .is_some_and(|text| whole_number(text).is_none())
     }
 
     /// Text and bytes as bytes, for formats that do not distinguish them.
@@ -58,6 +58,20 @@ impl<'a> Value<'a> {
             | Value::Other => None,
         }
     }
+}
+
+/// Digits with an optional sign. A number that is too large becomes the nearest one.
+fn whole_number(text: &[u8]) -> Option<i64> {
+    let (sign, digits) = match text {
+        [b'-', digits @ ..] => (-1, digits),
+        [b'+', digits @ ..] | digits => (1, digits),
+    };
+    let append = |number: i64, digit: &u8| {
+        let digit = char::from(*digit).to_digit(10)?;
+        Some(number.saturating_mul(10).saturating_add(digit.into()))
+    };
+    let number = digits.iter().try_fold(0, append)?;
+    (!digits.is_empty()).then_some(sign * number)
 }
 
 /// The properties of one message.
@@ -113,10 +127,24 @@ mod tests {
             (Value::Double(1.9), Some(1)),
             (Value::Float(0.9), None),
             (Value::Text("300"), Some(300)),
+            (Value::Text("+300"), Some(300)),
+            (Value::Text("-300"), None),
+            (Value::Bytes(b"300"), Some(300)),
             (Value::Text("5s"), None),
             (Value::Bool(true), None),
         ] {
             assert_eq!(value.as_delay_ms(), expected, "{value:?}");
         }
+    }
+
+    #[test]
+    fn a_delay_in_a_text_is_a_whole_number() {
+        for text in ["60000.0", "6e4", " 60000", "", "-", "99999999999999999999x"] {
+            assert!(Value::Text(text).is_malformed_delay(), "{text:?}");
+        }
+        for text in ["0", "-5", "+5", "-99999999999999999999"] {
+            assert!(!Value::Text(text).is_malformed_delay(), "{text:?}");
+        }
+        assert!(!Value::Bool(true).is_malformed_delay());
     }
 }

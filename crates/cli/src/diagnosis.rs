@@ -97,6 +97,7 @@ fn advice(finding: &Finding) -> Option<String> {
         | FindingCode::FullRefuses
         | FindingCode::DeadLettersLost
         | FindingCode::DeadLettersWait
+        | FindingCode::DeadLettersNotDurable
         | FindingCode::NoDeadLetterBinding
         | FindingCode::NoDeadLetterTarget => format!("troika queue show {queue}{vhost}"),
         FindingCode::GroupWithoutMembers => format!("troika group show {group}{vhost}"),

@@ -137,7 +137,7 @@ impl ControlState {
                 };
                 let had = changes::delete_queue(handle, vhost, name, condition)?;
                 Ok(ChangeResult::from(ChangeOutcome {
-                    messages: Some(had.messages()),
+                    messages: Some(had.lost_with_queue()),
                     ready: Some(had.ready),
                     ..nothing()
                 }))

@@ -63,6 +63,7 @@ pub(super) fn diagnose(
     let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
     found.truncate(FINDINGS_MAX);
     found.extend(queues::dead_ends(&topology));
+    found.extend(queues::volatile_targets(&topology));
     found.extend(certificates(tls));
     found.extend(blocked(handle, data_dir)?);
     sort(&mut found);

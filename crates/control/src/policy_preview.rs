@@ -166,7 +166,7 @@ fn find_expiring(
             let unused = report.filter(|report| report.status.consumers == 0);
             if let Some(report) = unused {
                 found.queues.add(&queue.spec.name);
-                found.messages += report.status.messages();
+                found.messages += report.status.lost_with_queue();
                 let first = found.after_ms.map_or(*idle_ms, |first| first.min(*idle_ms));
                 found.after_ms = Some(first);
             }
@@ -222,11 +222,15 @@ fn count_excess(
             true => handle.ask(MeasureQueues(ids))?,
             false => vec![None; ids.len()],
         };
-        for (((queue, options), ready), sizes) in slice.iter().zip(ready).zip(sizes) {
+        for (((queue, options), report), sizes) in slice.iter().zip(reports).zip(sizes) {
+            let status = report.unwrap_or_default().status;
             let bytes = sizes.map_or(0, |sizes| {
                 sizes.body_bytes.saturating_sub(sizes.unsettled_bytes)
             });
-            let messages = excess_of(options, ready, bytes);
+            // Delayed messages that wait for room enter at once. They count like the average ready one.
+            let waiting = status.awaiting_room;
+            let bytes = bytes + bytes.checked_div(status.ready).unwrap_or(0) * waiting;
+            let messages = excess_of(options, status.ready + waiting, bytes);
             excess.messages += messages;
             if options.dead_letter.is_some() && ends.of(queue.spec.namespace, options).is_none() {
                 excess.dead_lettered += messages;

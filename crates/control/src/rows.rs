@@ -62,6 +62,7 @@ pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
         unacknowledged: status.unsettled,
         delayed: status.delayed,
         waiting_dead_letters: status.undelivered,
+        waiting_for_room: status.awaiting_room,
         consumers: status.consumers,
         published: counters.stored.messages,
         published_bytes: counters.stored.bytes,

@@ -97,6 +97,7 @@ pub enum FindingCode {
     NoConsumer,
     NoDeadLetterTarget,
     NoDeadLetterBinding,
+    DeadLettersNotDurable,
     /// A code of a newer server.
     #[default]
     #[serde(other)]

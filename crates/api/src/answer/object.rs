@@ -47,6 +47,9 @@ pub struct QueueRow {
     pub unacknowledged: u64,
     pub delayed: u64,
     pub waiting_dead_letters: u64,
+    /// Delayed messages that are due and wait for room in the queue.
+    #[serde(default)]
+    pub waiting_for_room: u64,
     pub consumers: u32,
     pub published: u64,
     pub published_bytes: u64,

@@ -23,6 +23,7 @@ impl Dispatch {
             unsettled: state.leases.total(),
             delayed: state.delayed.len() as u64,
             undelivered: state.undelivered.messages,
+            awaiting_room: 0,
             consumers: u32::try_from(state.consumers.receivers()).unwrap_or(u32::MAX),
         })
     }

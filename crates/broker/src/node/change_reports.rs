@@ -78,7 +78,7 @@ impl Node {
             action: ReportedAction::Change(change),
             is_temporary,
             messages: match &result {
-                Ok(CommandAnswer::Deleted(status)) => status.messages(),
+                Ok(CommandAnswer::Deleted(status)) => status.lost_with_queue(),
                 _ => 0,
             },
             replaced_user: None,

@@ -117,7 +117,12 @@ impl Node {
         // cycle, there is none.
         let is_routed = !targets.is_empty() || targets.found.is_duplicate();
         if must_arrive {
-            if !is_routed {
+            // An address that holds it would drop it later if it has no route from there.
+            let has_route = |hold| self.has_route_after(hold, &envelope, native, records);
+            let has_target = !targets.destinations.is_empty()
+                || targets.found.is_duplicate()
+                || targets.holds.iter().any(has_route);
+            if !has_target {
                 return Err(Obstacle::Topology);
             }
             self.accept_all(&envelope, &targets.destinations)?;

@@ -459,9 +459,7 @@ impl Node {
         session: SessionId,
         context: &mut BatchContext<'_>,
     ) {
-        let shard = self.shard(queue);
-        let status = shard.dispatch.status(queue, &shard.state);
-        let messages = status.map_or(0, |status| status.messages());
+        let messages = self.status_for_deletion(queue).lost_with_queue();
         if messages > 0 {
             let (by, action) = (Some(session), ReportedAction::AutoDelete);
             self.report_deletion(by, queue, messages, action, context.effects);

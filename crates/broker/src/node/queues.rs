@@ -92,11 +92,7 @@ impl Node {
         if queue.spec.owner.is_some_and(|owner| owner != session) {
             return Err(Refusal::Locked { name: name.into() });
         }
-        let shard = self.shard(queue.id);
-        let status = shard
-            .dispatch
-            .status(queue.id, &shard.state)
-            .unwrap_or_default();
+        let status = self.status_for_deletion(queue.id);
         if condition.if_unused && status.consumers > 0 {
             return Err(Refusal::InUse {
                 kind: ResourceKind::Queue,
@@ -104,8 +100,7 @@ impl Node {
             });
         }
         if condition.if_empty
-            && (status.ready + status.delayed + status.undelivered > 0
-                || self.waiting_for(queue.id).messages > 0
+            && (status.ready + status.delayed + status.undelivered + status.awaiting_room > 0
                 || self.has_incoming(queue.id, context)
                 || self.is_removing_from(queue.id))
         {
@@ -188,8 +183,7 @@ impl Node {
             let shard = &self.shards[id.shard()];
             let has_dead_letters = self.is_forwarding_from(id)
                 || has_target && shard.dispatch.has_expired_head(id, &shard.state, now);
-            let status = shard.dispatch.status(id, &shard.state);
-            let status = status.unwrap_or_default();
+            let status = self.status_for_deletion(id);
             // A quorum queue is also used by a client that holds one of its messages.
             if status.consumers > 0 || is_quorum && status.unsettled > 0 {
                 self.watch_idle(id, now);
@@ -198,7 +192,8 @@ impl Node {
                 self.idle_at.insert(id, at);
                 self.idle.insert((at, id));
             } else {
-                self.report_deletion(None, id, status.messages(), ReportedAction::Expire, effects);
+                let lost = status.lost_with_queue();
+                self.report_deletion(None, id, lost, ReportedAction::Expire, effects);
                 self.plan(namespace, &TopologyChange::DeleteQueue { name });
             }
         }

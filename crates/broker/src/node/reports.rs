@@ -10,6 +10,7 @@ use crate::counters::{
     QueueSizes,
 };
 use crate::drops::DropCounters;
+use crate::event::QueueStatus;
 use crate::id::{
     AddressId, ConsumerGroupId, Millis, PartitionId, Position, QueueId, SessionId, ShardId,
 };
@@ -20,7 +21,19 @@ impl Node {
     /// `None` if the queue does not exist.
     pub fn queue_report(&self, queue: QueueId) -> Option<QueueReport> {
         let shard = &self.shards[queue.shard()];
-        shard.dispatch.queue_report(queue, &shard.state)
+        let mut report = shard.dispatch.queue_report(queue, &shard.state)?;
+        report.status.awaiting_room = self.waiting_for(queue).messages;
+        Some(report)
+    }
+
+    /// The status of a queue, with the messages that wait for room in it.
+    pub(super) fn status_for_deletion(&self, queue: QueueId) -> QueueStatus {
+        let shard = &self.shards[queue.shard()];
+        let status = shard.dispatch.status(queue, &shard.state);
+        QueueStatus {
+            awaiting_room: self.waiting_for(queue).messages,
+            ..status.unwrap_or_default()
+        }
     }
 
     /// `None` if the queue does not exist.

@@ -98,6 +98,31 @@ impl Node {
         targets
     }
 
+    /// Whether a message would reach a queue or partition if the hold ended now.
+    pub(super) fn has_route_after(
+        &self,
+        hold: &Hold,
+        envelope: &Envelope<'_>,
+        native: &[u8],
+        records: &dyn Records,
+    ) -> bool {
+        let names = self.planned.scope(envelope.namespace);
+        let Some(address) = names.address(&hold.address) else {
+            return false;
+        };
+        let record = Record {
+            envelope: envelope.clone(),
+            native,
+        };
+        let mut visits = Vec::new();
+        records.with_properties(&record, &mut |properties| {
+            visits = self.planned.explain(address, &envelope.keys(), properties);
+        });
+        visits
+            .iter()
+            .any(|visit| visit.queues().next().is_some() || visit.address.spec.partitions.is_some())
+    }
+
     /// The queue as the target of a message, even if it has received the message before.
     pub(super) fn existing_queue(
         &self,

@@ -122,6 +122,17 @@ impl Topology {
     /// Whether any message can get from an address to a queue or topic: one with this key, or with any.
     /// Its properties are unknown, so filters count as matching.
     pub fn can_route(&self, address: &Address, key: Option<&str>) -> bool {
+        self.can_route_to(address, key, &mut |_| true)
+    }
+
+    /// The same, but only queues count that are accepted. The default address without a key can reach
+    /// any queue, so none is asked for.
+    pub fn can_route_to(
+        &self,
+        address: &Address,
+        key: Option<&str>,
+        accepts: &mut dyn FnMut(QueueId) -> bool,
+    ) -> bool {
         let scope = self.scope(address.spec.namespace);
         let mut reached = BTreeSet::new();
         let mut pending = vec![address];
@@ -129,15 +140,16 @@ impl Topology {
             if !reached.insert(address.id) {
                 continue;
             }
-            let has_queue =
-                address.is_default() && key.is_none_or(|key| scope.queue(key).is_some());
+            let has_queue = address.is_default()
+                && key.is_none_or(|key| scope.queue(key).is_some_and(|queue| accepts(queue.id)));
             if has_queue || address.spec.partitions.is_some() {
                 return true;
             }
             for target in possible_targets(address, key) {
                 match target {
                     _ if self.is_removed(target) => {}
-                    BindingTarget::Queue(_) => return true,
+                    BindingTarget::Queue(id) if accepts(id) => return true,
+                    BindingTarget::Queue(_) => {}
                     BindingTarget::Address(id) => {
                         pending.extend(self.address_by_id(id).map(|next| &**next));
                     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use api::answer::{Finding, FindingCode};
 use broker::counters::QueueReport;
 use broker::event::QueueStatus;
-use broker::id::{Millis, NamespaceId, QueueId};
+use broker::id::{Durability, Millis, NamespaceId, QueueId};
 use broker::topology::{Overflow, Queue, QueueType, Topology};
 use server::mailbox::ControlHandle;
 
@@ -276,14 +276,7 @@ pub(super) fn dead_ends(topology: &Topology) -> Vec<RankedFinding> {
         }
     }
     let finding = |((namespace, end), queues): ((NamespaceId, DeadEnd), Vec<&str>)| {
-        let senders = match queues[..] {
-            [queue] => format!("queue {queue} sends its dead letters"),
-            _ => format!(
-                "{} queues, such as {}, send their dead letters",
-                queues.len(),
-                queues[0]
-            ),
-        };
+        let senders = senders(&queues);
         let code = match end {
             DeadEnd::Missing(_) => FindingCode::NoDeadLetterTarget,
             DeadEnd::Unbound(_) => FindingCode::NoDeadLetterBinding,
@@ -305,6 +298,68 @@ pub(super) fn dead_ends(topology: &Topology) -> Vec<RankedFinding> {
         .take(FINDINGS_MAX)
         .map(finding)
         .collect()
+}
+
+/// A finding for each target of at-least-once dead letters that leads only to non-durable queues.
+pub(super) fn volatile_targets(topology: &Topology) -> Vec<RankedFinding> {
+    let mut targets: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for queue in all(topology) {
+        let (spec, options) = (&queue.spec, queue.spec.effective_options());
+        if let Some(to) = &options.dead_letter
+            && options.keeps_dead_letters()
+        {
+            let target = (spec.namespace, &*to.address, to.key.as_deref());
+            targets.entry(target).or_default().push(&spec.name);
+        }
+    }
+    let findings = targets
+        .into_iter()
+        .filter_map(|((namespace, address, key), queues)| {
+            let volatile = volatile_end(topology, namespace, address, key)?;
+            let target = format!("queue {}", volatile.spec.name);
+            let text = format!(
+                "{} at least once to {target}, which is not durable: a restart loses them",
+                senders(&queues)
+            );
+            let row = Finding {
+                vhost: Some(topology.namespace_name(namespace).to_owned()),
+                queue: Some(queues[0].to_owned()),
+                queues: Some(queues.len()),
+                target: Some(target),
+                ..Finding::new(FindingCode::DeadLettersNotDurable, text)
+            };
+            let harm = Harm::Later;
+            Some(RankedFinding { harm, row })
+        });
+    findings.take(FINDINGS_MAX).collect()
+}
+
+/// One of the queues that an address leads to, if none of them is durable.
+fn volatile_end<'t>(
+    topology: &'t Topology,
+    namespace: NamespaceId,
+    address: &str,
+    key: Option<&str>,
+) -> Option<&'t Queue> {
+    let address = topology.scope(namespace).address(address)?;
+    let mut last = None;
+    let is_safe = topology.can_route_to(address, key, &mut |id| {
+        last = topology.queue_by_id(id).map(|queue| &**queue);
+        last.is_some_and(|queue| queue.spec.durability == Durability::Durable)
+    });
+    last.filter(|_| !is_safe)
+}
+
+/// The beginning of a sentence about the dead letters of at least one queue.
+fn senders(queues: &[&str]) -> String {
+    match queues {
+        [queue] => format!("queue {queue} sends its dead letters"),
+        _ => format!(
+            "{} queues, such as {}, send their dead letters",
+            queues.len(),
+            queues[0]
+        ),
+    }
 }
 
 #[cfg(test)]

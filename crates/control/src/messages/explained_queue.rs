@@ -153,6 +153,7 @@ mod tests {
         unsettled: 0,
         delayed: 0,
         undelivered: 0,
+        awaiting_room: 0,
         consumers: 0,
     };
     const CONSUMED: QueueStatus = QueueStatus {

@@ -7,6 +7,7 @@ use amqp::{BasicProperties, ChannelNumber, Content, Method, ReplyCode, TableRef,
 use broker::command_batch::{Destination, IfDeleted, PublishCommand};
 use broker::counters::ClientCounters;
 use broker::id::{MessageRef, Token};
+use broker::properties::{Properties, Value};
 use broker::record::{CopyKeys, Envelope};
 use broker::topology::{Address, OtherTargets};
 
@@ -104,6 +105,9 @@ impl AmqpConnection {
             self.client.check_user_id(claimed)?;
         }
         let view = AmqpView::new(content.properties, &envelope);
+        if let Some(header) = &address.spec.delay_property {
+            check_delay(header, &view)?;
+        }
         let (topology, routing) = (scope.cx.topology, &mut scope.shared.routing);
         let route = if envelope.copy_keys.is_empty() {
             routing.cache.route(topology, &address, key, &view)
@@ -366,6 +370,19 @@ impl AmqpConnection {
         }
         self.collected.confirm(number);
     }
+}
+
+/// Refuses a delay that cannot be read: the message would be delivered too early.
+fn check_delay(header: &str, message: &dyn Properties) -> Result<(), AmqpError> {
+    if message
+        .property(header)
+        .is_some_and(Value::is_malformed_delay)
+    {
+        let text =
+            format!("invalid header '{header}': a string must be a whole number of milliseconds");
+        return Err(AmqpError::precondition(text));
+    }
+    Ok(())
 }
 
 /// The properties that consumers see: without `BCC`, and with the queue that replaces

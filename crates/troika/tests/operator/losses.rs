@@ -252,3 +252,82 @@ fn deleting_a_topic_or_virtual_host_warns_of_its_delayed_messages() {
     server
         .says("\"later\" was deleted with 1 delayed messages: they are lost with its virtual host");
 }
+
+/// Publishes a message to the exchange `later`.
+fn publish_delayed(api: SocketAddr, delay: &Value) -> (u16, String) {
+    let message = json!({
+        "properties": {"headers": {"x-delay": delay}}, "routing_key": "", "payload": "x", "payload_encoding": "string",
+    });
+    let path = "/exchanges/%2F/later/publish";
+    let reply = call(api, GUEST, "POST", path, &message.to_string());
+    (reply.status, reply.body)
+}
+
+#[test]
+fn delayed_messages_that_wait_for_room_are_counted() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    for words in [
+        "exchange declare later --type x-delayed-message --argument x-delayed-type=fanout",
+        "queue declare jobs",
+        "binding add later jobs",
+        r#"policy set short ^jobs {"max-length":1,"overflow":"reject-publish"}"#,
+        "send queue://jobs --body first",
+    ] {
+        done(dir, words);
+    }
+    for delay in ["60000.0", "6e4", " 60000"] {
+        let (status, said) = publish_delayed(api, &json!(delay));
+        assert_eq!(status, 400, "{said}");
+        assert!(said.contains("must be a whole number"), "{said}");
+    }
+    for _ in 0..5 {
+        assert_eq!(publish_delayed(api, &json!("1")).0, 200);
+    }
+    assert_eq!(queue_with(dir, "jobs", "waiting_for_room", 5)["ready"], 1);
+    for limit in [r#"{"max-length":1}"#, r#"{"max-length-bytes":5}"#] {
+        let preview = done(dir, &format!("policy set short ^jobs {limit} --dry-run"));
+        assert!(
+            preview.ends_with("dropped at once: 5 messages\n"),
+            "{preview}"
+        );
+    }
+    assert_eq!(done(dir, "queue delete jobs"), "deleted messages: 6\n");
+    let changes = shown(dir, "changes --name jobs");
+    assert_eq!(changes.as_array().unwrap().last().unwrap()["messages"], 6);
+    server.process.end();
+}
+
+#[test]
+fn at_least_once_dead_letters_need_a_durable_queue() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (mut server, api) = start(dir);
+    let declared = call(
+        api,
+        GUEST,
+        "PUT",
+        "/queues/%2F/tap",
+        r#"{"durable": false}"#,
+    );
+    assert_eq!(declared.status, 201, "{}", declared.body);
+    for words in [
+        "exchange declare dlx --type fanout",
+        "binding add dlx tap",
+        "queue declare careless --argument x-dead-letter-exchange=dlx",
+        "queue declare jobs --argument x-queue-type=quorum --argument x-overflow=reject-publish \
+         --argument x-dead-letter-exchange=dlx --argument x-dead-letter-strategy=at-least-once",
+    ] {
+        done(dir, words);
+    }
+    assert_eq!(
+        finding(dir, "dead_letters_not_durable")["text"],
+        "queue jobs sends its dead letters at least once to queue tap, which is not durable: \
+         a restart loses them"
+    );
+    done(dir, "queue declare dead");
+    done(dir, "binding add dlx dead");
+    assert_eq!(shown(dir, "status")["diagnosis"]["findings"], json!([]));
+    server.process.end();
+}
