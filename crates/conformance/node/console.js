@@ -393,7 +393,7 @@ async function see_what_a_user_may_do() {
   await dialog().getByLabel('Configure').fill('^$');
   await dialog().getByLabel('Write').fill('^amq\\.topic$');
   await dialog().getByLabel('Read').fill('^$');
-  await dialog().getByRole('button', { name: 'Save' }).click();
+  await dialog().getByRole('button', { name: 'Grant access' }).click();
   await field('Filter by name').fill('amq.');
   const row = (exchange) => page.getByRole('row').filter({ hasText: exchange });
   await row('amq.topic').getByRole('img', { name: 'Yes' }).first().waitFor();

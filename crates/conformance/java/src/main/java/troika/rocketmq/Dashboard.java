@@ -104,8 +104,9 @@ public final class Dashboard {
     s.await("no lag", 20, () -> ask(ask(admin, "examineConsumeStats", group, topic), "computeTotalDiff").equals(0L));
     Map<?, ?> queues = (Map<?, ?>) ask(ask(admin, "getConsumerRunningInfo", group, client, false), "getMqTable");
     s.check(!queues.isEmpty(), "queues of the member");
-    Map<?, ?> producers = (Map<?, ?>) ask(ask(admin, "getAllProducerInfo", broker), "getData");
-    s.check(producers.containsKey(s.name("PG_dashboard")), "producers: " + producers.keySet());
+    // A producer is known from its first heartbeat, a second after its start or half a minute later.
+    s.await("the producer group", 45, () ->
+        ((Map<?, ?>) ask(ask(admin, "getAllProducerInfo", broker), "getData")).containsKey(s.name("PG_dashboard")));
     s.ok("groups");
   }
 
