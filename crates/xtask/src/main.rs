@@ -36,9 +36,8 @@ check   cargo fmt --check, clippy with warnings denied, tidy, lint
 lint    the linters of the other languages, and cargo doc with warnings denied
 test    the Rust tests, the console, the packages, and the scenarios with foreign clients
         --long       against a release build, with more kill rounds, thousands of simulated nodes,
-                     \"hot functions\" and \"cargo install\"
-        --filter X   only what has X in its name: tests, scenarios, \"console build\", \"packages\",
-                     \"instructions per message\"
+                     \"instructions per message\", \"hot functions\" and \"cargo install\"
+        --filter X   only what has X in its name: tests, scenarios, \"console build\", \"packages\"
         --jobs N     scenarios side by side
 ci      check and test, side by side
 hot-functions   lists the functions of a busy server, which are linked next to each other";

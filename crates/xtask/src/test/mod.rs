@@ -4,7 +4,7 @@
 //! harness ─┬─ server ──────────┬─ scenarios
 //!          │                   ├─ build of the Rust tests ─┬─ Rust tests
 //!          │                   │                           └─ format and lints (`ci` only)
-//!          └─ foreign clients ─┴─ parts: console, packages, instructions
+//!          └─ foreign clients ─┴─ parts: console, packages
 //! ```
 //!
 //! Scenarios mostly wait, so they start first, and compilers get the time that they leave. All tests use

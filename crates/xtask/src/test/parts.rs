@@ -49,9 +49,12 @@ pub static ALL: [TestPart; 7] = [
         needs_server: true,
         ..TestPart::new("packages", package::check)
     },
-    TestPart::new("instructions per message", |_| {
-        bench::instructions_line().map(|line| println!("{line}"))
-    }),
+    TestPart {
+        is_long: true,
+        ..TestPart::new("instructions per message", |_| {
+            bench::instructions_line().map(|line| println!("{line}"))
+        })
+    },
     TestPart {
         needs_server: true,
         is_long: true,
