@@ -21,14 +21,18 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("broker", &[]),
     ("store", &[]),
     ("gateway", &["amqp", "broker", "openwire", "remoting"]),
-    ("engine", &["broker", "gateway", "store"]),
+    ("cluster", &["store"]),
+    ("links", &["store"]),
+    ("joining", &["cluster", "links", "store"]),
+    ("engine", &["broker", "cluster", "gateway", "store"]),
     ("terminal", &[]),
     ("config", &["amqp"]),
     ("api", &["config"]),
     (
         "server",
         &[
-            "api", "broker", "config", "engine", "gateway", "store", "terminal",
+            "api", "broker", "cluster", "config", "engine", "gateway", "joining", "links", "store",
+            "terminal",
         ],
     ),
     (

@@ -1,0 +1,1 @@
+//! Replicates the log among the members of a cluster.
