@@ -10,6 +10,8 @@ from scenario import run
 BODY_BYTES = 20_000
 # Far more than the limit; an alarm that never comes is noticed here.
 PUBLISHED_MAX = 10_000
+# Messages in the sockets. More could raise the alarm again when it ends.
+UNREAD_MAX = 50
 
 
 def body(number):
@@ -30,12 +32,16 @@ def publishers_are_blocked_until_consumers_have_drained(s):
     channel = publisher.channel()
     queue = s.name("blocked")
     channel.queue_declare(queue, durable=False)
+    counting = s.open().channel()
     published = 0
     while not told:
         s.check(published < PUBLISHED_MAX, "the alarm never came")
         channel.basic_publish("", queue, body(published))
         published += 1
         publisher.process_data_events(0)
+        if published % UNREAD_MAX == 0:
+            s.until("the server has read them", 20,
+                    lambda: publisher.process_data_events(0) or told or s.ready(counting, queue) == published)
     s.equal(["low on memory"], told, "connection.blocked")
     s.ok(f"blocked after {published} messages of {BODY_BYTES} bytes")
 
@@ -81,7 +87,7 @@ def publishers_are_blocked_until_consumers_have_drained(s):
             lambda: min(len(seen), published))
     s.check(seen == [body(n) for n in range(published)], "each message once, whole and in order")
     s.equal([], consumer_told, "the consumer heard of nothing")
-    for connection in (publisher, consumer, late):
+    for connection in (publisher, consumer, late, counting.connection):
         connection.close()
     s.ok(f"publishing goes on; {published} messages, nothing lost")
 

@@ -8,7 +8,7 @@
 //! *Held bytes* grow by publishing and shrink by consuming: records of volatile queues in memory
 //! (without those spilled to disk), and log entries that are not synced yet. They are known exactly
 //! and checked in every turn. The size of the process and the free disk space are read from the
-//! system at most once a second.
+//! system once a second, and before the memory alarm ends.
 //!
 //! An operator can change the limits, and raise an alarm whatever is measured, until the next start.
 //!
@@ -34,7 +34,7 @@ use gateway::frontend::{Alarms, DiskUsage};
 
 use crate::usage::{ResourceUsage, usable_memory_bytes};
 
-/// The system is asked at most this often.
+/// The system is asked this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The disk must have enough free space for this long before its alarm ends.
 const DISK_RECOVERY_TIME: Duration = Duration::from_secs(3);
@@ -171,14 +171,15 @@ impl ResourceMonitor {
 
     /// Returns the raised alarms. Logs changes.
     pub fn check(&mut self, now: Instant, held_bytes: u64) -> Alarms {
-        if self.next_check.is_none_or(|at| at <= now) {
+        let mut measured = self.next_alarms(held_bytes);
+        // The process may have outgrown its last known size, which would raise the alarm again.
+        let ends_memory_alarm = self.measured.memory && !measured.memory;
+        if ends_memory_alarm || self.next_check.is_none_or(|at| at <= now) {
             self.next_check = Some(now + CHECK_INTERVAL);
             self.usage = self.measure();
             self.is_unreported = true;
+            measured = self.next_alarms(held_bytes);
         }
-        let mut measured =
-            self.limits
-                .next_alarms(self.measured, self.usage, held_bytes, self.store_is_full);
         measured.disk |= self.disk_alarm_holds(measured.disk, now);
         self.measured = measured;
         let alarms = Alarms {
@@ -193,6 +194,11 @@ impl ResourceMonitor {
             self.raised_since.follow(alarms, now);
         }
         alarms
+    }
+
+    fn next_alarms(&self, held_bytes: u64) -> Alarms {
+        self.limits
+            .next_alarms(self.measured, self.usage, held_bytes, self.store_is_full)
     }
 
     /// Whether a raised disk alarm continues although the disk is not `short` now.
@@ -496,6 +502,19 @@ mod tests {
             let alarms = monitor.check(Instant::now(), 0);
             assert_eq!((alarms.memory, alarms.disk), is_raised, "{change:?}");
         }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_memory_alarm_does_not_end_by_an_outdated_size_of_the_process() {
+        const LIMIT: u64 = 4096;
+        let mut monitor = ResourceMonitor::new(&ServerConfig::default());
+        monitor.limits.memory_bytes = LIMIT;
+        let now = Instant::now();
+        assert!(monitor.check(now, LIMIT + 1).memory);
+        monitor.usage.resident_bytes = Some(LIMIT / 2);
+        assert!(monitor.check(now, LIMIT / 2).memory);
+        assert!(!monitor.check(now, LIMIT / 8).memory);
     }
 
     #[test]
