@@ -9,6 +9,7 @@
 //! - [`definitions`]: the answer to an import. [`report`]: the state of a server in one file.
 //! - [`ignored`]: names the unknown keys of a request or a file.
 //! - [`rabbitmq`]: answers with RabbitMQ's fields. [`node`]: the name and the role of a server.
+//! - [`cluster`]: the members of a cluster, as one node sees them.
 //! - [`bodies`]: of Troika's own HTTP requests. [`schema`]: describes bodies and answers.
 //! - [`names`], [`features`]: what the server and the command lines both know of RabbitMQ.
 //!
@@ -17,6 +18,7 @@
 pub mod answer;
 pub mod bodies;
 pub mod client;
+pub mod cluster;
 pub mod definitions;
 pub mod features;
 pub mod ignored;

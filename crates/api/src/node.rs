@@ -3,8 +3,10 @@
 //! A server has one [`NodeIdentity`]. The name that AMQP clients see, process ids, rows and metrics come
 //! from it, and the command lines ask for it.
 
+use config::{CLUSTER_PORT, NodeAddress};
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::ClusterRole;
 use crate::question::{NoRow, Question};
 use crate::request::ControlRequest;
 
@@ -13,16 +15,7 @@ use crate::request::ControlRequest;
 pub struct NodeIdentity {
     /// As RabbitMQ names a node.
     pub name: String,
-    pub role: NodeRole,
-}
-
-/// What a node does for the queues that it has. A standby has no role: it answers no requests.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case")]
-pub enum NodeRole {
-    /// It decides about all of them.
-    Leader,
+    pub role: ClusterRole,
 }
 
 impl NodeIdentity {
@@ -30,7 +23,15 @@ impl NodeIdentity {
     pub fn single() -> NodeIdentity {
         NodeIdentity {
             name: "rabbit@localhost".to_owned(),
-            role: NodeRole::Leader,
+            role: ClusterRole::Leader,
+        }
+    }
+
+    /// A node of a cluster as it is while it leads. `name` is `host:port`.
+    pub fn member(name: &str) -> NodeIdentity {
+        NodeIdentity {
+            name: rabbitmq_name(name),
+            role: ClusterRole::Leader,
         }
     }
 
@@ -39,19 +40,20 @@ impl NodeIdentity {
         Question::new(ControlRequest::Node)
     }
 
-    /// The name of the node that leads the queues.
+    /// The name of the node that leads the queues. Only that node tells of them.
     pub fn leader(&self) -> &str {
-        match self.role {
-            NodeRole::Leader => &self.name,
-        }
+        &self.name
     }
 }
 
-impl NodeRole {
-    /// As Raft names it.
-    pub fn name(self) -> &'static str {
-        match self {
-            NodeRole::Leader => "leader",
-        }
+/// The name that RabbitMQ's tools show for a member: `rabbit@a` for `a:25672`, and `rabbit-7@a` for `a:7`.
+pub fn rabbitmq_name(member: &str) -> String {
+    match member.parse() {
+        Ok(NodeAddress {
+            host,
+            port: CLUSTER_PORT,
+        }) => format!("rabbit@{host}"),
+        Ok(NodeAddress { host, port }) => format!("rabbit-{port}@{host}"),
+        Err(_) => format!("rabbit@{member}"),
     }
 }

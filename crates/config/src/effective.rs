@@ -107,7 +107,11 @@ mod tests {
     /// A key whose field is not found would be shown as if it was not set.
     #[test]
     fn every_key_is_a_field() {
-        let values = serde_json::to_value(ServerConfig::default()).unwrap();
+        let config = ServerConfig {
+            cluster: Some(crate::ClusterConfig::default()),
+            ..ServerConfig::default()
+        };
+        let values = serde_json::to_value(config).unwrap();
         for key in KEYS {
             let pointer = format!("/{}", key.replace('.', "/"));
             assert!(values.pointer(&pointer).is_some(), "{key}");

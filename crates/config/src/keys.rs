@@ -7,9 +7,16 @@ use toml::{Table, Value};
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 70] = [
+pub(super) const KEYS: [&str; 77] = [
     "data_dir",
     "standby",
+    "cluster.nodes",
+    "cluster.advertise",
+    "cluster.secret_file",
+    "cluster.role",
+    "cluster.election_timeout_ms",
+    "cluster.listen",
+    "cluster.copy_bytes_per_second",
     "listeners.bind",
     "listeners.amqp",
     "listeners.openwire",
@@ -225,7 +232,7 @@ impl ConfigValueKind {
             | "definitions.skip_if_unchanged"
             | "tls.require_client_certificate" => ConfigValueKind::Choice,
             "broker.advertised_host" => ConfigValueKind::Address,
-            "listeners.bind" => ConfigValueKind::Addresses,
+            "listeners.bind" | "cluster.nodes" => ConfigValueKind::Addresses,
             "listeners.proxies" | "access.anonymous_networks" => ConfigValueKind::Networks,
             "listeners.proxy_protocol" | "listeners.tls_required" => ConfigValueKind::Listeners,
             "amqp.version" | "amqp.anonymous_login_user" => ConfigValueKind::Text,
@@ -242,7 +249,9 @@ impl ConfigValueKind {
             | "listeners.management_tls"
             | "listeners.amqps"
             | "listeners.openwires" => ConfigValueKind::Port,
-            "tls.cert_login_san_index" => ConfigValueKind::Number,
+            "tls.cert_login_san_index"
+            | "cluster.election_timeout_ms"
+            | "cluster.copy_bytes_per_second" => ConfigValueKind::Number,
             _ if ["amqp.", "limits.", "compaction.", "retention."]
                 .iter()
                 .any(|section| key.starts_with(section)) =>

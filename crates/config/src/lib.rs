@@ -6,6 +6,7 @@
 
 mod amqp;
 mod broker_names;
+mod cluster;
 mod definitions;
 mod effective;
 mod error;
@@ -34,6 +35,7 @@ use toml::{Table, Value};
 
 pub use amqp::{AmqpConfig, RABBITMQ_VERSION};
 pub use broker_names::BrokerConfig;
+pub use cluster::{CLUSTER_PORT, ClusterConfig, ClusterListenAddress, NodeAddress};
 pub use definitions::DefinitionsConfig;
 pub use effective::EffectiveSetting;
 pub use error::{ConfigError, ConfigOrigin};
@@ -77,6 +79,8 @@ pub struct ServerConfig {
     pub data_dir: DataDir,
     /// Waits while another server uses the data directory, and takes over when that one ends.
     pub standby: bool,
+    /// `None` for a single node.
+    pub cluster: Option<ClusterConfig>,
     pub listeners: ListenersConfig,
     pub tls: TlsConfig,
     pub access: AccessConfig,
@@ -316,6 +320,9 @@ impl ServerConfig {
             config.listeners.open_tls_ports();
         }
         config.check()?;
+        if let Some(cluster) = &config.cluster {
+            config.warnings.extend(cluster.warnings(&config.listeners));
+        }
         Ok(config)
     }
 
@@ -369,6 +376,15 @@ impl ServerConfig {
             ));
         }
         self.listeners.check()?;
+        if let Some(cluster) = &self.cluster {
+            if self.standby {
+                return wrong(
+                    "standby cannot be used with [cluster]: each node has its own data directory"
+                        .into(),
+                );
+            }
+            cluster.check(&self.listeners)?;
+        }
         self.limits.check()?;
         if self.compaction.bytes_per_second == 0 {
             return wrong("compaction.bytes_per_second must not be 0".into());

@@ -76,6 +76,26 @@ impl ServerConfig {
 
     /// This configuration with those settings of a new one that can change at run time.
     pub fn with_changeable(&self, new: &ServerConfig) -> ServerConfig {
+        let own = self.with_own_changeable(new);
+        let is_access = |key: &&&str| key.starts_with("access.");
+        let pinned = own.file_keys.iter().filter(|key| !is_access(key));
+        ServerConfig {
+            file_keys: new
+                .file_keys
+                .iter()
+                .filter(is_access)
+                .chain(pinned)
+                .copied()
+                .collect(),
+            access: new.access.clone(),
+            users: new.users.clone(),
+            vhosts: new.vhosts.clone(),
+            ..own
+        }
+    }
+
+    /// Like [`ServerConfig::with_changeable`], without the settings that the members of a cluster share.
+    pub fn with_own_changeable(&self, new: &ServerConfig) -> ServerConfig {
         const CHANGEABLE: [&str; 6] = [
             "log.level",
             "limits.connections",
@@ -84,12 +104,11 @@ impl ServerConfig {
             "limits.memory_percent",
             "limits.disk_free_bytes",
         ];
-        let is_changeable = |key: &str| key.starts_with("access.") || CHANGEABLE.contains(&key);
+        let is_changeable = |key: &str| CHANGEABLE.contains(&key);
         let changed = new.file_keys.iter().filter(|key| is_changeable(key));
         let pinned = self.file_keys.iter().filter(|key| !is_changeable(key));
         ServerConfig {
             file_keys: changed.chain(pinned).copied().collect(),
-            access: new.access.clone(),
             log: LogConfig {
                 level: new.log.level.clone(),
                 ..self.log.clone()
@@ -102,8 +121,6 @@ impl ServerConfig {
                 disk_free_bytes: new.limits.disk_free_bytes,
                 ..self.limits.clone()
             },
-            users: new.users.clone(),
-            vhosts: new.vhosts.clone(),
             ..self.clone()
         }
     }
@@ -118,6 +135,7 @@ impl ServerConfig {
             foreign: _,
             data_dir,
             standby,
+            cluster,
             listeners,
             tls,
             access,
@@ -135,6 +153,7 @@ impl ServerConfig {
         let sections = [
             ("data_dir", *data_dir == other.data_dir),
             ("standby", *standby == other.standby),
+            ("cluster", *cluster == other.cluster),
             ("listeners", *listeners == other.listeners),
             ("tls", *tls == other.tls),
             ("access", *access == other.access),

@@ -73,7 +73,8 @@ fn every_listed_key_is_read() {
         value: Value::String("file.pem".into()),
     });
     let plain = parse("", &[], &files).unwrap();
-    for key in KEYS {
+    // The keys of `[cluster]` need each other: its module has their tests.
+    for key in KEYS.into_iter().filter(|key| !key.starts_with("cluster.")) {
         let value = match key {
             "listeners.bind" | "broker.advertised_host" | "listeners.proxies" => {
                 Value::String("::1".into())

@@ -18,6 +18,8 @@ pub enum ControlError {
     /// The object is protected from deletion.
     Protected(String),
     Invalid(String),
+    /// The server is stopping, or does not lead.
+    Unavailable(String),
 }
 
 impl ControlError {
@@ -31,7 +33,8 @@ impl ControlError {
         | ControlError::Missing(MissingObject { text, .. })
         | ControlError::Exists(text)
         | ControlError::Protected(text)
-        | ControlError::Invalid(text)) = self;
+        | ControlError::Invalid(text)
+        | ControlError::Unavailable(text)) = self;
         text
     }
 }
@@ -39,7 +42,9 @@ impl ControlError {
 impl From<ControlError> for AnswerLine {
     fn from(error: ControlError) -> AnswerLine {
         match error {
-            ControlError::Refused(text) => AnswerLine::Refused(text),
+            ControlError::Refused(text) | ControlError::Unavailable(text) => {
+                AnswerLine::Refused(text)
+            }
             ControlError::Missing(missing) => AnswerLine::NotFound(missing),
             ControlError::Exists(text) => AnswerLine::Exists(text),
             ControlError::Protected(text) => AnswerLine::Protected(text),
@@ -56,8 +61,8 @@ impl From<ControlClientError> for ControlError {
 }
 
 impl From<LoopEnded> for ControlError {
-    fn from(_: LoopEnded) -> ControlError {
-        ControlError::Refused("the server is stopping, or no longer leads".to_owned())
+    fn from(ended: LoopEnded) -> ControlError {
+        ControlError::Unavailable(ended.to_string())
     }
 }
 

@@ -15,6 +15,7 @@ struct TakeSettings;
 
 impl LoopQuery for TakeSettings {
     type Answer = (ServerConfig, AlarmLimits);
+    const NEEDS_LEAD: bool = false;
 
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
         (view.config.clone(), view.monitor.limits())

@@ -79,7 +79,7 @@ pub(super) fn alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
 
 pub(super) fn quorum(_: &ApiRequest) -> ApiResult<HealthCheck> {
     reply(HealthCheck {
-        reason: Some("single node cluster"),
+        reason: Some("single node cluster".into()),
         ..HealthCheck::default()
     })
 }

@@ -1,5 +1,5 @@
 //! Whether the server lives, and whether clients should use it, for whatever starts and restarts it.
-//! Probes need no credentials.
+//! Probes need no credentials. Only the leader of a cluster serves clients, so `ready` and `leader` agree.
 //!
 //! Caveat: while the server reads its log at a start, its ports are closed.
 
@@ -11,8 +11,8 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::Response;
 use axum::routing::get;
-use control::queries::TakeOverview;
-use server::mailbox::LoopEnded;
+use control::queries::{TakeOverview, TakeTime};
+use server::mailbox::InAnyRole;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -23,7 +23,7 @@ use super::reply::ApiReply;
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Returns why it fails.
-type Probe = fn(&ApiNode) -> Result<(), &'static str>;
+type Probe = fn(&ApiNode) -> Result<(), String>;
 
 /// Adds the probes to the routes of a port.
 pub(super) fn add(router: Router, node: &Arc<ApiNode>) -> Router {
@@ -33,21 +33,25 @@ pub(super) fn add(router: Router, node: &Arc<ApiNode>) -> Router {
     };
     router
         .route("/health/live", answer(is_alive))
-        .route("/health/ready", answer(is_ready))
+        .route("/health/ready", answer(is_serving))
+        .route("/health/leader", answer(is_serving))
 }
 
-/// The event loop answers, or begins a new lead.
-fn is_alive(node: &ApiNode) -> Result<(), &'static str> {
-    match node.topology() {
-        Ok(_) | Err(LoopEnded) => Ok(()),
-    }
+/// The event loop answers, whatever the cluster does.
+fn is_alive(node: &ApiNode) -> Result<(), String> {
+    // A server that stops in order has not failed.
+    let _ = node.control.handle.ask(InAnyRole(TakeTime));
+    Ok(())
 }
 
 /// The server leads and its ports are open. An alarm does not count: it blocks publishers only.
-fn is_ready(node: &ApiNode) -> Result<(), &'static str> {
+fn is_serving(node: &ApiNode) -> Result<(), String> {
     match node.control.handle.ask(TakeOverview) {
-        Ok(overview) => overview.ports.reason().map_or(Ok(()), Err),
-        Err(LoopEnded) => Err("the server is stopping, or does not lead"),
+        Ok(overview) => overview
+            .ports
+            .reason()
+            .map_or(Ok(()), |why| Err(why.into())),
+        Err(ended) => Err(ended.to_string()),
     }
 }
 
@@ -55,7 +59,7 @@ async fn respond(node: Arc<ApiNode>, probe: Probe) -> Response<Body> {
     let answer = timeout(ANSWER_TIME_MAX, spawn_blocking(move || probe(&node)));
     let found = match answer.await {
         Ok(Ok(found)) => found,
-        Ok(Err(_)) | Err(_) => Err("the server does not answer"),
+        Ok(Err(_)) | Err(_) => Err("the server does not answer".into()),
     };
     let check = found.map_or_else(HealthCheck::failed, |()| HealthCheck::default());
     ApiReply::health(&check).encoded().into_response()

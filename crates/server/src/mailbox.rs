@@ -3,12 +3,18 @@
 //! A thread that asks waits for its answer. The event loop empties the mailbox once per turn, at
 //! most [`QUERIES_MAX`] queries, and wakes itself if there may be more.
 //!
+//! Most queries need a lead: the state of a node that does not lead has no consumers, and may be stale. They fail
+//! with the name of the leader. A request of several queries uses [`ControlHandle::within_lead`], and fails when that
+//! lead ends.
+//!
 //! Deliveries to a session pause while its thread has too many unread records.
 
+mod cluster;
+mod role;
 pub mod session;
 
 use std::any::Any;
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
@@ -27,6 +33,10 @@ use crate::alarm::ResourceMonitor;
 use crate::audit::AuditLog;
 use crate::local_client::LocalClient;
 use crate::reactor::{PortClosures, ServerEventLoop};
+use role::{LeadClaim, SharedRole};
+
+pub use cluster::{ClusterAnswer, ClusterReply, ClusterRequest};
+pub use role::{LoopEnded, NodeRole};
 
 /// Queries answered in one turn of the event loop.
 const QUERIES_MAX: usize = 4;
@@ -38,6 +48,9 @@ pub(super) const UNREAD_BYTES_MAX: usize = 1 << 20;
 /// A query is plain data. It must look at a limited number of objects.
 pub trait LoopQuery: Send + 'static {
     type Answer: Send + 'static;
+
+    /// `false` if it is about this node alone, so that it runs in every role.
+    const NEEDS_LEAD: bool = true;
 
     /// Runs on the thread of the event loop.
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer;
@@ -56,23 +69,31 @@ pub struct LoopView<'a> {
     pub audit: &'a mut AuditLog,
 }
 
-type MailboxQuery = Box<dyn FnOnce(&mut LoopView<'_>) -> Option<PendingAnswer> + Send>;
+type MailboxQuery = Box<dyn FnOnce(&mut LoopView<'_>) -> Box<dyn Any + Send> + Send>;
+// One type of channel for all answers, because each is 8 KB of code.
+type QueryReply = SyncSender<Result<Box<dyn Any + Send>, LoopEnded>>;
+
+enum MailboxLetter {
+    /// Without a reply if no thread waits.
+    Query(MailboxQuery, Option<QueryReply>),
+    Cluster(ClusterRequest, ClusterReply),
+}
+
+/// With the lead that it needs, if any.
+type ClaimedLetter = (Option<LeadClaim>, MailboxLetter);
 
 /// An answer whose thread still waits.
 struct PendingAnswer {
-    // One type of channel for all answers, because each is 8 KB of code.
-    reply: SyncSender<Box<dyn Any + Send>>,
+    reply: QueryReply,
     answer: Box<dyn Any + Send>,
 }
-
-/// The event loop has ended, or the server has ceased to lead.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LoopEnded;
 
 /// Sends queries to the event loop, from any thread.
 #[derive(Clone)]
 pub struct ControlHandle {
-    queries: Sender<MailboxQuery>,
+    letters: Sender<ClaimedLetter>,
+    role: Arc<SharedRole>,
+    claim: LeadClaim,
     waker: Arc<Waker>,
     node: Arc<NodeIdentity>,
     rewriting: Arc<Mutex<()>>,
@@ -88,7 +109,12 @@ pub struct ControlAuthor {
 
 /// The event loop's end of the mailbox.
 pub struct ControlMailbox {
-    queries: Receiver<MailboxQuery>,
+    letters: Receiver<ClaimedLetter>,
+    role: Arc<SharedRole>,
+    is_paused: bool,
+    /// What needs the lead, and has arrived during a pause.
+    held: VecDeque<ClaimedLetter>,
+    cluster_requests: Vec<(ClusterRequest, ClusterReply)>,
     waker: Arc<Waker>,
     sessions: ControlSessions,
     local_clients: Vec<LocalClient>,
@@ -114,15 +140,22 @@ pub(super) struct ControlSessionEnd {
 
 pub fn mailbox(waker: Arc<Waker>, node: Arc<NodeIdentity>) -> (ControlHandle, ControlMailbox) {
     let (sender, receiver) = mpsc::channel();
+    let role = Arc::new(SharedRole::new());
     let handle = ControlHandle {
-        queries: sender,
+        letters: sender,
+        role: Arc::clone(&role),
+        claim: LeadClaim::default(),
         waker: Arc::clone(&waker),
         node,
         rewriting: Arc::default(),
         author: None,
     };
     let mailbox = ControlMailbox {
-        queries: receiver,
+        letters: receiver,
+        role,
+        is_paused: false,
+        held: VecDeque::new(),
+        cluster_requests: Vec::new(),
         waker,
         sessions: ControlSessions::default(),
         local_clients: Vec::new(),
@@ -140,6 +173,35 @@ impl ControlHandle {
         }
     }
 
+    /// The same handle for the present lead alone: its queries fail once that has ended.
+    pub fn within_lead(&self) -> Result<ControlHandle, LoopEnded> {
+        let lead = Some(self.role.lock().admit(self.claim)?);
+        Ok(ControlHandle {
+            claim: LeadClaim { lead, ..self.claim },
+            ..self.clone()
+        })
+    }
+
+    /// The same handle for the server's own work, which may use a lead that is being set up.
+    pub fn for_server(&self) -> ControlHandle {
+        let is_server = true;
+        ControlHandle {
+            claim: LeadClaim {
+                is_server,
+                ..self.claim
+            },
+            ..self.clone()
+        }
+    }
+
+    pub fn role(&self) -> NodeRole {
+        self.role.lock().role.clone()
+    }
+
+    fn interruption(&self) -> LoopEnded {
+        self.role.lock().interruption()
+    }
+
     pub fn author(&self) -> Option<Arc<ControlAuthor>> {
         self.author.clone()
     }
@@ -152,11 +214,8 @@ impl ControlHandle {
     /// Sends a query and waits for the answer.
     pub fn ask<Q: LoopQuery>(&self, query: Q) -> Result<Q::Answer, LoopEnded> {
         let (reply, answer) = mpsc::sync_channel(1);
-        self.send(Box::new(move |view| {
-            let answer = Box::new(query.answer(view));
-            Some(PendingAnswer { reply, answer })
-        }))?;
-        let answer = answer.recv().map_err(|_| LoopEnded)?;
+        self.send_query(query, Some(reply))?;
+        let answer = answer.recv().map_err(|_| LoopEnded::Stopping)??;
         Ok(*answer.downcast().expect("the answer to this query"))
     }
 
@@ -170,14 +229,25 @@ impl ControlHandle {
 
     /// Sends a query without waiting.
     pub fn tell<Q: LoopQuery<Answer = ()>>(&self, query: Q) -> Result<(), LoopEnded> {
-        self.send(Box::new(move |view| {
-            query.answer(view);
-            None
-        }))
+        self.send_query(query, None)
     }
 
-    fn send(&self, query: MailboxQuery) -> Result<(), LoopEnded> {
-        self.queries.send(query).map_err(|_| LoopEnded)?;
+    fn send_query<Q: LoopQuery>(
+        &self,
+        query: Q,
+        reply: Option<QueryReply>,
+    ) -> Result<(), LoopEnded> {
+        let query: MailboxQuery = Box::new(move |view| Box::new(query.answer(view)));
+        let claim = Q::NEEDS_LEAD.then_some(self.claim);
+        self.send(claim, MailboxLetter::Query(query, reply))
+    }
+
+    fn send(&self, mut claim: Option<LeadClaim>, letter: MailboxLetter) -> Result<(), LoopEnded> {
+        if let Some(claim) = &mut claim {
+            claim.lead = Some(self.role.lock().admit(*claim)?);
+        }
+        let sent = self.letters.send((claim, letter));
+        sent.map_err(|_| LoopEnded::Stopping)?;
         // Fails only if the event loop has ended.
         let _ = self.waker.wake();
         Ok(())
@@ -196,8 +266,19 @@ impl ControlMailbox {
         audit: &mut AuditLog,
     ) {
         for _ in 0..QUERIES_MAX {
-            let Ok(query) = self.queries.try_recv() else {
+            let Some((claim, letter)) = self.next_letter() else {
                 return;
+            };
+            if let Some(Err(error)) = claim.map(|claim| self.role.lock().admit(claim)) {
+                letter.refuse(error);
+                continue;
+            }
+            let (query, reply) = match letter {
+                MailboxLetter::Query(query, reply) => (query, reply),
+                MailboxLetter::Cluster(request, reply) => {
+                    self.cluster_requests.push((request, reply));
+                    continue;
+                }
             };
             // The next turn must not wait: a query may have closed a connection.
             event_loop.must_advance = true;
@@ -210,9 +291,47 @@ impl ControlMailbox {
                 config,
                 audit,
             });
-            self.answers.extend(answer);
+            self.answers
+                .extend(reply.map(|reply| PendingAnswer { reply, answer }));
         }
         let _ = self.waker.wake();
+    }
+
+    fn next_letter(&mut self) -> Option<ClaimedLetter> {
+        if !self.is_paused && !self.held.is_empty() {
+            return self.held.pop_front();
+        }
+        loop {
+            match self.letters.try_recv().ok()? {
+                letter @ (Some(_), _) if self.is_paused => self.held.push_back(letter),
+                letter => return Some(letter),
+            }
+        }
+    }
+
+    /// The requests that [`ControlMailbox::answer`] has found.
+    pub fn take_cluster_requests(&mut self) -> Vec<(ClusterRequest, ClusterReply)> {
+        std::mem::take(&mut self.cluster_requests)
+    }
+
+    /// The role is `Single` at first. One without a lead ends the lead that there was, as
+    /// [`ControlMailbox::end_sessions`] does.
+    pub fn set_role(&mut self, role: NodeRole) {
+        let mut state = self.role.lock();
+        let has_ended = state.role.has_lead() && !role.has_lead();
+        state.role = role;
+        drop(state);
+        if has_ended {
+            self.end_sessions();
+        }
+    }
+
+    /// While a leader has no lease, what needs the lead waits. The end of the lead ends the pause.
+    pub fn set_paused(&mut self, is_paused: bool) {
+        if std::mem::replace(&mut self.is_paused, is_paused) && !is_paused && !self.held.is_empty()
+        {
+            let _ = self.waker.wake();
+        }
     }
 
     /// Sends the answers. Not earlier than the reactor has done what the queries leave to it: a port
@@ -220,7 +339,7 @@ impl ControlMailbox {
     pub fn reply(&mut self) {
         for PendingAnswer { reply, answer } in self.answers.drain(..) {
             // Fails only if the asking thread has ended.
-            let _ = reply.send(answer);
+            let _ = reply.send(Ok(answer));
         }
     }
 
@@ -254,7 +373,27 @@ impl ControlMailbox {
 
     /// The server ceases to lead. No thread waits for an answer of that lead any longer.
     pub fn end_sessions(&mut self) {
+        self.role.lock().lead += 1;
         self.sessions.open.clear();
+        self.local_clients.clear();
+        self.set_paused(false);
+    }
+}
+
+impl Drop for ControlMailbox {
+    fn drop(&mut self) {
+        self.role.lock().is_stopping = true;
+    }
+}
+
+impl MailboxLetter {
+    fn refuse(self, error: LoopEnded) {
+        // Sending fails only if the asking thread has ended.
+        match self {
+            MailboxLetter::Query(_, None) => {}
+            MailboxLetter::Query(_, Some(reply)) => drop(reply.send(Err(error))),
+            MailboxLetter::Cluster(_, reply) => drop(reply.0.send(Err(error))),
+        }
     }
 }
 
@@ -274,6 +413,18 @@ impl ControlSessions {
 
     pub fn close(&mut self, session: SessionId) {
         self.open.remove(&session);
+    }
+}
+
+/// Runs a query in every role. What a node without a lead knows of the broker may be stale.
+pub struct InAnyRole<Q>(pub Q);
+
+impl<Q: LoopQuery> LoopQuery for InAnyRole<Q> {
+    type Answer = Q::Answer;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Q::Answer {
+        self.0.answer(view)
     }
 }
 

@@ -101,6 +101,8 @@ struct CheckedLogin {
 
 impl LoopQuery for CheckedLogin {
     type Answer = ();
+    // The next password is checked only after this answer, also in the next lead.
+    const NEEDS_LEAD: bool = false;
 
     fn answer(self, view: &mut LoopView<'_>) {
         let CheckedLogin { login, is_right } = self;
@@ -108,6 +110,10 @@ impl LoopQuery for CheckedLogin {
         let (topology, now) = (event_loop.engine.topology(), event_loop.now);
         let result = event_loop.access.finish(&login, is_right, topology, now);
         let session = login.session;
+        // The connection may have ended with its lead, and so may its front end.
+        if event_loop.connections.find(session).is_none() {
+            return;
+        }
         event_loop.with_frontend(session, |frontend, cx| {
             frontend.login_finished(session, result, cx);
         });

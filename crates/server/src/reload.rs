@@ -5,7 +5,8 @@
 //! commands as an operator does.
 //!
 //! Caveat: only the settings of [`ServerConfig::with_changeable`] are applied. The log names the
-//! sections with other changes.
+//! sections with other changes. A node of a cluster applies only those that are its own, and tells the cluster what
+//! its file says of the shared ones.
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -19,7 +20,10 @@ use config::ServerConfig;
 use crate::apply_changes::ApplyChanges;
 use crate::error::ServerError;
 use crate::mailbox::session::WORDS;
-use crate::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
+use crate::mailbox::{
+    ClusterAnswer, ClusterRequest, ControlHandle, InAnyRole, LoopEnded, LoopQuery, LoopView,
+    TakeTopology,
+};
 use crate::remote_logins::{RemoteLogins, admit_any};
 use crate::server_log::ServerLog;
 use crate::startup_lock::check_users;
@@ -79,8 +83,12 @@ impl Reloader {
             match request {
                 Ok(Reload) => {
                     self.tls.reload();
-                    if let Err(LoopEnded) = self.reload() {
-                        return;
+                    match self.reload() {
+                        Ok(()) => {}
+                        Err(LoopEnded::Stopping) => return,
+                        Err(error @ (LoopEnded::NotLeading(_) | LoopEnded::LeadEnded { .. })) => {
+                            tracing::error!("the configuration is not loaded completely: {error}");
+                        }
                     }
                 }
                 Err(RecvTimeoutError::Timeout) if has_settled => self.tls.reload(),
@@ -97,7 +105,7 @@ impl Reloader {
 
     fn reload(&mut self) -> Result<(), LoopEnded> {
         let read = self.config.read_again().map_err(|error| error.to_string());
-        let topology = self.handle.ask(TakeTopology)?;
+        let topology = self.handle.ask(InAnyRole(TakeTopology))?;
         let check = |config: &ServerConfig| -> Result<(), ServerError> {
             let created = topology
                 .users()
@@ -120,6 +128,9 @@ impl Reloader {
                 return Ok(());
             }
         };
+        if self.config.cluster.is_some() {
+            return self.reload_in_cluster(new);
+        }
         let pinned = config.differing_sections(&new);
         if !pinned.is_empty() {
             tracing::warn!("changes in {} need a restart", pinned.join(", "));
@@ -130,6 +141,43 @@ impl Reloader {
         self.log.set_level(&config.log.level);
         self.config = config;
         tracing::info!("configuration loaded");
+        Ok(())
+    }
+
+    fn reload_in_cluster(&mut self, new: ServerConfig) -> Result<(), LoopEnded> {
+        let config = self.config.with_changeable(&new);
+        // The cluster decides when shared settings take effect.
+        let mut shared = config.clone();
+        shared.retention = new.retention.clone();
+        shared.broker.name.clone_from(&new.broker.name);
+        shared.broker.cluster.clone_from(&new.broker.cluster);
+        shared
+            .listeners
+            .openwire_vhost
+            .clone_from(&new.listeners.openwire_vhost);
+        shared
+            .listeners
+            .remoting_vhost
+            .clone_from(&new.listeners.remoting_vhost);
+        shared.definitions = new.definitions.clone();
+        let pinned = shared.differing_sections(&new);
+        if !pinned.is_empty() {
+            tracing::warn!("changes in {} need a restart", pinned.join(", "));
+        }
+        self.handle.ask(UseOwnSettings(config.clone()))?;
+        self.log.set_level(&config.log.level);
+        self.config = config;
+        match self
+            .handle
+            .cluster(ClusterRequest::Reloaded(Box::new(shared)))?
+        {
+            ClusterAnswer::Refused(why) => {
+                tracing::error!("the shared settings of the file are not used: {why}")
+            }
+            ClusterAnswer::Done | ClusterAnswer::Status(_) => {
+                tracing::info!("configuration loaded")
+            }
+        }
         Ok(())
     }
 
@@ -169,5 +217,19 @@ impl LoopQuery for UseConfig {
         view.event_loop.access.set_anonymous(anonymous);
         view.monitor.reconfigure(view.config, &self.0);
         *view.config = self.0;
+    }
+}
+
+/// Replaces the limits of connections and alarms, and leaves the settings that a cluster shares.
+struct UseOwnSettings(ServerConfig);
+
+impl LoopQuery for UseOwnSettings {
+    type Answer = ();
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) {
+        let config = view.config.with_own_changeable(&self.0);
+        view.monitor.reconfigure(view.config, &config);
+        *view.config = config;
     }
 }

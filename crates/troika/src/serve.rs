@@ -30,6 +30,18 @@ pub struct ServeOptions {
     /// Wait with closed ports while another server uses the data directory, then take over
     #[arg(long)]
     standby: bool,
+    /// The nodes of the cluster, separated by commas: HOST or HOST:PORT [default port: 25672]
+    #[arg(long, value_name = "NAMES")]
+    cluster_nodes: Option<String>,
+    /// The name under which the other nodes reach this one
+    #[arg(long, value_name = "NAME")]
+    cluster_advertise: Option<String>,
+    /// A file with the same random text on all nodes
+    #[arg(long, value_name = "FILE")]
+    cluster_secret_file: Option<String>,
+    /// Where the other nodes connect [default: all addresses, at the advertised port]
+    #[arg(long, value_name = "ADDRESS")]
+    cluster_listen: Option<String>,
     /// Addresses or host names to listen on, separated by commas [default: localhost, which is
     /// 127.0.0.1 and ::1]
     #[arg(long, value_name = "ADDRESS")]
@@ -96,6 +108,10 @@ impl ServeOptions {
         };
         let texts = [
             ("data_dir", data_dir),
+            ("cluster.nodes", self.cluster_nodes.clone()),
+            ("cluster.advertise", self.cluster_advertise.clone()),
+            ("cluster.secret_file", self.cluster_secret_file.clone()),
+            ("cluster.listen", self.cluster_listen.clone()),
             ("listeners.bind", self.bind.clone()),
             ("log.level", self.log_level.clone()),
         ];

@@ -22,7 +22,7 @@ pub struct RabbitError {
 pub struct HealthCheck {
     pub status: HealthStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<&'static str>,
+    pub reason: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alarms: Option<Vec<RabbitAlarm>>,
     /// The wanted port, which is open.
@@ -46,10 +46,10 @@ pub struct HealthCheck {
 }
 
 impl HealthCheck {
-    pub fn failed(reason: &'static str) -> HealthCheck {
+    pub fn failed(reason: impl Into<String>) -> HealthCheck {
         HealthCheck {
             status: HealthStatus::Failed,
-            reason: Some(reason),
+            reason: Some(reason.into()),
             ..HealthCheck::default()
         }
     }

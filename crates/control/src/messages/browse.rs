@@ -72,18 +72,18 @@ impl BrowsedMessage {
 }
 
 /// Reads the messages that were stored when it was opened, in order.
-pub(super) enum MessageBrowser<'h> {
-    Queue(QueueBrowser<'h>),
-    Partition(PartitionBrowser<'h>),
+pub(super) enum MessageBrowser {
+    Queue(QueueBrowser),
+    Partition(PartitionBrowser),
 }
 
-impl<'h> MessageBrowser<'h> {
+impl MessageBrowser {
     /// Leaves out the messages up to `after`, if that is in this store.
     pub fn open(
-        handle: &'h ControlHandle,
+        handle: &ControlHandle,
         store: MessageStore,
         after: Option<MessagePlace>,
-    ) -> Result<MessageBrowser<'h>, ControlError> {
+    ) -> Result<MessageBrowser, ControlError> {
         let session = open_reader(handle)?;
         let start = store.start_behind(after);
         Ok(match store {
@@ -105,8 +105,8 @@ impl<'h> MessageBrowser<'h> {
     }
 }
 
-pub(super) struct QueueBrowser<'h> {
-    session: ControlSession<'h>,
+pub(super) struct QueueBrowser {
+    session: ControlSession,
     consumer: ConsumerId,
     /// How many messages were asked for last, how many of them have not arrived yet, and the size of
     /// the others.
@@ -116,13 +116,13 @@ pub(super) struct QueueBrowser<'h> {
     is_at_end: bool,
 }
 
-impl<'h> QueueBrowser<'h> {
+impl QueueBrowser {
     fn open(
         handle: &ControlHandle,
-        session: ControlSession<'h>,
+        session: ControlSession,
         queue: QueueId,
         start: Position,
-    ) -> Result<QueueBrowser<'h>, ControlError> {
+    ) -> Result<QueueBrowser, ControlError> {
         let consumers = handle.ask(AttachBrowsers {
             session: session.id(),
             queues: vec![queue],
@@ -177,8 +177,8 @@ impl<'h> QueueBrowser<'h> {
     }
 }
 
-pub(super) struct PartitionBrowser<'h> {
-    session: ControlSession<'h>,
+pub(super) struct PartitionBrowser {
+    session: ControlSession,
     partition: PartitionId,
     /// `None` after the last read.
     next: Option<Position>,
@@ -187,12 +187,8 @@ pub(super) struct PartitionBrowser<'h> {
     found: std::vec::IntoIter<BrowsedMessage>,
 }
 
-impl<'h> PartitionBrowser<'h> {
-    fn new(
-        session: ControlSession<'h>,
-        partition: PartitionId,
-        start: Position,
-    ) -> PartitionBrowser<'h> {
+impl PartitionBrowser {
+    fn new(session: ControlSession, partition: PartitionId, start: Position) -> PartitionBrowser {
         PartitionBrowser {
             session,
             partition,
@@ -289,7 +285,7 @@ pub(super) fn read_first_messages(
 }
 
 /// A session whose events contain the records of their messages.
-pub(super) fn open_reader(handle: &ControlHandle) -> Result<ControlSession<'_>, LoopEnded> {
+pub(super) fn open_reader(handle: &ControlHandle) -> Result<ControlSession, LoopEnded> {
     let session = ControlSession::open(handle)?;
     handle.ask(ReadRecords(session.id()))?;
     Ok(session)

@@ -63,16 +63,16 @@ pub(crate) fn count_for(
     })
 }
 
-pub(super) struct DelayedBrowser<'h> {
-    session: ControlSession<'h>,
+pub(super) struct DelayedBrowser {
+    session: ControlSession,
     /// Where the list continues; `None` at its end.
     next: Option<DelayedPlace>,
     listed: Vec<DelayedMessage>,
     read: IntoIter<(DelayedMessage, Vec<u8>)>,
 }
 
-impl<'h> DelayedBrowser<'h> {
-    pub fn open(handle: &'h ControlHandle) -> Result<DelayedBrowser<'h>, ControlError> {
+impl DelayedBrowser {
+    pub fn open(handle: &ControlHandle) -> Result<DelayedBrowser, ControlError> {
         let mut browser = DelayedBrowser {
             session: open_reader(handle)?,
             next: None,

@@ -75,7 +75,7 @@ impl<'t> GroupDeadLetters<'t> {
 
 struct Resending<'h> {
     handle: &'h ControlHandle,
-    session: ControlSession<'h>,
+    session: ControlSession,
     retries: &'h Arc<Address>,
     batch: Vec<(MessagePlace, ResentMessage)>,
     sent: u64,

@@ -187,7 +187,7 @@ impl QueueTransfer<'_> {
     /// Moves messages, of which the persistent ones are marked. Returns how many were moved.
     fn move_batch(
         &mut self,
-        session: &ControlSession<'_>,
+        session: &ControlSession,
         batch: Vec<(Position, (ForwardOptions, bool))>,
     ) -> Result<u64, ControlError> {
         let queue = self.source;
@@ -323,8 +323,8 @@ fn later_than_all(handle: &ControlHandle) -> Result<Millis, LoopEnded> {
 }
 
 /// Reads the selected messages.
-struct SelectionReader<'h> {
-    browser: MessageBrowser<'h>,
+struct SelectionReader {
+    browser: MessageBrowser,
     store: MessageStore,
     filter: MessageFilter,
     /// How many messages may still be taken.
@@ -334,12 +334,12 @@ struct SelectionReader<'h> {
     last: Option<MessagePlace>,
 }
 
-impl<'h> SelectionReader<'h> {
+impl SelectionReader {
     fn open(
-        handle: &'h ControlHandle,
+        handle: &ControlHandle,
         queue: QueueId,
         messages: &SelectedMessages,
-    ) -> Result<SelectionReader<'h>, ControlError> {
+    ) -> Result<SelectionReader, ControlError> {
         let filter = MessageFilter::new(&messages.selection)?.within(&messages.queue);
         let until_ms = match messages.selection.until_ms {
             Some(until_ms) => until_ms,

@@ -143,8 +143,8 @@ impl ApiError {
 }
 
 impl From<LoopEnded> for ApiError {
-    fn from(_: LoopEnded) -> ApiError {
-        ApiError::unavailable("the server is stopping, or no longer leads")
+    fn from(ended: LoopEnded) -> ApiError {
+        ApiError::unavailable(ended.to_string())
     }
 }
 
@@ -152,6 +152,7 @@ impl From<ControlError> for ApiError {
     fn from(error: ControlError) -> ApiError {
         match error {
             ControlError::Missing(_) => ApiError::no_object(),
+            ControlError::Unavailable(reason) => ApiError::unavailable(reason),
             ControlError::Refused(reason)
             | ControlError::Exists(reason)
             | ControlError::Protected(reason)

@@ -20,9 +20,9 @@ use crate::mailbox::{
     UNREAD_BYTES_MAX,
 };
 
-/// Ends when it is dropped.
-pub struct ControlSession<'h> {
-    handle: &'h ControlHandle,
+/// Ends when it is dropped, or with its lead.
+pub struct ControlSession {
+    handle: ControlHandle,
     session: SessionId,
     events: Receiver<InternalEvent>,
     /// The size of the records in `events`.
@@ -48,8 +48,9 @@ struct ResumeSession(SessionId);
 
 struct EndSession(SessionId);
 
-impl<'h> ControlSession<'h> {
-    pub fn open(handle: &'h ControlHandle) -> Result<ControlSession<'h>, LoopEnded> {
+impl ControlSession {
+    pub fn open(handle: &ControlHandle) -> Result<ControlSession, LoopEnded> {
+        let handle = handle.within_lead()?;
         let (sender, events) = mpsc::channel();
         let unread_bytes = Arc::<AtomicUsize>::default();
         let session = handle.ask(OpenSession(ControlSessionEnd {
@@ -109,7 +110,7 @@ impl<'h> ControlSession<'h> {
     }
 
     pub fn next_event(&self) -> Result<InternalEvent, LoopEnded> {
-        let event = self.events.recv().map_err(|_| LoopEnded)?;
+        let event = self.events.recv().map_err(|_| self.handle.interruption())?;
         let bytes = event.record_bytes();
         let before = self.unread_bytes.fetch_sub(bytes, Ordering::Relaxed);
         if before > UNREAD_BYTES_MAX && before - bytes <= UNREAD_BYTES_MAX {
@@ -144,9 +145,9 @@ impl ApplyChanges for &ControlHandle {
     }
 }
 
-impl Drop for ControlSession<'_> {
+impl Drop for ControlSession {
     fn drop(&mut self) {
-        // Fails only if the event loop has ended.
+        // Fails only if the session has ended with its lead.
         let _ = self.handle.tell(EndSession(self.session));
     }
 }

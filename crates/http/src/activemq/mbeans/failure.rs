@@ -77,8 +77,8 @@ impl JmxFailure {
 }
 
 impl From<LoopEnded> for JmxFailure {
-    fn from(_: LoopEnded) -> JmxFailure {
-        JmxFailure::in_operation("the server is stopping, or no longer leads")
+    fn from(ended: LoopEnded) -> JmxFailure {
+        JmxFailure::in_operation(ended.to_string())
     }
 }
 

@@ -1,0 +1,431 @@
+//! `[cluster]`: the other nodes, and how they reach this one.
+
+use std::fmt;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::list::{one_or_more, texts};
+use super::{ConfigError, ListenHost, ListenersConfig};
+
+/// The port of a name without one.
+pub const CLUSTER_PORT: u16 = 25672;
+const NODES_MAX: usize = 7;
+/// The limit of DNS.
+const HOST_BYTES_MAX: usize = 253;
+const ELECTION_TIMEOUTS_MS: RangeInclusive<u32> = 50..=60_000;
+const VOTER: &str = "voter";
+
+/// The section `[cluster]`. In a configuration that was parsed, `nodes`, `advertise` and `secret_file` are set.
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ClusterConfig {
+    /// The founders, if `advertise` is among them. Otherwise the nodes that this one asks to admit it.
+    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
+    pub nodes: Vec<NodeAddress>,
+    /// This node's name, and how the others reach it.
+    pub advertise: Option<NodeAddress>,
+    /// Has the same content on all nodes.
+    pub secret_file: PathBuf,
+    /// Always `voter`.
+    pub role: String,
+    pub election_timeout_ms: u32,
+    /// Where the others connect, with the port of `advertise` if it has none. Default: all addresses.
+    pub listen: Option<ClusterListenAddress>,
+    /// Limits what this node sends to a new member that copies its files.
+    pub copy_bytes_per_second: u64,
+}
+
+impl Default for ClusterConfig {
+    fn default() -> ClusterConfig {
+        ClusterConfig {
+            nodes: Vec::new(),
+            advertise: None,
+            secret_file: PathBuf::new(),
+            role: VOTER.into(),
+            election_timeout_ms: 1500,
+            listen: None,
+            copy_bytes_per_second: 64 << 20,
+        }
+    }
+}
+
+impl ClusterConfig {
+    /// This node's name: `host:port`.
+    pub fn name(&self) -> String {
+        self.advertise.iter().map(NodeAddress::to_string).collect()
+    }
+
+    /// The names of `nodes`, in their order.
+    pub fn node_names(&self) -> Vec<String> {
+        self.nodes.iter().map(NodeAddress::to_string).collect()
+    }
+
+    /// Whether this node is in `nodes`. If not, it only joins a cluster that exists.
+    pub fn is_founder(&self) -> bool {
+        self.advertise.iter().any(|own| self.nodes.contains(own))
+    }
+
+    pub fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.election_timeout_ms.into())
+    }
+
+    pub fn listen_port(&self) -> u16 {
+        let chosen = self.listen.as_ref().and_then(|listen| listen.port);
+        let advertised = self.advertise.as_ref().map(|own| own.port);
+        chosen.or(advertised).unwrap_or(CLUSTER_PORT)
+    }
+
+    /// Resolves `listen`. Without it they are `0.0.0.0` and `::`, which a machine without IPv6 lacks.
+    pub fn listen_addresses(&self) -> io::Result<Vec<SocketAddr>> {
+        let port = self.listen_port();
+        Ok(match self.listen.as_ref().map(|listen| &listen.host) {
+            None => vec![
+                (Ipv4Addr::UNSPECIFIED, port).into(),
+                (Ipv6Addr::UNSPECIFIED, port).into(),
+            ],
+            Some(ListenHost::Address(ip)) => vec![(*ip, port).into()],
+            Some(ListenHost::Name(name)) => {
+                let mut found: Vec<_> = (name.as_str(), port).to_socket_addrs()?.collect();
+                found.sort();
+                found.dedup();
+                found
+            }
+        })
+    }
+
+    pub(super) fn check(&self, listeners: &ListenersConfig) -> Result<(), ConfigError> {
+        self.check_names().map_err(ConfigError::Value)?;
+        self.check_values(listeners).map_err(ConfigError::Value)
+    }
+
+    fn check_names(&self) -> Result<(), String> {
+        if self.nodes.is_empty() {
+            return Err("a cluster needs cluster.nodes: the names of its nodes, such as [\"a\", \"b\", \"c\"]".into());
+        }
+        if self.advertise.is_none() {
+            return Err("a cluster needs cluster.advertise: the name under which the others reach this node".into());
+        }
+        if self.nodes.len() > NODES_MAX {
+            let count = self.nodes.len();
+            return Err(format!(
+                "cluster.nodes has {count} names; the limit is {NODES_MAX}"
+            ));
+        }
+        let mut numbered = self.nodes.iter().enumerate();
+        if let Some((_, twice)) = numbered.find(|(n, node)| self.nodes[..*n].contains(node)) {
+            return Err(format!("cluster.nodes names \"{twice}\" twice"));
+        }
+        if self.nodes.len() == 2 && self.is_founder() {
+            return Err(
+                "cluster.nodes has two names: such a cluster would stop when either node fails; \
+                 name three"
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+
+    fn check_values(&self, listeners: &ListenersConfig) -> Result<(), String> {
+        if self.secret_file.as_os_str().is_empty() {
+            return Err(
+                "a cluster needs cluster.secret_file: a file with the same random text on all \
+                 nodes; `openssl rand -base64 32` prints one"
+                    .into(),
+            );
+        }
+        if self.role != VOTER {
+            let role = &self.role;
+            return Err(format!(
+                "cluster.role must be \"{VOTER}\", not {role:?}: learners and witnesses are not supported"
+            ));
+        }
+        if !ELECTION_TIMEOUTS_MS.contains(&self.election_timeout_ms) {
+            let (min, max) = ELECTION_TIMEOUTS_MS.into_inner();
+            return Err(format!(
+                "cluster.election_timeout_ms must be from {min} to {max}"
+            ));
+        }
+        if self.copy_bytes_per_second == 0 {
+            return Err("cluster.copy_bytes_per_second must not be 0".into());
+        }
+        let port = self.listen_port();
+        match listeners.open().find(|(_, other)| *other == port) {
+            Some((name, _)) => Err(format!(
+                "listeners.{name} and the links of the cluster have the same port, {port}"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// What is allowed, but most likely a mistake.
+    pub(super) fn warnings(&self, listeners: &ListenersConfig) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let Some(own) = &self.advertise else {
+            return warnings;
+        };
+        if !self.is_founder() {
+            warnings.push(format!(
+                "cluster.advertise, \"{own}\", is not in cluster.nodes: this node can join their \
+                 cluster, but not found it"
+            ));
+        }
+        if !is_loopback(&own.host) && listeners.bind.iter().all(is_loopback) {
+            warnings.push(
+                "clients on other machines cannot reach this node of the cluster: see listeners.bind".into(),
+            );
+        }
+        warnings
+    }
+}
+
+fn is_loopback(host: &ListenHost) -> bool {
+    match host {
+        ListenHost::Address(ip) => ip.to_canonical().is_loopback(),
+        ListenHost::Name(name) => name == ListenHost::LOCALHOST,
+    }
+}
+
+/// The name of a node, which is also its address. It is shown in one form: `host:port` in lower case, with an
+/// IPv6 address in brackets.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NodeAddress {
+    pub host: ListenHost,
+    pub port: u16,
+}
+
+impl FromStr for NodeAddress {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<NodeAddress, String> {
+        let ClusterListenAddress { host, port } = text.parse()?;
+        if matches!(host, ListenHost::Address(ip) if ip.is_unspecified() || ip.is_multicast()) {
+            return Err(format!(
+                "\"{text}\" is no address that another node can connect to"
+            ));
+        }
+        let port = port.unwrap_or(CLUSTER_PORT);
+        Ok(NodeAddress { host, port })
+    }
+}
+
+impl fmt::Display for NodeAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.host {
+            ListenHost::Address(ip) => SocketAddr::new(*ip, self.port).fmt(f),
+            ListenHost::Name(name) => write!(f, "{name}:{}", self.port),
+        }
+    }
+}
+
+/// An address or a host name, with or without a port.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClusterListenAddress {
+    pub host: ListenHost,
+    pub port: Option<u16>,
+}
+
+impl FromStr for ClusterListenAddress {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<ClusterListenAddress, String> {
+        let is_bare = text.parse::<IpAddr>().is_ok() || text.ends_with(']');
+        let (host, port) = match text.rsplit_once(':').filter(|_| !is_bare) {
+            Some((host, port)) => {
+                let port = port.parse().ok().filter(|port| *port != 0);
+                let port =
+                    port.ok_or_else(|| format!("the port of \"{text}\" must be from 1 to 65535"))?;
+                (host, Some(port))
+            }
+            None => (text, None),
+        };
+        if host.len() > HOST_BYTES_MAX {
+            return Err(format!("a host name has at most {HOST_BYTES_MAX} bytes"));
+        }
+        let host = host.to_ascii_lowercase().parse()?;
+        Ok(ClusterListenAddress { host, port })
+    }
+}
+
+impl fmt::Display for ClusterListenAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let host = self.host.clone();
+        match self.port {
+            Some(port) => NodeAddress { host, port }.fmt(f),
+            None => host.fmt(f),
+        }
+    }
+}
+
+macro_rules! written_as_text {
+    ($($address:ty),+) => {$(
+        impl Serialize for $address {
+            fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+                to.collect_str(self)
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $address {
+            fn deserialize<D: Deserializer<'de>>(from: D) -> Result<$address, D::Error> {
+                String::deserialize(from)?.parse().map_err(D::Error::custom)
+            }
+        }
+    )+};
+}
+
+written_as_text!(NodeAddress, ClusterListenAddress);
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::ServerConfig;
+
+    const THREE: &str =
+        "[cluster]\nnodes = [\"a\", \"b\", \"c\"]\nadvertise = \"a\"\nsecret_file = \"s\"\n";
+
+    /// Variables change the keys of [`THREE`].
+    fn parse(changes: &[(&str, &str)]) -> Result<ServerConfig, String> {
+        let variable = |(key, value): &(&str, &str)| {
+            let name = key.replace('.', "__").to_uppercase();
+            (format!("TROIKA__{name}"), (*value).to_owned())
+        };
+        let parsed = ServerConfig::parse(
+            Path::new("troika.toml"),
+            THREE,
+            changes.iter().map(variable),
+            [],
+        );
+        parsed.map_err(|error| error.to_string())
+    }
+
+    fn cluster(changes: &[(&str, &str)]) -> ClusterConfig {
+        parse(changes).unwrap().cluster.unwrap()
+    }
+
+    #[test]
+    fn three_keys_are_enough() {
+        let cluster = cluster(&[]);
+        assert_eq!(cluster.node_names(), ["a:25672", "b:25672", "c:25672"]);
+        assert_eq!(cluster.name(), "a:25672");
+        assert!(cluster.is_founder());
+        assert_eq!(cluster.election_timeout(), Duration::from_millis(1500));
+        let listened = format!("{:?}", cluster.listen_addresses().unwrap());
+        assert_eq!(listened, "[0.0.0.0:25672, [::]:25672]");
+        assert_eq!(ServerConfig::default().cluster, None);
+    }
+
+    #[test]
+    fn the_numbers_are_read() {
+        let cluster = cluster(&[
+            ("cluster.election_timeout_ms", "300"),
+            ("cluster.copy_bytes_per_second", "7"),
+            ("cluster.role", "voter"),
+        ]);
+        assert_eq!(
+            (cluster.election_timeout_ms, cluster.copy_bytes_per_second),
+            (300, 7)
+        );
+    }
+
+    #[test]
+    fn a_name_has_one_form() {
+        for (text, name) in [
+            ("Node-1.example.org", "node-1.example.org:25672"),
+            ("a:7", "a:7"),
+            ("10.0.0.1", "10.0.0.1:25672"),
+            ("fd00:0::1", "[fd00::1]:25672"),
+            ("[fd00::1]", "[fd00::1]:25672"),
+            ("[FD00::1]:7", "[fd00::1]:7"),
+        ] {
+            assert_eq!(text.parse::<NodeAddress>().unwrap().to_string(), name);
+        }
+        for text in [
+            "",
+            "a:",
+            "a:0",
+            "a:65536",
+            "a b",
+            "0.0.0.0",
+            "[::]:7",
+            "10.0.0.256",
+            ":7",
+        ] {
+            assert!(text.parse::<NodeAddress>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn links_listen_at_the_advertised_port_unless_another_is_named() {
+        for (listen, expected) in [("127.0.0.1", "[127.0.0.1:7]"), ("[::1]:8", "[[::1]:8]")] {
+            let cluster = cluster(&[("cluster.advertise", "d:7"), ("cluster.listen", listen)]);
+            assert_eq!(
+                format!("{:?}", cluster.listen_addresses().unwrap()),
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn mistakes_are_explained() {
+        for (key, value, expected) in [
+            ("cluster.nodes", "", "a cluster needs cluster.nodes"),
+            ("cluster.nodes", "a,b", "has two names"),
+            ("cluster.nodes", "a,b,A:25672", "names \"a:25672\" twice"),
+            ("cluster.nodes", "a,b,c,d,e,f,g,h", "the limit is 7"),
+            ("cluster.nodes", "a,b,c:x", "the port of \"c:x\""),
+            (
+                "cluster.advertise",
+                "0.0.0.0",
+                "no address that another node",
+            ),
+            (
+                "cluster.secret_file",
+                "",
+                "a cluster needs cluster.secret_file",
+            ),
+            ("cluster.role", "witness", "witnesses are not supported"),
+            ("cluster.election_timeout_ms", "2", "from 50 to 60000"),
+            ("cluster.election_timeout_ms", "2s", "a whole number"),
+            ("cluster.copy_bytes_per_second", "0", "must not be 0"),
+            (
+                "cluster.listen",
+                "0.0.0.0:5672",
+                "listeners.amqp and the links",
+            ),
+            ("cluster.secret", "x", "unknown key"),
+            ("standby", "true", "standby cannot be used with [cluster]"),
+        ] {
+            let error = parse(&[(key, value)]).unwrap_err();
+            assert!(error.contains(expected), "{key} = {value}: {error}");
+        }
+        let nameless = THREE.replace("advertise = \"a\"", "");
+        let error = ServerConfig::parse(Path::new("troika.toml"), &nameless, [], []).unwrap_err();
+        assert!(error.to_string().contains("needs cluster.advertise"));
+    }
+
+    #[test]
+    fn a_node_outside_the_list_only_joins() {
+        let config = parse(&[("cluster.nodes", "b,c"), ("listeners.bind", "0.0.0.0")]).unwrap();
+        assert!(!config.cluster.unwrap().is_founder());
+        assert_eq!(config.warnings.len(), 1);
+        assert!(config.warnings[0].contains("can join their cluster"));
+    }
+
+    #[test]
+    fn a_node_that_no_client_can_reach_warns() {
+        assert!(parse(&[]).unwrap().warnings[0].contains("listeners.bind"));
+        let local = [
+            ("cluster.nodes", "localhost"),
+            ("cluster.advertise", "localhost"),
+        ];
+        assert_eq!(parse(&local).unwrap().warnings, [""; 0]);
+    }
+}
