@@ -176,7 +176,10 @@ impl Topology {
         if let Some(namespace) = self.namespaces.get_mut(&id) {
             namespace.state = NamespaceState::Closed;
             self.policy_count -= std::mem::take(&mut namespace.names.policies).len();
-            self.namespace_names.remove_mut(&namespace.spec.name);
+            // In a checkpoint, a newer namespace may already have the name.
+            if self.namespace_names.get(&namespace.spec.name) == Some(&id) {
+                self.namespace_names.remove_mut(&namespace.spec.name);
+            }
         }
     }
 

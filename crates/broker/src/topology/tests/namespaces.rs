@@ -173,3 +173,12 @@ fn facts_that_no_node_can_have_written_are_rejected() {
         assert_eq!(topology.apply_read(&fact), Err(Undecodable("namespace")));
     }
 }
+
+#[test]
+fn a_namespace_keeps_its_name_while_an_earlier_one_of_that_name_is_emptied() {
+    let (mut topology, _) = closed();
+    let id = create(&mut topology, "v");
+    for topology in [restored(&topology), topology.durable()] {
+        assert_eq!(topology.namespace("v").map(|found| found.id), Some(id));
+    }
+}
