@@ -84,6 +84,10 @@ pub enum Refusal {
         what: &'static str,
         bytes_max: u64,
     },
+    /// The change could not be read back from the log. `part` names what a replay would refuse.
+    NotStorable {
+        part: &'static str,
+    },
     /// The queue has reached its length limit.
     QueueFull {
         name: Box<str>,
@@ -190,6 +194,7 @@ impl Refusal {
             Refusal::TooLong { what, bytes_max } => {
                 format!("{what} must not be longer than {bytes_max} bytes")
             }
+            Refusal::NotStorable { part } => format!("the change cannot be stored: invalid {part}"),
             Refusal::QueueFull { name } => format!("queue \"{name}\" is full"),
             Refusal::KeepsNothing { name } => {
                 format!("queue \"{name}\" keeps no messages: they expire at once")

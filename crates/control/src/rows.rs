@@ -8,7 +8,7 @@ use api::answer::{
     PartitionRow, QueueRow, TopicRow, UserRow, VhostRow,
 };
 use broker::counters::{AddressCounters, PartitionReport, QueueReport};
-use broker::id::{Durability, PartitionId};
+use broker::id::PartitionId;
 use broker::topology::{
     Address, Binding, BindingTarget, Namespace, Overflow, Queue, Router, Topology, UserOrigin,
     UserSpec,
@@ -30,7 +30,7 @@ pub(super) fn queue(queue: &Queue, report: QueueReport) -> QueueRow {
     QueueRow {
         name: spec.name.to_string(),
         r#type: spec.queue_type.name().to_owned(),
-        durable: spec.durability == Durability::Durable,
+        durable: spec.is_declared_durable(),
         auto_delete: spec.auto_delete,
         exclusive: spec.owner.is_some(),
         policy: policies.and_then(|applied| text(&applied.user)),
@@ -91,7 +91,7 @@ pub(super) fn exchange(
             _ => gateway::amqp::exchange_type(spec),
         }
         .to_owned(),
-        durable: spec.durability == Durability::Durable,
+        durable: spec.is_declared_durable(),
         auto_delete: spec.auto_delete,
         internal: spec.internal,
         policy: policies.and_then(|applied| text(&applied.user)),
@@ -130,7 +130,7 @@ pub(super) fn binding(topology: &Topology, binding: &Binding) -> BindingRow {
         },
         key: binding.spec.key.to_string(),
         filtered: binding.spec.filter.is_some(),
-        durable: binding.durability == Durability::Durable,
+        durable: topology.is_declared_durable(binding),
         reason: None,
     }
 }

@@ -49,3 +49,16 @@ pub fn node_config() -> NodeConfig {
         limits: TopologyLimits::default(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use broker::node::{MACHINE_VERSION, Node};
+
+    /// Members with other predeclared addresses would reach different states.
+    #[test]
+    fn the_predeclared_addresses_are_those_of_the_machine_version() {
+        let digest = Node::new(super::node_config()).digest().to_string();
+        let pinned = "e42ddd7654c85e9ad718ebe90147cbdb914f9ac1ccd02fbb320305f3e6d1b49b";
+        assert_eq!((MACHINE_VERSION, digest.as_str()), (1, pinned));
+    }
+}

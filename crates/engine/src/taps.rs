@@ -32,6 +32,9 @@ pub struct MessageTaps {
     taps: Vec<MessageTap>,
     opened: u64,
     now: Millis,
+    /// Gets a copy of each entry, for the follower of a simulation.
+    #[cfg(test)]
+    pub(crate) entries: Option<std::sync::mpsc::Sender<ShardEntry>>,
 }
 
 /// What happens to a message.
@@ -134,6 +137,10 @@ impl MessageTaps {
 
     /// The messages of a log entry are being stored.
     pub fn stored(&mut self, entry: &ShardEntry) {
+        #[cfg(test)]
+        if let Some(entries) = &self.entries {
+            entries.send(entry.clone()).expect("the follower lives");
+        }
         if self.taps.is_empty() {
             return;
         }

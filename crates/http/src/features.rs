@@ -6,7 +6,6 @@ use std::sync::Arc;
 use api::features::{DEPRECATED_FEATURES, FEATURE_FLAGS, FeatureFlag, TRANSIENT_QUEUES};
 use api::rabbitmq::{RabbitDeprecatedFeature, RabbitFeatureFlag};
 use api::schema::RowList;
-use broker::id::Durability;
 use broker::topology::Queue;
 
 use super::list;
@@ -80,9 +79,8 @@ pub(super) fn deprecated(request: &ApiRequest) -> ApiResult<RowList<RabbitDeprec
 pub(super) fn deprecated_in_use(
     request: &ApiRequest,
 ) -> ApiResult<RowList<RabbitDeprecatedFeature>> {
-    let is_transient = |queue: &Arc<Queue>| {
-        queue.spec.durability == Durability::Volatile && queue.spec.owner.is_none()
-    };
+    let is_transient =
+        |queue: &Arc<Queue>| !queue.spec.is_declared_durable() && queue.spec.owner.is_none();
     let mut queues = request
         .scopes_of(true)
         .into_iter()

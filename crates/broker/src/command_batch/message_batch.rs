@@ -156,7 +156,7 @@ impl Destinations {
     }
 
     /// The same destinations with the keys by which their queues recognise the message.
-    pub(crate) fn with_keys(self, keys: Vec<KeyInQueue>) -> Destinations {
+    pub fn with_keys(self, keys: Vec<KeyInQueue>) -> Destinations {
         match keys.is_empty() {
             true => self,
             false => Destinations::Keyed(Box::new(KeyedDestinations {

@@ -34,6 +34,7 @@ mod dead_letters;
 mod deduplication;
 mod deferred_work;
 mod deleted_targets;
+mod digest;
 mod disk_full;
 mod full_queues;
 mod handle;
@@ -79,6 +80,7 @@ use crate::topology::{
 use created_queues::CreatedQueues;
 use deferred_work::DeferredWork;
 use deleted_targets::DeletedTargets;
+pub use digest::{MACHINE_VERSION, StateDigest};
 use full_queues::RefusedMessages;
 use history::HistoryCopies;
 use page_cache::PageCache;
@@ -247,6 +249,13 @@ impl Node {
     /// The topology that front ends use for routing.
     pub fn topology(&self) -> &Topology {
         &self.visible
+    }
+
+    /// The node is a member of a cluster, where the end of a lead must not lose what applications share.
+    /// From now on only objects with an owner, and non-durable auto-delete ones, are volatile.
+    pub fn set_replicated(&mut self) {
+        self.planned.set_replicated();
+        self.visible.set_replicated();
     }
 
     /// All log entries up to this one are durable.

@@ -98,9 +98,15 @@ impl Node {
                 after: passes.after.take(),
                 cost_max: SLICE_COST_MAX,
             };
-            let applied = self.change(namespace, &change, context);
-            let Ok(TopologyAnswer::PoliciesApplied { cost, until }) = applied else {
-                unreachable!("applying policies is never refused");
+            let (cost, until) = match self.change(namespace, &change, context) {
+                Ok(TopologyAnswer::PoliciesApplied { cost, until }) => (cost, until),
+                Ok(other) => unreachable!("policies were applied, not {other:?}"),
+                Err(refusal) => {
+                    for (session, token, _) in std::mem::take(&mut passes.running).answers {
+                        context.answer_when_applied(session, token, Err(refusal.clone()));
+                    }
+                    (SLICE_COST_MAX, None)
+                }
             };
             spent += cost;
             passes.after = until.and_then(|target| self.planned_name(target));

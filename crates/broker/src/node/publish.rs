@@ -110,6 +110,8 @@ impl Node {
             namespace,
             &TopologyChange::DeclareQueue(QueueSpec {
                 implicit: true,
+                // The message is in the volatile shard, and a cluster logs all other shared queues.
+                auto_delete: shard == ShardId::VOLATILE && self.planned.is_replicated(),
                 options: (self.implicit_options)(name),
                 ..QueueSpec::new(name, shard.durability())
             }),

@@ -36,9 +36,6 @@ impl Node {
         if let TopologyFact::AddressRemoved { id, .. } = fact {
             self.note_orphaned(*id);
         }
-        if fact.durability() == Durability::Durable {
-            debug_assert_eq!(self.planned.would_read(fact), Ok(()), "{fact:?}");
-        }
         self.note_policy(fact);
         self.created_queues.decided(fact, &self.planned);
         self.planned.apply(fact);

@@ -6,7 +6,7 @@ use super::options::EnforcedOptions;
 use super::{Fact, HolderKey, SettleReason, ShardState, TransactionDecision};
 use crate::command_batch::{Destination, MessageHead};
 use crate::counters::StoredCounters;
-use crate::id::{Index, Millis, PartitionId, Position, QueueId, ShardId};
+use crate::id::{Durability, Index, Millis, PartitionId, Position, QueueId, ShardId};
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::topology::TopologyFact;
 
@@ -325,7 +325,15 @@ impl ShardState {
                     }
                 }
             }
-            TopologyFact::AddressRemoved { id, durability: _ } => {
+            // It is not logged, and its address has no partitions.
+            TopologyFact::AddressRemoved {
+                id: _,
+                durability: Durability::Volatile,
+            } => {}
+            TopologyFact::AddressRemoved {
+                id,
+                durability: Durability::Durable,
+            } => {
                 let first = PartitionId {
                     address: *id,
                     number: 0,

@@ -30,14 +30,24 @@ impl ShardState {
             out.put_number(partition.first.0);
             partition.pages.encode(out);
         }
+        self.encode_cursors(out);
+        self.timers.encode(out);
+        self.producers.encode(out);
+        self.encode_transactions(out);
+        self.encode_forwards(out);
+        self.encode_newer_parts(out);
+    }
+
+    pub(super) fn encode_cursors(&self, out: &mut Vec<u8>) {
         out.put_number(self.cursors.len() as u64);
         for ((partition, group), offset) in &self.cursors {
             fact::put_partition(out, *partition);
             out.put_number(group.0);
             out.put_number(offset.0);
         }
-        self.timers.encode(out);
-        self.producers.encode(out);
+    }
+
+    pub(super) fn encode_transactions(&self, out: &mut Vec<u8>) {
         out.put_number(self.prepared.len() as u64);
         for (transaction, held) in &self.prepared {
             out.put_number(*transaction);
@@ -56,13 +66,15 @@ impl ShardState {
             out.put_number(*transaction);
             decision.encode(out);
         }
+    }
+
+    pub(super) fn encode_forwards(&self, out: &mut Vec<u8>) {
         out.put_number(self.forwarded.len() as u64);
         for ((source, target), sequence) in &self.forwarded {
             out.put_u8(source.0);
             out.put_u8(target.0);
             out.put_number(*sequence);
         }
-        self.encode_newer_parts(out);
     }
 
     /// Writes nothing if no queue has priorities, recognises duplicates or counts all releases, and no

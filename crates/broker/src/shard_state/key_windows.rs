@@ -300,6 +300,16 @@ mod tests {
         (0..10).filter(is_known).collect()
     }
 
+    /// A recorded log that reaches them would be too long.
+    #[test]
+    fn the_limits_are_those_of_the_machine_version() {
+        let limits = (KEYS_MAX, DeduplicationSpec::KEYS_MAX);
+        assert_eq!(
+            (crate::node::MACHINE_VERSION, limits),
+            (1, (4 << 20, 1 << 20))
+        );
+    }
+
     #[test]
     fn the_oldest_and_the_expired_keys_leave_first() {
         let mut windows = windows(KeyRetention::Window(KeyWindowSpec {

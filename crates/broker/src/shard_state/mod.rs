@@ -9,6 +9,7 @@
 //! one, and the only participant of a transaction is the shard that decides it.
 
 mod apply;
+mod canonical;
 mod checkpoint;
 mod fact;
 mod held;

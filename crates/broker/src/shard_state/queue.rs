@@ -257,6 +257,21 @@ impl QueueState {
         self.marked.encode(out);
     }
 
+    /// The encoding for digests.
+    pub(super) fn encode_canonical(&self, out: &mut Vec<u8>) {
+        out.put_number(self.pages.iter().count() as u64);
+        for (_, pages) in self.pages.iter() {
+            pages.encode_positions(out);
+        }
+        out.put_number(self.release_counts.len() as u64);
+        for (position, counts) in &self.release_counts {
+            out.put_number(position.0);
+            out.put_number(u64::from(counts.attempts));
+            out.put_number(u64::from(counts.releases));
+        }
+        self.marked.encode(out);
+    }
+
     pub(super) fn decode(reader: &mut ByteReader<'_>) -> Result<QueueState, Undecodable> {
         let pages = PerBand::from(IndexPages::decode(reader)?);
         let mut release_counts = BTreeMap::new();

@@ -1,6 +1,7 @@
 //! Applies topology facts. A fact about a deleted object changes nothing. Facts from the log or a
 //! checkpoint are rejected if no node can have written them.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync;
@@ -12,7 +13,7 @@ use super::policy_index::{Policy, PolicyIndex};
 use super::spec::*;
 use super::{ConsumerGroup, Queue, Topology};
 use crate::bytes::Undecodable;
-use crate::id::{AddressId, ConsumerGroupId, NamespaceId, QueueId, SessionId};
+use crate::id::{AddressId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId};
 
 impl Topology {
     /// Applies a fact from the log or a checkpoint, unless it is invalid.
@@ -23,8 +24,24 @@ impl Topology {
         Ok(())
     }
 
-    /// Whether a start would accept this fact, if it were the next one in the log.
-    pub(crate) fn would_read(&self, fact: &TopologyFact) -> Result<(), Undecodable> {
+    /// Whether a node that replays the log would accept these facts as the next ones. One that it refuses
+    /// would stop every follower, and every later start.
+    pub(super) fn would_read_all(&self, facts: &[TopologyFact]) -> Result<(), Undecodable> {
+        let is_logged = |fact: &TopologyFact| fact.durability() == Durability::Durable;
+        let Some(last) = facts.iter().rposition(is_logged) else {
+            return Ok(());
+        };
+        let mut reached = Cow::Borrowed(self);
+        for fact in &facts[..last] {
+            if is_logged(fact) {
+                reached.would_read(fact)?;
+            }
+            reached.to_mut().apply(fact);
+        }
+        reached.would_read(&facts[last])
+    }
+
+    fn would_read(&self, fact: &TopologyFact) -> Result<(), Undecodable> {
         let mut bytes = Vec::new();
         fact.encode(&mut bytes);
         self.check(&TopologyFact::decode(&bytes)?)

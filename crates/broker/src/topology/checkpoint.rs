@@ -9,7 +9,7 @@ use super::spec::*;
 use super::user::UserSpec;
 use super::{IdCounters, ImplicitBindingRule, Topology, TopologyLimits, TopologyScope};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
-use crate::id::{Durability, NamespaceId};
+use crate::id::{AddressId, Durability, NamespaceId};
 
 const ONE_NAMESPACE: u8 = 1;
 const NAMESPACES: u8 = 2;
@@ -32,15 +32,35 @@ impl Topology {
         ] {
             out.put_number(counter);
         }
-        let mut count = 0u64;
-        self.durable_facts(|_| count += 1);
-        out.put_number(count);
-        let mut bytes = Vec::new();
+        self.encode_facts(out);
+    }
+
+    /// Appends the durable part for a digest: without the counters, but with the predeclared addresses
+    /// and the index of the namespaces' names.
+    pub fn encode_canonical(&self, out: &mut Vec<u8>) {
+        out.put_number(self.predeclared.len() as u64);
+        for (number, spec) in (1..).zip(self.predeclared.iter()) {
+            let id = AddressId::predeclared(NamespaceId::DEFAULT, number);
+            let spec = spec.clone();
+            TopologyFact::AddressSet { id, spec }.encode(out);
+        }
+        out.put_number(self.namespace_names.size() as u64);
+        for id in self.namespace_names.values() {
+            out.put_number(id.0);
+        }
+        self.encode_facts(out);
+    }
+
+    fn encode_facts(&self, out: &mut Vec<u8>) {
+        let (mut count, mut facts, mut bytes) = (0, Vec::new(), Vec::new());
         self.durable_facts(|fact| {
+            count += 1;
             bytes.clear();
             fact.encode(&mut bytes);
-            out.put_bytes(&bytes);
+            facts.put_bytes(&bytes);
         });
+        out.put_number(count);
+        out.extend_from_slice(&facts);
     }
 
     /// Decodes a checkpoint and rejects extra bytes. The caller passes the predeclared addresses, as
@@ -85,6 +105,7 @@ impl Topology {
         let mut durable = Topology::new(&self.predeclared, self.implicit_binding, self.limits);
         self.durable_facts(|fact| durable.apply(fact));
         durable.counters = self.counters;
+        durable.is_replicated = self.is_replicated;
         // Caches that were derived from an earlier version are void.
         durable.version += self.version;
         durable.access_version += self.access_version;
@@ -146,6 +167,7 @@ impl Topology {
             .map(|permission| TopologyFact::PermissionSet(permission.spec.clone()));
         let topic_permissions = scopes()
             .flat_map(TopologyScope::topic_permissions)
+            .filter(|permission| self.outlives_lead(&permission.spec))
             .map(|permission| TopologyFact::TopicPermissionSet(permission.spec.clone()));
         let parameters = self
             .parameters()

@@ -33,7 +33,11 @@ pub(super) fn redeclare_queue(
             name: name(),
         });
     }
-    if known.spec.implicit {
+    // A cluster would lose the messages of a queue that its clients take for a logged one.
+    let loses_messages = scope.topology.is_replicated()
+        && known.id.durability() == Durability::Volatile
+        && requested.durability == Durability::Durable;
+    if known.spec.implicit && !loses_messages {
         scope.topology.check_queue_texts(&requested)?;
         let spec = QueueSpec {
             durability: known.id.durability(),
@@ -52,7 +56,7 @@ pub(super) fn redeclare_queue(
         received: received.to_string().into(),
         current: current.to_string().into(),
     };
-    let durable = |spec: &QueueSpec| spec.durability == Durability::Durable;
+    let durable = QueueSpec::is_declared_durable;
     if durable(&requested) != durable(&known.spec) {
         return Err(differs(
             DeclaredField::Durable,
@@ -111,7 +115,7 @@ pub(super) fn compare_addresses(known: &Address, requested: &AddressSpec) -> Res
         return Err(differs(DeclaredField::Router, name(requested), name(has)));
     }
     let flag = |value: bool| if value { "true" } else { "false" };
-    let durable = |spec: &AddressSpec| spec.durability == Durability::Durable;
+    let durable = AddressSpec::is_declared_durable;
     for (field, received, current) in [
         (DeclaredField::Durable, durable(requested), durable(has)),
         (

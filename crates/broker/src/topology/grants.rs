@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::namespace::Names;
 use super::permission::{Permission, PermissionSpec, TopicPermission, TopicPermissionSpec};
 use super::{Topology, change_inner};
-use crate::id::NamespaceId;
+use crate::id::{Durability, NamespaceId};
 
 impl Names {
     /// The number of the permissions and topic permissions of a user.
@@ -70,8 +70,14 @@ impl Topology {
         });
     }
 
-    /// A topic permission is removed with its address. So it is ignored if that was volatile and a
-    /// restart replays the log.
+    /// Whether a topic permission is part of the durable state. It is as durable as its address.
+    pub(super) fn outlives_lead(&self, spec: &TopicPermissionSpec) -> bool {
+        let address = self.scope(spec.namespace).address(&spec.address);
+        address.is_some_and(|address| address.spec.durability == Durability::Durable)
+    }
+
+    /// A topic permission is removed with its address. So a node that replays the log ignores one for a
+    /// volatile address, and needs no fact when that address is removed.
     pub(super) fn set_topic_permission(&mut self, spec: &TopicPermissionSpec) {
         let namespace = self.namespaces.get(&spec.namespace);
         let Some(namespace) =

@@ -35,6 +35,7 @@ mod cache;
 mod checkpoint;
 mod chooser;
 mod deduplication;
+mod durability;
 mod encode;
 mod equivalence;
 mod exhausted;
@@ -177,6 +178,8 @@ pub struct Topology {
     access_version: u64,
     implicit_binding: ImplicitBindingRule,
     limits: TopologyLimits,
+    /// Decides which new objects are logged. Applying does not depend on it.
+    is_replicated: bool,
     exhaustions: Exhaustions,
     counters: IdCounters,
     /// Every namespace has these.
@@ -235,6 +238,7 @@ impl Topology {
             access_version: 0,
             implicit_binding,
             limits,
+            is_replicated: false,
             counters: IdCounters {
                 namespace: 1,
                 address: AddressId::FIRST_DECLARED.0,
@@ -334,25 +338,6 @@ impl Topology {
 
     pub fn user_count(&self) -> usize {
         self.users.size()
-    }
-
-    /// Durable only if both ends are; volatile if one does not exist.
-    fn edge_durability(&self, source: AddressId, target: BindingTarget) -> Durability {
-        let source = self
-            .address_by_id(source)
-            .map(|address| address.spec.durability);
-        let target = match target {
-            BindingTarget::Queue(id) => Some(id.durability()),
-            BindingTarget::Address(id) => self
-                .address_by_id(id)
-                .map(|address| address.spec.durability),
-        };
-        match (source, target) {
-            (Some(Durability::Durable), Some(Durability::Durable)) => Durability::Durable,
-            (Some(Durability::Volatile) | None, _) | (_, Some(Durability::Volatile) | None) => {
-                Durability::Volatile
-            }
-        }
     }
 }
 

@@ -69,6 +69,7 @@ stored_options! {
         40 => policies,
         60 => deduplication,
         62 => key_queue,
+        73 => granted_durable,
     }
     QueueSpec {
         2 => auto_delete,
@@ -98,6 +99,7 @@ stored_options! {
         64 => options.ack_timeout_ms,
         66 => options.returns.delay.max_ms,
         71 => declared_by,
+        73 => granted_durable,
     }
     PolicySpec {
         2 => targets,

@@ -9,6 +9,7 @@ use super::removal_plan::RemovalPlan;
 use super::spec::*;
 use super::text_limits::{check_arguments, check_group_texts};
 use super::{Topology, TopologyScope};
+use crate::bytes::Undecodable;
 use crate::filter;
 use crate::id::{
     AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId, ShardId,
@@ -94,8 +95,16 @@ impl TopologyPlan {
 
 impl TopologyScope<'_> {
     /// Validates a change of this namespace without applying it. The facts are valid only for this version of the
-    /// topology.
+    /// topology. A replay accepts them.
     pub fn plan(&self, change: &TopologyChange) -> Result<TopologyPlan, Refusal> {
+        let plan = self.plan_facts(change)?;
+        match self.topology.would_read_all(&plan.facts) {
+            Ok(()) => Ok(plan),
+            Err(Undecodable(part)) => Err(Refusal::NotStorable { part }),
+        }
+    }
+
+    fn plan_facts(&self, change: &TopologyChange) -> Result<TopologyPlan, Refusal> {
         match change {
             TopologyChange::DeclareAddress(spec) => self.plan_declare_address(spec),
             TopologyChange::SetPartitions(spec) => self.plan_set_partitions(spec),
@@ -155,10 +164,13 @@ impl TopologyScope<'_> {
     }
 
     fn plan_declare_queue(&self, spec: &QueueSpec) -> Result<TopologyPlan, Refusal> {
-        let durability = granted(spec.durability, spec.owner);
+        let grant = self
+            .topology
+            .grant(spec.durability, spec.owner, spec.auto_delete);
         let spec = QueueSpec {
             namespace: self.namespace(),
-            durability,
+            durability: grant.durability,
+            granted_durable: grant.exceeds_request,
             ..spec.clone()
         };
         match self.queue(&spec.name) {
@@ -407,14 +419,6 @@ impl Topology {
             });
         }
         Ok(())
-    }
-}
-
-/// Objects owned by a session are deleted with it and never logged.
-pub(super) fn granted(requested: Durability, owner: Option<SessionId>) -> Durability {
-    match owner {
-        Some(_) => Durability::Volatile,
-        None => requested,
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::TopologyScope;
 use super::equivalence::compare_addresses;
-use super::plan::{TopologyAnswer, TopologyPlan, check_room, granted, refuse_default};
+use super::plan::{TopologyAnswer, TopologyPlan, check_room, refuse_default};
 use super::queue_options::QueueOptions;
 use super::removal_plan::{RemovalPlan, removal_of};
 use super::spec::*;
@@ -21,9 +21,13 @@ impl TopologyScope<'_> {
         assert_eq!(spec.router == Router::RecentHistory, spec.history.is_some());
         assert!(spec.router != Router::Deduplicating || spec.deduplication.is_some());
         refuse_default(&spec.name)?;
+        let grant = self
+            .topology
+            .grant(spec.durability, spec.owner, spec.auto_delete);
         let spec = AddressSpec {
             namespace: self.namespace(),
-            durability: granted(spec.durability, spec.owner),
+            durability: grant.durability,
+            granted_durable: grant.exceeds_request,
             reserved: false,
             ..spec.clone()
         };

@@ -70,7 +70,10 @@ pub struct AddressSpec {
     pub namespace: NamespaceId,
     pub name: Arc<str>,
     pub router: Router,
+    /// Whether it is logged. Clients and operators see `is_declared_durable`.
     pub durability: Durability,
+    /// Declared as volatile, and logged because the node was replicated. Set when a change is planned.
+    pub granted_durable: bool,
     /// Deleted with its last outgoing binding, but not before it had one.
     pub auto_delete: bool,
     /// Clients cannot publish to it; it receives messages only through bindings.
@@ -115,6 +118,7 @@ impl AddressSpec {
             name: name.into(),
             router,
             durability,
+            granted_durable: false,
             auto_delete: false,
             internal: false,
             reserved: false,
@@ -196,7 +200,10 @@ pub struct QueueSpec {
     pub namespace: NamespaceId,
     pub name: Arc<str>,
     pub queue_type: QueueType,
+    /// Whether it is logged. Clients and operators see `is_declared_durable`.
     pub durability: Durability,
+    /// Declared as volatile, and logged because the node was replicated. Set when a change is planned.
+    pub granted_durable: bool,
     /// Deleted with its last consumer, but not before it had one.
     pub auto_delete: bool,
     /// The session that owns an exclusive queue; the queue is deleted with it.
@@ -227,6 +234,7 @@ impl QueueSpec {
             name: name.into(),
             queue_type: QueueType::default(),
             durability,
+            granted_durable: false,
             auto_delete: false,
             owner: None,
             implicit: false,

@@ -30,15 +30,15 @@ const PAGE: &str = "0200000000000043140000054da70b630200000000100043140000054da7
 /// The number of bytes per line of the file, to keep differences readable.
 const LINE_BYTES: usize = 48;
 
-const JOBS: QueueId = QueueId(14);
-const PLAIN: QueueId = QueueId(16);
+pub const JOBS: QueueId = QueueId(14);
+pub const PLAIN: QueueId = QueueId(16);
 const TOPIC: AddressId = AddressId(2001);
-const PARTITION: PartitionId = PartitionId {
+pub const PARTITION: PartitionId = PartitionId {
     address: TOPIC,
     number: 1,
 };
 
-fn config() -> NodeConfig {
+pub fn config() -> NodeConfig {
     NodeConfig {
         addresses: vec![address("", Router::Direct)],
         implicit_binding: |_| None,
@@ -127,7 +127,7 @@ fn topology() -> Vec<TopologyFact> {
     ]
 }
 
-fn head(destination: Destination) -> MessageHead {
+pub fn head(destination: Destination) -> MessageHead {
     MessageHead {
         size: 100,
         summary: IndexSummary {
@@ -142,7 +142,7 @@ fn head(destination: Destination) -> MessageHead {
 }
 
 /// A log that contains everything that a state can store.
-fn log_entries() -> Vec<(Vec<MessageHead>, Vec<Fact>)> {
+pub fn log_entries() -> Vec<(Vec<MessageHead>, Vec<Fact>)> {
     let due = Destination::Timer(START.plus(3_600_000));
     let mut expiring = head(Destination::Queue(PLAIN));
     expiring.summary.flags = EntryFlags::PERSISTENT.with(EntryFlags::EXPIRES);
@@ -259,13 +259,13 @@ fn replay(node: &mut Node) {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub fn hex(bytes: &[u8]) -> String {
     let line = |line: &[u8]| line.iter().map(|byte| format!("{byte:02x}")).collect();
     let lines: Vec<String> = bytes.chunks(LINE_BYTES).map(line).collect();
     lines.join("\n") + "\n"
 }
 
-fn bytes(hex: &str) -> Vec<u8> {
+pub fn bytes(hex: &str) -> Vec<u8> {
     let digits: Vec<u8> = hex
         .chars()
         .filter_map(|digit| digit.to_digit(16))

@@ -10,6 +10,7 @@ mod golden;
 mod invalid_commands;
 mod large_messages;
 mod lookup;
+mod machine_version;
 mod messages;
 mod model;
 mod operator_jobs;

@@ -570,6 +570,7 @@ impl TestNode {
         self.run();
         self.sync();
         self.run();
+        self.compare_digests();
         let pages = &mut self.pages;
         let live = self
             .node
@@ -594,6 +595,17 @@ impl TestNode {
                 shard_state_of(&live) == shard_state_of(&later),
                 "a replay from a checkpoint differs"
             );
+        }
+    }
+
+    /// Unlike the checkpoints, the digests include the topology.
+    fn compare_digests(&self) {
+        let read = &mut |slot| self.pages.get(&slot).cloned();
+        let live = self.node.digest_with_index(read);
+        assert!(live.is_ok());
+        let checkpoint = self.checkpoint.as_ref().map(|(state, _)| state.as_slice());
+        for state in [None].into_iter().chain(checkpoint.map(Some)) {
+            assert_eq!(self.replayed(state).digest_with_index(read), live);
         }
     }
 

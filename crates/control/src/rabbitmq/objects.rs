@@ -12,7 +12,7 @@ use api::rabbitmq::{
     RabbitVhost, VhostMetadata,
 };
 use broker::counters::{AddressCounters, QueueReport, QueueSizes};
-use broker::id::{Durability, NamespaceId};
+use broker::id::NamespaceId;
 use broker::topology::{
     Address, AppliedPolicies, Binding, BindingTarget, Namespace, NamespaceSpec, PolicyLayer,
     PolicySpec, Queue, QueueSpec, QueueType, Topology,
@@ -49,15 +49,15 @@ pub fn queue(
     let capacity = (!is_stream).then_some(f64::from(u8::from(report.has_waiting_consumer)));
     let members = is_replicated.then(|| vec![node.name.clone()]);
     // In other queues, RabbitMQ writes no message to disk for its sender.
-    let (persistent, persistent_bytes) = match spec.durability {
-        Durability::Durable => (sizes.persistent, sizes.persistent_bytes),
-        Durability::Volatile => (0, 0),
+    let (persistent, persistent_bytes) = match spec.is_declared_durable() {
+        true => (sizes.persistent, sizes.persistent_bytes),
+        false => (0, 0),
     };
     RabbitQueue {
         name: spec.name.to_string(),
         vhost: topology.namespace_name(spec.namespace).to_owned(),
         r#type: spec.queue_type.name().to_owned(),
-        durable: spec.durability == Durability::Durable,
+        durable: spec.is_declared_durable(),
         auto_delete: spec.auto_delete,
         exclusive: spec.owner.is_some(),
         arguments: arguments::to_shown_json(&arguments),
@@ -150,7 +150,7 @@ pub fn exchange(
         name: spec.name.to_string(),
         vhost: topology.namespace_name(spec.namespace).to_owned(),
         r#type: exchange_type(spec).to_owned(),
-        durable: spec.durability == Durability::Durable,
+        durable: spec.is_declared_durable(),
         auto_delete: spec.auto_delete,
         internal: spec.internal,
         arguments: arguments::to_shown_json(&spec.arguments),

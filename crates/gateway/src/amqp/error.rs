@@ -202,6 +202,7 @@ impl From<Refusal> for AmqpError {
             | Refusal::ArgumentsDiffer { .. }
             | Refusal::LimitReached { .. }
             | Refusal::NameMissing
+            | Refusal::NotStorable { .. }
             | Refusal::NameTooLong { .. }
             | Refusal::TooLong { .. }
             | Refusal::QueueFull { .. }

@@ -86,11 +86,7 @@ impl ExchangeDeclaration {
             return Ok(());
         }
         for (field, received, current) in [
-            (
-                "durable",
-                self.durable,
-                spec.durability == Durability::Durable,
-            ),
+            ("durable", self.durable, spec.is_declared_durable()),
             ("auto_delete", self.auto_delete, spec.auto_delete),
             ("internal", self.internal, spec.internal),
         ] {

@@ -24,7 +24,7 @@ use crate::access::{Action, Resource};
 use crate::predeclared::{GENERATED_PREFIX, is_reserved_name};
 
 /// Marks an implicitly created durable queue that was later declared with durable=false. The same
-/// declaration then matches again at every start of the application.
+/// declaration then matches again at every start of the application, and so does a durable one.
 const GRANTED_DURABLE: &str = "x-granted-durable";
 
 /// The fields of a queue.declare.
@@ -340,7 +340,7 @@ impl AmqpConnection {
         let received = declaration.durable && !declaration.exclusive;
         let durable = match current.find(GRANTED_DURABLE) {
             Some(_) => received,
-            None => spec.durability == Durability::Durable,
+            None => spec.is_declared_durable(),
         };
         for (field, received, current) in [
             ("durable", received, durable),

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use amqp::{AmqpValue, Table, TableRef};
-use broker::id::Durability;
 use broker::topology::{
     Address, Binding, BindingTarget, NamespaceSpec, PolicyLayer, PolicySpec, Queue, Topology,
     TopologyFact, UserSpec,
@@ -330,7 +329,7 @@ fn queue_headers(queue: &Queue, topology: &Topology, node: &str) -> Table {
         headers = headers.with("user_who_performed_action", &**user);
     }
     headers
-        .with("durable", spec.durability == Durability::Durable)
+        .with("durable", spec.is_declared_durable())
         .with("auto_delete", spec.auto_delete)
         .with("exclusive", spec.owner.is_some())
         .with("arguments", shown)
@@ -346,7 +345,7 @@ fn exchange_headers(address: &Address, topology: &Topology) -> Table {
         .with("name", &*spec.name)
         .with("vhost", topology.namespace_name(spec.namespace))
         .with("type", exchange_kind::name_of(spec))
-        .with("durable", spec.durability == Durability::Durable)
+        .with("durable", spec.is_declared_durable())
         .with("auto_delete", spec.auto_delete)
         .with("internal", spec.internal)
         .with("arguments", arguments(&spec.arguments))

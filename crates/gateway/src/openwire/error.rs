@@ -113,6 +113,7 @@ impl OpenwireError {
             | (Refusal::Inequivalent { .. }, _)
             | (Refusal::ArgumentsDiffer { .. }, _)
             | (Refusal::NameMissing, _)
+            | (Refusal::NotStorable { .. }, _)
             | (Refusal::TooLong { .. }, _)
             | (Refusal::NameTooLong { .. }, _) => {
                 OpenwireError::new(ExceptionClass::InvalidDestination, text)

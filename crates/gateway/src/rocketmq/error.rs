@@ -113,6 +113,7 @@ impl From<&Refusal> for RocketmqError {
             | Refusal::InUse { .. }
             | Refusal::NotEmpty { .. }
             | Refusal::NameMissing
+            | Refusal::NotStorable { .. }
             | Refusal::NameTooLong { .. }
             | Refusal::TooLong { .. }
             | Refusal::KeepsNothing { .. }

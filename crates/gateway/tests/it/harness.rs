@@ -386,6 +386,11 @@ impl GatewayHarness {
         self.event_loop.engine.node.disk_full(is_full);
     }
 
+    /// Makes the node decide as a member of a cluster.
+    pub fn replicate(&mut self) {
+        self.event_loop.engine.node.set_replicated();
+    }
+
     /// Makes log entries durable one step later.
     pub fn slow_log(&mut self) {
         self.event_loop.engine.log_speed = LogSpeed::Slow;
@@ -466,7 +471,11 @@ impl GatewayHarness {
 impl HarnessEngine {
     /// Replays the log with a new node.
     fn restart(&mut self, now: Millis) {
+        let is_replicated = self.node.topology().is_replicated();
         self.node = Node::new(self.config.clone());
+        if is_replicated {
+            self.node.set_replicated();
+        }
         self.effects = Effects::default();
         self.unsynced = None;
         self.log

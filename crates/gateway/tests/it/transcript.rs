@@ -144,6 +144,7 @@ impl Conversation {
             "trace" => world.trace(words.has("on")),
             "disk-full" => world.disk_full(true),
             "disk-free" => world.disk_full(false),
+            "cluster" => world.replicate(),
             "slow-log" => world.slow_log(),
             "stop-log" => world.stop_log(),
             "continue-log" => world.continue_log(),

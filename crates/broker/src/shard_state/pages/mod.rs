@@ -10,6 +10,7 @@
 
 mod bits;
 mod body_sizes;
+mod canonical;
 mod encode;
 mod live;
 mod locate;

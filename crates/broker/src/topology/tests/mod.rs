@@ -3,6 +3,7 @@
 mod addresses;
 mod bindings;
 mod codec;
+mod durability;
 mod growth;
 mod model;
 mod namespaces;
@@ -131,6 +132,13 @@ fn restored(topology: &Topology) -> Topology {
     topology.encode_checkpoint(&mut bytes);
     let limits = TopologyLimits::default();
     Topology::decode_checkpoint(&bytes, &reserved(), implicit_binding, limits).unwrap()
+}
+
+/// What a digest is made of.
+fn canonical(topology: &Topology) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    topology.encode_canonical(&mut bytes);
+    bytes
 }
 
 fn make(topology: &mut Topology, changes: &[TopologyChange]) {

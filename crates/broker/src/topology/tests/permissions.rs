@@ -149,3 +149,19 @@ fn topic_permissions_know_their_user_and_end_with_their_address() {
             .has_topic_permissions("a.n")
     );
 }
+
+#[test]
+fn a_topic_permission_is_as_volatile_as_its_address() {
+    let mut topology = fresh();
+    make(&mut topology, &[created("ann")]);
+    let before = canonical(&topology);
+    let volatile = AddressSpec::new("x", Router::Pattern, Durability::Volatile);
+    for change in [
+        TopologyChange::DeclareAddress(volatile),
+        topic_permission("ann", "x", ""),
+        delete_address("x"),
+    ] {
+        make(&mut topology, &[change]);
+        assert_eq!(canonical(&topology), before);
+    }
+}

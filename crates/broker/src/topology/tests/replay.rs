@@ -35,6 +35,10 @@ pub(super) fn administration(rng: &mut TopologyRng, topology: &Topology) -> Topo
         (17, _) => TopologyChange::SetPermission(PermissionSpec::new(user)),
         (18, _) => TopologyChange::DeletePermission { user },
         (19, _) => TopologyChange::SetTopicPermission(TopicPermissionSpec::new(user, "topics")),
+        (21, _) => {
+            let address = format!("n{}", rng.below(8));
+            TopologyChange::SetTopicPermission(TopicPermissionSpec::new(user, address))
+        }
         (20, _) => TopologyChange::DeleteTopicPermissions {
             user,
             address: None,
@@ -53,6 +57,9 @@ fn a_replay_and_a_checkpoint_equal_the_live_topology_in_every_namespace() {
     let (mut live, mut replayed) = (fresh(), fresh());
     let (mut predeclared_changed, mut namespaces_removed) = (0, 0);
     for round in 0..20_000 {
+        if round == 15_000 {
+            live.set_replicated();
+        }
         // Requests may still arrive for a namespace that was deleted.
         let namespace = match live.namespace(NAMESPACES[rng.below(3)]) {
             Some(namespace) => namespace.id,
@@ -81,12 +88,30 @@ fn a_replay_and_a_checkpoint_equal_the_live_topology_in_every_namespace() {
         }
         if round % 20 == 0 {
             let expected = durable_specs(&live);
-            assert_eq!(durable_specs(&replayed), expected);
-            assert_eq!(durable_specs(&restored(&live)), expected);
-            assert_eq!(durable_specs(&live.durable()), expected);
+            for other in [&replayed, &restored(&live), &live.durable()] {
+                assert_eq!(durable_specs(other), expected);
+                assert!(canonical(other) == canonical(&live), "round {round}");
+            }
         }
     }
     assert!(predeclared_changed > 20 && namespaces_removed > 20);
+}
+
+#[test]
+fn a_change_that_a_replay_would_refuse_is_not_planned() {
+    let mut topology = fresh();
+    let reserved = TopologyChange::Reserve(vec![address("r", Router::Partitioned)]);
+    assert_eq!(
+        topology.scope(NamespaceId(7)).plan(&reserved),
+        Err(Refusal::NotStorable { part: "namespace" })
+    );
+    // Only the second fact is invalid: the implicit binding.
+    topology.counters.binding = u64::MAX;
+    assert_eq!(
+        refused(&topology, TopologyChange::DeclareQueue(queue("born.q"))),
+        Refusal::NotStorable { part: "id" }
+    );
+    make(&mut topology, &[TopologyChange::DeclareQueue(queue("q"))]);
 }
 
 /// Not compared as checkpoints, which would hide what a checkpoint lacks.

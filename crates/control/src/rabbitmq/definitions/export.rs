@@ -6,7 +6,6 @@ use api::rabbitmq::{
     ExportedBinding, ExportedExchange, ExportedPolicy, ExportedQueue, ExportedVhost,
     RabbitDefinitions, VhostMetadata,
 };
-use broker::id::Durability;
 use broker::topology::{
     Address, Binding, BindingTarget, Namespace, PolicyLayer, Queue, Topology, TopologyScope,
 };
@@ -134,7 +133,7 @@ pub(super) fn queue(queue: &Queue, vhost: Option<&str>) -> ExportedQueue {
         vhost: vhost.map(str::to_owned),
         name: spec.name.to_string(),
         r#type: spec.queue_type.name(),
-        durable: spec.durability == Durability::Durable,
+        durable: spec.is_declared_durable(),
         auto_delete: spec.auto_delete,
         arguments: arguments::to_json(&objects::queue_arguments(spec)),
     }
@@ -152,7 +151,7 @@ pub(super) fn exchange(address: &Address, vhost: Option<&str>) -> ExportedExchan
         vhost: vhost.map(str::to_owned),
         name: spec.name.to_string(),
         r#type: exchange_type(spec).to_owned(),
-        durable: spec.durability == Durability::Durable,
+        durable: spec.is_declared_durable(),
         auto_delete: spec.auto_delete,
         internal: spec.internal,
         arguments: arguments::to_json(&spec.arguments),

@@ -19,6 +19,7 @@
 //! - Only messages that may have been delivered are marked as redelivered.
 //! - Partitions and streams have no gaps, and every consumer of a stream reads all of it.
 //! - Volatile messages do not survive the process.
+//! - A node that replays the log has the same digest after every turn ([`follower`]).
 //!
 //! A seed defines a scenario, which is the same on every machine. A failure prints how to repeat
 //! it: `TROIKA_SIMULATION=17..18 cargo test -p engine simulation`. `cargo xtask test --long` runs
@@ -36,6 +37,7 @@ mod counters;
 mod deliveries;
 pub(crate) mod event_loop;
 mod failure;
+mod follower;
 pub(crate) mod frontends;
 mod judge;
 mod message;

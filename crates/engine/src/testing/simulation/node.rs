@@ -15,6 +15,7 @@ use super::super::{BrokerEngine, lookup};
 use super::access::SimAccess;
 use super::event_loop::{SimEngine, SimEventLoop};
 use super::failure::{SimFailure, SimResult};
+use super::follower::SimFollower;
 use super::frontends::pipes::{SimPipe, SimPipes};
 use crate::volatile::{VolatileLimits, VolatileRecords};
 use crate::{EngineError, EngineSettings};
@@ -61,6 +62,7 @@ pub(crate) struct SimNode {
     /// Number of leads: starts and changes of the lead.
     pub generation: u64,
     event_loop: Option<SimEventLoop>,
+    follower: SimFollower,
     new_frontends: NewFrontends,
     seed: u64,
     disk: SimDisk,
@@ -106,6 +108,7 @@ impl SimNode {
             short_of_memory: false,
             generation: 0,
             event_loop: None,
+            follower: SimFollower::new(),
             new_frontends,
             seed,
             disk: SimDisk::new(),
@@ -187,6 +190,8 @@ impl SimNode {
         let has_input = event_loop.connections.has_input();
         let mut events = std::mem::take(&mut event_loop.internal_events);
         self.events.append(&mut events);
+        let leader = &self.event_loop.as_ref().expect("it lives").engine.node;
+        self.follower.follow(leader);
         Ok(worked? || has_input)
     }
 
@@ -425,6 +430,7 @@ impl SimNode {
             match opened {
                 Ok(mut engine) => {
                     engine.records.volatile = self.volatile_records();
+                    self.follower.attach(&mut engine);
                     let frontends = (self.new_frontends)(engine.identity());
                     let seed = self.seed ^ self.generation << 32;
                     let mut entropy = Rng(!seed);

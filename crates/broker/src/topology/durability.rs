@@ -1,0 +1,96 @@
+//! Which queues, addresses and bindings are logged.
+//!
+//! A single node logs what is declared as durable. In a cluster the end of a lead must not lose what
+//! applications share, so only objects with an owner and non-durable auto-delete ones are volatile. The
+//! others are logged, but shown and compared as declared.
+
+use super::spec::{AddressSpec, BindingTarget, QueueSpec};
+use super::{Binding, Topology};
+use crate::id::{AddressId, Durability, SessionId};
+
+/// The durability that a new queue or address gets.
+pub(super) struct DurabilityGrant {
+    pub durability: Durability,
+    /// It is logged although it was declared as volatile.
+    pub exceeds_request: bool,
+}
+
+impl Topology {
+    /// Plans as a member of a cluster from now on.
+    pub fn set_replicated(&mut self) {
+        self.is_replicated = true;
+    }
+
+    pub fn is_replicated(&self) -> bool {
+        self.is_replicated
+    }
+
+    pub(super) fn grant(
+        &self,
+        requested: Durability,
+        owner: Option<SessionId>,
+        auto_delete: bool,
+    ) -> DurabilityGrant {
+        let (durability, exceeds_request) = match (owner, requested) {
+            // It is deleted with its session.
+            (Some(_), _) => (Durability::Volatile, false),
+            (None, Durability::Volatile) if self.is_replicated && !auto_delete => {
+                (Durability::Durable, true)
+            }
+            (None, requested) => (requested, false),
+        };
+        DurabilityGrant {
+            durability,
+            exceeds_request,
+        }
+    }
+
+    /// Durable only if both ends are; volatile if one does not exist.
+    pub(super) fn edge_durability(&self, source: AddressId, target: BindingTarget) -> Durability {
+        let source = self
+            .address_by_id(source)
+            .map(|address| address.spec.durability);
+        let target = match target {
+            BindingTarget::Queue(id) => Some(id.durability()),
+            BindingTarget::Address(id) => self
+                .address_by_id(id)
+                .map(|address| address.spec.durability),
+        };
+        match (source, target) {
+            (Some(Durability::Durable), Some(Durability::Durable)) => Durability::Durable,
+            (Some(Durability::Volatile) | None, _) | (_, Some(Durability::Volatile) | None) => {
+                Durability::Volatile
+            }
+        }
+    }
+
+    /// Whether both ends of a binding are declared as durable.
+    pub fn is_declared_durable(&self, binding: &Binding) -> bool {
+        let address = |id| {
+            let address = self.address_by_id(id);
+            address.is_some_and(|address| address.spec.is_declared_durable())
+        };
+        let target = match binding.spec.target {
+            BindingTarget::Queue(id) => {
+                let queue = self.queue_by_id(id);
+                queue.is_some_and(|queue| queue.spec.is_declared_durable())
+            }
+            BindingTarget::Address(id) => address(id),
+        };
+        target && address(binding.spec.source)
+    }
+}
+
+impl QueueSpec {
+    /// What clients and operators see, and what a later declaration is compared with.
+    pub fn is_declared_durable(&self) -> bool {
+        self.durability == Durability::Durable && !self.granted_durable
+    }
+}
+
+impl AddressSpec {
+    /// What clients and operators see, and what a later declaration is compared with.
+    pub fn is_declared_durable(&self) -> bool {
+        self.durability == Durability::Durable && !self.granted_durable
+    }
+}

@@ -1,0 +1,373 @@
+//! Pins the rules by which log entries are applied. If a test here fails, members with this build and
+//! with an earlier one would reach different states: keep the old rule for [`MACHINE_VERSION`] 1, and
+//! add a version.
+//!
+//! `tests/golden/machine-1.hex` is a recorded log. `TROIKA_WRITE_FIXTURE=1` records the log of a new
+//! version from [`log_entries`]; it never replaces a file.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use broker::bytes::{ByteReader, ByteWriter};
+use broker::command_batch::{Destination, MessageHead, ProducerSequence};
+use broker::deduplication_key::{DeduplicationKey, KeyInQueue};
+use broker::event::PageSlot;
+use broker::id::{ConsumerGroupId, Durability, Index, Millis, NamespaceId, Position, QueueId};
+use broker::index_entry::{EntryFlags, IndexEntry};
+use broker::node::{MACHINE_VERSION, Node, StateDigest};
+use broker::position_set::PositionSet;
+use broker::properties::Value;
+use broker::shard_state::{Bucket, Fact, ReleaseCounts, SettleReason, TransactionDecision};
+use broker::topology::{
+    DeduplicationSpec, KeyRetention, KeyWindowSpec, NamespaceSpec, PermissionSpec, PolicyLayer,
+    PolicySpec, QueueOptions, QueueSpec, QueueType, TopicPermissionSpec, TopologyFact,
+};
+
+use super::golden::{self, JOBS, PARTITION, PLAIN, config, head};
+use super::test_node::START;
+
+const RECORDED: &str = "07e05450a187e5d8571d0f2a5112c114739560adad402393b48d02630027cc69";
+const WITH_PRODUCERS: &str = "c0a5c736916fb45fef6e5417c2227c7a88b0299959f99aa0e9a70ffcf7adbc95";
+
+const RANKED: QueueId = QueueId(20);
+const LIMITED: QueueId = QueueId(22);
+const STREAM: QueueId = QueueId(24);
+const WINDOW: QueueId = QueueId(26);
+const UNIQUE: QueueId = QueueId(28);
+const DAYS_180_MS: u64 = 180 * 24 * 3600 * 1000;
+
+type EntryParts = (Vec<MessageHead>, Vec<Fact>);
+
+fn time_of(index: u64) -> Millis {
+    START.plus(index - 1)
+}
+
+fn queue(id: QueueId, queue_type: QueueType, options: QueueOptions) -> TopologyFact {
+    let spec = QueueSpec {
+        queue_type,
+        options,
+        granted_durable: id == RANKED,
+        ..QueueSpec::new(format!("q{}", id.0), Durability::Durable)
+    };
+    TopologyFact::QueueSet { id, spec }
+}
+
+fn topology() -> Vec<TopologyFact> {
+    let recognising = |retention| QueueOptions {
+        deduplication: Some(Arc::new(DeduplicationSpec {
+            property: "id".into(),
+            retention,
+        })),
+        ..QueueOptions::default()
+    };
+    let window = KeyRetention::Window(KeyWindowSpec {
+        keys_max: 8,
+        ttl_ms: None,
+        ttl_property: None,
+    });
+    let ranked = QueueOptions {
+        priority_max: Some(5),
+        priority_default: 2,
+        ..QueueOptions::default()
+    };
+    let limited = QueueOptions {
+        body_bytes_max: Some(1000),
+        message_ttl_ms: Some(5),
+        ..QueueOptions::default()
+    };
+    vec![
+        queue(RANKED, QueueType::Classic, ranked),
+        queue(LIMITED, QueueType::Quorum, limited.clone()),
+        queue(STREAM, QueueType::Stream, limited),
+        queue(WINDOW, QueueType::Classic, recognising(window)),
+        queue(
+            UNIQUE,
+            QueueType::Classic,
+            recognising(KeyRetention::WhileQueued),
+        ),
+        TopologyFact::NamespaceSet {
+            id: NamespaceId(1),
+            spec: NamespaceSpec::new("v"),
+        },
+        TopologyFact::PolicySet(PolicySpec::new("p", PolicyLayer::User, "^q")),
+        TopologyFact::PermissionSet(PermissionSpec::new("ann")),
+        TopologyFact::TopicPermissionSet(TopicPermissionSpec::new("ann", "heads")),
+        TopologyFact::ParameterSet {
+            name: "n".into(),
+            value: "1".into(),
+        },
+    ]
+}
+
+fn keyed(queue: QueueId, number: i64, expires: Option<Millis>) -> MessageHead {
+    let key = DeduplicationKey::of(Value::Long(number)).unwrap();
+    let mut head = head(Destination::Queue(queue));
+    head.destinations = head.destinations.with_keys(vec![KeyInQueue {
+        queue,
+        key,
+        expires,
+    }]);
+    head
+}
+
+/// Messages on both sides of each limit, for an entry with this time.
+fn borderline(now: Millis) -> Vec<MessageHead> {
+    let mut heads = Vec::new();
+    let past = [65, 64, 0].map(|ago| Millis(now.0 - ago));
+    let future = [1, DAYS_180_MS, DAYS_180_MS + 1].map(|life| now.plus(life));
+    for expires in past.into_iter().chain(future) {
+        for queue in [PLAIN, LIMITED, STREAM] {
+            let mut head = head(Destination::Queue(queue));
+            head.summary.expires = Some(expires);
+            heads.push(head);
+        }
+    }
+    for (rest, body) in [(4095, (1 << 20) - 1), (4096, 1), (0, 1 << 20)] {
+        let mut head = head(Destination::Queue(PLAIN));
+        (head.size, head.summary.body_size) = (rest + body, body);
+        heads.push(head);
+    }
+    for priority in [None, Some(0), Some(5), Some(9)] {
+        let mut head = head(Destination::Queue(RANKED));
+        head.summary.priority = priority;
+        heads.push(head);
+    }
+    for bits in [0, 12, 18, 24, 30] {
+        let due = [(1 << bits) - 1, 1 << bits].map(|delay| Destination::Timer(now.plus(delay)));
+        heads.extend(due.map(head));
+    }
+    let mut held = head(Destination::Timer(now.plus(9)));
+    held.summary.flags = EntryFlags::HELD;
+    heads.push(held);
+    heads
+}
+
+/// The log of a checkpoint's format, and entries for every rule that it does not use.
+fn log_entries() -> Vec<EntryParts> {
+    let mut log = golden::log_entries();
+    log.push((vec![], topology().into_iter().map(Fact::Topology).collect()));
+    let now = time_of(log.len() as u64 + 1);
+    log.push((borderline(now), vec![]));
+    // Ten keys for a window of eight; six of them expire before the next one arrives.
+    let soon = |number| (number < 8).then(|| now.plus(2));
+    let window = (0..10).map(|number| keyed(WINDOW, number, soon(number)));
+    let unique = (0..3).map(|number| keyed(UNIQUE, number, None));
+    log.push((window.chain(unique).collect(), vec![]));
+    let moved = IndexEntry::new(Index(10), 28, EntryFlags::PERSISTENT, 100, 700);
+    let facts = vec![
+        settled(UNIQUE, 1),
+        Fact::Returned {
+            queue: LIMITED,
+            position: Position(4),
+            counts: ReleaseCounts {
+                attempts: 1,
+                releases: 2,
+            },
+        },
+        Fact::Rescheduled {
+            bucket: Bucket::of(now.plus(1 << 12), now),
+            first: Position(0),
+            entries: [moved].into(),
+        },
+    ];
+    log.push((vec![keyed(WINDOW, 10, None)], facts));
+    log
+}
+
+fn settled(queue: QueueId, position: u64) -> Fact {
+    Fact::Settled {
+        queue,
+        range: Position(position)..Position(position + 1),
+        reason: SettleReason::Accepted,
+    }
+}
+
+/// `count | (size | meta)… | facts`.
+fn encode((heads, facts): &EntryParts) -> Vec<u8> {
+    let (mut out, mut part) = (Vec::new(), Vec::new());
+    out.put_number(heads.len() as u64);
+    for head in heads {
+        head.encode_meta(&mut part);
+        out.put_number(head.size.into());
+        out.put_bytes(&std::mem::take(&mut part));
+    }
+    facts.iter().for_each(|fact| fact.encode(&mut out));
+    out
+}
+
+fn apply(node: &mut Node, index: u64, entry: &[u8]) {
+    let mut reader = ByteReader::new(entry);
+    let count = reader.count().unwrap();
+    let metas = (0..count).map(|_| (reader.u32().unwrap(), reader.bytes().unwrap()));
+    let mut metas = metas.collect::<Vec<_>>().into_iter();
+    node.replay(Index(index), time_of(index), &mut metas, reader.rest())
+        .unwrap();
+}
+
+fn recorded() -> Vec<Vec<u8>> {
+    let name = format!("tests/golden/machine-{MACHINE_VERSION}.hex");
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(name);
+    if std::env::var_os("TROIKA_WRITE_FIXTURE").is_some() && !path.exists() {
+        let mut bytes = Vec::new();
+        log_entries()
+            .iter()
+            .for_each(|entry| bytes.put_bytes(&encode(entry)));
+        std::fs::write(&path, golden::hex(&bytes)).unwrap();
+    }
+    let bytes = golden::bytes(&std::fs::read_to_string(&path).unwrap());
+    let mut reader = ByteReader::new(&bytes);
+    let next = || (!reader.is_empty()).then(|| reader.bytes().unwrap().to_vec());
+    std::iter::from_fn(next).collect()
+}
+
+/// A node with its page file.
+struct ReplayingNode {
+    node: Node,
+    applied: u64,
+    pages: Vec<Vec<u8>>,
+}
+
+impl ReplayingNode {
+    fn after(entries: &[Vec<u8>]) -> ReplayingNode {
+        let mut node = ReplayingNode {
+            node: Node::new(config()),
+            applied: 0,
+            pages: Vec::new(),
+        };
+        entries.iter().for_each(|entry| node.apply(entry));
+        node
+    }
+
+    fn apply(&mut self, entry: &[u8]) {
+        self.applied += 1;
+        apply(&mut self.node, self.applied, entry);
+    }
+
+    fn restart(&mut self) {
+        let checkpoint = self.node.checkpoint(&mut |page| {
+            self.pages.push(page);
+            PageSlot(self.pages.len() as u64 - 1)
+        });
+        self.node = Node::restore(config(), &checkpoint.state).unwrap();
+    }
+
+    fn digests(&self) -> (StateDigest, StateDigest) {
+        let read = &mut |slot: PageSlot| self.pages.get(slot.0 as usize).cloned();
+        (
+            self.node.digest(),
+            self.node.digest_with_index(read).unwrap(),
+        )
+    }
+}
+
+#[test]
+fn the_recorded_log_has_its_digest_from_every_checkpoint() {
+    let log = recorded();
+    let whole = ReplayingNode::after(&log).digests();
+    assert_eq!(whole.1.to_string(), RECORDED);
+    for checkpointed in 0..=log.len() {
+        let mut node = ReplayingNode::after(&log[..checkpointed]);
+        node.restart();
+        log[checkpointed..]
+            .iter()
+            .for_each(|entry| node.apply(entry));
+        assert_eq!(node.digests(), whole, "restored at {checkpointed}");
+    }
+}
+
+#[test]
+fn the_same_producers_are_evicted() {
+    let mut node = ReplayingNode::after(&recorded());
+    for user in ["ann", "bob", "cid"] {
+        let producers = (0..8200).map(|id| Fact::Producer {
+            name: ProducerSequence::name_of(user, &id).into(),
+            sequence: 1,
+        });
+        // `cid` exceeds only the limit for all users.
+        let count = if user == "cid" { 20 } else { usize::MAX };
+        node.apply(&encode(&(vec![], producers.take(count).collect())));
+    }
+    assert_eq!(node.digests().1.to_string(), WITH_PRODUCERS);
+}
+
+#[test]
+fn each_part_of_the_state_changes_the_digest() {
+    let log = recorded();
+    let before = ReplayingNode::after(&log).node.digest();
+    let after = |entry: EntryParts| {
+        let mut node = ReplayingNode::after(&log);
+        node.apply(&encode(&entry));
+        node.node.digest()
+    };
+    assert_eq!(after((vec![], vec![])), before, "an empty entry");
+    for destination in [
+        Destination::Queue(PLAIN),
+        Destination::Partition(PARTITION),
+        Destination::Timer(START.plus(50)),
+    ] {
+        assert_ne!(after((vec![head(destination)], vec![])), before);
+    }
+    let other_key = |number| after((vec![keyed(WINDOW, number, None)], vec![]));
+    assert_ne!(other_key(20), other_key(21));
+    let other_position = |position| after((vec![], vec![settled(JOBS, position)]));
+    assert_ne!(other_position(100), other_position(101));
+    for fact in [
+        Fact::Marked {
+            queue: JOBS,
+            positions: PositionSet::default(),
+        },
+        Fact::Returned {
+            queue: JOBS,
+            position: Position(12),
+            counts: ReleaseCounts {
+                attempts: 3,
+                releases: 1,
+            },
+        },
+        Fact::Cursor {
+            group: ConsumerGroupId(1),
+            partition: PARTITION,
+            offset: Position(3),
+        },
+        Fact::Trimmed {
+            partition: PARTITION,
+            below: Position(2),
+        },
+        Fact::Producer {
+            name: "ID:1:1:1".into(),
+            sequence: 13,
+        },
+        Fact::Decided {
+            transaction: 6,
+            decision: TransactionDecision::Abort,
+        },
+        Fact::Finished { transaction: 5 },
+        Fact::Topology(TopologyFact::UserRemoved { name: "ann".into() }),
+    ] {
+        assert_ne!(after((vec![], vec![fact.clone()])), before, "{fact:?}");
+    }
+}
+
+#[test]
+fn page_boundaries_do_not_change_the_digest() {
+    const QUEUES: u64 = 300;
+    let ids = || (1..=QUEUES).map(|number| QueueId(2 * number));
+    let declared = ids().map(|id| queue(id, QueueType::Classic, QueueOptions::default()));
+    let mut everywhere = head(Destination::Queue(PLAIN));
+    everywhere.destinations = ids().map(Destination::Queue).collect();
+    // So many entries in tails that a checkpoint closes them early.
+    let first = (
+        vec![everywhere.clone(); 450],
+        declared.map(Fact::Topology).collect(),
+    );
+    let second = (
+        vec![everywhere; 70],
+        ids().map(|id| settled(id, 449)).collect(),
+    );
+    let log = [encode(&first), encode(&second)];
+    let mut early = ReplayingNode::after(&log[..1]);
+    early.restart();
+    assert_eq!(early.pages.len() as u64, QUEUES);
+    early.apply(&log[1]);
+    assert_eq!(early.digests(), ReplayingNode::after(&log).digests());
+}
