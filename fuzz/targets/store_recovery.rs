@@ -97,6 +97,8 @@ fn lived() -> &'static SimDisk {
                     shard: SHARD,
                     applied: LogIndex::new(n),
                     low_water: LogIndex::new(n - 6),
+                    term: store.last_term(SHARD),
+                    time: store.last_time(SHARD),
                 };
                 store.checkpoint(
                     b"state".to_vec(),

@@ -49,6 +49,8 @@ impl BrokerEngine {
             shard: SHARD,
             applied,
             low_water,
+            term: store.last_term(SHARD),
+            time: store.last_time(SHARD),
         };
         store.checkpoint(
             state,

@@ -472,6 +472,8 @@ impl Engine for BrokerEngine {
                     tracing::warn!("the disk has room again: persistent messages are accepted");
                     self.node.disk_full(false);
                 }
+                // Only a member of a cluster asks for these.
+                Completion::Entries { .. } | Completion::MemberWritten => {}
                 Completion::Fault(error) => return Err(error.into()),
             }
         }

@@ -84,6 +84,8 @@ fn main() {
                 shard,
                 applied: synced,
                 low_water: synced.next(),
+                term: store.last_term(shard),
+                time: store.last_time(shard),
             };
             store.checkpoint(Vec::new(), &[mark], [], now);
         }

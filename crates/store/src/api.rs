@@ -5,9 +5,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use crate::error::{LoadError, StoreError};
-use crate::ids::{LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId};
+use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId, Term};
 use crate::loaded_record::LoadedRecords;
+use crate::log_entry::LogEntry;
 use crate::log_thread::StoreWaker;
+use crate::member::MemberRecord;
 use crate::replay::LogReplay;
 
 #[derive(Clone)]
@@ -18,6 +20,8 @@ pub struct StoreOptions {
     pub segment_bytes: u64,
     /// Memory budget of the cache of the newest log entries.
     pub tail_bytes_max: usize,
+    /// The same while it has entries that its owner [keeps](crate::Store::keep_cached_from).
+    pub kept_tail_bytes_max: usize,
     /// Memory budget of the cache of records that were read from disk.
     pub read_bytes_max: usize,
     /// A checkpoint is due after this many bytes of log.
@@ -40,6 +44,7 @@ impl StoreOptions {
             new_node_id,
             segment_bytes: 64 << 20,
             tail_bytes_max: 4 << 20,
+            kept_tail_bytes_max: 32 << 20,
             read_bytes_max: 4 << 20,
             checkpoint_bytes: 128 << 20,
             compaction_bytes_per_second: 32 << 20,
@@ -128,6 +133,8 @@ impl std::error::Error for SearchError {}
 /// The state that opening a store recovered.
 pub struct RecoveredStore {
     pub node: NodeId,
+    /// `None`: a single node.
+    pub member: Option<MemberRecord>,
     pub checkpoint: Option<RecoveredCheckpoint>,
     /// Read it to the end before the first append.
     pub replay: LogReplay,
@@ -141,7 +148,17 @@ pub struct RecoveredCheckpoint {
     /// As given to [`Store::checkpoint`](crate::Store::checkpoint).
     pub state: Vec<u8>,
     pub applied: Vec<(LogShard, LogIndex)>,
+    /// The applied entries with their terms and times.
+    pub stamps: Vec<(LogShard, EntryStamp)>,
     pub pages: Vec<PageFileSlot>,
+}
+
+impl RecoveredCheckpoint {
+    /// Of the shard's applied entry.
+    pub fn stamp(&self, shard: LogShard) -> EntryStamp {
+        let found = self.stamps.iter().find(|(of, _)| *of == shard);
+        found.map_or_else(EntryStamp::default, |(_, stamp)| *stamp)
+    }
 }
 
 /// Whether a client waits for the entry.
@@ -170,13 +187,16 @@ pub struct ShardCheckpoint {
     pub applied: LogIndex,
     /// The smallest index whose records are still needed; `applied.next()` if none is.
     pub low_water: LogIndex,
+    /// Of the entry `applied`; later entries may be truncated.
+    pub term: Term,
+    pub time: LogTime,
 }
 
 /// An event that [`Store::poll`](crate::Store::poll) returns.
 #[derive(Debug)]
 pub enum Completion {
-    /// Every entry of the shard up to this one is durable. See also
-    /// [`Store::ready`](crate::Store::ready).
+    /// Every entry of the shard up to this one is durable; it is never a voided one. See also
+    /// [`Store::ready`](crate::Store::ready) and [`Store::synced_write`](crate::Store::synced_write).
     Synced {
         shard: LogShard,
         index: LogIndex,
@@ -186,6 +206,13 @@ pub enum Completion {
         tag: u64,
         records: LoadedRecords,
     },
+    /// Answer to [`Store::read_entries`](crate::Store::read_entries).
+    Entries {
+        tag: u64,
+        entries: Result<Vec<LogEntry>, LoadError>,
+    },
+    /// Answer to [`Store::write_member`](crate::Store::write_member).
+    MemberWritten,
     /// Answer to [`Store::load_page`](crate::Store::load_page).
     PageLoaded {
         tag: u64,

@@ -6,7 +6,8 @@
 //! [`Store::end_backup`], nothing that the checkpoint needs is overwritten or deleted.
 //!
 //! Caveats: a long backup keeps segments that would have been deleted, so it needs disk space. The
-//! key index is left out, since it can be rebuilt.
+//! key index is left out, since it can be rebuilt, and so is the file `member`. The copy of a
+//! member may end with entries that are not committed: open it and [`Store::truncate`] them.
 
 use std::sync::Arc;
 
@@ -110,6 +111,21 @@ impl Store {
         self.pages.hold_for_backup();
         let table = self.table.lock().expect("no holder of the table panics");
         files(&checkpoint, &table)
+    }
+
+    /// Lists the files of the running backup again, with what the log has got since. Files only
+    /// grow, except for the page file, whose pages in the backup stay as they are.
+    ///
+    /// # Panics
+    /// If no backup is running.
+    pub fn backup_files(&self) -> Vec<BackupFile> {
+        let kept = self
+            .kept
+            .lock()
+            .expect("no holder of the checkpoints panics");
+        let checkpoint = kept.backup.as_ref().expect("a backup is running");
+        let table = self.table.lock().expect("no holder of the table panics");
+        files(checkpoint, &table)
     }
 
     /// Lets the next checkpoint delete what only the backup needed.

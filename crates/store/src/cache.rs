@@ -12,14 +12,32 @@ pub(crate) struct TailCache {
     shards: Vec<VecDeque<LogEntry>>,
     bytes: usize,
     bytes_max: usize,
+    /// Per shard, the first entry that is evicted only beyond `kept_bytes_max`.
+    kept: Vec<LogIndex>,
+    kept_bytes_max: usize,
 }
 
 impl TailCache {
-    pub fn new(bytes_max: usize) -> TailCache {
+    pub fn new(bytes_max: usize, kept_bytes_max: usize) -> TailCache {
         TailCache {
             shards: Vec::new(),
             bytes: 0,
             bytes_max,
+            kept: vec![LogIndex::MAX; 128],
+            kept_bytes_max,
+        }
+    }
+
+    pub fn keep_from(&mut self, shard: LogShard, index: LogIndex) {
+        self.kept[shard.number() as usize] = index;
+    }
+
+    /// Evicts the entries of a shard after this one.
+    pub fn truncate(&mut self, shard: LogShard, kept: LogIndex) {
+        if let Some(entries) = self.shards.get_mut(shard.number() as usize) {
+            while let Some(gone) = entries.pop_back_if(|entry| entry.index() > kept) {
+                self.bytes -= gone.memory_bytes();
+            }
         }
     }
 
@@ -47,14 +65,15 @@ impl TailCache {
     pub fn trim(&mut self, durable: &dyn Fn(LogShard) -> LogIndex) {
         while self.bytes > self.bytes_max {
             // Evict from the shard whose first entry is the oldest.
+            let is_evictable = |entry: &LogEntry| {
+                let is_kept = entry.index() >= self.kept[entry.shard().number() as usize];
+                entry.index() <= durable(entry.shard())
+                    && (!is_kept || self.bytes > self.kept_bytes_max)
+            };
             let oldest = self
                 .shards
                 .iter_mut()
-                .filter(|entries| {
-                    entries
-                        .front()
-                        .is_some_and(|entry| entry.index() <= durable(entry.shard()))
-                })
+                .filter(|entries| entries.front().is_some_and(is_evictable))
                 .min_by_key(|entries| entries.front().map(|entry| entry.time()));
             match oldest.and_then(VecDeque::pop_front) {
                 Some(gone) => self.bytes -= gone.memory_bytes(),
@@ -63,8 +82,9 @@ impl TailCache {
         }
     }
 
-    /// Evicts the entries of a shard before this one, which must be durable.
+    /// Evicts the entries of a shard before this one, which must be durable, unless they are kept.
     pub fn evict_before(&mut self, shard: LogShard, kept: LogIndex) {
+        let kept = kept.min(self.kept[shard.number() as usize]);
         if let Some(entries) = self.shards.get_mut(shard.number() as usize) {
             while let Some(gone) = entries.pop_front_if(|entry| entry.index() < kept) {
                 self.bytes -= gone.memory_bytes();
@@ -80,6 +100,12 @@ impl TailCache {
         let entries = self.shards.get(shard.number() as usize)?;
         let first = entries.front()?.index();
         entries.get(index.number().checked_sub(first.number())? as usize)
+    }
+
+    /// Empty unless the entry `from` is cached.
+    pub fn entries_from(&self, shard: LogShard, from: LogIndex) -> impl Iterator<Item = &LogEntry> {
+        let indexes = from.number()..=LogIndex::MAX.number();
+        indexes.map_while(move |index| self.entry(shard, LogIndex::new(index)))
     }
 
     pub fn record(&self, id: RecordId) -> Option<&[u8]> {
@@ -121,6 +147,10 @@ impl ReadCache {
             bytes: 0,
             bytes_max,
         }
+    }
+
+    pub fn clear(&mut self) {
+        *self = ReadCache::new(self.bytes_max);
     }
 
     /// Adds the records of a load, except those that are cached.
@@ -186,7 +216,7 @@ mod tests {
 
     #[test]
     fn the_tail_keeps_to_its_budget_but_not_at_the_cost_of_what_is_not_durable() {
-        let mut tail = TailCache::new(3000);
+        let mut tail = TailCache::new(3000, 0);
         (5..15).for_each(|index| tail.push(entry(index)));
         tail.trim(&|_| LogIndex::new(7));
         let held = |tail: &TailCache| {

@@ -3,7 +3,7 @@
 //! ```text
 //! header, 96 bytes                           body
 //!  0  8  "TroikaCp"                          shards, 33 bytes each:
-//!  8  4  version = 1                           u8 shard, u64 applied index, u64 low water,
+//!  8  4  version = 1, or 2                     u8 shard, u64 applied index, u64 low water,
 //! 12  4  zero                                  u64 term, u64 time
 //! 16 16  node id                             segments:
 //! 32  8  sequence number, as in the name       u32 number, u32 generation,
@@ -20,7 +20,12 @@
 //! ```
 //!
 //! *Low water* is the smallest index whose messages are still needed. Two checkpoints are kept;
-//! files that neither needs are deleted. The older one is used when the newer is damaged.
+//! files that neither needs are deleted. The older one is used when the newer is damaged. Term and
+//! time are those of the applied entry.
+//!
+//! Version 2 has the same layout. A log gets it with its first membership or truncate entry, and
+//! keeps it: its ranges may be shorter than those in the seals, and releases without clusters must
+//! refuse it.
 
 use std::io::IoSlice;
 
@@ -28,11 +33,12 @@ use crate::api::RecoveredCheckpoint;
 use crate::disk::{Disk, read_all};
 use crate::error::{REMEDY_ROOT, StoreError, is_full};
 use crate::format::{NumberReader, VERSION, crc, crc_of, u32_at};
-use crate::ids::{LogIndex, LogShard, LogTime, NodeId, SegmentKey, Term};
+use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, NodeId, SegmentKey, Term};
 use crate::page_file::PageSlotSet;
 use crate::segment::{LogSegment, ShardRange};
 
 const HEADER_BYTES: usize = 96;
+const REPLICATED_VERSION: u32 = 2;
 pub(crate) const PREFIX: &str = "checkpoint-";
 
 /// The position of a shard.
@@ -45,9 +51,22 @@ pub(crate) struct CheckpointShard {
     pub time: LogTime,
 }
 
+impl CheckpointShard {
+    /// Of the applied entry.
+    pub fn stamp(&self) -> EntryStamp {
+        EntryStamp {
+            index: self.applied,
+            term: self.term,
+            time: self.time,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct CheckpointFile {
     pub sequence: u64,
+    /// The log has had a membership or a truncation.
+    pub is_replicated: bool,
     pub replay_from: u64,
     pub synced_to: u64,
     pub shards: Vec<CheckpointShard>,
@@ -66,6 +85,7 @@ impl CheckpointFile {
     pub fn before_all() -> CheckpointFile {
         CheckpointFile {
             sequence: 0,
+            is_replicated: false,
             replay_from: 0,
             synced_to: 0,
             shards: Vec::new(),
@@ -104,6 +124,11 @@ impl CheckpointFile {
         RecoveredCheckpoint {
             state,
             applied: self.applied(),
+            stamps: self
+                .shards
+                .iter()
+                .map(|row| (row.shard, row.stamp()))
+                .collect(),
             pages: self.pages.iter().collect(),
         }
     }
@@ -160,7 +185,11 @@ impl CheckpointFile {
         let length = HEADER_BYTES + body.len() + self.state.len();
         let mut b = Vec::with_capacity(HEADER_BYTES + body.len());
         b.extend_from_slice(b"TroikaCp");
-        b.extend_from_slice(&u32::from(VERSION).to_le_bytes());
+        let version = match self.is_replicated {
+            true => REPLICATED_VERSION,
+            false => u32::from(VERSION),
+        };
+        b.extend_from_slice(&version.to_le_bytes());
         b.extend_from_slice(&[0; 4]);
         b.extend_from_slice(&node.0.to_le_bytes());
         b.extend_from_slice(&self.sequence.to_le_bytes());
@@ -190,7 +219,7 @@ impl CheckpointFile {
         if header[..8] != *b"TroikaCp" || u32_at(header, 92) != crc(&header[..92]) {
             return Err(CheckpointDamage::Bad("the checksum of the header is wrong"));
         }
-        if u32_at(header, 8) != u32::from(VERSION) {
+        if ![u32::from(VERSION), REPLICATED_VERSION].contains(&u32_at(header, 8)) {
             return Err(CheckpointDamage::Version(u32_at(header, 8)));
         }
         if crc(body) != u32_at(header, 76) {
@@ -237,6 +266,7 @@ impl CheckpointFile {
         let state = cut.bytes(usize::try_from(state_bytes).ok()?)?.to_vec();
         (owned && whole && cut.0.is_empty()).then_some(CheckpointFile {
             sequence,
+            is_replicated: u32_at(bytes, 8) == REPLICATED_VERSION,
             replay_from,
             synced_to,
             shards,
@@ -336,6 +366,7 @@ mod tests {
         };
         let checkpoint = CheckpointFile {
             sequence: 7,
+            is_replicated: false,
             replay_from: 1,
             synced_to: 2,
             shards: vec![row],

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::{error, fmt, io};
 
-use crate::ids::RecordId;
+use crate::ids::{LogIndex, LogShard, RecordId, RecordSlot};
 use crate::lock::LockSuperseded;
 
 /// A failure of the disk or of its contents, never caused by a client.
@@ -194,12 +194,19 @@ impl fmt::Display for AppendError {
 
 impl error::Error for AppendError {}
 
-/// Why a record or page could not be read back.
+/// Why a record, entry or page could not be read back.
 #[derive(Debug)]
 pub enum LoadError {
-    /// The log has no such message: it was never written, or lies below every low-water mark.
+    /// The log has no such message: it was never written, was voided, or lies below every
+    /// low-water mark. For an entry, this is the id of its first slot.
     Gone(RecordId),
     Failed(StoreError),
+}
+
+impl LoadError {
+    pub(crate) fn no_entry(shard: LogShard, index: LogIndex) -> LoadError {
+        LoadError::Gone(RecordId::new(shard, index, RecordSlot::new(0)))
+    }
 }
 
 impl fmt::Display for LoadError {

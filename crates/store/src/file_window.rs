@@ -8,8 +8,9 @@ use crate::error::StoreError;
 use crate::format::{
     LOG_ENTRY_HEADER_BYTES, LOG_ENTRY_MAGIC, LogEntryHeader, LogEntryKind, LogHeaderError,
 };
-use crate::ids::{NodeId, SegmentKey};
-use crate::log_entry::{LOG_ENTRY_MESSAGES_MAX, verify};
+use crate::ids::{LogShard, NodeId, SegmentKey};
+use crate::log_entry::{LOG_ENTRY_MESSAGES_MAX, LogEntry, verify};
+use crate::record_reader::{corrupt, refuse};
 
 /// To copy this much twice costs more than a system call.
 const DIRECT_READ_BYTES_MIN: usize = 8 << 10;
@@ -165,26 +166,25 @@ impl SegmentLocation {
                 "the fields of the log entry header contradict each other",
             ));
         }
-        match kind {
-            LogEntryKind::Seal => Ok((header, kind)),
-            LogEntryKind::Compacted if self.key.is_compacted() => Ok((header, kind)),
-            LogEntryKind::Batch | LogEntryKind::Noop | LogEntryKind::MachineVersion
-                if !self.key.is_compacted() =>
-            {
-                Ok((header, kind))
-            }
-            LogEntryKind::Batch
-            | LogEntryKind::Noop
-            | LogEntryKind::MachineVersion
-            | LogEntryKind::Membership
-            | LogEntryKind::Vote
-            | LogEntryKind::Truncate
-            | LogEntryKind::Install
-            | LogEntryKind::Carry
-            | LogEntryKind::Compacted => Err(LogEntryError::Unknown(format!(
+        let is_known = match self.key.is_compacted() {
+            true => kind == LogEntryKind::Compacted,
+            false if kind == LogEntryKind::Truncate => header.shard() == Some(LogShard::LOG),
+            false => kind.is_appendable(),
+        };
+        match is_known || kind == LogEntryKind::Seal {
+            true => Ok((header, kind)),
+            false => Err(LogEntryError::Unknown(format!(
                 "a log entry of kind {kind:?}"
             ))),
         }
+    }
+
+    /// A copy of the entry at `offset`, which is known to have been durable.
+    pub fn log_entry(&self, window: &mut FileWindow, offset: u64) -> Result<LogEntry, StoreError> {
+        let read = self.entry(window, offset);
+        let (header, kind, body) = read.map_err(|broken| refuse(self, offset, broken))?;
+        let what = "the sections of the log entry contradict its header";
+        LogEntry::from_disk(&header, kind, body).ok_or_else(|| corrupt(self, offset, what))
     }
 
     /// The whole entry at `offset`, with all checksums verified: header, kind, sections.

@@ -5,6 +5,7 @@
 //!                      zero u32, CRC of the first 36 u32
 //! lock                 locked while a process works here, see `lock`
 //! upgrade.tmp/, node.upgrading   an unfinished rewrite, see `rewrite`
+//! member               only in a cluster, see `member`
 //! pages                see `page_file`
 //! checkpoint-<seq>     see `checkpoint`; seq in 16 hexadecimal digits
 //! log/<segment>.log    a segment; its number in 10 decimal digits, from 1 without gaps
@@ -50,9 +51,10 @@
 //! ```
 //!
 //! Kinds: 1 batch, 2 no-op, 3 membership, 4 vote, 5 truncate, 6 install, 7 carry, 8 compacted,
-//! 9 seal, 10 machine-version. This version writes 1, 2, 9 and 10, and 8 and 9 in compacted
-//! segments; it refuses a log with other kinds. A no-op of shard 127 is a *mark*: it only records
-//! how far the log was synced. The facts of a seal are the segment's index, see `segment`.
+//! 9 seal, 10 machine-version. This version writes 1, 2, 9 and 10, in a cluster also 3 and 5, and
+//! 8 and 9 in compacted segments; it refuses a log with other kinds. A no-op of shard 127 is a
+//! *mark*: it only records how far the log was synced. The facts of a seal are the segment's index,
+//! see `segment`; for those of a truncate entry, see `truncation`.
 //!
 //! ```text
 //! header of a compacted segment, 4096 bytes
@@ -63,6 +65,7 @@
 //! ```
 
 use crate::ids::{LogIndex, LogShard, NodeId, SegmentKey};
+use crate::wire::WIRE_HEADER_BYTES;
 
 pub(crate) const VERSION: u8 = 1;
 pub(crate) const LOG_ENTRY_MAGIC: [u8; 4] = *b"TrFm";
@@ -93,8 +96,10 @@ pub enum LogEntryKind {
     Batch = 1,
     /// Uses an index, without content.
     Noop = 2,
+    /// The members of the cluster, which are in the facts.
     Membership = 3,
     Vote = 4,
+    /// Voids entries; only the store writes it.
     Truncate = 5,
     Install = 6,
     Carry = 7,
@@ -106,6 +111,18 @@ pub enum LogEntryKind {
 }
 
 impl LogEntryKind {
+    /// Whether the owner of the store may append entries of this kind. They use an index, and are
+    /// replayed and replicated.
+    pub fn is_appendable(self) -> bool {
+        matches!(
+            self,
+            LogEntryKind::Batch
+                | LogEntryKind::Noop
+                | LogEntryKind::Membership
+                | LogEntryKind::MachineVersion
+        )
+    }
+
     pub(crate) fn from_disk(number: u8) -> Option<LogEntryKind> {
         Some(match number {
             1 => LogEntryKind::Batch,
@@ -123,7 +140,7 @@ impl LogEntryKind {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogEntryHeader {
     pub kind: u8,
     pub shard: u8,
@@ -239,6 +256,12 @@ impl LogEntryHeader {
             u64::from(self.facts_bytes),
             u64::from(self.records_bytes),
         )
+    }
+
+    /// The length of the entry on the wire.
+    pub fn wire_bytes(&self) -> usize {
+        let sections = [self.heads_bytes, self.facts_bytes, self.records_bytes];
+        WIRE_HEADER_BYTES + sections.iter().map(|bytes| *bytes as usize).sum::<usize>()
     }
 
     pub fn shard(&self) -> Option<LogShard> {

@@ -84,13 +84,26 @@ impl RecordSlot {
     }
 }
 
-/// The election that an entry belongs to; constant as long as there is no cluster.
+/// The election that an entry belongs to; constant on a single node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Term(pub u64);
 
 /// Milliseconds since the Unix epoch, from the caller's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogTime(pub u64);
+
+/// Index, term and time of an entry; all zero before the first one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct EntryStamp {
+    pub index: LogIndex,
+    pub term: Term,
+    pub time: LogTime,
+}
+
+/// Counts the appends and truncations of all shards since the store was opened, from 1. Unlike an
+/// index, it is never used again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct WriteNumber(pub u64);
 
 /// The permanent id of a message: `shard 7 | index 44 | slot 12` in 63 bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -14,6 +14,7 @@ use crate::error::{LoadError, StoreError};
 use crate::ids::{LogIndex, LogShard, NodeId, PageFileSlot, RecordId, SegmentKey};
 use crate::loaded_record::LoadedRecord;
 use crate::lock::DataDirLock;
+use crate::member::{self, MemberRecord};
 use crate::page_file::{PageFile, PageSlotSet};
 use crate::record_reader::RecordReader;
 use crate::recovery::{LogScan, check_directory};
@@ -78,6 +79,8 @@ pub struct Inspection {
     disk: Arc<dyn Disk>,
     /// `None`: not a data directory, or the node id cannot be read; see `refusal`.
     pub node: Option<NodeId>,
+    /// `None`: a single node, or the file cannot be read; see `refusal`.
+    pub member: Option<MemberRecord>,
     /// The process that uses the directory, by the name in its lock.
     pub in_use: Option<String>,
     /// Newest first.
@@ -118,6 +121,7 @@ pub fn inspect(disk: Arc<dyn Disk>) -> Result<Inspection, StoreError> {
     let mut survey = Inspection {
         disk,
         node: None,
+        member: None,
         in_use,
         checkpoints: Vec::new(),
         segments: Vec::new(),
@@ -162,6 +166,7 @@ impl Inspection {
         for key in &files {
             self.segments.push(self.file_row(*key)?);
         }
+        self.member = member::read(&*disk)?;
         self.node = node_id(&*disk, names, &files)?;
         let Some(node) = self.node else {
             return Ok(());
@@ -307,9 +312,12 @@ impl Inspection {
         reader.load(ids, deliver);
     }
 
-    /// Every valid entry in any segment, even if a start is refused.
+    /// Every valid entry in any segment, even if a start is refused. Voided entries are left out,
+    /// unless damage to the log hides which ones they are.
     pub fn log_entries(&self) -> LogEntries {
-        LogEntries::new(self.walk_plan())
+        let table = self.scan.as_ref().map(|scan| &scan.table);
+        let replicated = table.filter(|table| table.is_replicated);
+        LogEntries::new(self.walk_plan(), replicated.cloned())
     }
 
     /// Verifies every checksum of checkpoints, their pages and segments, and reports progress.

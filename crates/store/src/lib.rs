@@ -39,6 +39,19 @@
 //! - After a failed write or sync the store stops for good ([`Completion::Fault`]): a retry cannot
 //!   know which pages the kernel has dropped.
 //!
+//! # Replication
+//!
+//! A member of a cluster has the file [`member`], and sends entries in their wire form
+//! ([`LogEntry::from_wire`]).
+//!
+//! - [`Store::truncate`] voids the last entries of a shard, and their indexes are used again. No
+//!   read, search, replay or sync reports a voided entry, even if it began earlier. Until the
+//!   truncation is durable, a crash may bring them back, but never together with a later entry.
+//! - So durability is reported by position: [`Store::last_write`] and [`Store::synced_write`].
+//! - [`Store::read_entries`] reads from the [floor](Store::floor) on. [`Store::keep_whole`] holds the
+//!   floor down, also across a restart, but not on a full disk.
+//! - Releases without clusters refuse a log that has had a membership or a truncation.
+//!
 //! # Full disk
 //!
 //! Three segments are preallocated. When a new one cannot be, the store reports
@@ -55,7 +68,7 @@
 //!   came within 10 ms of its sync: nothing later was written.
 //! - An entry larger than a segment, accepted while the disk is full, uses the space of the spares;
 //!   if that is too small, the store fails.
-//! - Entry kinds for a cluster have numbers already; this version refuses a log that has them.
+//! - Voided entries keep their disk space until their segment is deleted or compacted.
 //! - A start reads only the index in the seal of a compacted segment, as of any segment that is not
 //!   replayed. Other damage is found when a record is read or compacted, or by [`inspect`].
 //! - Loading an entry walks over the entries of other shards. With many shards, the seek point (one
@@ -63,8 +76,8 @@
 //! - A checkpoint clones the segment table while the log thread waits: 2.6 MB per 10 GB of log.
 //! - Unix only, for positioned reads and writes.
 //!
-//! The byte formats are in [`format`](mod@format), `segment`, `compaction`, `page_file` and
-//! `checkpoint`.
+//! The byte formats are in [`format`](mod@format), `segment`, `compaction`, `page_file`,
+//! `checkpoint`, `truncation`, [`member`] and `wire`.
 
 mod error;
 mod ids;
@@ -74,6 +87,7 @@ mod sim_disk;
 
 pub mod format;
 mod log_entry;
+mod wire;
 
 mod api;
 mod backup;
@@ -83,6 +97,7 @@ mod checkpoint_files;
 mod compaction;
 mod compaction_choice;
 mod file_window;
+mod floor;
 mod inspection;
 mod key_index;
 mod loaded_record;
@@ -91,6 +106,7 @@ mod locked_disk;
 mod log_queue;
 mod log_thread;
 mod log_writer;
+pub mod member;
 mod page_file;
 mod page_file_repair;
 mod pool;
@@ -104,6 +120,7 @@ mod spill;
 mod store;
 mod takeover;
 mod tasks;
+mod truncation;
 mod walk;
 mod zeros_ahead;
 
@@ -116,9 +133,11 @@ pub use backup::{BackupFile, copy_backup_file, seal_backup, unused_files};
 pub use compaction_choice::{COMPACTION_SEGMENTS_MAX, CompactionCandidate, choose_compaction};
 pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadOnlyDisk};
 pub use error::{AppendError, LoadError, StoreError};
+pub use floor::WHOLE_BYTES_DEFAULT;
 pub use format::LogEntryKind;
 pub use ids::{
-    LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId, RecordSlot, SegmentKey, Term,
+    EntryStamp, LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId, RecordSlot,
+    SegmentKey, Term, WriteNumber,
 };
 pub use inspection::{
     CheckpointRow, CheckpointSummary, Inspection, PagesRow, SegmentRow, SegmentState, inspect,
@@ -131,6 +150,7 @@ pub use log_entry::{
     LogEntryFull, RECORD_BYTES_MAX, RecordHead, RecordHeads,
 };
 pub use log_thread::StoreWaker;
+pub use member::MemberRecord;
 pub use page_file::PAGE_BYTES;
 pub use page_file_repair::{back_up_page_file, replace_page_file};
 pub use replay::LogReplay;
@@ -141,3 +161,4 @@ pub use sim_disk::{CrashLoss, Rng, SimDisk};
 pub use spill::{ReadBackOutcome, Spill, SpillBlock, SpillOptions};
 pub use store::{CheckedStore, Store};
 pub use walk::{LogEntries, LogVerifier, VerifyProgress};
+pub use wire::{BadWireEntry, WIRE_ENTRY_BYTES_MAX, WIRE_HEADER_BYTES};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::format::{
     HEAD_BYTES, LOG_ENTRY_HEADER_BYTES, LogEntryHeader, LogEntryKind, crc, log_entry_bytes, u32_at,
 };
-use crate::ids::{LogIndex, LogShard, LogTime, NodeId, RecordSlot, SegmentKey, Term};
+use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, NodeId, RecordSlot, SegmentKey, Term};
 
 /// A slot has 12 bits.
 pub const LOG_ENTRY_MESSAGES_MAX: usize = 4096;
@@ -326,6 +326,13 @@ impl LogEntry {
         self.0.time
     }
 
+    pub fn stamp(&self) -> EntryStamp {
+        let LogEntryInner {
+            index, term, time, ..
+        } = *self.0;
+        EntryStamp { index, term, time }
+    }
+
     pub fn messages(&self) -> usize {
         self.0.messages as usize
     }
@@ -379,24 +386,35 @@ impl LogEntry {
         )
     }
 
-    pub(crate) fn sections(&self) -> [&[u8]; 3] {
+    /// Heads, facts and records, as in the log and on the wire.
+    pub fn sections(&self) -> [&[u8]; 3] {
         [&self.0.heads, &self.0.facts, &self.0.records]
     }
 
     /// The header for the location that the entry is about to be written to.
     pub(crate) fn header(&self, place: LogEntryLocation) -> [u8; LOG_ENTRY_HEADER_BYTES] {
+        LogEntryHeader {
+            segment: place.segment.number,
+            generation: place.segment.generation,
+            position: place.position,
+            synced: place.synced,
+            node_tag: place.node.tag(),
+            ..self.unplaced_header()
+        }
+        .encode()
+    }
+
+    /// The header without the fields of a location.
+    #[inline]
+    pub(crate) fn unplaced_header(&self) -> LogEntryHeader {
         let inner = &*self.0;
         LogEntryHeader {
             kind: inner.kind as u8,
             shard: inner.shard.number(),
-            segment: place.segment.number,
-            generation: place.segment.generation,
             length: self.disk_bytes() as u32,
             term: inner.term.0,
             index: inner.index.number(),
             time: inner.time.0,
-            position: place.position,
-            synced: place.synced,
             messages: inner.messages,
             heads_bytes: inner.heads.len() as u32,
             heads_crc: inner.heads_crc,
@@ -404,9 +422,8 @@ impl LogEntry {
             facts_crc: inner.facts_crc,
             facts: inner.fact_count,
             records_bytes: inner.records.len() as u32,
-            node_tag: place.node.tag(),
+            ..LogEntryHeader::default()
         }
-        .encode()
     }
 
     /// Creates an entry that was read from disk. `body` holds the sections that `header` announces
@@ -415,6 +432,16 @@ impl LogEntry {
         header: &LogEntryHeader,
         kind: LogEntryKind,
         body: &[u8],
+    ) -> Option<LogEntry> {
+        LogEntry::from_sections(header, kind, body, header.messages > 0)
+    }
+
+    /// The same, if it is known whether some message may have search keys.
+    pub(crate) fn from_sections(
+        header: &LogEntryHeader,
+        kind: LogEntryKind,
+        body: &[u8],
+        has_keys: bool,
     ) -> Option<LogEntry> {
         let (heads, rest) = body.split_at_checked(header.heads_bytes as usize)?;
         let (facts, rest) = rest.split_at_checked(header.facts_bytes as usize)?;
@@ -437,7 +464,7 @@ impl LogEntry {
             time: LogTime(header.time),
             messages: header.messages,
             fact_count: header.facts,
-            has_keys: header.messages > 0,
+            has_keys,
             heads_crc: header.heads_crc,
             facts_crc: header.facts_crc,
             heads: heads.to_vec(),

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use crate::ids::PageFileSlot;
 use crate::log_entry::LogEntry;
 use crate::log_thread::CheckpointRequest;
+use crate::truncation::LogTruncation;
 
 /// A lazy entry is durable after this time at the latest.
 pub(crate) const LAZY_WAIT: Duration = Duration::from_millis(10);
@@ -30,6 +31,7 @@ const QUIET_WAIT: Duration = Duration::from_secs(5);
 
 pub(crate) enum LogJob {
     Append(LogEntry),
+    Truncate(LogTruncation),
     Page(PageFileSlot, Arc<[u8]>),
     Checkpoint(Box<CheckpointRequest>),
     /// Seals the log and ends the log thread.
@@ -108,6 +110,15 @@ impl LogQueue {
         }
         waiting.jobs.push(job);
         if !matches!(priority, JobPriority::Confirms(_)) {
+            self.wake(waiting);
+        }
+    }
+
+    /// Treats the waiting lazy jobs like awaited ones.
+    pub fn hurry(&self) {
+        let mut waiting = self.lock();
+        if waiting.since.is_some() {
+            waiting.messages = waiting.messages.max(1);
             self.wake(waiting);
         }
     }

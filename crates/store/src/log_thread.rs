@@ -9,26 +9,33 @@ use std::time::Instant;
 use crate::api::{SearchError, SearchHit};
 use crate::checkpoint::{CheckpointFile, CheckpointShard};
 use crate::error::{LoadError, StoreError};
-use crate::ids::{LogIndex, LogShard, PageFileSlot};
+use crate::ids::{LogIndex, LogShard, PageFileSlot, WriteNumber};
 use crate::key_index::KeyIndexRequest;
 use crate::loaded_record::LoadedRecords;
+use crate::log_entry::LogEntry;
 use crate::log_queue::{IdleWork, LogJob, LogQueue, WakeReason};
 use crate::log_writer::LogWriter;
 use crate::page_file::{PageFile, PageSlotSet};
 use crate::segment::SegmentTable;
 use crate::spare_segments::SpareSegments;
-use crate::tasks::{StoreTask, StoreTasks};
+use crate::tasks::{ReadTicket, StoreTask, StoreTasks};
+use crate::truncation::LogTruncation;
 
 /// Called from a thread of the store when there are events to poll.
 pub type StoreWaker = Arc<dyn Fn() + Send + Sync>;
 
 /// Events from the store's threads to its owner.
 pub(crate) enum StoreEvent {
-    /// The last durable index of each shard that changed.
-    Synced(Vec<(LogShard, LogIndex)>),
+    /// The last durable write, and the last index that it left in each shard that changed.
+    Synced(WriteNumber, Vec<(LogShard, LogIndex)>),
+    MemberWritten,
+    Entries {
+        ticket: ReadTicket,
+        entries: Result<Vec<LogEntry>, LoadError>,
+    },
     PagesWritten(Vec<PageFileSlot>),
     Loaded {
-        tag: u64,
+        ticket: ReadTicket,
         records: LoadedRecords,
     },
     PageLoaded {
@@ -37,7 +44,7 @@ pub(crate) enum StoreEvent {
         page: Result<Arc<[u8]>, LoadError>,
     },
     Found {
-        tag: u64,
+        ticket: ReadTicket,
         found: Result<Vec<SearchHit>, SearchError>,
     },
     KeyIndexFailed(StoreError),
@@ -109,6 +116,7 @@ pub(crate) struct LogThread {
     pub tasks: Arc<StoreTasks>,
     pub outbox: Arc<StoreEvents>,
     pub next_checkpoint: u64,
+    pub last_write: WriteNumber,
     pub unmarked: bool,
     /// After a failure: nothing more is written.
     pub failed: bool,
@@ -192,35 +200,21 @@ impl LogThread {
         report: &dyn Fn(StoreEvent),
     ) -> Result<LogThreadNext, StoreError> {
         let mut entries = Vec::with_capacity(jobs.len());
+        let mut truncations = Vec::new();
         let mut pages = Vec::new();
         let mut orders = Vec::new();
         let mut next = LogThreadNext::Continue;
         for job in jobs {
             match job {
                 LogJob::Append(entry) => entries.push(entry),
+                LogJob::Truncate(truncation) => truncations.push((entries.len(), truncation)),
                 LogJob::Page(slot, bytes) => pages.push((slot, bytes)),
                 LogJob::Checkpoint(order) => orders.push(order),
                 LogJob::Close => next = LogThreadNext::End,
             }
         }
-        if !entries.is_empty() {
-            let segment = self.log.segment();
-            self.log.write(&entries)?;
-            if self.log.segment() > segment {
-                self.tasks.request_key_index(KeyIndexRequest::Build);
-            }
-            let start = Instant::now();
-            self.log.sync()?;
-            let took = start.elapsed();
-            self.unmarked = true;
-            let mut lasts = BTreeMap::new();
-            let mut messages = 0;
-            for entry in &entries {
-                messages += entry.messages() as u32;
-                lasts.insert(entry.shard(), entry.index());
-            }
-            self.queue.synced(messages, took);
-            report(StoreEvent::Synced(lasts.into_iter().collect()));
+        if !entries.is_empty() || !truncations.is_empty() {
+            report(self.commit(&entries, &truncations)?);
         }
         if !pages.is_empty() {
             for (slot, bytes) in &pages {
@@ -238,6 +232,43 @@ impl LogThread {
             self.tasks.push(StoreTask::Refill);
         }
         Ok(next)
+    }
+
+    /// Writes and syncs. Each truncation comes with the number of entries before it.
+    fn commit(
+        &mut self,
+        entries: &[LogEntry],
+        truncations: &[(usize, LogTruncation)],
+    ) -> Result<StoreEvent, StoreError> {
+        let segment = self.log.segment();
+        let mut lasts = BTreeMap::new();
+        let (mut written, mut messages) = (0, 0);
+        let runs = truncations.iter().map(|(end, then)| (*end, Some(*then)));
+        for (end, truncation) in runs.chain([(entries.len(), None)]) {
+            let run = &entries[written..end];
+            written = end;
+            self.log.write(run)?;
+            for entry in run {
+                messages += entry.messages() as u32;
+                lasts.insert(entry.shard(), entry.index());
+            }
+            if let Some(truncation) = truncation {
+                self.log.truncate(truncation)?;
+                lasts.insert(truncation.shard, truncation.kept.index);
+            }
+        }
+        if self.log.segment() > segment {
+            self.tasks.request_key_index(KeyIndexRequest::Build);
+        }
+        let start = Instant::now();
+        self.log.sync()?;
+        self.queue.synced(messages, start.elapsed());
+        self.unmarked = true;
+        self.last_write.0 += (entries.len() + truncations.len()) as u64;
+        Ok(StoreEvent::Synced(
+            self.last_write,
+            lasts.into_iter().collect(),
+        ))
     }
 
     /// Does idle work.
@@ -281,6 +312,7 @@ impl LogThread {
             replay_from = replay_from.min(from.map_or(0, |point| point.base + point.offset));
         }
         let mut segments: Vec<_> = table.segments.iter().cloned().collect();
+        let is_replicated = table.is_replicated;
         drop(table);
         for segment in &mut segments {
             segment.forget_points();
@@ -295,6 +327,7 @@ impl LogThread {
         self.tasks
             .push(StoreTask::Checkpoint(Box::new(CheckpointFile {
                 sequence,
+                is_replicated,
                 replay_from,
                 synced_to,
                 shards,

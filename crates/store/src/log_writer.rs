@@ -17,6 +17,7 @@ use crate::ids::{LogIndex, LogShard, LogTime, NodeId, SegmentKey, Term};
 use crate::log_entry::{LogEntry, LogEntryBuilder, LogEntryLocation};
 use crate::segment::{LogSegment, SegmentTable, seal_room};
 use crate::spare_segments::SpareSegments;
+use crate::truncation::LogTruncation;
 use crate::zeros_ahead::ZerosAhead;
 
 pub(crate) struct LogWriter {
@@ -137,6 +138,18 @@ impl LogWriter {
         Ok(())
     }
 
+    /// Voids entries durably, and starts the next segment. On a full disk, the unused space of the
+    /// closed segment makes up for the spare that this takes.
+    pub fn truncate(&mut self, truncation: LogTruncation) -> Result<(), StoreError> {
+        // If the segment is full, the entry uses the seal's room for other shards.
+        self.write_run(&[truncation.entry()])?;
+        let mut table = self.table.lock().expect("no holder of the table panics");
+        table.truncate(truncation.shard, truncation.kept.index);
+        drop(table);
+        self.close()?;
+        self.begin_next(0)
+    }
+
     /// Writes entries that fit into the active segment.
     fn write_run(&mut self, entries: &[LogEntry]) -> Result<(), StoreError> {
         let mut position = self.active.base + self.active.end;
@@ -192,6 +205,7 @@ impl LogWriter {
         for entry in entries {
             table.note(entry.shard(), entry.index(), entry.disk_bytes());
             table.active().has_keys |= entry.has_keys();
+            table.is_replicated |= entry.kind() == LogEntryKind::Membership;
         }
         Ok(())
     }
@@ -252,7 +266,7 @@ impl LogWriter {
         self.sync()
     }
 
-    /// Seals the active segment and frees its unused space; for the end of the process.
+    /// Seals the active segment and frees its unused space.
     pub fn close(&mut self) -> Result<(), StoreError> {
         self.seal()?;
         let name = SegmentKey::uncompacted(self.active.number).file();
@@ -265,6 +279,10 @@ impl LogWriter {
     /// Seals the active segment and starts the next one, with space for an entry of `entry_bytes`.
     fn roll(&mut self, entry_bytes: u64) -> Result<(), StoreError> {
         self.seal()?;
+        self.begin_next(entry_bytes)
+    }
+
+    fn begin_next(&mut self, entry_bytes: u64) -> Result<(), StoreError> {
         let number = self.active.number + 1;
         let base = self.active.base + self.active.end;
         self.active = activate(

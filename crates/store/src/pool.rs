@@ -10,7 +10,8 @@ use crate::checkpoint::CheckpointFile;
 use crate::compaction::{CompactionProgress, SegmentCompaction, discard};
 use crate::disk::{Disk, remove_in_pieces};
 use crate::error::{LoadError, StoreError};
-use crate::ids::{NodeId, RecordId, SegmentKey};
+use crate::floor::WholeLog;
+use crate::ids::{LogIndex, LogShard, NodeId, RecordId, SegmentKey};
 use crate::key_index::{KeyIndexRequest, remove_block};
 use crate::loaded_record::{LoadedRecord, LoadedRecords};
 use crate::log_queue::LogQueue;
@@ -32,6 +33,7 @@ pub(crate) struct StorePool {
     pub outbox: Arc<StoreEvents>,
     pub queue: Arc<LogQueue>,
     pub kept: Arc<Mutex<KeptCheckpoints>>,
+    pub whole: Arc<WholeLog>,
     /// Segments that were compacted, but are still listed in a kept checkpoint.
     pub retired: Mutex<Vec<SegmentKey>>,
     pub next_generation: AtomicU32,
@@ -51,9 +53,17 @@ impl StorePool {
 
     pub fn perform(&self, task: StoreTask) {
         let event = match task {
-            StoreTask::Load { tag, wanted } => StoreEvent::Loaded {
-                tag,
-                records: self.load(wanted),
+            StoreTask::Load {
+                ticket,
+                wanted,
+                kept,
+            } => StoreEvent::Loaded {
+                ticket,
+                records: self.load(wanted, &kept),
+            },
+            StoreTask::Entries { ticket, range } => StoreEvent::Entries {
+                ticket,
+                entries: self.reader.entries(range),
             },
             StoreTask::Page { tag, slot } => {
                 let page = self.pages.read(slot).map_err(LoadError::Failed);
@@ -181,10 +191,18 @@ impl StorePool {
         }
     }
 
-    fn load(&self, wanted: Vec<(RecordId, Option<LoadedRecord>)>) -> LoadedRecords {
+    fn load(
+        &self,
+        wanted: Vec<(RecordId, Option<LoadedRecord>)>,
+        kept: &[(LogShard, LogIndex)],
+    ) -> LoadedRecords {
+        let is_void = |id: RecordId| {
+            let mut kept = kept.iter();
+            kept.any(|(shard, last)| id.shard() == *shard && id.index() > *last)
+        };
         let missing: Vec<_> = wanted
             .iter()
-            .filter(|(_, held)| held.is_none())
+            .filter(|(id, held)| held.is_none() && !is_void(*id))
             .map(|(id, _)| *id)
             .collect();
         let mut read = Vec::with_capacity(missing.len());
@@ -193,7 +211,10 @@ impl StorePool {
         wanted
             .into_iter()
             .map(|(id, held)| {
-                let next = || read.next().unwrap_or(Err(LoadError::Gone(id)));
+                let next = || {
+                    let read = if is_void(id) { None } else { read.next() };
+                    read.unwrap_or(Err(LoadError::Gone(id)))
+                };
                 (id, held.map_or_else(next, Ok))
             })
             .collect()
@@ -243,7 +264,11 @@ impl StorePool {
         self.settled_below.store(replay_from, Ordering::Relaxed);
         let needed = |shard, last| kept.needs(shard, last);
         let mut table = self.table.lock().expect("no holder of the table panics");
-        let mut gone = table.take_unneeded(replay_from, &needed);
+        let below = match self.spares.is_full() {
+            true => replay_from,
+            false => replay_from.min(self.whole.start(&table)),
+        };
+        let mut gone = table.take_unneeded(below, &needed);
         drop(table);
         let mut retired = self
             .retired

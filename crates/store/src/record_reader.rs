@@ -3,10 +3,13 @@
 //! Nearby records of one load share their reads, and neighbours in a log entry share a buffer: a backlog
 //! read in order costs one `pread` and one allocation per 64 KB, not one per message.
 
+mod entries;
+
 use std::cmp::Ordering;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 
+pub(crate) use self::entries::EntryRange;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{LoadError, REMEDY_LOG, StoreError};
 use crate::file_window::{FileWindow, LogEntryError, SegmentLocation};

@@ -11,6 +11,8 @@
 //! started, unless it has no entries.
 
 mod checked_log;
+mod known_segments;
+mod sequences;
 
 use std::sync::Arc;
 
@@ -19,28 +21,20 @@ use crate::checkpoint_files::CheckpointFiles;
 use crate::disk::{Disk, DiskFile, write_at};
 use crate::error::{REMEDY_LOG, StoreError};
 use crate::file_window::{FileWindow, LogEntryError, SegmentLocation};
-use crate::format::{
-    LogEntryHeader, LogEntryKind, SEGMENT_HEADER_BYTES, VERSION, decode_segment_header,
-};
-use crate::ids::{LogIndex, LogShard, LogTime, NodeId, SegmentKey, Term};
+use crate::format::{LogEntryKind, SEGMENT_HEADER_BYTES, VERSION, decode_segment_header};
+use crate::ids::{EntryStamp, LogIndex, LogShard, NodeId, SegmentKey};
 use crate::log_writer::write_seal;
+use crate::member;
 use crate::page_file::PageSlotSet;
 use crate::record_reader::refuse;
-use crate::replay::{LogReplay, ReplayRange};
-use crate::segment::{LogSegment, SegmentTable, ShardRange, seal_room};
+use crate::replay::LogReplay;
+use crate::segment::{LogSegment, SegmentTable, seal_room};
+use crate::truncation::LogTruncation;
 pub(crate) use checked_log::CheckedLog;
 
 pub(crate) const WINDOW_BYTES: usize = 1 << 20;
 /// An unfinished compacted segment, in `log`.
 pub(crate) const DRAFT_NAME: &str = "cold.draft";
-
-/// The last entry of a shard.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ShardEnd {
-    pub last: LogIndex,
-    pub term: Term,
-    pub time: LogTime,
-}
 
 /// A directory that can be opened, and the changes that recovery would make.
 pub(crate) struct DirectoryCheck {
@@ -58,7 +52,7 @@ pub(crate) fn check_directory(
 ) -> Result<DirectoryCheck, StoreError> {
     let mut roots = CheckpointFiles::read(&**disk, node, names, files)?;
     let mut scan = LogScan::new(disk.clone(), node, std::mem::take(&mut roots.kept));
-    scan.known_segments(files)?;
+    scan.known_segments(files, names.iter().any(|name| name == member::FILE))?;
     let uncompacted: Vec<u32> = files
         .iter()
         .filter(|key| !key.is_compacted())
@@ -76,10 +70,9 @@ pub(crate) struct LogScan {
     /// Kept checkpoints, older first.
     pub kept: Vec<CheckpointFile>,
     pub table: SegmentTable,
-    ends: Vec<ShardEnd>,
+    ends: Vec<EntryStamp>,
     /// Per shard, the first index and the last entry that the walk found.
-    walked: Vec<Option<(LogIndex, ShardEnd)>>,
-    replay_ranges: Vec<ReplayRange>,
+    walked: Vec<Option<(LogIndex, EntryStamp)>>,
     /// Files that no checkpoint lists.
     pub leftovers: Vec<SegmentKey>,
     /// Files that only the older checkpoint lists.
@@ -103,7 +96,7 @@ struct LogTail {
 
 impl LogScan {
     fn new(disk: Arc<dyn Disk>, node: NodeId, kept: Vec<CheckpointFile>) -> LogScan {
-        let mut ends = vec![ShardEnd::default(); 128];
+        let mut ends = vec![EntryStamp::default(); 128];
         let mut from = (1, 0);
         let floor = kept
             .iter()
@@ -112,23 +105,19 @@ impl LogScan {
             .unwrap_or(0);
         if let Some(chosen) = kept.last() {
             for row in &chosen.shards {
-                let end = ShardEnd {
-                    last: row.applied,
-                    term: row.term,
-                    time: row.time,
-                };
-                ends[row.shard.number() as usize] = end;
+                ends[row.shard.number() as usize] = row.stamp();
             }
             from = chosen.replay_start();
         }
+        let mut table = SegmentTable::default();
+        table.is_replicated = kept.iter().any(|checkpoint| checkpoint.is_replicated);
         LogScan {
             disk,
             node,
             kept,
-            table: SegmentTable::default(),
+            table,
             ends,
             walked: vec![None; 128],
-            replay_ranges: Vec::new(),
             leftovers: Vec::new(),
             retired: Vec::new(),
             from,
@@ -142,8 +131,13 @@ impl LogScan {
     /// The entries after the current checkpoint.
     pub fn replay(&self, disk: Arc<dyn Disk>) -> LogReplay {
         let applied = self.kept.last().map(CheckpointFile::applied);
-        let ranges = self.replay_ranges.clone();
-        LogReplay::new(disk, self.node, ranges, applied.unwrap_or_default())
+        let segments = self.replayed().cloned().collect();
+        LogReplay::new(disk, self.node, segments, applied.unwrap_or_default())
+    }
+
+    fn replayed(&self) -> impl Iterator<Item = &LogSegment> {
+        let segments = self.table.segments.iter();
+        segments.filter(|segment| segment.key.number >= self.from.0)
     }
 
     /// The pages of the current checkpoint.
@@ -161,79 +155,9 @@ impl LogScan {
         }
     }
 
-    /// Loads the segments before the replay: their indexes are in their seals.
-    fn known_segments(&mut self, files: &[SegmentKey]) -> Result<(), StoreError> {
-        let Some(chosen) = self.kept.last() else {
-            self.leftovers = files
-                .iter()
-                .copied()
-                .filter(|key| key.is_compacted())
-                .collect();
-            return Ok(());
-        };
-        // Segments that neither checkpoint needs may be truncated: a crash interrupted their
-        // removal.
-        let known: Vec<_> = chosen
-            .segments
-            .iter()
-            .filter(|s| s.key.number < self.from.0)
-            .filter(|s| self.kept.iter().any(|kept| kept.needs_segment(s)))
-            .cloned()
-            .collect();
-        let is_walked = |key: &SegmentKey| !key.is_compacted() && key.number >= self.from.0;
-        let is_known = |key: &SegmentKey| known.iter().any(|segment| segment.key == *key);
-        let others = files.iter().copied();
-        let others = others.filter(|key| !is_walked(key) && !is_known(key));
-        (self.retired, self.leftovers) =
-            others.partition(|key| self.kept.iter().any(|kept| kept.needs_file(*key)));
-        if let Some(gone) = known
-            .iter()
-            .find(|s| !files.contains(&s.key) && chosen.needs_segment(s))
-        {
-            return Err(LogScan::missing(gone.key));
-        }
-        for mut segment in known
-            .into_iter()
-            .filter(|segment| files.contains(&segment.key))
-        {
-            segment.ranges = self.sealed_ranges(&segment)?;
-            self.end_position = segment.end_position();
-            self.table.push(segment);
-        }
-        Ok(())
-    }
-
     fn open(&self, key: SegmentKey) -> Result<Arc<dyn DiskFile>, StoreError> {
         let name = key.file();
         self.disk.open(&name).map_err(StoreError::io(&name, "open"))
-    }
-
-    fn sealed_ranges(&self, segment: &LogSegment) -> Result<Vec<ShardRange>, StoreError> {
-        let at = SegmentLocation {
-            node: self.node,
-            key: segment.key,
-            base: segment.base,
-        };
-        let mut window = FileWindow::new(self.open(segment.key)?, at.file(), 4096);
-        let offset = segment.seal.unwrap_or(0);
-        match at.entry(&mut window, offset) {
-            Ok((header, LogEntryKind::Seal, body)) => {
-                let facts = &body[..header.facts_bytes as usize];
-                LogSegment::decode_index(facts).ok_or_else(|| {
-                    refuse(
-                        &at,
-                        offset,
-                        LogEntryError::Bad("the index in the seal makes no sense"),
-                    )
-                })
-            }
-            Ok(_) => Err(refuse(
-                &at,
-                offset,
-                LogEntryError::Bad("the seal is not where it was"),
-            )),
-            Err(broken) => Err(refuse(&at, offset, broken)),
-        }
     }
 
     /// Walks all segments from the start of the replay.
@@ -313,10 +237,15 @@ impl LogScan {
         }
         let mut segment = LogSegment::new(at.key, at.base);
         let mut synced = at.base + SEGMENT_HEADER_BYTES;
+        let mut is_closed = false;
         let torn = loop {
             let offset = segment.end;
-            let (header, kind) = match at.entry(&mut window, offset) {
-                Ok((header, kind, _)) => (header, kind),
+            let (header, kind, truncation) = match at.entry(&mut window, offset) {
+                Ok((header, kind @ LogEntryKind::Truncate, body)) => {
+                    let facts = &body[..header.facts_bytes as usize];
+                    (header, kind, LogTruncation::decode(facts))
+                }
+                Ok((header, kind, _)) => (header, kind, None),
                 Err(LogEntryError::Bad(what)) => {
                     let later = at.synced_beyond(&mut window, offset)?;
                     let known = synced.max(self.floor).max(later.unwrap_or(0));
@@ -334,7 +263,14 @@ impl LogScan {
                 segment.note(LogShard::LOG, LogIndex::ZERO, u64::from(header.length));
                 break false;
             }
-            self.follow(&at, offset, &header)?;
+            let followed = match kind {
+                _ if is_closed => Err("a log entry follows a truncation in its segment"),
+                LogEntryKind::Truncate => self.truncate(&mut segment, truncation),
+                _ => self.follow(&header),
+            };
+            followed.map_err(|what| refuse(&at, offset, LogEntryError::Bad(what)))?;
+            is_closed = kind == LogEntryKind::Truncate;
+            self.table.is_replicated |= kind == LogEntryKind::Membership;
             let (Some(shard), Some(index)) = (header.shard(), header.index()) else {
                 unreachable!("a header with other numbers is not sound");
             };
@@ -347,72 +283,7 @@ impl LogScan {
         if is_last {
             self.tail = Some(LogTail { synced, torn });
         }
-        self.replay_ranges.push(ReplayRange {
-            number: at.key.number,
-            base: at.base,
-            start: SEGMENT_HEADER_BYTES,
-            end: segment.seal.unwrap_or(segment.end),
-        });
         Ok(Some(segment))
-    }
-
-    /// Checks that the entries of each shard are consecutive.
-    fn follow(
-        &mut self,
-        at: &SegmentLocation,
-        offset: u64,
-        header: &LogEntryHeader,
-    ) -> Result<(), StoreError> {
-        if header.shard == LogShard::LOG.number() {
-            return Ok(());
-        }
-        let last = LogIndex::new(header.index);
-        let end = ShardEnd {
-            last,
-            term: Term(header.term),
-            time: LogTime(header.time),
-        };
-        match &mut self.walked[header.shard as usize] {
-            walked @ None => *walked = Some((last, end)),
-            Some((_, before)) => {
-                if last != before.last.next() {
-                    let what =
-                        LogEntryError::Bad("the log entry's index does not follow the one before");
-                    return Err(refuse(at, offset, what));
-                }
-                if end.time < before.time {
-                    let what =
-                        LogEntryError::Bad("the log entry's time lies before the one before");
-                    return Err(refuse(at, offset, what));
-                }
-                *before = end;
-            }
-        }
-        Ok(())
-    }
-
-    /// Connects the walked entries with the position of the checkpoint.
-    fn join_sequences(&mut self) -> Result<(), StoreError> {
-        for (end, walked) in self.ends.iter_mut().zip(&self.walked) {
-            let Some((first, walked)) = walked else {
-                continue;
-            };
-            if *first > end.last.next() || walked.last < end.last {
-                return Err(StoreError::Corrupt {
-                    file: SegmentKey::uncompacted(self.from.0).file(),
-                    offset: 0,
-                    what: format!(
-                        "the log has the entries {} to {}, but the checkpoint ends with {}",
-                        first.number(),
-                        walked.last.number(),
-                        end.last.number()
-                    ),
-                    remedy: REMEDY_LOG,
-                });
-            }
-            *end = *walked;
-        }
-        Ok(())
     }
 
     /// The log is known to be synced up to this position.
@@ -472,7 +343,6 @@ impl LogScan {
                 self.empty_bytes = Some(length);
                 self.end_position = segment.base;
                 self.table.segments.pop_back();
-                self.replay_ranges.pop();
                 return Ok(());
             }
         }

@@ -4,100 +4,79 @@ use std::sync::Arc;
 
 use crate::disk::Disk;
 use crate::error::StoreError;
-use crate::file_window::{FileWindow, LogEntryError, SegmentLocation};
-use crate::format::LogEntryKind;
-use crate::ids::{LogIndex, LogShard, NodeId, SegmentKey};
+use crate::file_window::{FileWindow, SegmentLocation};
+use crate::format::SEGMENT_HEADER_BYTES;
+use crate::ids::{LogIndex, LogShard, NodeId};
 use crate::log_entry::LogEntry;
 use crate::record_reader::refuse;
 use crate::recovery::WINDOW_BYTES;
+use crate::segment::LogSegment;
 
-/// A part of a segment to replay.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ReplayRange {
-    pub number: u32,
-    pub base: u64,
-    pub start: u64,
-    pub end: u64,
-}
-
-/// Iterates over the entries that the checkpoint does not contain, in log order. Ends after an
-/// error. Memory holds a read buffer and the current entry.
+/// Iterates over the entries that the checkpoint does not contain, in log order, without the
+/// voided ones. Ends after an error. Memory holds a read buffer and the current entry.
 pub struct LogReplay {
     disk: Arc<dyn Disk>,
     node: NodeId,
-    ranges: std::vec::IntoIter<ReplayRange>,
+    segments: std::vec::IntoIter<LogSegment>,
     applied: Vec<(LogShard, LogIndex)>,
-    current: Option<(ReplayRange, FileWindow)>,
+    current: Option<(LogSegment, FileWindow)>,
+    /// Of the next entry in the current segment.
+    offset: u64,
 }
 
 impl LogReplay {
     pub(crate) fn new(
         disk: Arc<dyn Disk>,
         node: NodeId,
-        stretches: Vec<ReplayRange>,
+        segments: Vec<LogSegment>,
         applied: Vec<(LogShard, LogIndex)>,
     ) -> LogReplay {
         LogReplay {
             disk,
             node,
-            ranges: stretches.into_iter(),
+            segments: segments.into_iter(),
             applied,
             current: None,
+            offset: 0,
         }
     }
 
     fn step(&mut self) -> Result<Option<LogEntry>, StoreError> {
         loop {
-            let Some((range, window)) = self
-                .current
-                .as_mut()
-                .filter(|(range, _)| range.start < range.end)
+            let offset = self.offset;
+            let current = self.current.as_mut();
+            let Some((segment, window)) =
+                current.filter(|(segment, _)| offset < segment.seal.unwrap_or(segment.end))
             else {
-                let Some(range) = self.ranges.next() else {
+                let Some(segment) = self.segments.next() else {
                     return Ok(None);
                 };
-                let at = SegmentLocation {
-                    node: self.node,
-                    key: SegmentKey::uncompacted(range.number),
-                    base: range.base,
-                };
-                let name = at.file();
+                let name = segment.key.file();
                 let file = self
                     .disk
                     .open(&name)
                     .map_err(StoreError::io(&name, "open"))?;
-                self.current = Some((range, FileWindow::new(file, name, WINDOW_BYTES)));
+                self.current = Some((segment, FileWindow::new(file, name, WINDOW_BYTES)));
+                self.offset = SEGMENT_HEADER_BYTES;
                 continue;
             };
             let at = SegmentLocation {
                 node: self.node,
-                key: SegmentKey::uncompacted(range.number),
-                base: range.base,
+                key: segment.key,
+                base: segment.base,
             };
-            let offset = range.start;
-            let (header, kind) = at
+            let (header, _) = at
                 .header(window, offset)
                 .map_err(|broken| refuse(&at, offset, broken))?;
-            range.start += u64::from(header.length);
+            self.offset += u64::from(header.length);
             let (Some(shard), Some(index)) = (header.shard(), header.index()) else {
                 continue;
             };
             let applied = self.applied.iter().find(|(s, _)| *s == shard);
             let old = applied.is_some_and(|(_, applied)| index <= *applied);
-            if old || shard == LogShard::LOG || kind == LogEntryKind::Seal {
-                continue;
+            if !old && segment.has(shard, index) {
+                return at.log_entry(window, offset).map(Some);
             }
-            let (header, kind, body) = at
-                .entry(window, offset)
-                .map_err(|broken| refuse(&at, offset, broken))?;
-            let entry = LogEntry::from_disk(&header, kind, body).ok_or_else(|| {
-                refuse(
-                    &at,
-                    offset,
-                    LogEntryError::Bad("the sections of the log entry contradict its header"),
-                )
-            })?;
-            return Ok(Some(entry));
         }
     }
 }
@@ -108,7 +87,7 @@ impl Iterator for LogReplay {
     fn next(&mut self) -> Option<Self::Item> {
         let step = self.step().transpose();
         if matches!(step, Some(Err(_))) {
-            self.ranges = Vec::new().into_iter();
+            self.segments = Vec::new().into_iter();
             self.current = None;
         }
         step

@@ -123,6 +123,7 @@ fn write_draft<T: Translation>(
         segments.retain(|segment| segment.key.number <= old.replay_start().0);
         let new = CheckpointFile {
             sequence: old.sequence,
+            is_replicated: scan.table.is_replicated,
             replay_from: segments.last().map_or(0, |segment| segment.base),
             synced_to: base,
             shards: old.shards.clone(),

@@ -10,8 +10,9 @@
 //!                   u32 points; each: u32 index - first index, u32 offset in file
 //! ```
 
-use std::collections::VecDeque;
+mod table;
 
+pub(crate) use self::table::{SeekPoint, SegmentTable};
 use crate::format::{NumberReader, SEGMENT_HEADER_BYTES};
 use crate::ids::{LogIndex, LogShard, SegmentKey};
 
@@ -130,9 +131,33 @@ impl LogSegment {
         }
     }
 
+    pub fn range(&self, shard: LogShard) -> Option<&ShardRange> {
+        self.ranges.iter().find(|range| range.shard == shard)
+    }
+
+    /// Whether an entry that lies in this file is part of the log, and not voided.
+    pub fn has(&self, shard: LogShard, index: LogIndex) -> bool {
+        self.range(shard).is_some_and(|range| index <= range.last)
+    }
+
+    /// Forgets the entries of the shard after `kept`.
+    pub fn truncate(&mut self, shard: LogShard, kept: LogIndex) {
+        self.ranges.retain_mut(|range| {
+            if range.shard != shard || range.last <= kept {
+                return true;
+            }
+            let Some(delta) = kept.number().checked_sub(range.first.number()) else {
+                return false;
+            };
+            range.last = kept;
+            range.points.retain(|(d, _)| u64::from(*d) <= delta);
+            true
+        });
+    }
+
     /// The offset of an entry of the shard at or before `index`.
     pub fn point(&self, shard: LogShard, index: LogIndex) -> Option<u64> {
-        let range = self.ranges.iter().find(|range| range.shard == shard)?;
+        let range = self.range(shard)?;
         let delta = index.number().checked_sub(range.first.number())?;
         if index > range.last {
             return None;
@@ -212,206 +237,6 @@ pub(crate) fn seal_room(segment_bytes: u64) -> u64 {
     104 + 8 + 127 * (21 + 8) + (segment_bytes / POINT_BYTES + 1) * 8
 }
 
-/// All segments, oldest first; the last one is active.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SegmentTable {
-    pub segments: VecDeque<LogSegment>,
-    /// Per shard, the segments that have entries of it: (first index, segment number), ascending.
-    holders: Vec<Vec<(LogIndex, u32)>>,
-}
-
-/// Where to start walking.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SeekPoint {
-    pub segment: SegmentKey,
-    pub base: u64,
-    pub offset: u64,
-    /// The end of the segment.
-    pub end: u64,
-}
-
-impl SegmentTable {
-    pub fn push(&mut self, segment: LogSegment) {
-        for range in &segment.ranges {
-            Self::hold(
-                &mut self.holders,
-                range.shard,
-                range.first,
-                segment.key.number,
-            );
-        }
-        self.segments.push_back(segment);
-    }
-
-    fn hold(
-        holders: &mut Vec<Vec<(LogIndex, u32)>>,
-        shard: LogShard,
-        first: LogIndex,
-        segment: u32,
-    ) {
-        let shard = shard.number() as usize;
-        if holders.len() <= shard {
-            holders.resize(shard + 1, Vec::new());
-        }
-        holders[shard].push((first, segment));
-    }
-
-    /// The active segment.
-    pub fn active(&mut self) -> &mut LogSegment {
-        self.segments
-            .back_mut()
-            .expect("an open store has a segment to write to")
-    }
-
-    /// Records an entry at the end of the active segment.
-    pub fn note(&mut self, shard: LogShard, index: LogIndex, length: u64) {
-        let active = self
-            .segments
-            .back_mut()
-            .expect("an open store has a segment to write to");
-        let held = shard == LogShard::LOG || active.ranges.iter().any(|range| range.shard == shard);
-        active.note(shard, index, length);
-        if !held {
-            Self::hold(&mut self.holders, shard, index, active.key.number);
-        }
-    }
-
-    pub fn segment(&self, number: u32) -> Option<&LogSegment> {
-        let first = self.segments.front()?.key.number;
-        // Numbers are consecutive, except where segments were deleted or compacted.
-        let guess = number.checked_sub(first)? as usize;
-        match self.segments.get(guess) {
-            Some(segment) if segment.key.number == number => Some(segment),
-            Some(_) | None => {
-                let at = self
-                    .segments
-                    .partition_point(|segment| segment.key.number < number);
-                self.segments
-                    .get(at)
-                    .filter(|segment| segment.key.number == number)
-            }
-        }
-    }
-
-    /// The newest segment with entries of the shard at or before this index.
-    fn holder(&self, shard: LogShard, index: LogIndex) -> Option<&LogSegment> {
-        let holders = self.holders.get(shard.number() as usize)?;
-        let after = holders.partition_point(|(first, _)| *first <= index);
-        let (_, number) = holders.get(after.checked_sub(1)?)?;
-        self.segment(*number)
-    }
-
-    /// The shard's range in the newest segment with entries at or before this index.
-    pub fn segment_range(&self, shard: LogShard, index: LogIndex) -> Option<SegmentRange> {
-        let segment = self.holder(shard, index)?;
-        let range = segment.ranges.iter().find(|range| range.shard == shard)?;
-        Some(SegmentRange {
-            key: segment.key,
-            base: segment.base,
-            end: segment.end,
-            is_sealed: segment.seal.is_some(),
-            first: range.first,
-            last: range.last,
-            points: range.points.clone(),
-        })
-    }
-
-    /// The shard's first entry in the next segment that has any, after the segment of `index`.
-    pub fn next_first(&self, shard: LogShard, index: LogIndex) -> Option<LogIndex> {
-        let holders = self.holders.get(shard.number() as usize)?;
-        let after = holders.partition_point(|(first, _)| *first <= index);
-        holders.get(after).map(|(first, _)| *first)
-    }
-
-    /// The first and the last entry of a shard.
-    pub fn bounds(&self, shard: LogShard) -> Option<(LogIndex, LogIndex)> {
-        let first = self.next_first(shard, LogIndex::ZERO)?;
-        let last = self.segment_range(shard, LogIndex::MAX)?.last;
-        Some((first, last))
-    }
-
-    pub fn find(&self, shard: LogShard, index: LogIndex) -> Option<SeekPoint> {
-        let segment = self.holder(shard, index)?;
-        Some(SeekPoint {
-            segment: segment.key,
-            base: segment.base,
-            offset: segment.point(shard, index)?,
-            end: segment.end,
-        })
-    }
-
-    /// The highest index of every shard in the table.
-    pub fn lasts(&self) -> Vec<(LogShard, LogIndex)> {
-        let mut lasts = vec![LogIndex::ZERO; 128];
-        for range in self.segments.iter().flat_map(|segment| &segment.ranges) {
-            let last = &mut lasts[range.shard.number() as usize];
-            *last = range.last.max(*last);
-        }
-        let held = lasts
-            .into_iter()
-            .enumerate()
-            .filter(|(_, last)| *last > LogIndex::ZERO);
-        held.filter_map(|(shard, last)| Some((LogShard::from_disk(shard as u8)?, last)))
-            .collect()
-    }
-
-    /// The positions of these segments, if they are adjacent and sealed.
-    pub fn run(&self, keys: &[SegmentKey]) -> Option<std::ops::Range<usize>> {
-        let first = keys.first()?;
-        let start = self
-            .segments
-            .iter()
-            .position(|segment| segment.key == *first)?;
-        let run = start..start + keys.len();
-        let found = self.segments.iter().skip(start).take(keys.len());
-        let sealed = found.clone().all(|segment| segment.seal.is_some());
-        (sealed && found.map(|segment| &segment.key).eq(keys)).then_some(run)
-    }
-
-    /// Replaces these segments by a compacted one, or by none; `false` if they are no longer in the
-    /// table.
-    pub fn replace(&mut self, keys: &[SegmentKey], compacted: Option<LogSegment>) -> bool {
-        let Some(run) = self.run(keys) else {
-            return false;
-        };
-        let after = self.segments.split_off(run.end);
-        self.segments.truncate(run.start);
-        let segments = std::mem::take(&mut self.segments);
-        self.holders.clear();
-        segments
-            .into_iter()
-            .chain(compacted)
-            .chain(after)
-            .for_each(|segment| self.push(segment));
-        true
-    }
-
-    /// Removes the sealed segments that end at or before `replay_from` and have no needed messages.
-    pub fn take_unneeded(
-        &mut self,
-        replay_from: u64,
-        needed: &dyn Fn(LogShard, LogIndex) -> bool,
-    ) -> Vec<SegmentKey> {
-        let mut gone = Vec::new();
-        self.segments.retain(|segment| {
-            let keep = segment.seal.is_none()
-                || segment.end_position() > replay_from
-                || segment
-                    .ranges
-                    .iter()
-                    .any(|range| needed(range.shard, range.last));
-            if !keep {
-                gone.push(segment.key);
-            }
-            keep
-        });
-        for holders in &mut self.holders {
-            holders.retain(|(_, number)| !gone.iter().any(|key| key.number == *number));
-        }
-        gone
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -453,33 +278,5 @@ mod tests {
         for cut in 0..bytes.len() {
             assert_eq!(LogSegment::decode_index(&bytes[..cut]), None);
         }
-    }
-
-    #[test]
-    fn unneeded_segments_go_wherever_they_lie() {
-        let mut table = SegmentTable::default();
-        for number in 1..=4 {
-            let mut segment =
-                LogSegment::new(SegmentKey::uncompacted(number), u64::from(number) * 100_000);
-            segment.note(LogShard::new(0), LogIndex::new(u64::from(number)), 1000);
-            segment.seal = (number < 4).then_some(segment.end);
-            table.push(segment);
-        }
-        let gone = table.take_unneeded(400_000, &|_, last| last == LogIndex::new(1));
-        assert_eq!(gone, [2, 3].map(SegmentKey::uncompacted));
-        assert_eq!(table.find(LogShard::new(0), LogIndex::new(2)), None);
-        assert_eq!(
-            table
-                .find(LogShard::new(0), LogIndex::new(1))
-                .map(|p| p.segment),
-            Some(SegmentKey::uncompacted(1))
-        );
-        assert_eq!(
-            table
-                .find(LogShard::new(0), LogIndex::new(4))
-                .map(|p| p.segment),
-            Some(SegmentKey::uncompacted(4))
-        );
-        assert_eq!(table.lasts(), [(LogShard::new(0), LogIndex::new(4))]);
     }
 }

@@ -3,7 +3,10 @@
 
 mod checked;
 mod compaction;
+mod completions;
 mod driver;
+mod member_writer;
+mod replication;
 mod search;
 
 use std::collections::VecDeque;
@@ -13,6 +16,7 @@ use std::time::Duration;
 
 pub use self::checked::CheckedStore;
 use self::driver::StoreDriver;
+use self::member_writer::MemberWriter;
 use crate::api::{
     AppendDurability, Completion, EntryClass, RecoveredStore, ShardCheckpoint, StoreOptions,
 };
@@ -21,8 +25,11 @@ use crate::cache::{ReadCache, TailCache};
 use crate::checkpoint::CheckpointShard;
 use crate::disk::Disk;
 use crate::error::{AppendError, StoreError};
+use crate::floor::WholeLog;
 use crate::format::SEGMENT_HEADER_BYTES;
-use crate::ids::{LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId, Term};
+use crate::ids::{
+    EntryStamp, LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId, Term, WriteNumber,
+};
 use crate::key_index::KeyIndex;
 use crate::loaded_record::LoadedRecord;
 use crate::log_entry::LogEntry;
@@ -32,10 +39,10 @@ use crate::log_writer::LogWriter;
 use crate::page_file::{PAGE_BYTES, PageAllocator, PageSlotSet};
 use crate::pool::StorePool;
 use crate::record_reader::RecordReader;
-use crate::recovery::ShardEnd;
 use crate::segment::{SegmentTable, seal_room};
 use crate::spare_segments::SpareSegments;
-use crate::tasks::{StoreTask, StoreTasks};
+use crate::tasks::{ReadTicket, StoreTask, StoreTasks};
+use crate::truncation::TruncationHistory;
 
 /// Building the key index starts later, so that it does not compete with the other reads of a
 /// start.
@@ -45,16 +52,26 @@ const CHECKPOINT_DISTANCE_MS: u64 = 1000;
 
 #[derive(Default)]
 struct ShardLog {
-    end: ShardEnd,
+    end: EntryStamp,
     synced: LogIndex,
     /// Awaited entries that are not durable yet.
     awaited: VecDeque<LogIndex>,
+    /// A checkpoint contains the entries up to this one.
+    checkpointed: LogIndex,
+    floor: LogIndex,
+    truncations: TruncationHistory,
 }
 
 /// The log, its pages and its checkpoints. Owned by one thread.
 pub struct Store {
     node: NodeId,
     shards: Vec<ShardLog>,
+    last_write: WriteNumber,
+    synced_write: WriteNumber,
+    last_truncation: WriteNumber,
+    whole: Arc<WholeLog>,
+    /// `None`: a single node.
+    member: Option<MemberWriter>,
     tail: TailCache,
     reads: ReadCache,
     pub(crate) pages: PageAllocator,
@@ -101,6 +118,7 @@ impl Store {
     fn start(checked: CheckedStore) -> Result<(Store, RecoveredStore), StoreError> {
         let CheckedStore {
             log,
+            member,
             options,
             tail,
             drive,
@@ -114,6 +132,10 @@ impl Store {
         // ends.
         let disk = log.disk();
         let mut opened = log.recover(options.new_node_id)?;
+        if let Some(file) = &member {
+            file.repair()?;
+        }
+        let whole = Arc::new(WholeLog::new(member.is_some()));
         let node = opened.node;
         let pages = Arc::new(opened.pages);
         let spares = Arc::new(SpareSegments::open(disk.clone(), segment_bytes)?);
@@ -164,6 +186,7 @@ impl Store {
             tasks: tasks.clone(),
             outbox: outbox.clone(),
             next_checkpoint: opened.next_checkpoint,
+            last_write: WriteNumber(0),
             unmarked: false,
             failed: false,
         };
@@ -178,20 +201,30 @@ impl Store {
             outbox: outbox.clone(),
             queue: queue.clone(),
             kept: kept.clone(),
+            whole: whole.clone(),
             retired: Mutex::new(opened.retired),
             next_generation: AtomicU32::new(opened.next_generation),
             settled_below: settled.clone(),
             compaction_bytes_per_second: options.compaction_bytes_per_second,
             compaction_slice_bytes: options.compaction_slice_bytes,
         };
-        let shard = |end: &ShardEnd| ShardLog {
+        let shard = |end: &EntryStamp| ShardLog {
             end: *end,
-            synced: end.last,
-            awaited: VecDeque::new(),
+            synced: end.index,
+            ..ShardLog::default()
         };
-        let store = Store {
+        let mut shards: Vec<_> = opened.ends.iter().map(shard).collect();
+        for (shard, applied) in checkpoint.iter().flat_map(|newest| &newest.applied) {
+            shards[shard.number() as usize].checkpointed = *applied;
+        }
+        let mut store = Store {
             node,
-            shards: opened.ends.iter().map(shard).collect(),
+            shards,
+            last_write: WriteNumber(0),
+            synced_write: WriteNumber(0),
+            last_truncation: WriteNumber(0),
+            whole,
+            member: None,
             tail,
             reads: ReadCache::new(options.read_bytes_max),
             pages: slots,
@@ -213,13 +246,20 @@ impl Store {
             last_checkpoint: None,
             checkpoints_left: 0,
         };
-        let entries = opened.replay;
+        store.update_floors();
+        let record = member.as_ref().map(|file| file.record());
+        let writer = |file| match store.driver {
+            StoreDriver::Threads(..) => MemberWriter::thread(file, store.outbox.clone()),
+            StoreDriver::Manual(..) => Ok(MemberWriter::Manual(file, Vec::new())),
+        };
+        store.member = member.map(writer).transpose()?;
         Ok((
             store,
             RecoveredStore {
                 node,
+                member: record,
                 checkpoint,
-                replay: entries,
+                replay: opened.replay,
                 notes: opened.notes,
             },
         ))
@@ -231,7 +271,7 @@ impl Store {
 
     /// The index of the last appended or recovered entry.
     pub fn last_index(&self, shard: LogShard) -> LogIndex {
-        self.state(shard).end.last
+        self.state(shard).end.index
     }
 
     /// New entries of the shard must not have an earlier time.
@@ -253,7 +293,7 @@ impl Store {
         let state = self.state(shard);
         match state.awaited.front() {
             Some(first) => LogIndex::new(first.number() - 1),
-            None => state.end.last,
+            None => state.end.index,
         }
     }
 
@@ -265,7 +305,8 @@ impl Store {
     /// next [`Store::commit`], lazy ones without it.
     ///
     /// # Panics
-    /// If the entry does not follow the shard's last one in index, term and time.
+    /// If the entry does not follow the shard's last one in index, term and time, or if its kind
+    /// is not [appendable](crate::LogEntryKind::is_appendable).
     pub fn append(
         &mut self,
         entry: LogEntry,
@@ -279,15 +320,13 @@ impl Store {
             return Err(AppendError::DiskFull);
         }
         let state = &mut self.shards[entry.shard().number() as usize];
-        let follows = entry.index() == state.end.last.next()
+        let follows = entry.index() == state.end.index.next()
             && entry.time() >= state.end.time
             && entry.term() >= state.end.term;
         assert!(follows, "{entry:?} does not follow {:?}", state.end);
-        state.end = ShardEnd {
-            last: entry.index(),
-            term: entry.term(),
-            time: entry.time(),
-        };
+        assert!(entry.kind().is_appendable(), "{entry:?} is the store's own");
+        state.end = entry.stamp();
+        self.last_write.0 += 1;
         self.bytes_since_checkpoint += entry.disk_bytes();
         let priority = match durability {
             AppendDurability::Awaited => {
@@ -336,7 +375,16 @@ impl Store {
             None => self.tail.record(id).map(LoadedRecord::from),
         };
         let wanted: Vec<_> = ids.into_iter().map(|id| (id, held(id))).collect();
-        self.tasks.push(StoreTask::Load { tag, wanted });
+        let ticket = ReadTicket {
+            tag,
+            as_of: self.last_write,
+        };
+        let kept = self.unsynced_truncations();
+        self.tasks.push(StoreTask::Load {
+            ticket,
+            wanted,
+            kept,
+        });
     }
 
     /// Writes an index page to a free slot. Durable with the checkpoint that lists it.
@@ -403,19 +451,23 @@ impl Store {
     ) {
         assert!(!self.checkpointing, "one checkpoint at a time");
         let row = |mark: &ShardCheckpoint| {
-            let end = self.state(mark.shard).end;
-            assert!(mark.applied <= end.last, "{mark:?} lies beyond {end:?}");
+            let state = &mut self.shards[mark.shard.number() as usize];
+            let end = state.end;
+            assert!(mark.applied <= end.index, "{mark:?} lies beyond {end:?}");
+            state.checkpointed = state.checkpointed.max(mark.applied);
             let ShardCheckpoint {
                 shard,
                 applied,
                 low_water,
+                term,
+                time,
             } = *mark;
             CheckpointShard {
                 shard,
                 applied,
                 low_water,
-                term: end.term,
-                time: end.time,
+                term,
+                time,
             }
         };
         let shards = marks.iter().map(row).collect();
@@ -448,92 +500,6 @@ impl Store {
         (self.tail.bytes(), self.reads.bytes())
     }
 
-    /// Returns the events since the last call. Call it after the waker was called.
-    pub fn poll(&mut self) -> Vec<Completion> {
-        let mut completions = Vec::new();
-        for event in self.outbox.take() {
-            match event {
-                StoreEvent::Synced(lasts) => {
-                    for (shard, index) in lasts {
-                        let state = &mut self.shards[shard.number() as usize];
-                        state.synced = index;
-                        while state.awaited.front().is_some_and(|first| *first <= index) {
-                            state.awaited.pop_front();
-                        }
-                        completions.push(Completion::Synced { shard, index });
-                    }
-                    self.trim();
-                }
-                StoreEvent::PagesWritten(slots) => {
-                    slots.into_iter().for_each(|slot| self.pages.written(slot));
-                }
-                StoreEvent::Loaded { tag, records } => {
-                    let read = records
-                        .iter()
-                        .filter(|(id, _)| self.tail.record(*id).is_none())
-                        .filter_map(|(id, record)| Some((*id, record.as_ref().ok()?)));
-                    self.reads.insert(read);
-                    completions.push(Completion::Loaded { tag, records });
-                }
-                StoreEvent::PageLoaded { tag, slot, page } => {
-                    self.pages.read_ended(slot);
-                    completions.push(Completion::PageLoaded { tag, slot, page });
-                }
-                StoreEvent::Found { tag, found } => {
-                    completions.push(Completion::Found { tag, found });
-                }
-                StoreEvent::KeyIndexFailed(error) => {
-                    completions.push(Completion::KeyIndexFailed(error));
-                }
-                StoreEvent::Checkpointed => {
-                    self.checkpointing = false;
-                    self.pages.checkpoint_done();
-                    completions.push(Completion::Checkpointed);
-                }
-                StoreEvent::CheckpointFailed(error) => {
-                    self.checkpointing = false;
-                    self.checkpoints_left += 1;
-                    self.pages.checkpoint_failed();
-                    self.bytes_since_checkpoint = self.checkpoint_bytes;
-                    completions.push(Completion::CheckpointFailed(error));
-                }
-                StoreEvent::Compacted {
-                    bytes_before,
-                    bytes_after,
-                } => {
-                    self.compacting = false;
-                    self.checkpoints_left = 2;
-                    completions.push(Completion::Compacted {
-                        bytes_before,
-                        bytes_after,
-                    });
-                }
-                StoreEvent::CompactionAbandoned => {
-                    self.compacting = false;
-                    completions.push(Completion::CompactionAbandoned);
-                }
-                StoreEvent::CompactionFailed(error) => {
-                    self.compacting = false;
-                    completions.push(Completion::CompactionFailed(error));
-                }
-                StoreEvent::DiskFull => {
-                    self.full = true;
-                    self.checkpoints_left = 2;
-                    completions.push(Completion::DiskFull);
-                }
-                StoreEvent::DiskFreed => {
-                    self.full = false;
-                    completions.push(Completion::DiskFreed);
-                }
-                StoreEvent::Fault(error) => {
-                    self.poisoned = true;
-                    completions.push(Completion::Fault(error));
-                }
-            }
-        }
-        completions
-    }
-
     /// Writes all waiting jobs, seals the log and ends the threads.
     pub fn close(mut self) -> Result<(), StoreError> {
         self.end();
@@ -543,6 +509,8 @@ impl Store {
             .find_map(|completion| match completion {
                 Completion::Fault(error) => Some(error),
                 Completion::Synced { .. }
+                | Completion::Entries { .. }
+                | Completion::MemberWritten
                 | Completion::Loaded { .. }
                 | Completion::PageLoaded { .. }
                 | Completion::Found { .. }

@@ -7,15 +7,31 @@ use std::time::{Duration, Instant};
 
 use crate::checkpoint::CheckpointFile;
 use crate::compaction::SegmentCompaction;
-use crate::ids::{PageFileSlot, RecordId, SegmentKey};
+use crate::ids::{LogIndex, LogShard, PageFileSlot, RecordId, SegmentKey, WriteNumber};
 use crate::key_index::{KeyIndex, KeyIndexRequest};
 use crate::loaded_record::LoadedRecord;
+use crate::record_reader::EntryRange;
+
+/// Accompanies a read from its request to its answer.
+#[derive(Clone, Copy)]
+pub(crate) struct ReadTicket {
+    /// The owner's.
+    pub tag: u64,
+    /// The result may include what truncations after this write have voided.
+    pub as_of: WriteNumber,
+}
 
 /// Work that reads or takes long.
 pub(crate) enum StoreTask {
     Load {
-        tag: u64,
+        ticket: ReadTicket,
         wanted: Vec<(RecordId, Option<LoadedRecord>)>,
+        /// Entries on the disk after these ones may be voided.
+        kept: Vec<(LogShard, LogIndex)>,
+    },
+    Entries {
+        ticket: ReadTicket,
+        range: EntryRange,
     },
     Page {
         tag: u64,

@@ -15,6 +15,7 @@ use crate::log_entry::LogEntry;
 use crate::page_file::PageFile;
 use crate::record_reader::refuse;
 use crate::recovery::WINDOW_BYTES;
+use crate::segment::SegmentTable;
 
 /// Limits after which progress is reported.
 const PROGRESS_BYTES: u64 = 8 << 20;
@@ -393,13 +394,25 @@ impl Iterator for LogVerifier {
 /// once and skipped. Entries that were compacted come twice if the old segment still exists.
 pub struct LogEntries {
     walk: LogWalk,
+    /// If the log may have voided entries: only those in this table count.
+    table: Option<SegmentTable>,
 }
 
 impl LogEntries {
-    pub(crate) fn new(plan: WalkPlan) -> LogEntries {
+    pub(crate) fn new(plan: WalkPlan, table: Option<SegmentTable>) -> LogEntries {
         LogEntries {
             walk: LogWalk::new(plan),
+            table,
         }
+    }
+
+    /// For an entry of the current file.
+    fn counts(&self, entry: &LogEntry) -> bool {
+        let key = self.walk.plan.files[self.walk.begun - 1];
+        self.table.as_ref().is_none_or(|table| {
+            let segment = table.segment(key.number);
+            segment.is_some_and(|of| of.key == key && of.has(entry.shard(), entry.index()))
+        })
     }
 }
 
@@ -420,7 +433,7 @@ impl Iterator for LogEntries {
                 WalkStep::End => self.walk.leave(),
                 WalkStep::Entry => {}
             }
-            if let Some(entry) = found {
+            if let Some(entry) = found.filter(|entry| self.counts(entry)) {
                 return Some(Ok(entry));
             }
         }

@@ -50,6 +50,7 @@ use crate::ids::{NodeId, RecordId, SegmentKey};
 use crate::log_thread::StoreEvent;
 use crate::segment::{SegmentRange, SegmentTable};
 use crate::spare_segments::SpareSegments;
+use crate::tasks::ReadTicket;
 
 /// The pause after a slice, as a multiple of the slice's duration: the index uses at most a quarter
 /// of a core.
@@ -65,11 +66,11 @@ const FORGOTTEN_MIN: usize = 1024;
 /// Requests to the key index.
 pub(crate) enum KeyIndexRequest {
     Search {
-        tag: u64,
+        ticket: ReadTicket,
         query: KeyQuery,
     },
     Find {
-        tag: u64,
+        ticket: ReadTicket,
         id: RecordId,
     },
     /// There may be segments without a block, or space for blocks.
@@ -120,13 +121,13 @@ impl KeyIndex {
     ) -> Option<Duration> {
         for request in requests {
             match request {
-                KeyIndexRequest::Search { tag, query } => {
+                KeyIndexRequest::Search { ticket, query } => {
                     self.searches
-                        .push_back(KeyIndexSearch::new(tag, query, self));
+                        .push_back(KeyIndexSearch::new(ticket, query, self));
                 }
-                KeyIndexRequest::Find { tag, id } => {
+                KeyIndexRequest::Find { ticket, id } => {
                     let found = self.log.find(id).map(|hit| hit.into_iter().collect());
-                    tell(found_event(tag, found.map_err(SearchError::Failed)));
+                    tell(found_event(ticket, found.map_err(SearchError::Failed)));
                 }
                 KeyIndexRequest::Build => {}
             }
@@ -135,7 +136,7 @@ impl KeyIndex {
             return self.build(tell);
         };
         match search.turn(self) {
-            Some(found) => tell(found_event(search.tag, found)),
+            Some(found) => tell(found_event(search.ticket, found)),
             None => self.searches.push_back(search),
         }
         Some(Duration::ZERO)
@@ -265,8 +266,8 @@ impl KeyIndex {
     }
 }
 
-fn found_event(tag: u64, found: Result<Vec<SearchHit>, SearchError>) -> StoreEvent {
-    StoreEvent::Found { tag, found }
+fn found_event(ticket: ReadTicket, found: Result<Vec<SearchHit>, SearchError>) -> StoreEvent {
+    StoreEvent::Found { ticket, found }
 }
 
 /// All block files, valid or not. Empty if the directory cannot be listed: then all are rebuilt.

@@ -11,6 +11,7 @@ use crate::api::{KeyQuery, SearchError, SearchHit, UNINDEXED_BYTES_MAX};
 use crate::error::StoreError;
 use crate::ids::{LogIndex, LogTime, RecordId, RecordSlot};
 use crate::segment::SegmentRange;
+use crate::tasks::ReadTicket;
 
 /// After this many segments, other searches continue.
 const SEGMENTS_PER_TURN: usize = 64;
@@ -20,7 +21,7 @@ const PLACES_MAX: usize = 64 << 10;
 const LOOKED_UP: usize = 64;
 
 pub(super) struct KeyIndexSearch {
-    pub tag: u64,
+    pub ticket: ReadTicket,
     query: KeyQuery,
     hash: KeyHash,
     /// The time range was converted to log indexes.
@@ -54,9 +55,9 @@ impl KeySource {
 }
 
 impl KeyIndexSearch {
-    pub fn new(tag: u64, query: KeyQuery, index: &KeyIndex) -> KeyIndexSearch {
+    pub fn new(ticket: ReadTicket, query: KeyQuery, index: &KeyIndex) -> KeyIndexSearch {
         KeyIndexSearch {
-            tag,
+            ticket,
             hash: KeyHash::of(index.log.node, query.scope, &query.word),
             query,
             is_bounded: false,
@@ -159,7 +160,8 @@ impl KeyIndexSearch {
                 {
                     return Ok(());
                 }
-                if hit.message < self.query.before {
+                // Entries after the range are voided.
+                if hit.message < self.query.before && hit.message.index() <= range.last {
                     self.hits.push(hit);
                 }
             }

@@ -68,7 +68,8 @@ impl IndexedSegments {
     /// Finds a message by id; `None` if the log does not have it.
     pub fn find(&self, id: RecordId) -> Result<Option<SearchHit>, StoreError> {
         let (shard, index) = (id.shard(), id.index());
-        let Some(range) = self.segment_range(shard, index) else {
+        let range = self.segment_range(shard, index);
+        let Some(range) = range.filter(|range| index <= range.last) else {
             return Ok(None);
         };
         let mut opened = self.open_for(&range, WALK_BYTES)?;
@@ -111,7 +112,7 @@ impl IndexedSegments {
             let mut opened = self.open_for(&range, WALK_BYTES)?;
             let OpenSegment { at, window } = &mut opened;
             let mut offset = range.point(from);
-            while offset < range.end {
+            while offset < range.end && index <= range.last {
                 let header = at.header(window, offset);
                 let (header, _) = header.map_err(|broken| refuse(at, offset, broken))?;
                 if header.shard == shard.number() && header.index >= index.number() {

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
-use super::{DirectoryCheck, ShardEnd, check_directory};
+use super::{DirectoryCheck, check_directory};
 use crate::checkpoint::CheckpointFile;
 use crate::checkpoint_files::{create_identity, node_id, segment_files};
 use crate::disk::Disk;
 use crate::error::StoreError;
-use crate::ids::{NodeId, SegmentKey};
+use crate::format::SEGMENT_HEADER_BYTES;
+use crate::ids::{EntryStamp, NodeId, SegmentKey};
 use crate::locked_disk::LockedDisk;
 use crate::log_writer::NextSegment;
 use crate::page_file::PageFile;
 use crate::replay::LogReplay;
 use crate::segment::SegmentTable;
-use crate::{rewrite, takeover};
+use crate::{member, rewrite, takeover};
 
 /// Unfinished files in `log`.
 const DRAFT_ENDING: &str = ".draft";
@@ -38,7 +39,7 @@ pub(crate) struct RecoveredLog {
     pub retired: Vec<SegmentKey>,
     pub next_generation: u32,
     pub upcoming: NextSegment,
-    pub ends: Vec<ShardEnd>,
+    pub ends: Vec<EntryStamp>,
     pub replay: LogReplay,
     pub replay_bytes: u64,
     pub notes: Vec<String>,
@@ -108,7 +109,7 @@ impl CheckedLog {
 fn make_private(disk: &dyn Disk, log: &RecoveredLog) -> Result<(), StoreError> {
     let checkpoints = log.kept.iter();
     let checkpoints = checkpoints.map(|checkpoint| CheckpointFile::file(checkpoint.sequence));
-    let others = ["node", "lock", PageFile::file_name()].map(str::to_owned);
+    let others = ["node", "lock", member::FILE, PageFile::file_name()].map(str::to_owned);
     let logs = disk.list("log").map_err(StoreError::io("log", "list"))?;
     let logs = logs.iter().map(|name| format!("log/{name}"));
     for name in checkpoints.chain(others).chain(logs) {
@@ -156,9 +157,8 @@ fn repair(
     disk.sync_dir("").map_err(StoreError::io("", "sync"))?;
 
     let replay_bytes = scan
-        .replay_ranges
-        .iter()
-        .map(|range| range.end - range.start)
+        .replayed()
+        .map(|segment| segment.seal.unwrap_or(segment.end) - SEGMENT_HEADER_BYTES)
         .sum();
     let last = scan.table.segments.back();
     let next_segment = last.map_or(1, |segment| segment.key.number + 1);

@@ -7,15 +7,15 @@ use crate::file_window::{FileWindow, LogEntryError, SegmentLocation};
 use crate::format::{
     LogEntryHeader, LogEntryKind, SEGMENT_HEADER_BYTES, crc, encode_segment_header, log_entry_bytes,
 };
-use crate::ids::{LogShard, LogTime, NodeId};
+use crate::ids::{LogTime, NodeId};
 use crate::log_entry::{LogEntry, RecordHead};
 use crate::log_writer::write_seal;
 use crate::record_reader::refuse;
 use crate::recovery::WINDOW_BYTES;
 use crate::segment::LogSegment;
 
-/// Returns the new segment, which is sealed and synced, and the number of its messages. A torn tail
-/// and the marks of the log are left out.
+/// Returns the new segment, which is sealed and synced, and the number of its messages. A torn tail,
+/// voided entries, truncations and the marks of the log are left out.
 pub(super) fn copy_segment<T: Translation>(
     from: &dyn Disk,
     to: &dyn Disk,
@@ -50,7 +50,7 @@ pub(super) fn copy_segment<T: Translation>(
             refuse(&at, offset, LogEntryError::Bad(what))
         })?;
         offset += u64::from(header.length);
-        if entry.shard() == LogShard::LOG {
+        if !old.has(entry.shard(), entry.index()) {
             continue;
         }
         let length = push_entry(&mut buffer, &header, &entry, &new, translation)?;

@@ -9,10 +9,11 @@ use crate::api::{RecoveredStore, StoreOptions};
 use crate::cache::TailCache;
 use crate::disk::Disk;
 use crate::error::StoreError;
-use crate::ids::LogIndex;
+use crate::ids::{EntryStamp, LogIndex, LogShard};
 use crate::locked_disk::LockedDisk;
 use crate::log_entry::LogEntry;
 use crate::log_thread::LogThread;
+use crate::member::{MemberFile, MemberRecord};
 use crate::pool::StorePool;
 use crate::recovery::CheckedLog;
 use crate::replay::LogReplay;
@@ -22,6 +23,7 @@ pub(super) type StartDriver = fn(LogThread, StorePool) -> Result<StoreDriver, St
 /// A locked data directory that the store can open.
 pub struct CheckedStore {
     pub(super) log: CheckedLog,
+    pub(super) member: Option<MemberFile>,
     pub(super) options: StoreOptions,
     pub(super) tail: TailCache,
     pub(super) drive: StartDriver,
@@ -47,9 +49,11 @@ impl CheckedStore {
         options: StoreOptions,
         drive: StartDriver,
     ) -> Result<CheckedStore, StoreError> {
+        let log = CheckedLog::read(Arc::new(LockedDisk::hold(disk)?))?;
         Ok(CheckedStore {
-            log: CheckedLog::read(Arc::new(LockedDisk::hold(disk)?))?,
-            tail: TailCache::new(options.tail_bytes_max),
+            member: MemberFile::open(&*log.disk())?,
+            log,
+            tail: TailCache::new(options.tail_bytes_max, options.kept_tail_bytes_max),
             options,
             drive,
         })
@@ -58,6 +62,17 @@ impl CheckedStore {
     /// The owner's state in the checkpoint, if there is one.
     pub fn state(&self) -> Option<&[u8]> {
         self.log.checkpoint().map(|checkpoint| &*checkpoint.state)
+    }
+
+    /// Of the shard's last entry that the checkpoint contains.
+    pub fn stamp(&self, shard: LogShard) -> EntryStamp {
+        let row = self.log.checkpoint().and_then(|newest| newest.row(shard));
+        row.map_or_else(EntryStamp::default, |row| row.stamp())
+    }
+
+    /// `None`: a single node.
+    pub fn member(&self) -> Option<MemberRecord> {
+        self.member.as_ref().map(MemberFile::record)
     }
 
     /// The entries after the checkpoint.

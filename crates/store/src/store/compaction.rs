@@ -22,10 +22,14 @@ impl Store {
     }
 
     /// The segments that may be compacted, oldest first: those that neither kept checkpoint
-    /// replays.
+    /// replays, and that are not kept whole.
     pub fn candidates(&self) -> Vec<CompactionCandidate> {
         let below = self.settled_below.load(Ordering::Relaxed);
         let table = self.table.lock().expect("no holder of the table panics");
+        let below = match self.full {
+            true => below,
+            false => below.min(self.whole.start(&table)),
+        };
         let settled = table
             .segments
             .iter()

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 
 use super::Store;
+use super::member_writer::MemberWriter;
 use crate::error::StoreError;
 use crate::log_queue::{JobPriority, LogJob};
 use crate::log_thread::{LogThread, LogThreadNext, StoreEvent};
@@ -72,14 +73,20 @@ impl Store {
         }
     }
 
-    /// Without threads: does the waiting work: one group commit, all loads, a slice of compaction,
-    /// and a slice of the key index.
+    /// Without threads: does the waiting work: the file `member`, one group commit, all loads, a
+    /// slice of compaction, and a slice of the key index.
     pub fn step(&mut self) {
         let StoreDriver::Manual(engine, pool) = &mut self.driver else {
             return;
         };
         if self.poisoned {
             return;
+        }
+        if let Some(member) = &mut self.member
+            && let Err(fault) = member.step(&self.outbox)
+        {
+            self.poisoned = true;
+            return self.outbox.push(StoreEvent::Fault(fault));
         }
         let jobs = self.queue.take();
         if !jobs.is_empty()
@@ -128,7 +135,8 @@ impl Store {
                 let log = threads.next().map(JoinHandle::join);
                 self.tasks.close();
                 let pool = threads.map(JoinHandle::join);
-                for ended in log.into_iter().chain(pool) {
+                let member = self.member.take().map(MemberWriter::join);
+                for ended in log.into_iter().chain(pool).chain(member) {
                     if ended.is_err() && !thread::panicking() {
                         panic!("a thread of the store panicked");
                     }
@@ -136,6 +144,11 @@ impl Store {
             }
             StoreDriver::Manual(engine, pool) => {
                 if !self.poisoned {
+                    if let Some(member) = &mut self.member
+                        && let Err(fault) = member.step(&self.outbox)
+                    {
+                        return self.outbox.push(StoreEvent::Fault(fault));
+                    }
                     match engine.drain(self.queue.take(), &|event| self.outbox.push(event)) {
                         Ok(LogThreadNext::End | LogThreadNext::Continue) => {}
                         Err(fault) => return self.outbox.push(StoreEvent::Fault(fault)),

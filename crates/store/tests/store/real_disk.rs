@@ -160,6 +160,8 @@ fn threads_write_load_and_checkpoint_on_a_real_disk() {
         shard: SHARD,
         applied: lazy,
         low_water: lazy.next(),
+        term: owner.store.last_term(SHARD),
+        time: owner.store.last_time(SHARD),
     };
     owner
         .store
@@ -233,6 +235,8 @@ impl ThreadedStore {
             shard: SHARD,
             applied,
             low_water: LogIndex::new(1),
+            term: self.store.last_term(SHARD),
+            time: self.store.last_time(SHARD),
         };
         self.store
             .checkpoint(Vec::new(), &[mark], [], LogTime(applied.number()));

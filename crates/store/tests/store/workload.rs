@@ -192,6 +192,8 @@ impl TestStore {
                 Completion::Fault(_) => self.acknowledged.faulted = true,
                 Completion::Loaded { .. }
                 | Completion::PageLoaded { .. }
+                | Completion::Entries { .. }
+                | Completion::MemberWritten
                 | Completion::Found { .. }
                 | Completion::KeyIndexFailed(_)
                 | Completion::CompactionAbandoned
@@ -251,6 +253,8 @@ impl TestStore {
             shard: SHARD,
             applied: LogIndex::new(applied),
             low_water: LogIndex::new(if pinned { 1 } else { low_water }),
+            term: self.store.last_term(SHARD),
+            time: self.store.last_time(SHARD),
         };
         let state = encode_state(applied, low_water, &self.pages);
         let slots = self.pages.iter().map(|(slot, _)| *slot);
@@ -381,6 +385,8 @@ fn check_once(disk: &SimDisk, acknowledged: &AcknowledgedWork) -> Result<u64, St
             }
             Completion::Fault(error) => return Err(error.to_string()),
             Completion::Synced { .. }
+            | Completion::Entries { .. }
+            | Completion::MemberWritten
             | Completion::Found { .. }
             | Completion::KeyIndexFailed(_)
             | Completion::Checkpointed
