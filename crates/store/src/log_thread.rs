@@ -18,7 +18,7 @@ use crate::log_writer::LogWriter;
 use crate::page_file::{PageFile, PageSlotSet};
 use crate::segment::SegmentTable;
 use crate::spare_segments::SpareSegments;
-use crate::tasks::{ReadTicket, StoreTask, StoreTasks};
+use crate::tasks::{EntriesTicket, StoreTask, StoreTasks};
 use crate::truncation::LogTruncation;
 
 /// Called from a thread of the store when there are events to poll.
@@ -30,12 +30,12 @@ pub(crate) enum StoreEvent {
     Synced(WriteNumber, Vec<(LogShard, LogIndex)>),
     MemberWritten,
     Entries {
-        ticket: ReadTicket,
+        ticket: EntriesTicket,
         entries: Result<Vec<LogEntry>, LoadError>,
     },
     PagesWritten(Vec<PageFileSlot>),
     Loaded {
-        ticket: ReadTicket,
+        ticket: EntriesTicket,
         records: LoadedRecords,
     },
     PageLoaded {
@@ -44,7 +44,7 @@ pub(crate) enum StoreEvent {
         page: Result<Arc<[u8]>, LoadError>,
     },
     Found {
-        ticket: ReadTicket,
+        ticket: EntriesTicket,
         found: Result<Vec<SearchHit>, SearchError>,
     },
     KeyIndexFailed(StoreError),

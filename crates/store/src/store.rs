@@ -41,7 +41,7 @@ use crate::pool::StorePool;
 use crate::record_reader::RecordReader;
 use crate::segment::{SegmentTable, seal_room};
 use crate::spare_segments::SpareSegments;
-use crate::tasks::{ReadTicket, StoreTask, StoreTasks};
+use crate::tasks::{EntriesTicket, StoreTask, StoreTasks};
 use crate::truncation::TruncationHistory;
 
 /// Building the key index starts later, so that it does not compete with the other reads of a
@@ -375,7 +375,7 @@ impl Store {
             None => self.tail.record(id).map(LoadedRecord::from),
         };
         let wanted: Vec<_> = ids.into_iter().map(|id| (id, held(id))).collect();
-        let ticket = ReadTicket {
+        let ticket = EntriesTicket {
             tag,
             as_of: self.last_write,
         };

@@ -14,7 +14,7 @@ use crate::record_reader::EntryRange;
 
 /// Accompanies a read from its request to its answer.
 #[derive(Clone, Copy)]
-pub(crate) struct ReadTicket {
+pub(crate) struct EntriesTicket {
     /// The owner's.
     pub tag: u64,
     /// The result may include what truncations after this write have voided.
@@ -24,13 +24,13 @@ pub(crate) struct ReadTicket {
 /// Work that reads or takes long.
 pub(crate) enum StoreTask {
     Load {
-        ticket: ReadTicket,
+        ticket: EntriesTicket,
         wanted: Vec<(RecordId, Option<LoadedRecord>)>,
         /// Entries on the disk after these ones may be voided.
         kept: Vec<(LogShard, LogIndex)>,
     },
     Entries {
-        ticket: ReadTicket,
+        ticket: EntriesTicket,
         range: EntryRange,
     },
     Page {

@@ -6,13 +6,13 @@ use broker::id::SessionId;
 
 #[derive(Debug, Default)]
 pub struct Memberships {
-    members: HashMap<SessionId, Member>,
+    members: HashMap<SessionId, JoinedSession>,
     /// Connections by client id, to which replies are addressed.
     producers: HashMap<Box<str>, SessionId>,
 }
 
 #[derive(Debug, Default)]
-struct Member {
+struct JoinedSession {
     groups: usize,
     /// The connection's key in `producers`. One per connection, so that a peer cannot fill the map.
     producer_id: Option<Box<str>>,
@@ -40,7 +40,7 @@ impl Memberships {
         };
         member.groups -= 1;
         if member.groups == 0
-            && let Some(Member {
+            && let Some(JoinedSession {
                 producer_id: Some(id),
                 ..
             }) = self.members.remove(&session)

@@ -78,12 +78,12 @@ impl OpenwireFailure {
 }
 
 /// What may be sent while a message is handled.
-pub(super) struct Outgoing<'a> {
+pub(super) struct SessionOutput<'a> {
     sender: &'a mut OpenwireSender,
     out: &'a mut Vec<u8>,
 }
 
-impl Outgoing<'_> {
+impl SessionOutput<'_> {
     /// Sends a copy of a received message in a transaction. A refusal makes the commit fail.
     pub fn send(&mut self, message: Message<'_>) {
         self.sender
@@ -140,7 +140,7 @@ impl OpenwireSession {
     async fn wait_for<T>(
         &mut self,
         limit: Duration,
-        mut pick: impl FnMut(&OpenwireCommand<'_>, &mut Outgoing<'_>) -> Option<T>,
+        mut pick: impl FnMut(&OpenwireCommand<'_>, &mut SessionOutput<'_>) -> Option<T>,
     ) -> Result<T, OpenwireFailure> {
         let mut answer = None;
         loop {
@@ -159,7 +159,7 @@ impl OpenwireSession {
             self.client
                 .receive(received, &mut self.out, |command, sender, out| {
                     check_refused(&command)?;
-                    let found = pick(&command, &mut Outgoing { sender, out });
+                    let found = pick(&command, &mut SessionOutput { sender, out });
                     answer = answer.take().or(found);
                     Ok::<(), OpenwireFailure>(())
                 })?;
@@ -297,7 +297,7 @@ impl OpenwireSession {
         consumer: &ConsumerId,
         source: &Destination,
         wait: Duration,
-        mut handle: impl FnMut(&Message<'_>, &mut Outgoing<'_>) -> T,
+        mut handle: impl FnMut(&Message<'_>, &mut SessionOutput<'_>) -> T,
     ) -> Result<Option<(MessageId, T)>, OpenwireFailure> {
         let pull = MessagePull {
             consumer_id: Some(consumer.clone()),

@@ -50,7 +50,7 @@ use crate::ids::{NodeId, RecordId, SegmentKey};
 use crate::log_thread::StoreEvent;
 use crate::segment::{SegmentRange, SegmentTable};
 use crate::spare_segments::SpareSegments;
-use crate::tasks::ReadTicket;
+use crate::tasks::EntriesTicket;
 
 /// The pause after a slice, as a multiple of the slice's duration: the index uses at most a quarter
 /// of a core.
@@ -66,11 +66,11 @@ const FORGOTTEN_MIN: usize = 1024;
 /// Requests to the key index.
 pub(crate) enum KeyIndexRequest {
     Search {
-        ticket: ReadTicket,
+        ticket: EntriesTicket,
         query: KeyQuery,
     },
     Find {
-        ticket: ReadTicket,
+        ticket: EntriesTicket,
         id: RecordId,
     },
     /// There may be segments without a block, or space for blocks.
@@ -266,7 +266,7 @@ impl KeyIndex {
     }
 }
 
-fn found_event(ticket: ReadTicket, found: Result<Vec<SearchHit>, SearchError>) -> StoreEvent {
+fn found_event(ticket: EntriesTicket, found: Result<Vec<SearchHit>, SearchError>) -> StoreEvent {
     StoreEvent::Found { ticket, found }
 }
 

@@ -11,7 +11,7 @@ use crate::api::{KeyQuery, SearchError, SearchHit, UNINDEXED_BYTES_MAX};
 use crate::error::StoreError;
 use crate::ids::{LogIndex, LogTime, RecordId, RecordSlot};
 use crate::segment::SegmentRange;
-use crate::tasks::ReadTicket;
+use crate::tasks::EntriesTicket;
 
 /// After this many segments, other searches continue.
 const SEGMENTS_PER_TURN: usize = 64;
@@ -21,7 +21,7 @@ const PLACES_MAX: usize = 64 << 10;
 const LOOKED_UP: usize = 64;
 
 pub(super) struct KeyIndexSearch {
-    pub ticket: ReadTicket,
+    pub ticket: EntriesTicket,
     query: KeyQuery,
     hash: KeyHash,
     /// The time range was converted to log indexes.
@@ -55,7 +55,7 @@ impl KeySource {
 }
 
 impl KeyIndexSearch {
-    pub fn new(ticket: ReadTicket, query: KeyQuery, index: &KeyIndex) -> KeyIndexSearch {
+    pub fn new(ticket: EntriesTicket, query: KeyQuery, index: &KeyIndex) -> KeyIndexSearch {
         KeyIndexSearch {
             ticket,
             hash: KeyHash::of(index.log.node, query.scope, &query.word),

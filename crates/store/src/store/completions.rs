@@ -8,7 +8,7 @@ use crate::ids::{LogIndex, LogShard, RecordId};
 use crate::loaded_record::LoadedRecords;
 use crate::log_entry::LogEntry;
 use crate::log_thread::StoreEvent;
-use crate::tasks::ReadTicket;
+use crate::tasks::EntriesTicket;
 
 impl Store {
     /// Returns the events since the last call. Call it after the waker was called.
@@ -111,7 +111,7 @@ impl Store {
         Completion::Synced { shard, index }
     }
 
-    fn loaded(&mut self, ticket: ReadTicket, mut records: LoadedRecords) -> Completion {
+    fn loaded(&mut self, ticket: EntriesTicket, mut records: LoadedRecords) -> Completion {
         if ticket.as_of < self.last_truncation {
             for (id, record) in &mut records {
                 if self.is_outdated(ticket, *id) {
@@ -128,14 +128,14 @@ impl Store {
         Completion::Loaded { tag, records }
     }
 
-    fn is_outdated(&self, ticket: ReadTicket, id: RecordId) -> bool {
+    fn is_outdated(&self, ticket: EntriesTicket, id: RecordId) -> bool {
         self.was_voided(ticket.as_of, id.shard(), id.index())
     }
 
     /// `entries` has at least one.
     fn without_voided(
         &self,
-        ticket: ReadTicket,
+        ticket: EntriesTicket,
         mut entries: Vec<LogEntry>,
     ) -> Result<Vec<LogEntry>, LoadError> {
         let (shard, from) = (entries[0].shard(), entries[0].index());

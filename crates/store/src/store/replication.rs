@@ -10,7 +10,7 @@ use crate::log_queue::{JobPriority, LogJob};
 use crate::log_thread::StoreEvent;
 use crate::member::MemberRecord;
 use crate::record_reader::EntryRange;
-use crate::tasks::{ReadTicket, StoreTask};
+use crate::tasks::{EntriesTicket, StoreTask};
 use crate::truncation::LogTruncation;
 
 impl Store {
@@ -105,7 +105,7 @@ impl Store {
     /// entry, or is voided before the answer.
     pub fn read_entries(&mut self, shard: LogShard, from: LogIndex, bytes_max: usize, tag: u64) {
         let state = self.state(shard);
-        let ticket = ReadTicket {
+        let ticket = EntriesTicket {
             tag,
             as_of: self.last_write,
         };

@@ -4,7 +4,7 @@ use super::Store;
 use crate::api::KeyQuery;
 use crate::ids::RecordId;
 use crate::key_index::KeyIndexRequest;
-use crate::tasks::ReadTicket;
+use crate::tasks::EntriesTicket;
 
 impl Store {
     /// Searches messages by key; answered by [`Completion::Found`](crate::Completion::Found),
@@ -25,8 +25,8 @@ impl Store {
     }
 
     /// A search reads only the disk, which may not show the latest truncations.
-    fn search_ticket(&self, tag: u64) -> ReadTicket {
+    fn search_ticket(&self, tag: u64) -> EntriesTicket {
         let as_of = self.synced_write;
-        ReadTicket { tag, as_of }
+        EntriesTicket { tag, as_of }
     }
 }
