@@ -1,1 +1,64 @@
 //! Replicates the log among the members of a cluster.
+//!
+//! A [`Replica`] is one member's part in one Raft group. It has no thread, socket or clock: its
+//! owner passes messages, completions of the [`store::Store`] and the time, and sends what
+//! [`Replica::take_outgoing`] returns. Consensus is TiKV's `raft`, which sees only the index and
+//! term of each entry; the entry travels beside the message and lies in the store.
+//!
+//! A turn of the owner:
+//!
+//! 1. [`Replica::receive`], [`Replica::link_changed`] and [`Replica::completed`] for what happened.
+//! 2. [`Replica::advance`], then what [`Replica::standing`] says: apply entries, begin to lead,
+//!    [propose](Replica::propose), or cease.
+//! 3. Send the outgoing messages, and sleep until [`Replica::deadline`].
+//!
+//! # Invariants
+//!
+//! T is [`ReplicaSettings::election_timeout`].
+//!
+//! - An entry is committed once a majority of the voters has synced it. A member acknowledges by
+//!   the number of its write, not by index: the sync of a truncated entry says nothing about its
+//!   replacement.
+//! - A term and a vote are synced before anything of that term is sent.
+//! - A term has at most one lead. A leader has a lease for 0.8 T after it sent a heartbeat that a
+//!   majority answered; a member does not vote for T after a heartbeat or its start.
+//! - Members change one voter at a time. The next change waits until a majority of the new voters
+//!   has noted the last one in the file `member`.
+//! - A peer costs a bounded amount of memory: its entries in flight, and one read of the log.
+//! - No message of a peer causes a panic. It is checked before `raft` or the store see it.
+//!
+//! # Caveats
+//!
+//! - Peers are trusted not to lie. A well-formed message can depose a leader or remove a member.
+//! - Leases need clocks whose rates differ by less than a fifth.
+
+mod api;
+mod bytes;
+mod membership;
+mod status;
+
+mod consensus;
+mod entry_reader;
+mod message;
+mod replica;
+mod summary;
+
+#[cfg(test)]
+mod simulation;
+
+pub use api::{
+    BadPeerMessage, JoinAnewReason, Lane, MACHINE_VERSION_FIRST, MajorityTime, MemberRefusal,
+    MemberReport, Outgoing, OwnEntry, ProposeError, REPORT_SETTINGS_BYTES_MAX,
+    REPORT_VERSION_BYTES_MAX, ReadTicket, ReplicaError, ReplicaSettings, Standing,
+};
+pub use bytes::BadBytes;
+pub use consensus::IS_BUILT;
+pub use membership::{
+    MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, Member, MemberNumber, Membership, founding_entry,
+};
+pub use message::MESSAGE_HEAD_BYTES_MAX;
+pub use replica::Replica;
+pub use status::{
+    ElectionReason, LagReason, LeaderChange, MemberStatus, ReplicaRole, ReplicaStatus,
+};
+pub use summary::LogSummary;

@@ -1,0 +1,226 @@
+//! The members of a cluster, and the log entry that lists them.
+
+use std::fmt;
+
+use store::{LogEntry, LogEntryBuilder, LogEntryKind, LogIndex, LogShard, LogTime, Term};
+
+use crate::bytes::{BadBytes, ByteCursor, PutBytes};
+
+/// The most members of a cluster, including those without a vote.
+pub const MEMBERS_MAX: usize = 16;
+/// The longest name of a member: a host name of 253 bytes, and a port.
+pub const MEMBER_NAME_BYTES_MAX: usize = 260;
+
+const MEMBERSHIP_FORMAT: u8 = 1;
+
+/// The index of the committed entry that added a member. It is never used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct MemberNumber(pub u64);
+
+impl fmt::Display for MemberNumber {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    pub number: MemberNumber,
+    /// The random id in its file `member`.
+    pub id: u128,
+    /// `host:port`. While a member is being replaced, two have the same name.
+    pub name: String,
+    pub is_voter: bool,
+}
+
+/// The content of a `Membership` entry: all members, not a difference.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Membership {
+    pub cluster: u128,
+    /// In the order of their numbers. Without members, the log belongs to a single node.
+    pub members: Vec<Member>,
+    /// The cluster serves no client before it has this many voters. From then on it is 0.
+    pub voters_awaited: u8,
+}
+
+impl Membership {
+    /// A cluster of one, whose entry will have this index. The founder's number is that index.
+    /// Clients are served once a majority of `listed_voters` vote: pass 1 to serve at once.
+    pub fn founding(
+        cluster: u128,
+        id: u128,
+        name: &str,
+        listed_voters: usize,
+        index: LogIndex,
+    ) -> Membership {
+        let majority = listed_voters.min(MEMBERS_MAX) / 2 + 1;
+        Membership {
+            cluster,
+            members: vec![Member {
+                number: MemberNumber(index.number()),
+                id,
+                name: name.to_owned(),
+                is_voter: true,
+            }],
+            voters_awaited: if majority > 1 { majority as u8 } else { 0 },
+        }
+    }
+
+    /// The log entry with this content. That of `Membership::default()` ends a backup, so that it
+    /// starts as a single node.
+    pub fn entry(&self, shard: LogShard, index: LogIndex, term: Term, time: LogTime) -> LogEntry {
+        let mut facts = Vec::new();
+        self.encode(&mut facts);
+        own_entry(LogEntryKind::Membership, &facts, shard, index, term, time)
+    }
+
+    /// Reads the facts of a `Membership` entry.
+    pub fn of_entry(entry: &LogEntry) -> Result<Membership, BadBytes> {
+        let mut cursor = ByteCursor::new(entry.facts());
+        let membership = Membership::decode(&mut cursor, entry.index())?;
+        cursor.end()?;
+        Ok(membership)
+    }
+
+    pub fn member(&self, number: MemberNumber) -> Option<&Member> {
+        self.members.iter().find(|member| member.number == number)
+    }
+
+    pub fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.is_voter)
+    }
+
+    pub fn is_voter(&self, number: MemberNumber) -> bool {
+        self.member(number).is_some_and(|member| member.is_voter)
+    }
+
+    /// The number of voters that make a majority.
+    pub fn majority(&self) -> usize {
+        self.voters().count() / 2 + 1
+    }
+
+    /// Whether the voters that pass `test` are a majority.
+    pub(crate) fn has_majority(&self, test: impl Fn(MemberNumber) -> bool) -> bool {
+        self.voters().filter(|voter| test(voter.number)).count() >= self.majority()
+    }
+
+    /// The largest value that a majority of the voters has reached.
+    pub(crate) fn reached_by_majority<T: Ord + Copy>(
+        &self,
+        value: impl Fn(MemberNumber) -> Option<T>,
+    ) -> Option<T> {
+        let mut values = [None; MEMBERS_MAX];
+        for (place, voter) in values.iter_mut().zip(self.voters()) {
+            *place = value(voter.number);
+        }
+        values.sort_unstable();
+        values[MEMBERS_MAX - self.majority()]
+    }
+
+    /// Whether the entry at `index` founds a cluster. No other entry adds a member as a voter.
+    pub(crate) fn founds(&self, index: LogIndex) -> bool {
+        matches!(&self.members[..], [only] if only.is_voter && only.number.0 == index.number())
+    }
+
+    /// Whether an entry at `index` may change `self` to `next`: majorities of the two overlap.
+    pub(crate) fn may_become(&self, next: &Membership, index: LogIndex) -> bool {
+        let is_consistent = |new: &Member| match self.member(new.number) {
+            Some(old) => old.id == new.id && old.name == new.name && old.is_voter <= new.is_voter,
+            None => new.number.0 == index.number() && !new.is_voter,
+        };
+        let only_in = |one: &Membership, other: &Membership| {
+            one.voters().filter(|v| !other.is_voter(v.number)).count()
+        };
+        self.cluster == next.cluster
+            && next.voters().next().is_some()
+            && next.members.iter().all(is_consistent)
+            && only_in(self, next) + only_in(next, self) <= 1
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.push(MEMBERSHIP_FORMAT);
+        out.put_u128(self.cluster);
+        out.push(self.voters_awaited);
+        out.push(self.members.len() as u8);
+        for member in &self.members {
+            out.put_u64(member.number.0);
+            out.put_u128(member.id);
+            out.push(member.is_voter.into());
+            out.put_counted(member.name.as_bytes());
+        }
+    }
+
+    /// `index` is that of the entry: no member has a larger number.
+    pub(crate) fn decode(cursor: &mut ByteCursor, index: LogIndex) -> Result<Membership, BadBytes> {
+        if cursor.u8()? != MEMBERSHIP_FORMAT {
+            return Err(BadBytes("a list of members in an unknown format"));
+        }
+        let (cluster, voters_awaited) = (cursor.u128()?, cursor.u8()?);
+        let count = usize::from(cursor.u8()?);
+        if count > MEMBERS_MAX {
+            return Err(BadBytes("too many members"));
+        }
+        let mut members: Vec<Member> = Vec::with_capacity(count);
+        for _ in 0..count {
+            let member = Member {
+                number: MemberNumber(cursor.u64()?),
+                id: cursor.u128()?,
+                is_voter: cursor.flag()?,
+                name: cursor.text(MEMBER_NAME_BYTES_MAX)?,
+            };
+            let previous = members.last().map_or(0, |last| last.number.0);
+            if member.number.0 <= previous || member.number.0 > index.number() {
+                return Err(BadBytes("a member with an impossible number"));
+            }
+            members.push(member);
+        }
+        if count > 0 && !members.iter().any(|member| member.is_voter) {
+            return Err(BadBytes("members without a voter"));
+        }
+        Ok(Membership {
+            cluster,
+            members,
+            voters_awaited,
+        })
+    }
+}
+
+/// The entry that founds a cluster of one on a log that ends at `last_index`, `last_term` and
+/// `last_time` (all zero if it is empty). It supersedes all earlier members. The founder's
+/// `MemberRecord` gets the entry's index as its number, and the entry's term.
+pub fn founding_entry(
+    cluster: u128,
+    id: u128,
+    name: &str,
+    listed_voters: usize,
+    shard: LogShard,
+    last_index: LogIndex,
+    last_term: Term,
+    last_time: LogTime,
+) -> LogEntry {
+    let index = last_index.next();
+    Membership::founding(cluster, id, name, listed_voters, index).entry(
+        shard,
+        index,
+        Term(last_term.0 + 1),
+        last_time,
+    )
+}
+
+/// An entry of consensus, with at most one fact.
+pub(crate) fn own_entry(
+    kind: LogEntryKind,
+    fact: &[u8],
+    shard: LogShard,
+    index: LogIndex,
+    term: Term,
+    time: LogTime,
+) -> LogEntry {
+    let mut builder = LogEntryBuilder::new();
+    if !fact.is_empty() {
+        builder
+            .push_facts(fact)
+            .expect("a few kilobytes fit into an empty entry");
+    }
+    builder.finish_as(kind, index, shard, term, time)
+}

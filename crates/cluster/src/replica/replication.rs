@@ -1,0 +1,252 @@
+//! A leader sends its entries to each follower, within a window of bytes.
+//!
+//! A probe is an append without an entry. Entries follow once the follower has accepted one. Since
+//! its answer waits behind all earlier entries, a probe can be repeated at no cost, and a new
+//! window never adds to an old one.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use store::{LogEntry, LogIndex, Store, Term};
+
+use super::Replica;
+use super::peers::PeerState;
+use crate::api::{BadPeerMessage, Lane};
+use crate::entry_reader::EntryReader;
+use crate::membership::MemberNumber;
+use crate::message::{AppendOutcome, AppendRequest, EntryPosition, PeerMessage};
+
+/// What a leader keeps about one follower, for one term.
+#[derive(Default)]
+pub(super) struct FollowerFlow {
+    /// Indexes and sizes.
+    in_flight: VecDeque<(LogIndex, usize)>,
+    in_flight_bytes: usize,
+    pub reader: EntryReader,
+    /// Its next entry, while it keeps up with the store's cache.
+    pub cached_from: Option<LogIndex>,
+    /// A probe was sent since the last tick or the last news of its log.
+    is_probed: bool,
+    matched_at_tick: LogIndex,
+    pub is_below_floor: bool,
+    /// The leader's lease may rely on it until then.
+    pub promised_until: Duration,
+}
+
+impl FollowerFlow {
+    /// What was in flight may be lost.
+    fn restart(&mut self) {
+        self.in_flight.clear();
+        (self.in_flight_bytes, self.is_probed, self.cached_from) = (0, false, None);
+        self.reader = EntryReader::default();
+    }
+}
+
+impl Replica {
+    /// Something waits behind lazy entries: all members sync them now.
+    pub fn sync_soon(&mut self, store: &mut Store) {
+        let last = self.last().index;
+        let Some(leadership) = self.leadership.as_mut().filter(|l| l.awaited < last) else {
+            return;
+        };
+        leadership.awaited = last;
+        store.sync_soon();
+        for at in 0..self.peers.len() {
+            if !self.peers[at].flow.in_flight.is_empty() {
+                self.probe(at);
+            }
+        }
+    }
+
+    pub(super) fn replicate(&mut self, store: &mut Store) {
+        if self.leadership.is_some() && self.is_vote_synced() {
+            for at in 0..self.peers.len() {
+                self.replicate_to(at, store);
+            }
+        }
+    }
+
+    fn replicate_to(&mut self, at: usize, store: &mut Store) {
+        let (shard, last) = (self.settings.shard, self.last().index);
+        let number = self.peers[at].member.number;
+        self.peers[at].flow.cached_from = None;
+        if !self.is_up(number, Lane::Entries) || !self.takes_entries(&self.peers[at]) {
+            return;
+        }
+        while let Some(progress) = self.consensus.progress(number) {
+            let flow = &mut self.peers[at].flow;
+            if progress.is_probing {
+                if !std::mem::replace(&mut flow.is_probed, true) {
+                    self.probe(at);
+                }
+                return;
+            }
+            let next = progress.next;
+            let is_full =
+                !progress.has_room || flow.in_flight_bytes >= self.settings.in_flight_bytes_max;
+            if next > last || is_full {
+                flow.cached_from = flow.reader.is_empty().then_some(next);
+                return;
+            }
+            let summary = self.consensus.summary();
+            let Some(entry) = flow
+                .reader
+                .entry(shard, next, summary, &mut self.last_tag, store)
+            else {
+                return;
+            };
+            let bytes = entry.wire_bytes();
+            if flow.in_flight_bytes + bytes > self.settings.in_flight_bytes_max
+                && !flow.in_flight.is_empty()
+            {
+                flow.cached_from = flow.reader.is_empty().then_some(next);
+                return;
+            }
+            let Some(previous) = self.consensus.send_entry(number) else {
+                return;
+            };
+            flow.reader.passed(next);
+            flow.in_flight.push_back((next, bytes));
+            flow.in_flight_bytes += bytes;
+            self.send_append(number, previous, Some(entry));
+        }
+    }
+
+    /// A full follower gets entries only while the cluster cannot commit without full members.
+    pub(super) fn takes_entries(&self, peer: &PeerState) -> bool {
+        let is_full = peer
+            .status
+            .as_ref()
+            .is_some_and(|status| status.is_disk_full);
+        !is_full || self.leadership.as_ref().is_some_and(|l| l.needs_reserves)
+    }
+
+    /// Asks whether the follower has the entry before its next one.
+    fn probe(&mut self, at: usize) {
+        let number = self.peers[at].member.number;
+        let Some(progress) = self.consensus.progress(number) else {
+            return;
+        };
+        let summary = self.consensus.summary();
+        let index = LogIndex::new(progress.next.number() - 1);
+        if index >= summary.first() {
+            let term = summary.term(index);
+            self.send_append(number, EntryPosition { index, term }, None);
+        }
+    }
+
+    fn send_append(&mut self, to: MemberNumber, previous: EntryPosition, entry: Option<LogEntry>) {
+        let Some(leadership) = &self.leadership else {
+            return;
+        };
+        let append = AppendRequest {
+            previous,
+            committed: self.committed(),
+            is_awaited: entry.is_none() || previous.index < leadership.awaited,
+            may_use_reserve: leadership.needs_reserves,
+            entry,
+        };
+        self.send(to, PeerMessage::Append(self.term(), append));
+    }
+
+    pub(super) fn append_answered(
+        &mut self,
+        from: MemberNumber,
+        term: Term,
+        outcome: AppendOutcome,
+        store: &mut Store,
+    ) -> Result<(), BadPeerMessage> {
+        let at = self.peers.iter().position(|p| p.member.number == from);
+        let (Some(at), Some(before)) = (at, self.consensus.progress(from)) else {
+            return Ok(());
+        };
+        if term != self.term() || self.leadership.is_none() {
+            return Ok(());
+        }
+        if matches!(outcome, AppendOutcome::Accepted(index) if index > self.last().index) {
+            return Err(BadPeerMessage::Impossible("it accepts an unknown entry"));
+        }
+        self.consensus.append_answered(from, outcome);
+        let after = self.consensus.progress(from).unwrap_or(before);
+        let flow = &mut self.peers[at].flow;
+        if after.is_probing && after != before {
+            flow.restart();
+        }
+        while let Some((_, bytes)) = flow.in_flight.pop_front_if(|sent| sent.0 <= after.matched) {
+            flow.in_flight_bytes -= bytes;
+        }
+        // The next change of members waits for this follower to learn of the commit.
+        if (before.matched.next()..=after.matched).contains(&self.members_index) {
+            self.heartbeat_soon();
+        }
+        if self.is_vote_synced() {
+            self.replicate_to(at, store);
+        }
+        Ok(())
+    }
+
+    pub(super) fn heartbeat_soon(&mut self) {
+        if let Some(leadership) = &mut self.leadership {
+            leadership.is_heartbeat_due = true;
+            self.has_news = true;
+        }
+    }
+
+    /// The connection for entries has ended or begun.
+    pub(super) fn entries_lane_changed(&mut self, number: MemberNumber) {
+        if self.leadership.is_some() {
+            self.consensus.probe_again(number);
+            if let Some(peer) = self.peer_mut(number) {
+                peer.flow.restart();
+            }
+        }
+    }
+
+    /// At each tick: repeats probes, and finds the followers below the floor.
+    pub(super) fn watch_followers(&mut self, store: &Store) {
+        if self.leadership.is_none() {
+            return;
+        }
+        self.heartbeat_soon();
+        let shard = self.settings.shard;
+        let (floor, first) = (store.floor(shard), self.consensus.summary().first());
+        for at in 0..self.peers.len() {
+            let Some(progress) = self.consensus.progress(self.peers[at].member.number) else {
+                continue;
+            };
+            let flow = &mut self.peers[at].flow;
+            let is_stuck =
+                std::mem::replace(&mut flow.matched_at_tick, progress.matched) == progress.matched;
+            let is_gone = progress.next < floor && store.entry(shard, progress.next).is_none();
+            let is_idle = !progress.is_probing && flow.in_flight.is_empty();
+            flow.is_below_floor = progress.next <= first || (is_gone && is_idle);
+            flow.is_probed = false;
+            if !flow.is_below_floor {
+                flow.reader.retry();
+            }
+            // An entry or its answer may have been dropped.
+            if is_stuck && !flow.in_flight.is_empty() {
+                self.probe(at);
+            }
+        }
+    }
+
+    /// Whether a follower is connected, and has what was committed one or two ticks ago.
+    pub(super) fn is_caught_up(&self, number: MemberNumber) -> bool {
+        let (Some(leadership), Some(peer)) = (&self.leadership, self.peer(number)) else {
+            return false;
+        };
+        let mark = self.commit_marks[self.commit_marks.len().saturating_sub(2)];
+        let needed = mark.max(leadership.first).max(self.members_index);
+        let progress = self.consensus.progress(number);
+        self.is_connected(number)
+            && self.takes_entries(peer)
+            && progress.is_some_and(|progress| !progress.is_probing && progress.matched >= needed)
+    }
+
+    pub(super) fn commits_without(&self, peer: &PeerState) -> bool {
+        self.members.has_majority(|voter| {
+            voter == self.number || (voter != peer.member.number && self.is_caught_up(voter))
+        })
+    }
+}

@@ -1,0 +1,175 @@
+//! What a replica shows to operators.
+
+use std::fmt;
+use std::time::Duration;
+
+use store::{LogIndex, LogTime, Term};
+
+use crate::api::MemberReport;
+use crate::membership::{Member, MemberNumber};
+
+#[derive(Clone, Debug)]
+pub struct ReplicaStatus {
+    pub cluster: u128,
+    /// This member.
+    pub number: MemberNumber,
+    pub role: ReplicaRole,
+    pub term: Term,
+    pub leader: Option<Member>,
+    pub last: LogIndex,
+    pub synced: LogIndex,
+    pub committed: LogIndex,
+    pub applied: LogIndex,
+    /// The first entry that this member can send to another.
+    pub floor: LogIndex,
+    pub machine_version: u32,
+    pub has_lease: bool,
+    /// The cluster serves no client before it has this many voters; 0 once it had them.
+    pub voters_awaited: usize,
+    pub publishers_blocked: bool,
+    /// How many more voters may fail before the cluster stops. `None`: there is no majority now.
+    pub failures_tolerated: Option<usize>,
+    /// The elections that this member has called since its start, without pre-votes.
+    pub elections: u64,
+    /// The leaders that this member has seen since its start.
+    pub leaders_seen: u64,
+    /// From proposal to commit, of one entry at a time: the sum, and the number of these entries.
+    pub commit_latency_sum: Duration,
+    pub commit_latency_count: u64,
+    /// All members, including this one.
+    pub members: Vec<MemberStatus>,
+    /// The last 16 changes of the leader, oldest first.
+    pub leader_changes: Vec<LeaderChange>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicaRole {
+    Leader,
+    Follower,
+    Candidate,
+    /// It follows and has no vote yet.
+    Learner,
+    Removed,
+    JoinsAnew,
+}
+
+/// One member, as this one sees it.
+#[derive(Clone, Debug)]
+pub struct MemberStatus {
+    pub member: Member,
+    /// It was heard within T. This member always is.
+    pub is_connected: bool,
+    /// `None`: it was not heard since this member started.
+    pub silent_for: Option<Duration>,
+    /// The last entry that it is known to have synced, and to have applied.
+    pub synced: LogIndex,
+    pub applied: LogIndex,
+    /// The committed entries that it lacks.
+    pub lag_entries: u64,
+    /// `None` while it keeps up.
+    pub lag: Option<LagReason>,
+    /// How far its clock is ahead of this member's.
+    pub clock_offset_ms: Option<i64>,
+    pub is_disk_full: bool,
+    pub election_timeout: Option<Duration>,
+    /// The newest machine version that it can apply.
+    pub machine_version: Option<u32>,
+    /// Its last report.
+    pub report: Option<MemberReport>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LagReason {
+    Disconnected,
+    DiskFull,
+    /// The leader has deleted or compacted entries that it lacks.
+    BelowFloor,
+    /// It has received entries and synced none for T.
+    DiskStalled,
+    /// Its heartbeats arrive, but no entries have reached it for T.
+    LinkStalled,
+    /// It advances, but its lag has grown for T.
+    TooSlow,
+    /// Its lag falls.
+    CatchingUp,
+    /// It has the entries, and is still applying them.
+    Applying,
+}
+
+impl LagReason {
+    /// Whether the lag does not fall by itself.
+    pub fn is_alarm(self) -> bool {
+        !matches!(self, LagReason::CatchingUp | LagReason::Applying)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaderChange {
+    pub term: Term,
+    /// The new leader's name.
+    pub leader: String,
+    /// When this member learned of it, by its system's clock.
+    pub time: LogTime,
+    pub reason: ElectionReason,
+}
+
+/// Why the new leader campaigned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ElectionReason {
+    /// It had heard no leader since its start.
+    Start,
+    LeaderSilent,
+    /// It had led before, and lost its majority or its term.
+    LeadLost,
+    /// The previous leader handed over, for this and the following reasons.
+    Requested,
+    Stopping,
+    DiskShort,
+    Suspended,
+    LogStalled,
+    Leaving,
+}
+
+impl fmt::Display for ReplicaRole {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ReplicaRole::Leader => "leader",
+            ReplicaRole::Follower => "follower",
+            ReplicaRole::Candidate => "candidate",
+            ReplicaRole::Learner => "learner",
+            ReplicaRole::Removed => "removed",
+            ReplicaRole::JoinsAnew => "joining",
+        })
+    }
+}
+
+impl fmt::Display for LagReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            LagReason::Disconnected => "it is not connected",
+            LagReason::DiskFull => "its disk is full",
+            LagReason::BelowFloor => "it needs entries that the leader has deleted",
+            LagReason::DiskStalled => "its disk does not finish a sync",
+            LagReason::LinkStalled => "entries do not reach it",
+            LagReason::TooSlow => "its disk or network is slower than the traffic",
+            LagReason::CatchingUp => "it is catching up",
+            LagReason::Applying => "it is applying entries",
+        })
+    }
+}
+
+impl fmt::Display for ElectionReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ElectionReason::Start => "there was no leader after a start",
+            ElectionReason::LeaderSilent => "the previous leader fell silent",
+            ElectionReason::LeadLost => "the leader had lost its majority",
+            ElectionReason::Requested => "an operator asked for it",
+            ElectionReason::Stopping => "the previous leader stopped",
+            ElectionReason::DiskShort => "the previous leader was short of disk",
+            ElectionReason::Suspended => "the previous leader was suspended",
+            ElectionReason::LogStalled => "the previous leader's disk stalled",
+            ElectionReason::Leaving => "the previous leader left the cluster",
+        })
+    }
+}
