@@ -1,0 +1,326 @@
+//! All links of a node, on the caller's event loop.
+//!
+//! A turn calls `ready` for each event, then `work`, then `send` as it likes, and at last `flush`. It
+//! polls without waiting while `has_work`, and otherwise at most until `deadline`.
+
+mod admission;
+mod peers;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{self, ErrorKind};
+use std::net::{Ipv6Addr, SocketAddr};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mio::event::Event;
+use mio::net::TcpStream;
+use mio::{Interest, Registry, Token};
+use store::{LogEntry, StoreWaker};
+
+use self::peers::LinkPeer;
+use crate::channel;
+use crate::connection::{LinkConnection, LinkRole, READ_BYTES};
+use crate::error::{LinkError, LinkErrorKind};
+use crate::identity::{LinkIdentity, LinkLane};
+use crate::port::LinkPort;
+use crate::secret::LinkSecret;
+use crate::stream::LinkStream;
+use crate::throttle::LinkReportThrottle;
+use crate::wire;
+
+/// Enough tokens for the ports, and for the connections that the limits allow.
+pub const LINK_TOKENS: usize = 512;
+
+/// Peers are named by their member numbers.
+#[derive(Debug)]
+pub enum LinkEvent<'a> {
+    /// The frames of a lane arrive in the order in which they were sent.
+    Frame { from: u64, bytes: &'a [u8] },
+    /// This node can send on the lane. Until the next `Down`, what arrives has no gaps.
+    Up { peer: u64, lane: LinkLane },
+    /// Frames that this node sent on the lane may be lost, and further ones are dropped until `Up`.
+    Down { peer: u64, lane: LinkLane },
+    /// Entries are on the move: a part of a frame came from the peer, or the peer has received bytes
+    /// of this node's frames.
+    Progress { peer: u64 },
+    /// A connection was refused by either side, or a peer cannot be reached. For the log: the same
+    /// source and kind are reported once in 30 s.
+    Refused { who: &'a str, why: &'a LinkError },
+    /// To be served on another thread.
+    Request(LinkStream),
+}
+
+/// An event that waits for the end of `work`.
+#[derive(PartialEq)]
+enum LinkNotice {
+    Up(u64, LinkLane),
+    Down(u64, LinkLane),
+    Refused(String, LinkError),
+}
+
+pub struct Links {
+    identity: LinkIdentity,
+    secret: LinkSecret,
+    tls: Arc<rustls::ServerConfig>,
+    /// T.
+    timeout: Duration,
+    registry: Registry,
+    waker: StoreWaker,
+    /// The ports have the first tokens, and the connections those after them.
+    tokens: Range<usize>,
+    ports: Vec<LinkPort>,
+    addresses: Vec<SocketAddr>,
+    /// By slot.
+    connections: Vec<Option<Box<LinkConnection>>>,
+    peers: BTreeMap<u64, LinkPeer>,
+    /// Each accepted `LinkStream` has a clone.
+    request_permit: Arc<()>,
+    notices: VecDeque<LinkNotice>,
+    /// Separate, so that strangers cannot suppress the reports about members.
+    peer_reports: LinkReportThrottle,
+    other_reports: LinkReportThrottle,
+    buffer: Box<[u8]>,
+    /// As of the last `work`.
+    now: Duration,
+    tick_at: Duration,
+}
+
+impl Links {
+    /// Opens the port on all `addresses`. `timeout` is T, `tokens` should have [`LINK_TOKENS`], and
+    /// `waker` is called from other threads when `work` should run. Beside an IPv4 address, `::` is
+    /// skipped on a machine without IPv6.
+    pub fn listen(
+        addresses: &[SocketAddr],
+        secret: LinkSecret,
+        identity: LinkIdentity,
+        timeout: Duration,
+        registry: &Registry,
+        tokens: Range<usize>,
+        waker: StoreWaker,
+    ) -> io::Result<Links> {
+        assert!(tokens.len() > addresses.len(), "too few tokens: {tokens:?}");
+        if identity.name.len() > wire::NAME_BYTES_MAX {
+            let text = format!("the node's name {:?} is too long", identity.name);
+            return Err(io::Error::new(ErrorKind::InvalidInput, text));
+        }
+        let mut ports = Vec::new();
+        let has_ipv4 = addresses.iter().any(SocketAddr::is_ipv4);
+        for &at in addresses {
+            let is_optional = has_ipv4 && at.ip() == Ipv6Addr::UNSPECIFIED;
+            match LinkPort::open(at, addresses, registry, Token(tokens.start + ports.len())) {
+                Ok(port) => ports.push(port),
+                Err(error) if is_optional && error.kind() != ErrorKind::AddrInUse => {
+                    tracing::debug!("the cluster's port is not open on {at}: {error}");
+                }
+                Err(error) => {
+                    let text = format!("cannot listen on {at}: {error}");
+                    return Err(io::Error::new(error.kind(), text));
+                }
+            }
+        }
+        Ok(Links {
+            identity,
+            secret,
+            tls: channel::accepting()?,
+            timeout,
+            registry: registry.try_clone()?,
+            waker,
+            tokens,
+            addresses: ports
+                .iter()
+                .map(LinkPort::address)
+                .collect::<Result<_, _>>()?,
+            ports,
+            connections: Vec::new(),
+            peers: BTreeMap::new(),
+            request_permit: Arc::new(()),
+            notices: VecDeque::new(),
+            peer_reports: LinkReportThrottle::default(),
+            other_reports: LinkReportThrottle::default(),
+            buffer: vec![0; READ_BYTES].into(),
+            now: Duration::ZERO,
+            tick_at: Duration::ZERO,
+        })
+    }
+
+    /// Where the port is open. Port 0 is replaced by the one that the system chose.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
+    }
+
+    /// Notes an event of the poll. Returns whether its token belongs to the links.
+    pub fn ready(&mut self, event: &Event) -> bool {
+        let Token(token) = event.token();
+        if !self.tokens.contains(&token) {
+            return false;
+        }
+        let index = token - self.tokens.start;
+        if let Some(port) = self.ports.get_mut(index) {
+            port.is_ready = true;
+        } else if let Some(Some(connection)) = self.connections.get_mut(index - self.ports.len()) {
+            connection.ready(event);
+        }
+        true
+    }
+
+    /// Reads at most 2 MB from each connection, accepts, dials, and checks the time-outs. `now` is the
+    /// time of a monotonic clock.
+    pub fn work(&mut self, now: Duration, emit: &mut dyn FnMut(LinkEvent<'_>)) {
+        self.now = now;
+        // Reading comes first: the end of a peer's old process must be seen before the hello of its
+        // new one, and waiting bytes before a time-out.
+        for slot in 0..self.connections.len() {
+            self.read(slot, emit);
+        }
+        for slot in 0..self.connections.len() {
+            self.greet(slot, emit);
+        }
+        self.accept();
+        if now >= self.tick_at {
+            self.tick();
+        }
+        self.dial();
+        while let Some(notice) = self.notices.pop_front() {
+            emit(match &notice {
+                &LinkNotice::Up(peer, lane) => LinkEvent::Up { peer, lane },
+                &LinkNotice::Down(peer, lane) => LinkEvent::Down { peer, lane },
+                LinkNotice::Refused(who, why) => LinkEvent::Refused { who, why },
+            });
+        }
+    }
+
+    /// Queues one frame: `head`, then the entry's wire header and sections. If the lane is down, the
+    /// frame is dropped. If it is full, its connection ends. Both lead to [`LinkEvent::Down`].
+    pub fn send(&mut self, to: u64, lane: LinkLane, head: Vec<u8>, entry: Option<LogEntry>) {
+        let Some(slot) = self.slot_for_sending(to, lane) else {
+            return;
+        };
+        if let Some(connection) = &mut self.connections[slot]
+            && let Err(why) = connection.outbox.push(lane, head, entry)
+        {
+            self.close(slot, why);
+        }
+    }
+
+    /// Encrypts and writes at most 2 MB to each connection.
+    pub fn flush(&mut self) {
+        for connection in self.connections.iter_mut().flatten() {
+            connection.write(self.now);
+        }
+    }
+
+    /// Ends the connections from a peer that sent a frame which makes no sense, and tells it why.
+    pub fn refuse(&mut self, from: u64, why: &str) {
+        let slots = self.peers.get(&from).map(|peer| peer.incoming);
+        for slot in slots.into_iter().flatten().flatten() {
+            self.close(slot, wire::damaged(why));
+        }
+    }
+
+    /// Whether `work` or `flush` can go on without a new event.
+    pub fn has_work(&self) -> bool {
+        let mut connections = self.connections.iter().flatten();
+        !self.notices.is_empty()
+            || self.ports.iter().any(|port| port.is_ready)
+            || connections.any(|connection| connection.can_read() || connection.can_write())
+    }
+
+    /// When `work` must run again, by the clock of its argument.
+    pub fn deadline(&self) -> Option<Duration> {
+        let has_timers = !self.peers.is_empty()
+            || !self.connections.is_empty()
+            || self.ports.iter().any(LinkPort::is_stalled);
+        let dials = self
+            .peers
+            .values()
+            .filter_map(|peer| peer.dial_at(self.now));
+        dials.chain(has_timers.then_some(self.tick_at)).min()
+    }
+
+    fn read(&mut self, slot: usize, emit: &mut dyn FnMut(LinkEvent<'_>)) {
+        let Some(connection) = &mut self.connections[slot] else {
+            return;
+        };
+        let (LinkRole::Incoming { peer, lane } | LinkRole::Outgoing { peer, lane }) =
+            connection.role
+        else {
+            return;
+        };
+        if connection.is_greeting() || !connection.can_read() {
+            return;
+        }
+        let mut has_frame = false;
+        let outcome = connection.read(&mut self.buffer, self.now, &mut |bytes| {
+            has_frame = true;
+            emit(LinkEvent::Frame { from: peer, bytes });
+        });
+        if has_frame {
+            self.want(peer);
+        }
+        match outcome {
+            Ok(true) if lane == LinkLane::Entries => emit(LinkEvent::Progress { peer }),
+            Ok(_) => {}
+            Err(why) => self.close(slot, why),
+        }
+    }
+
+    fn tick(&mut self) {
+        self.tick_at = self.now + self.timeout / 8;
+        for slot in 0..self.connections.len() {
+            if let Some(connection) = &mut self.connections[slot]
+                && let Err(why) = connection.tick(self.now, self.timeout)
+            {
+                self.close(slot, why);
+            }
+        }
+        self.forget_unwanted();
+        self.ports.iter_mut().for_each(LinkPort::retry);
+        while self.connections.pop_if(|slot| slot.is_none()).is_some() {}
+    }
+
+    /// Finds a free slot, and registers the socket with its token. An event for the slot's previous
+    /// socket may still come, and costs a system call that would block.
+    fn register(&mut self, socket: &mut TcpStream) -> Result<usize, LinkError> {
+        let free = self.connections.iter().position(Option::is_none);
+        let slot = free.unwrap_or(self.connections.len());
+        let token = self.tokens.start + self.ports.len() + slot;
+        if !self.tokens.contains(&token) {
+            return Err(LinkErrorKind::Busy.because("too many links"));
+        }
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        socket
+            .set_nodelay(true)
+            .and_then(|()| self.registry.register(socket, Token(token), interest))
+            .map_err(LinkError::unreachable)?;
+        if free.is_none() {
+            self.connections.push(None);
+        }
+        Ok(slot)
+    }
+
+    /// Ends a connection, and reports why on both sides.
+    fn close(&mut self, slot: usize, why: LinkError) {
+        let Some(mut connection) = self.connections[slot].take() else {
+            return;
+        };
+        connection.refuse(&why);
+        // Health checks connect and leave, and a lost peer is reported for the lanes to it.
+        let is_notable = why.kind != LinkErrorKind::Lost;
+        match connection.role {
+            LinkRole::Outgoing { peer, lane } => self.lane_failed(peer, lane, why),
+            LinkRole::Incoming { peer, lane } => {
+                self.detach_incoming(peer, lane);
+                if is_notable {
+                    self.report_peer(peer, why);
+                }
+            }
+            LinkRole::Unknown { from } => {
+                let who = from.to_string();
+                if is_notable && self.other_reports.allows(&who, why.kind, self.now) {
+                    self.notices.push_back(LinkNotice::Refused(who, why));
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Accepts connections, and decides about them when their greeting is done.
+
+use std::cmp::Reverse;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use mio::net::TcpStream;
+
+use super::peers::LinkPeer;
+use super::{LinkEvent, Links};
+use crate::channel::LinkChannel;
+use crate::connection::{LinkConnection, LinkRole};
+use crate::error::{LinkError, LinkErrorKind};
+use crate::greeting::LinkGreeting;
+use crate::identity::{LinkIdentity, LinkLane, same_id, same_number};
+use crate::wire::{self, LinkHello, LinkPurpose};
+
+/// For each port in one call of `work`. A handshake costs a fraction of a millisecond.
+const ACCEPTS_MAX: usize = 8;
+/// Accepted connections whose greeting is not done.
+const UNKNOWN_MAX: usize = 64;
+const REQUESTS_MAX: usize = 32;
+/// No further unlisted peer is admitted.
+const PEERS_MAX: usize = 64;
+
+impl Links {
+    pub(super) fn accept(&mut self) {
+        for port in 0..self.ports.len() {
+            for _ in 0..ACCEPTS_MAX {
+                let Some((socket, from)) = self.ports[port].accept() else {
+                    break;
+                };
+                self.make_room();
+                // A connection that cannot be set up is closed, and its dialler reports that.
+                let _ = self.add_unknown(socket, from.ip().to_canonical());
+            }
+        }
+    }
+
+    fn add_unknown(&mut self, mut socket: TcpStream, from: IpAddr) -> Result<(), LinkError> {
+        let channel = LinkChannel::accept(&self.tls)?;
+        let slot = self.register(&mut socket)?;
+        let (role, greeting) = (LinkRole::Unknown { from }, LinkGreeting::of_acceptor());
+        let connection = LinkConnection::new(role, socket, channel, greeting, self.now);
+        self.connections[slot] = Some(Box::new(connection));
+        Ok(())
+    }
+
+    /// At the limit, the address with the most unknown connections loses its oldest.
+    fn make_room(&mut self) {
+        let mut unknown = Vec::new();
+        for (slot, connection) in self.connections.iter().enumerate() {
+            if let Some(connection) = connection
+                && let LinkRole::Unknown { from } = connection.role
+            {
+                unknown.push((network(from), connection.heard_at(), slot));
+            }
+        }
+        if unknown.len() < UNKNOWN_MAX {
+            return;
+        }
+        unknown.sort_unstable();
+        let groups = unknown.chunk_by(|a, b| a.0 == b.0);
+        if let Some(&[(_, _, oldest), ..]) = groups.max_by_key(|all| (all.len(), Reverse(all[0].1)))
+        {
+            let why = format!("more than {UNKNOWN_MAX} connections have not proven the secret");
+            self.close(oldest, LinkErrorKind::Busy.because(why));
+        }
+    }
+
+    pub(super) fn greet(&mut self, slot: usize, emit: &mut dyn FnMut(LinkEvent<'_>)) {
+        let Some(connection) = &mut self.connections[slot] else {
+            return;
+        };
+        if !connection.is_greeting() || !connection.can_read() {
+            return;
+        }
+        let role = connection.role;
+        let outcome = match connection.greet(&self.secret, self.now) {
+            Ok(Some(hello)) => self.admit(slot, role, hello, emit),
+            other => other.map(drop),
+        };
+        if let Err(why) = outcome {
+            self.close(slot, why);
+        }
+    }
+
+    fn admit(
+        &mut self,
+        slot: usize,
+        role: LinkRole,
+        hello: LinkHello,
+        emit: &mut dyn FnMut(LinkEvent<'_>),
+    ) -> Result<(), LinkError> {
+        self.identity.check(&hello)?;
+        match (role, hello.purpose) {
+            (LinkRole::Outgoing { peer, lane }, LinkPurpose::Lane { .. }) => {
+                self.recognize(peer, &hello.from)?;
+                self.lane_opened(peer, lane);
+                Ok(())
+            }
+            (LinkRole::Outgoing { .. }, LinkPurpose::Request) => Err(wire::damaged(
+                "a hello has another purpose than the connection",
+            )),
+            (_, LinkPurpose::Lane { lane, .. }) => self.admit_lane(slot, lane, &hello.from),
+            (_, LinkPurpose::Request) => self.admit_request(slot, hello.from, emit),
+        }
+    }
+
+    /// Checks that `other` is the member with this number, and its only connected process.
+    fn recognize(&mut self, number: u64, other: &LinkIdentity) -> Result<&mut LinkPeer, LinkError> {
+        if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&number) {
+            let why = format!("{:?} has links to {PEERS_MAX} members", self.identity.name);
+            return Err(LinkErrorKind::Busy.because(why));
+        }
+        let peer = self.peers.entry(number);
+        let peer = peer.or_insert_with(|| LinkPeer::new(other.id, &other.name));
+        if other.id != peer.id || other.number != number {
+            return Err(same_number(other, &peer.name));
+        }
+        // After a restart that closed no socket, the old connections time out within 2T.
+        if peer.is_connected() && peer.incarnation != other.incarnation {
+            return Err(same_id(other, &peer.name));
+        }
+        peer.incarnation = other.incarnation;
+        Ok(peer)
+    }
+
+    fn admit_lane(
+        &mut self,
+        slot: usize,
+        lane: LinkLane,
+        from: &LinkIdentity,
+    ) -> Result<(), LinkError> {
+        let peer = self.recognize(from.number, from)?;
+        if !peer.is_listed {
+            peer.name.clone_from(&from.name);
+        }
+        if !peer.is_connected() {
+            peer.outgoing
+                .iter_mut()
+                .for_each(|lane| lane.dialler.hurry());
+        }
+        // The earlier connection ends here, and the peer sends on this one only after the welcome. So
+        // no frame overtakes another.
+        if let Some(earlier) = peer.incoming[lane as usize].replace(slot) {
+            self.connections[earlier] = None;
+        }
+        self.want(from.number);
+        let hello = LinkHello::new(&self.identity, LinkPurpose::Lane { lane, to: from.id });
+        let connection = self.connections[slot]
+            .as_mut()
+            .expect("it has just greeted");
+        connection.role = LinkRole::Incoming {
+            peer: from.number,
+            lane,
+        };
+        connection.welcome(&hello)
+    }
+
+    fn admit_request(
+        &mut self,
+        slot: usize,
+        from: LinkIdentity,
+        emit: &mut dyn FnMut(LinkEvent<'_>),
+    ) -> Result<(), LinkError> {
+        if Arc::strong_count(&self.request_permit) > REQUESTS_MAX {
+            let why = format!("{:?} serves {REQUESTS_MAX} requests", self.identity.name);
+            return Err(LinkErrorKind::Busy.because(why));
+        }
+        let mut connection = self.connections[slot].take().expect("it has just greeted");
+        connection.welcome(&LinkHello::new(&self.identity, LinkPurpose::Request))?;
+        let permit = self.request_permit.clone();
+        let stream = connection.into_stream(&self.registry, from, 2 * self.timeout, permit)?;
+        emit(LinkEvent::Request(stream));
+        Ok(())
+    }
+}
+
+/// An IPv6 /64 network counts as one address.
+fn network(address: IpAddr) -> IpAddr {
+    match address {
+        IpAddr::V4(_) => address,
+        IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
+    }
+}

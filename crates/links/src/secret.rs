@@ -1,0 +1,172 @@
+//! The secret that all nodes share, and the proof of knowing it.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use aws_lc_rs::hmac;
+
+const SECRET_BYTES_MIN: usize = 16;
+const FILE_BYTES_MAX: usize = 4096;
+
+#[derive(Clone)]
+pub struct LinkSecret(hmac::Key);
+
+#[derive(Debug, thiserror::Error)]
+pub enum LinkSecretError {
+    #[error("cannot read the cluster's secret from {}: {source}", path.display())]
+    Unreadable { path: PathBuf, source: io::Error },
+    #[error("the cluster's secret is empty: create one with `openssl rand -hex 32`")]
+    Empty,
+    #[error(
+        "the cluster's secret has {0} bytes, and needs at least {SECRET_BYTES_MIN}: create one with \
+         `openssl rand -hex 32`"
+    )]
+    Short(usize),
+    #[error("the file of the cluster's secret is larger than {FILE_BYTES_MAX} bytes")]
+    Long,
+}
+
+/// Which end of a connection a node is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LinkSide {
+    Dialler,
+    Acceptor,
+}
+
+impl LinkSecret {
+    pub fn read(path: &Path) -> Result<LinkSecret, LinkSecretError> {
+        let mut bytes = Vec::new();
+        File::open(path)
+            .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+            .map_err(|source| LinkSecretError::Unreadable {
+                path: path.into(),
+                source,
+            })?;
+        LinkSecret::parse(&bytes)
+    }
+
+    /// Takes the content of a file. What editors add does not count: a byte order mark, UTF-16,
+    /// white space at both ends, and carriage returns.
+    pub fn parse(file: &[u8]) -> Result<LinkSecret, LinkSecretError> {
+        if file.len() > FILE_BYTES_MAX {
+            return Err(LinkSecretError::Long);
+        }
+        let mut text = match file {
+            [0xef, 0xbb, 0xbf, rest @ ..] => Some(rest.to_vec()),
+            [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
+            [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
+            _ => None,
+        }
+        .unwrap_or_else(|| file.to_vec());
+        text.retain(|&byte| byte != b'\r');
+        match text.trim_ascii() {
+            [] => Err(LinkSecretError::Empty),
+            short if short.len() < SECRET_BYTES_MIN => Err(LinkSecretError::Short(short.len())),
+            secret => Ok(LinkSecret(hmac::Key::new(hmac::HMAC_SHA256, secret))),
+        }
+    }
+
+    /// The content for a new file: 256 random bits.
+    pub fn generate() -> io::Result<String> {
+        let mut bits = [0; 32];
+        getrandom::fill(&mut bits)?;
+        Ok(bits.map(|byte| format!("{byte:02x}")).concat() + "\n")
+    }
+
+    /// `session` is the TLS exporter value. It differs on the two sides of a man in the middle, and
+    /// `by` keeps a proof from being sent back.
+    pub(crate) fn prove(&self, by: LinkSide, session: &[u8; 32]) -> hmac::Tag {
+        hmac::sign(&self.0, &claim(by, session))
+    }
+
+    /// Compares in constant time.
+    pub(crate) fn is_proven(&self, by: LinkSide, session: &[u8; 32], proof: &[u8]) -> bool {
+        hmac::verify(&self.0, &claim(by, session), proof).is_ok()
+    }
+}
+
+impl fmt::Debug for LinkSecret {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("LinkSecret(..)")
+    }
+}
+
+fn claim(by: LinkSide, session: &[u8; 32]) -> Vec<u8> {
+    let direction: &[u8] = match by {
+        LinkSide::Dialler => b"dialler",
+        LinkSide::Acceptor => b"acceptor",
+    };
+    [session, direction].concat()
+}
+
+fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
+    let (pairs, []) = bytes.as_chunks() else {
+        return None;
+    };
+    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+    String::from_utf16(&units).ok().map(String::into_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECRET: &str = "0123456789abcdef\nsecond line";
+
+    #[test]
+    fn a_file_is_the_same_secret_however_it_was_saved() {
+        let proof = LinkSecret::parse(SECRET.as_bytes())
+            .unwrap()
+            .prove(LinkSide::Dialler, &[1; 32]);
+        let windows = format!("\u{feff}{}\r\n", SECRET.replace('\n', "\r\n"));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("secret");
+        for (file, is_same) in [
+            (format!("{SECRET}\n").into_bytes(), true),
+            (format!(" {SECRET} \n\n").into_bytes(), true),
+            (windows.clone().into_bytes(), true),
+            (
+                windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+                true,
+            ),
+            (
+                windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+                true,
+            ),
+            (SECRET.to_uppercase().into_bytes(), false),
+            (LinkSecret::generate().unwrap().into_bytes(), false),
+        ] {
+            std::fs::write(&path, &file).unwrap();
+            let secret = LinkSecret::read(&path).unwrap();
+            let is_proven = secret.is_proven(LinkSide::Dialler, &[1; 32], proof.as_ref());
+            assert_eq!(is_proven, is_same, "{file:?}");
+        }
+    }
+
+    #[test]
+    fn a_proof_holds_for_one_session_and_one_direction() {
+        let secret = LinkSecret::parse(SECRET.as_bytes()).unwrap();
+        let proof = secret.prove(LinkSide::Dialler, &[1; 32]);
+        assert!(!secret.is_proven(LinkSide::Acceptor, &[1; 32], proof.as_ref()));
+        assert!(!secret.is_proven(LinkSide::Dialler, &[2; 32], proof.as_ref()));
+        assert!(!secret.is_proven(LinkSide::Dialler, &[1; 32], &[]));
+    }
+
+    #[test]
+    fn a_useless_file_is_a_clear_error() {
+        for (file, expected) in [
+            ("", "is empty"),
+            ("\u{feff}\r\n", "is empty"),
+            ("fifteen letters\n", "has 15 bytes, and needs at least 16"),
+            (&"x".repeat(4097), "larger than 4096"),
+        ] {
+            let error = LinkSecret::parse(file.as_bytes()).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let error = LinkSecret::read(&dir.path().join("absent")).unwrap_err();
+        assert!(error.to_string().contains("absent"), "{error}");
+    }
+}
