@@ -1,11 +1,17 @@
 //! Backups of the running node. Their files are copied by another process, which reports regularly:
 //! if it does not, the backup expires with the next checkpoint, the first moment at which it would
 //! cost disk space.
+//!
+//! The files of a member may end with entries that are not committed. [`make_single`] removes them from
+//! the copy, and its members, too.
 
-use broker::id::Millis;
-use store::BackupFile;
+use std::sync::Arc;
 
-use super::BrokerEngine;
+use broker::id::{Index, Millis};
+use cluster::Membership;
+use store::{AppendDurability, BackupFile, CheckedStore, Disk, EntryClass, NodeId, StoreOptions};
+
+use super::{BrokerEngine, EngineError, SHARD, lookup};
 
 /// The longest time between two reports of the process that copies.
 const REPORT_INTERVAL_MAX_MS: u64 = 60_000;
@@ -44,6 +50,11 @@ impl BrokerEngine {
         Ok((id, self.records.store.begin_backup()))
     }
 
+    /// In a member: the last entry of a backup that begins now, for [`make_single`].
+    pub fn backup_end(&self) -> Option<Index> {
+        self.member.is_some().then(|| self.node.applied())
+    }
+
     /// The backup is still being copied. `false`: it has ended, and the copies may be incomplete.
     pub fn extend_backup(&mut self, id: u64, now: Millis) -> bool {
         let running = self.backup.as_mut().filter(|backup| backup.id == id);
@@ -75,6 +86,33 @@ impl BrokerEngine {
             self.records.store.end_backup();
         }
     }
+}
+
+/// Turns the copied files of a member into the data directory of a single node, whose log ends after entry
+/// `end`.
+pub fn make_single(copy: Arc<dyn Disk>, end: Index) -> Result<(), EngineError> {
+    let mut options = StoreOptions::new(NodeId(0), Arc::new(|| {}));
+    options.keys = lookup::KEYS;
+    // The new segments hold two small entries.
+    options.segment_bytes = 64 << 10;
+    let checked = CheckedStore::read_manual(copy, options)?;
+    let mut kept = checked.stamp(SHARD);
+    let mut entries = checked.replay();
+    while kept.index.number() < end.0
+        && let Some(entry) = entries.next()
+    {
+        kept = entry?.stamp();
+    }
+    if kept.index.number() != end.0 {
+        return Err(EngineError::IncompleteBackup { index: end.0 });
+    }
+    let (mut store, _) = checked.open()?;
+    let no_members = Membership::default().entry(SHARD, kept.index.next(), kept.term, kept.time);
+    store.truncate(SHARD, kept).map_err(EngineError::Append)?;
+    store
+        .append(no_members, AppendDurability::Awaited, EntryClass::Essential)
+        .map_err(EngineError::Append)?;
+    Ok(store.close()?)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use broker::id::Millis;
 use broker::node::NodeCheckpoint;
 use store::ShardCheckpoint;
 
+use super::checkpoint_state::add_replica;
 use super::{BrokerEngine, SHARD, from_store, to_store};
 
 impl BrokerEngine {
@@ -25,7 +26,7 @@ impl BrokerEngine {
         self.expire_backup(now);
         let store = &mut self.records.store;
         let NodeCheckpoint {
-            state,
+            mut state,
             at,
             pages,
             freed,
@@ -45,12 +46,19 @@ impl BrokerEngine {
             "checkpoint"
         );
         self.checkpointed = at;
+        let term = match &self.member {
+            Some(member) => {
+                add_replica(&mut state, &member.replica.checkpoint_state(applied));
+                member.replica.applied_stamp().term
+            }
+            None => store.last_term(SHARD),
+        };
         let mark = ShardCheckpoint {
             shard: SHARD,
             applied,
             low_water,
-            term: store.last_term(SHARD),
-            time: store.last_time(SHARD),
+            term,
+            time: store::LogTime(self.node.applied_time().0),
         };
         store.checkpoint(
             state,

@@ -4,12 +4,17 @@
 //! that the system's clock has reached, and never goes back. While it is ahead of the system's clock, it
 //! runs slower by one part in [`SLOWER_PART`]. So timers keep firing if the system's clock is set back.
 //!
+//! In a member of a cluster no single clock moves the time ([`Clock::of_member`]). It skips ahead only to the
+//! time of a log entry, or to one that a majority of the voters' clocks has reached. It runs slower while it
+//! is ahead of all of them.
+//!
 //! Caveats: while it is ahead, new messages have timestamps in the future. Times to live, delays and
 //! retention are points in this time, so a skip brings them closer, like the time between two starts.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use broker::id::Millis;
+use rustix::time::{ClockId, clock_gettime};
 
 const SLOWER_PART: u32 = 100;
 /// A larger change of the system's clock is a step, which is logged.
@@ -21,6 +26,17 @@ pub struct Clock {
     time: Duration,
     last: SystemClocks,
     skipped: Duration,
+    /// Only in a member.
+    cluster: Option<ClusterTimes>,
+}
+
+/// What a member knows of the time in its cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ClusterTimes {
+    /// The newest time in the log, or a later one that a majority of the voters' clocks has reached.
+    pub reached: Millis,
+    /// The latest of the voters' clocks, as far as they are known.
+    pub latest: Millis,
 }
 
 /// Both clocks of the system at one moment.
@@ -81,7 +97,25 @@ impl Clock {
             time: system.since_1970.max(Duration::from_millis(floor.0)),
             last: system,
             skipped: Duration::ZERO,
+            cluster: None,
         }
+    }
+
+    /// A clock that begins at `floor`, the newest time in the log, whatever the system's clock shows.
+    pub fn of_member(floor: Millis) -> Clock {
+        Clock {
+            time: Duration::from_millis(floor.0),
+            cluster: Some(ClusterTimes {
+                reached: floor,
+                latest: floor,
+            }),
+            ..Clock::starting(floor, SystemClocks::read())
+        }
+    }
+
+    /// Takes effect with the next [`Clock::now`].
+    pub fn adjust(&mut self, times: ClusterTimes) {
+        self.cluster = Some(times);
     }
 
     pub fn now(&mut self) -> Millis {
@@ -92,6 +126,13 @@ impl Clock {
         }
         match self.advance(system) {
             None => {}
+            Some(ClockStep::Forward(by) | ClockStep::Back(by)) if self.cluster.is_some() => {
+                tracing::warn!(
+                    "the system's clock was moved by {:.1} s: the cluster's time follows the majority of \
+                     its clocks",
+                    by.as_secs_f64()
+                );
+            }
             Some(ClockStep::Forward(by)) => tracing::warn!(
                 "the system's clock was set forward by {:.1} s: messages expire and are due by the new time",
                 by.as_secs_f64()
@@ -109,8 +150,20 @@ impl Clock {
         let step = system.step_since(self.last);
         let elapsed = system.monotonic - self.last.monotonic;
         let steady = self.time + elapsed;
-        self.time = system.since_1970.max(steady - elapsed / SLOWER_PART);
-        if step.is_some() {
+        let slower = steady - elapsed / SLOWER_PART;
+        let may_skip = match self.cluster {
+            None => {
+                self.time = system.since_1970.max(slower);
+                step.is_some()
+            }
+            Some(times) => {
+                let latest = Duration::from_millis(times.latest.0).max(system.since_1970);
+                let reached = Duration::from_millis(times.reached.0);
+                self.time = latest.clamp(slower, steady).max(reached);
+                self.time >= steady + STEP_MIN
+            }
+        };
+        if may_skip {
             self.skipped += self.time.saturating_sub(steady);
         }
         self.last = system;
@@ -118,7 +171,7 @@ impl Clock {
     }
 
     fn ahead(&self) -> Duration {
-        self.time - self.last.since_1970
+        self.time.saturating_sub(self.last.since_1970)
     }
 
     /// How far the last [`Clock::now`] was ahead of the system's clock.
@@ -140,6 +193,15 @@ fn whole_ms(time: Duration) -> u64 {
 pub fn since_1970() -> Duration {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.unwrap_or_default()
+}
+
+/// The time since the machine started. Unlike [`Instant`] it includes a suspend, so a lease can rely on it.
+pub fn since_boot() -> Duration {
+    #[cfg(target_os = "linux")]
+    let clock = ClockId::Boottime;
+    #[cfg(not(target_os = "linux"))]
+    let clock = ClockId::Monotonic;
+    Duration::try_from(clock_gettime(clock)).expect("it is not negative")
 }
 
 /// [`since_1970`] in milliseconds.
@@ -215,6 +277,39 @@ mod tests {
             pass(&mut clock, 100, START + 100),
             (None, [START + HOUR + 99, HOUR - 1, 0])
         );
+    }
+
+    fn member(floor: u64) -> Clock {
+        Clock {
+            last: started(0).last,
+            ..Clock::of_member(Millis(floor * 1000))
+        }
+    }
+
+    fn adjust(clock: &mut Clock, reached: u64, latest: u64) {
+        let [reached, latest] = [reached, latest].map(|seconds| Millis(seconds * 1000));
+        clock.adjust(ClusterTimes { reached, latest });
+    }
+
+    #[test]
+    fn a_member_skips_only_to_the_time_of_a_majority() {
+        let mut clock = member(START - HOUR);
+        let (_, times) = pass(&mut clock, 100, START + 100 + HOUR);
+        assert_eq!(times, [START - HOUR + 100, 0, 0]);
+        adjust(&mut clock, START + 100, START + 100 + HOUR);
+        let (_, times) = pass(&mut clock, 0, START + 100 + HOUR);
+        assert_eq!(times, [START + 100, 0, HOUR]);
+    }
+
+    #[test]
+    fn a_member_runs_slower_only_while_it_is_ahead_of_all_voters() {
+        let mut clock = member(START);
+        adjust(&mut clock, START - HOUR, START + 100);
+        let (_, times) = pass(&mut clock, 100, START - HOUR);
+        assert_eq!(times, [START + 100, HOUR + 100, 0]);
+        adjust(&mut clock, START - HOUR, START - HOUR);
+        let (_, times) = pass(&mut clock, 100, START - HOUR);
+        assert_eq!(times, [START + 199, HOUR + 199, 0]);
     }
 
     #[test]

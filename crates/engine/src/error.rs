@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use broker::bytes::Undecodable;
 use broker::topology::NewerOption;
+use cluster::ReplicaError;
 use rustix::io::Errno;
 use store::{AppendError, LoadError, StoreError};
 
@@ -32,6 +33,25 @@ pub enum EngineError {
     /// With the reason of the [`StartCheck`](crate::StartCheck).
     #[error("{0}")]
     StartRefused(String),
+    #[error(
+        "the data directory belongs to a member of a cluster, and must not serve alone; restore the \
+         [cluster] section of its configuration, or restore a backup of it for a single node"
+    )]
+    MemberWithoutCluster,
+    #[error(
+        "the log belongs to a cluster, but the file \"member\" is missing; move the data directory \
+         away, so that this node joins anew"
+    )]
+    MemberFileMissing,
+    #[error(
+        "the data directory belongs to a member of a cluster, and a repair would make it differ from \
+         the others; move it away, so that this node joins anew"
+    )]
+    RepairOnMember,
+    #[error("{0}")]
+    Replica(#[from] ReplicaError),
+    #[error("the copy of the log does not contain entry {index}, at which the backup must end")]
+    IncompleteBackup { index: u64 },
     #[error("stored data cannot be read back: {reason}")]
     Load { reason: LoadError },
     #[error("log entry {index} of {bytes} bytes is too large")]

@@ -2,7 +2,8 @@
 //!
 //! Between [`BrokerEngine::cease_lead`] and [`BrokerEngine::begin_lead`] only
 //! `complete`, [`BrokerEngine::follow`], `commit` and checkpoints are
-//! allowed. The start of a process is the same without a lead before it.
+//! allowed. The start of a process is the same without a lead before it. In a member of a cluster only
+//! [`BrokerEngine::drive`] begins and ends a lead.
 //!
 //! Caveat: the end of a lead waits for a running read or write of spilled messages.
 

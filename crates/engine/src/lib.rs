@@ -1,6 +1,8 @@
 //! Connects the broker to the store: writes the broker's log entries, reports completions to the
 //! node, and reads records and pages back. All effects of the node are executed here.
 //!
+//! The engine is a single node or a member of a cluster ([`EngineRole`]).
+//!
 //! [`offline`] reads and repairs a data directory that no server uses. The tests of this crate run
 //! whole nodes and their clients on a simulated disk.
 //!
@@ -18,6 +20,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod backup;
+mod checkpoint_state;
 mod checkpoints;
 pub mod clock;
 mod compaction;
@@ -25,7 +28,9 @@ mod error;
 mod eviction;
 mod lead;
 mod lookup;
+mod member;
 pub mod offline;
+mod open;
 pub mod progress;
 mod read_back;
 mod repair;
@@ -41,46 +46,46 @@ mod volatile;
 
 use std::cell::LazyCell;
 use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
-use std::time::Instant;
 
 use broker::command_batch::CommandBatch;
 use broker::event::{
     Effects, Event, OrphanedMessages, PageSlot, Records, ReportedChange, ShardEntry,
 };
 use broker::id::{Index, MessageRef, Millis, SessionId, ShardId};
-use broker::node::{Node, NodeConfig, PublisherPace};
+use broker::node::{Node, PublisherPace};
 use broker::properties::Properties;
 use broker::record::Record;
 use broker::topology::Topology;
 use gateway::event_loop::Engine;
 use store::{
-    AppendDurability, CheckedStore, Completion, Disk, EntryClass, LoadedRecord, LockedDisk,
-    LogEntryBuilder, LogShard, NodeId, RecordId, Store, StoreOptions, Term,
+    AppendDurability, Completion, EntryClass, LoadedRecord, LogEntryBuilder, LogShard, RecordId,
+    Store,
 };
 
 pub use error::EngineError;
+pub use member::{EngineRole, LeadChange};
 pub(crate) use repair::rebuild as rebuild_pages;
 pub use settings::{EngineSettings, node_config};
 pub use units::megabytes;
 pub use upgrade::UpgradeError;
 
-use crate::clock::Clock;
-use crate::volatile::{VolatileLimits, VolatileRecords};
+use crate::volatile::VolatileRecords;
 use backup::RunningBackup;
 use compaction::CompactionScheduler;
+use member::EngineMember;
 use taps::MessageTaps;
 
-/// The only log shard: there is no cluster yet.
-const SHARD: LogShard = LogShard::new(ShardId::LOG.0);
-/// Always 0: without a cluster there are no elections.
-const TERM: Term = Term(0);
+/// The only log shard.
+pub const SHARD: LogShard = LogShard::new(ShardId::LOG.0);
 
 /// Gets the stored topology before a start changes the data directory, and may refuse the start.
 pub type StartCheck<'a> = &'a dyn Fn(&Topology) -> Result<(), String>;
 
 pub struct BrokerEngine {
     node: Node,
+    member: Option<Box<EngineMember>>,
+    /// See [`EngineRole::Waits`].
+    waits: bool,
     records: StoredRecords,
     compaction: CompactionScheduler,
     backup: Option<RunningBackup>,
@@ -88,7 +93,7 @@ pub struct BrokerEngine {
     next_tag: u64,
     /// The node's number of each running search, by tag. Numbers start again with each lead.
     searches: HashMap<u64, u64>,
-    /// Log entries that are not known to be synced, with their size in bytes.
+    /// Log entries that are not known to be synced, or in a member to be committed, with their size in bytes.
     unsynced: VecDeque<(Index, usize)>,
     unsynced_bytes: usize,
     /// When this many more are appended, settled log entries leave the cache.
@@ -126,127 +131,6 @@ impl Records for StoredRecords {
 }
 
 impl BrokerEngine {
-    /// Recovers the data directory, and upgrades one of an earlier format. A directory that is refused
-    /// stays as it is. The store's threads call `wake` when [`BrokerEngine::complete`]
-    /// has something to do.
-    pub fn open(
-        settings: &EngineSettings,
-        disk: Arc<dyn Disk>,
-        wake: Arc<dyn Fn() + Send + Sync>,
-        clock: &mut Clock,
-    ) -> Result<BrokerEngine, EngineError> {
-        BrokerEngine::open_checked(settings, disk, wake, clock, None)
-    }
-
-    /// Like [`BrokerEngine::open`], unless `check` refuses.
-    pub fn open_checked(
-        settings: &EngineSettings,
-        disk: Arc<dyn Disk>,
-        wake: Arc<dyn Fn() + Send + Sync>,
-        clock: &mut Clock,
-        check: Option<StartCheck<'_>>,
-    ) -> Result<BrokerEngine, EngineError> {
-        let mut node_id = [0; 16];
-        getrandom::fill(&mut node_id)?;
-        let mut options = StoreOptions::new(NodeId(u128::from_le_bytes(node_id)), wake);
-        options.compaction_bytes_per_second = settings.compaction_bytes_per_second;
-        if let Some(bytes) = sizes::disk_bytes(&settings.data_dir) {
-            sizes::fit(&mut options, bytes);
-        }
-        BrokerEngine::open_with(settings, disk, options, clock, check)
-    }
-
-    /// Like [`BrokerEngine::open`], with other store options: tests use small files.
-    fn open_with(
-        settings: &EngineSettings,
-        disk: Arc<dyn Disk>,
-        mut options: StoreOptions,
-        clock: &mut Clock,
-        check: Option<StartCheck<'_>>,
-    ) -> Result<BrokerEngine, EngineError> {
-        options.keys = lookup::KEYS;
-        let wake = Arc::clone(&options.waker);
-        let held = Arc::new(LockedDisk::hold(Arc::clone(&disk))?);
-        let withdraw = |_: &EngineError| held.withdraw();
-        let checked =
-            upgrade::read(held.clone(), options, settings, check).inspect_err(withdraw)?;
-        let recovered = BrokerEngine::recover_checked(settings, checked, check, |floor| {
-            *clock = Clock::not_before(floor);
-            clock.now()
-        });
-        let mut engine = recovered.inspect_err(withdraw)?;
-        let sizes = VolatileLimits::new(settings.volatile_bytes);
-        let owner = getrandom::u64()?;
-        engine.records.volatile = VolatileRecords::new(disk, owner, sizes, Some(wake));
-        Ok(engine)
-    }
-
-    /// Restores the node from the checkpoint and the log. `now` gets the newest time in the log.
-    fn recover(
-        settings: &EngineSettings,
-        checked: CheckedStore,
-        now: impl FnOnce(Millis) -> Millis,
-    ) -> Result<BrokerEngine, EngineError> {
-        BrokerEngine::recover_checked(settings, checked, None, now)
-    }
-
-    fn recover_checked(
-        settings: &EngineSettings,
-        mut checked: CheckedStore,
-        check: Option<StartCheck<'_>>,
-        now: impl FnOnce(Millis) -> Millis,
-    ) -> Result<BrokerEngine, EngineError> {
-        let started = Instant::now();
-        let node_config = NodeConfig {
-            limits: settings.topology_limits,
-            ..node_config()
-        };
-        let mut node = restore::from_state(node_config, checked.state())?;
-        node.set_retention(settings.retention);
-        let entries = checked.replay();
-        let replayed = restore::replay(&mut node, entries, &mut |entry| checked.cache(entry))?;
-        if let Some(check) = check {
-            check(node.topology()).map_err(EngineError::StartRefused)?;
-        }
-        // From here on, the directory is changed.
-        let (store, recovered) = checked.open()?;
-        let identity = recovered.node;
-        for note in recovered.notes {
-            tracing::warn!("{note}");
-        }
-        let floor = Millis(store.last_time(SHARD).0);
-        let seconds = started.elapsed().as_secs_f32();
-        tracing::info!("recovered in {seconds:.2} s, {replayed} log entries replayed");
-        tracing::debug!(%identity, "identity of the data directory");
-        // Everything before the replayed entries is in the checkpoint.
-        let checkpointed = Index(store.last_index(SHARD).number() - replayed);
-        let records = StoredRecords {
-            store,
-            volatile: VolatileRecords::in_memory(),
-            loaded: HashMap::new(),
-        };
-        let disk_bytes = sizes::disk_bytes(&settings.data_dir);
-        let garbage_bytes = sizes::garbage_bytes(settings.garbage_bytes_min, disk_bytes);
-        let compaction = CompactionScheduler::new(garbage_bytes, records.store.segment_bytes());
-        let mut engine = BrokerEngine {
-            node,
-            records,
-            compaction,
-            backup: None,
-            effects: Effects::default(),
-            next_tag: 0,
-            searches: HashMap::new(),
-            unsynced: VecDeque::new(),
-            unsynced_bytes: 0,
-            bytes_until_eviction: 0,
-            checkpointed,
-            meta: Vec::new(),
-            taps: MessageTaps::default(),
-        };
-        engine.begin_lead(now(floor));
-        Ok(engine)
-    }
-
     /// Random number that was created with the data directory.
     pub fn identity(&self) -> u128 {
         self.records.store.node().0
@@ -297,7 +181,9 @@ impl BrokerEngine {
             builder.push_facts(&entry.facts).map_err(too_large)?;
         }
         let time = store::LogTime(entry.time.0);
-        let finished = builder.finish(store::LogIndex::new(index), SHARD, TERM, time);
+        // A lead begins after its term's first entry, and a single node has no elections.
+        let term = self.records.store.last_term(SHARD);
+        let finished = builder.finish(store::LogIndex::new(index), SHARD, term, time);
         let durability = if entry.must_sync {
             AppendDurability::Awaited
         } else {
@@ -307,6 +193,9 @@ impl BrokerEngine {
         self.unsynced.push_back((entry.index, bytes));
         self.unsynced_bytes += bytes;
         self.bytes_until_eviction = self.bytes_until_eviction.saturating_sub(bytes);
+        if let Some(member) = &mut self.member {
+            return member.propose(finished, durability, &mut self.records.store);
+        }
         // The node relies on this log entry; perhaps it was created before the node learned that
         // the disk is full.
         let class = if entry.essential || self.records.store.disk_full() {
@@ -322,7 +211,13 @@ impl BrokerEngine {
 
     /// Whether [`BrokerEngine::commit`] would probably sync in the calling thread.
     pub fn commits_inline(&self) -> bool {
-        self.records.store.commits_itself()
+        self.member.is_none() && self.records.store.commits_itself()
+    }
+
+    /// `None` during a handover: the node could not act on it.
+    fn node_deadline(&self) -> Option<Millis> {
+        let may_decide = self.member.as_deref().is_none_or(EngineMember::may_decide);
+        self.node.deadline().filter(|_| may_decide)
     }
 
     fn synced(&mut self, index: Index) {
@@ -366,11 +261,20 @@ impl BrokerEngine {
         self.node.is_forwarding()
     }
 
+    /// Removes the delivery marks of undelivered messages with the next step. All sessions must have
+    /// ended. A member that leads calls it before its handover, and steps until
+    /// [`BrokerEngine::is_all_applied`].
+    pub fn settle_marks(&mut self) {
+        self.node.settle_marks();
+    }
+
     /// Writes a last checkpoint and all pending data. All sessions must have ended.
     pub fn close(mut self, now: Millis) -> Result<(), EngineError> {
-        self.node.settle_marks();
-        self.step(CommandBatch::default(), now)?;
-        if self.can_close() {
+        if self.role() == EngineRole::Single {
+            self.settle_marks();
+            self.step(CommandBatch::default(), now)?;
+        }
+        if self.can_close() && !self.waits {
             self.checkpoint(now);
         }
         Ok(self.records.store.close()?)
@@ -401,6 +305,13 @@ impl Engine for BrokerEngine {
     fn complete(&mut self) -> Result<bool, EngineError> {
         let mut must_advance = self.take_spilled()?;
         for completion in self.records.store.poll() {
+            let completion = match &mut self.member {
+                Some(member) => member.replica.completed(completion),
+                None => Some(completion),
+            };
+            let Some(completion) = completion else {
+                continue;
+            };
             match completion {
                 Completion::Synced { shard, index } => {
                     if shard == SHARD {
@@ -472,7 +383,7 @@ impl Engine for BrokerEngine {
                     tracing::warn!("the disk has room again: persistent messages are accepted");
                     self.node.disk_full(false);
                 }
-                // Only a member of a cluster asks for these.
+                // The replica has taken these.
                 Completion::Entries { .. } | Completion::MemberWritten => {}
                 Completion::Fault(error) => return Err(error.into()),
             }
@@ -481,14 +392,17 @@ impl Engine for BrokerEngine {
     }
 
     fn has_work(&self) -> bool {
-        self.node.has_work() || self.records.volatile.has_answers() || self.compaction.has_work()
+        let has_node_work = match &self.member {
+            Some(member) => member.has_work || self.node.has_work() && member.may_decide(),
+            None => self.node.has_work(),
+        };
+        has_node_work || self.records.volatile.has_answers() || self.compaction.has_work()
     }
 
     fn deadline(&self) -> Option<Millis> {
         let spill = self.records.volatile.deadline();
         let due = self.records.store.checkpoint_due().map(|at| Millis(at.0));
-        self.node
-            .deadline()
+        self.node_deadline()
             .into_iter()
             .chain(spill)
             .chain(due)
@@ -505,8 +419,12 @@ impl Engine for BrokerEngine {
 
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, EngineError> {
         self.take_spilled()?;
-        self.node
-            .handle(batch, now, &self.records, &mut self.effects);
+        match self.member {
+            Some(_) => self.decide_as_member(batch, now),
+            None => self
+                .node
+                .handle(batch, now, &self.records, &mut self.effects),
+        }
         let mut messages = 0;
         self.taps.advance(now);
         for entry in std::mem::take(&mut self.effects.entries) {
@@ -519,6 +437,9 @@ impl Engine for BrokerEngine {
             self.effects.entries.is_empty(),
             "only handling a batch creates log entries"
         );
+        if let Some(member) = &mut self.member {
+            member.stepped(self.node.applied());
+        }
         for load in std::mem::take(&mut self.effects.loads) {
             self.load(load);
         }
@@ -552,6 +473,10 @@ impl Engine for BrokerEngine {
     }
 
     fn commit(&mut self) -> bool {
+        if self.member.is_some() {
+            self.commit_in_background();
+            return false;
+        }
         self.records.store.commit()
     }
 

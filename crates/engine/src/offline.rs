@@ -3,7 +3,7 @@
 //!
 //! Inspecting changes nothing. Repairing rebuilds index pages, the only files whose content is also
 //! in the log. A damaged segment or the loss of both checkpoints cannot be repaired, only restored
-//! from a backup. Damaged files are always kept.
+//! from a backup. Damaged files are always kept. A member of a cluster is not repaired: it joins anew.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -99,7 +99,10 @@ impl OfflineDataDir {
         }
         let (node, replayed) = match self.needs_upgrade() {
             true => upgrade::preview(&self.survey, settings)?,
-            false => restore::inspected(&self.survey)?,
+            false => {
+                let restored = restore::inspected(&self.survey)?;
+                (restored.node, restored.replayed)
+            }
         };
         Ok(Some(contents(&node, replayed, &self.damaged_pages())))
     }
@@ -125,6 +128,11 @@ impl OfflineDataDir {
     pub fn has_lost_pages(&self) -> bool {
         matches!(&self.survey.refusal, Some(StoreError::Corrupt { file, .. }) if file == PAGE_FILE)
     }
+}
+
+/// Whether the data directory has the identity of a member of a cluster.
+pub fn is_member(path: &Path) -> bool {
+    path.join(store::member::FILE).exists()
 }
 
 /// The name of an object, with its virtual host unless that is the default one.
@@ -204,6 +212,9 @@ fn contents(node: &Node, replayed: u64, damaged: &BTreeSet<PageFileSlot>) -> Dat
 pub fn repair(path: &Path, settings: &EngineSettings) -> Result<RepairReport, EngineError> {
     // Checked first, because taking the lock creates its file.
     drop(OfflineDataDir::open(path)?);
+    if is_member(path) {
+        return Err(EngineError::RepairOnMember);
+    }
     let disk = Arc::new(FileDisk::for_owner(path));
     let disk = Arc::new(LockedDisk::hold(disk).map_err(|error| error.within(path))?);
     let mut directory = OfflineDataDir::inspect(path, disk.clone())?;
@@ -212,6 +223,10 @@ pub fn repair(path: &Path, settings: &EngineSettings) -> Result<RepairReport, En
     if directory.needs_upgrade() {
         disk.withdraw();
         return Err(UpgradeError::DamagedPages.into());
+    }
+    if restore::inspected(&directory.survey)?.summary.has_members() {
+        disk.withdraw();
+        return Err(EngineError::RepairOnMember);
     }
     let is_lost = directory.has_lost_pages();
     let mut kept = None;

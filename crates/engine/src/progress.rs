@@ -1,18 +1,21 @@
-//! Reports how far the log is written, synced and checkpointed.
+//! Reports how far the log is written, synced, applied and checkpointed.
 
 use std::time::Duration;
 
 use broker::id::Index;
+use cluster::Replica;
 
-use super::{BrokerEngine, SHARD, TERM};
+use super::{BrokerEngine, SHARD};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogProgress {
     pub term: u64,
     /// The last entry.
     pub written: Index,
-    /// The last entry that is durable.
+    /// The last entry that is durable on this node.
     pub synced: Index,
+    /// The last entry that the state contains.
+    pub applied: Index,
     /// The last entry that is part of the newest checkpoint.
     pub checkpointed: Index,
     /// The average duration of recent syncs; `None` before the first one.
@@ -22,12 +25,12 @@ pub struct LogProgress {
 impl BrokerEngine {
     pub fn log_progress(&self) -> LogProgress {
         let store = &self.records.store;
-        let written = Index(store.last_index(SHARD).number());
-        let waiting = self.unsynced.front();
+        let term = self.replica().map_or(store.last_term(SHARD), Replica::term);
         LogProgress {
-            term: TERM.0,
-            written,
-            synced: waiting.map_or(written, |(first, _)| Index(first.0 - 1)),
+            term: term.0,
+            written: Index(store.last_index(SHARD).number()),
+            synced: Index(store.synced_index(SHARD).number()),
+            applied: self.node.applied(),
             checkpointed: self.checkpointed,
             sync_time: store.sync_time(),
         }

@@ -15,7 +15,7 @@ use store::{CheckedStore, Disk, LogEntry, LogEntryKind, NodeId, StoreOptions};
 
 use super::{BrokerEngine, from_store, to_store};
 use crate::offline::RepairReport;
-use crate::{EngineError, EngineSettings};
+use crate::{EngineError, EngineSettings, restore};
 
 /// Opens the data directory, rebuilds the damaged pages, and writes checkpoints. The caller must
 /// hold the lock of the directory.
@@ -27,7 +27,11 @@ pub(crate) fn rebuild(
     let options = StoreOptions::new(NodeId(0), Arc::new(|| {}));
     let mut now = Millis(0);
     let opened = CheckedStore::read_manual(disk.clone(), options)?;
-    let mut engine = BrokerEngine::recover(settings, opened, |floor| {
+    let single = EngineSettings {
+        cluster: None,
+        ..settings.clone()
+    };
+    let mut engine = BrokerEngine::recover(&single, opened, |floor| {
         now = floor;
         floor
     })?;
@@ -80,7 +84,7 @@ fn note(node: &Node, rebuilding: &mut PageRebuild, entry: &LogEntry) -> Result<(
         | LogEntryKind::Carry
         | LogEntryKind::Seal
         | LogEntryKind::MachineVersion => {
-            node.note_whole(rebuilding, index, time, metas, entry.facts())
+            node.note_whole(rebuilding, index, time, metas, restore::node_facts(entry))
         }
     }
 }

@@ -2,46 +2,107 @@
 
 use broker::id::{Index, Millis};
 use broker::node::{Node, NodeConfig};
-use store::{LogEntry, LogReplay};
+use cluster::LogSummary;
+use store::{CheckedStore, LogEntry, LogEntryKind, LogIndex};
 
 use crate::EngineError;
+use crate::checkpoint_state::CheckpointState;
 
-/// The node as of the checkpoint with this state, or a new one.
-pub(crate) fn from_state(config: NodeConfig, state: Option<&[u8]>) -> Result<Node, EngineError> {
-    match state {
-        Some(state) => Node::restore(config, state).map_err(EngineError::Restore),
-        None => Ok(Node::new(config)),
+/// A node as of a checkpoint and some entries after it.
+pub(crate) struct RestoredNode {
+    pub node: Node,
+    /// Of the whole log.
+    pub summary: LogSummary,
+    /// The number of applied entries.
+    pub replayed: u64,
+}
+
+impl RestoredNode {
+    /// As of the checkpoint with this state, or new.
+    fn from_state(config: NodeConfig, state: Option<&[u8]>) -> Result<RestoredNode, EngineError> {
+        let state = CheckpointState::decode(state)?;
+        Ok(RestoredNode {
+            node: match state.node {
+                Some(state) => Node::restore(config, state).map_err(EngineError::Restore)?,
+                None => Node::new(config),
+            },
+            summary: LogSummary::from_checkpoint(state.replica)?,
+            replayed: 0,
+        })
+    }
+
+    fn apply(&mut self, entry: &LogEntry) -> Result<(), EngineError> {
+        self.replayed += 1;
+        apply(&mut self.node, entry)
     }
 }
 
-/// Applies the entries, passes each to `replayed`, and returns their number. An error is a reason to
-/// refuse the data directory.
-pub(crate) fn replay(
-    node: &mut Node,
-    entries: LogReplay,
-    replayed: &mut dyn FnMut(LogEntry),
-) -> Result<u64, EngineError> {
-    let mut count = 0;
-    for entry in entries {
+/// The node of a start; the entries are added to the store's cache. A member applies only those that are
+/// known to be committed. An error is a reason to refuse the data directory.
+pub(crate) fn started(
+    config: NodeConfig,
+    checked: &mut CheckedStore,
+) -> Result<RestoredNode, EngineError> {
+    let mut restored = RestoredNode::from_state(config, checked.state())?;
+    let member = checked.member();
+    for entry in checked.replay() {
         let entry = entry?;
-        let index = Index(entry.index().number());
-        let mut metas = entry.heads().map(|head| (head.record_bytes, head.meta));
-        node.replay(index, Millis(entry.time().0), &mut metas, entry.facts())
-            .map_err(|reason| EngineError::Replay {
-                index: index.0,
-                reason,
-            })?;
-        replayed(entry);
-        count += 1;
+        restored.summary.add(&entry)?;
+        if member.is_none() {
+            restored.apply(&entry)?;
+        }
+        checked.cache(entry);
     }
-    node.topology().check_options()?;
-    Ok(count)
+    // Later entries show that earlier ones are committed, so a member reads the log twice.
+    if member.is_some() {
+        restored.node.set_replicated();
+        let committed = restored.summary.committed();
+        let mut entries = checked.replay();
+        while LogIndex::new(restored.node.applied().0) < committed
+            && let Some(entry) = entries.next()
+        {
+            restored.apply(&entry?)?;
+        }
+    }
+    restored.node.topology().check_options()?;
+    Ok(restored)
 }
 
-/// The node that a start would restore from an inspected directory, and the number of replayed entries.
-pub(crate) fn inspected(directory: &store::Inspection) -> Result<(Node, u64), EngineError> {
+/// The node of an inspected directory with all its entries, also those that a member has not committed.
+pub(crate) fn inspected(directory: &store::Inspection) -> Result<RestoredNode, EngineError> {
     let state = directory.checkpoint().map(|checkpoint| checkpoint.state);
-    let mut node = from_state(crate::node_config(), state.as_deref())?;
-    let replayed = replay(&mut node, directory.replay(), &mut drop)?;
-    Ok((node, replayed))
+    let mut restored = RestoredNode::from_state(crate::node_config(), state.as_deref())?;
+    for entry in directory.replay() {
+        let entry = entry?;
+        restored.summary.add(&entry)?;
+        restored.apply(&entry)?;
+    }
+    restored.node.topology().check_options()?;
+    Ok(restored)
+}
+
+pub(crate) fn apply(node: &mut Node, entry: &LogEntry) -> Result<(), EngineError> {
+    let (index, time) = (Index(entry.index().number()), Millis(entry.time().0));
+    let mut metas = entry.heads().map(|head| (head.record_bytes, head.meta));
+    node.replay(index, time, &mut metas, node_facts(entry))
+        .map_err(|reason| EngineError::Replay {
+            index: index.0,
+            reason,
+        })
+}
+
+/// The facts for the node. The content of an entry of consensus is for the replica.
+pub(crate) fn node_facts(entry: &LogEntry) -> &[u8] {
+    match entry.kind() {
+        LogEntryKind::Batch => entry.facts(),
+        LogEntryKind::Noop
+        | LogEntryKind::Membership
+        | LogEntryKind::MachineVersion
+        | LogEntryKind::Compacted
+        | LogEntryKind::Vote
+        | LogEntryKind::Truncate
+        | LogEntryKind::Install
+        | LogEntryKind::Carry
+        | LogEntryKind::Seal => &[],
+    }
 }

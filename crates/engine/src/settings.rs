@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use broker::node::{NodeConfig, Retention};
 use broker::topology::TopologyLimits;
+use cluster::ReplicaSettings;
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct EngineSettings {
@@ -20,6 +21,8 @@ pub struct EngineSettings {
     /// The names of RocketMQ's broker and cluster. Only a directory of an earlier format depends on them.
     pub broker_name: String,
     pub cluster_name: String,
+    /// With these the engine is a member of a cluster, or waits to become one. A start draws its own seed.
+    pub cluster: Option<ReplicaSettings>,
 }
 
 impl Default for EngineSettings {
@@ -33,6 +36,7 @@ impl Default for EngineSettings {
             volatile_bytes: 32 << 20,
             broker_name: "broker-a".into(),
             cluster_name: "DefaultCluster".into(),
+            cluster: None,
         }
     }
 }

@@ -31,6 +31,11 @@ pub(super) fn garbage_bytes(limit: u64, disk_bytes: Option<u64>) -> u64 {
     disk_bytes.map_or(limit, |bytes| limit.min(bytes / 4))
 }
 
+/// Limits the entries that stay whole for other members to a tenth of the disk.
+pub(super) fn whole_bytes(limit: u64, disk_bytes: Option<u64>) -> u64 {
+    disk_bytes.map_or(limit, |bytes| limit.min(bytes / 10))
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;

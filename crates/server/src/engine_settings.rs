@@ -15,6 +15,7 @@ pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
         volatile_bytes: config.limits.volatile_bytes,
         broker_name: config.broker.name.clone(),
         cluster_name: config.broker.cluster.clone(),
+        cluster: None,
     }
 }
 

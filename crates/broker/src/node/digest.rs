@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 use super::Node;
 use crate::bytes::Undecodable;
 use crate::event::PageSlot;
-use crate::id::{Index, ShardId};
+use crate::id::ShardId;
 
 /// The version of the rules by which log entries are applied. All members of a cluster must use the
 /// same. It covers:
@@ -63,11 +63,6 @@ impl Node {
         let state = &self.shards[ShardId::LOG].state;
         state.encode_live_entries(read, &mut bytes)?;
         Ok(StateDigest(Sha256::digest(bytes).into()))
-    }
-
-    /// The index to which a digest belongs.
-    pub fn digest_index(&self) -> Index {
-        self.shards[ShardId::LOG].state.applied()
     }
 
     fn canonical_state(&self) -> Vec<u8> {

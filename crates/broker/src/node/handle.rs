@@ -24,6 +24,7 @@ impl Node {
         effects: &mut Effects,
     ) {
         self.flush_republished(now, effects);
+        self.shards[ShardId::LOG].await_skipped();
         self.note_congesting(&batch);
         self.note_floods(&batch);
         let CommandBatch {

@@ -1,9 +1,9 @@
 //! The beginning and the end of a lead.
 //!
 //! A node that leads decides and delivers. One that does not lead only applies log entries: a start
-//! replays them from the log ([`Node::replay`]), and a node that has ceased to lead applies those that
-//! it had decided before ([`Node::follow`]). Both go through the same code, and
-//! [`Node::begin_lead`] ends both.
+//! and a follower replay them from the log ([`Node::replay`]), and a single node that has ceased to lead
+//! applies those that it had decided before ([`Node::follow`]). All go through the same code, and
+//! [`Node::begin_lead`] ends all.
 //!
 //! Sessions, deliveries, volatile queues and temporary addresses belong to one lead. For clients its
 //! end is a crash that lost no durable message.
@@ -32,7 +32,13 @@ impl Node {
             .map(|(size, meta)| MessageHead::decode_meta(size, meta))
             .collect::<Result<Vec<_>, _>>()?;
         let facts = Fact::decode_all(facts)?;
-        self.shards[ShardId::LOG].synced = index;
+        let log = &mut self.shards[ShardId::LOG];
+        log.synced = log.synced.max(index);
+        // A follower never stops replaying, so its pages must leave the memory.
+        if log.awaits_commits {
+            self.page_cache.stored(&heads);
+            self.timer_progress.replayed(&facts);
+        }
         self.apply_replayed(index, time, &heads, &facts)
     }
 
@@ -92,8 +98,8 @@ impl Node {
         }
     }
 
-    /// Ceases to lead. Only the shard state, the durable topology and the entries that were decided
-    /// but not applied are left.
+    /// Ceases to lead. Only the shard state and the durable topology are left, and in a single node the
+    /// entries that were decided but not applied.
     pub fn cease_lead(&mut self) {
         let log = std::mem::replace(&mut self.shards[ShardId::LOG], Shard::new(ShardId::LOG));
         let parts = NodeParts {

@@ -9,7 +9,7 @@
 //! # Invariants
 //!
 //! * Log entries are applied in the order of their index, each exactly once. An entry is applied
-//!   only when every entry up to it that must be synced is durable.
+//!   only when every entry up to it that must be synced is durable; in a cluster, when it is committed.
 //! * Topology facts follow the order of the log shard even if they are not logged, so that the
 //!   topology has a single history.
 //! * `planned` is ahead of `visible` by exactly the pending facts.
@@ -29,6 +29,7 @@
 
 mod batch_context;
 mod change_reports;
+mod commits;
 mod created_queues;
 mod dead_letters;
 mod deduplication;
@@ -252,13 +253,15 @@ impl Node {
     }
 
     /// The node is a member of a cluster, where the end of a lead must not lose what applications share.
-    /// From now on only objects with an owner, and non-durable auto-delete ones, are volatile.
+    /// From now on only objects with an owner, and non-durable auto-delete ones, are volatile, and every
+    /// log entry waits for its commit.
     pub fn set_replicated(&mut self) {
         self.planned.set_replicated();
         self.visible.set_replicated();
+        self.shards[ShardId::LOG].awaits_commits = true;
     }
 
-    /// All log entries up to this one are durable.
+    /// All log entries up to this one are durable. In a cluster they are committed, too.
     pub fn synced(&mut self, index: Index) {
         let shard = &mut self.shards[ShardId::LOG];
         shard.synced = shard.synced.max(index);
@@ -379,9 +382,7 @@ impl Node {
         }
         let buckets = self.timer_progress.applied(&pending.facts);
         if source == ShardId::LOG {
-            let heads = pending.heads.iter();
-            let entries = heads.map(|head| head.destinations.as_slice().len());
-            self.page_cache.grown(entries.sum());
+            self.page_cache.stored(&pending.heads);
         }
         self.shards[source].apply(pending, effects);
         let state = &self.shards[ShardId::LOG].state;

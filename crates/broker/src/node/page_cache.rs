@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use super::Node;
+use crate::command_batch::MessageHead;
 use crate::event::PageSlot;
 use crate::id::{Position, ShardId};
 use crate::shard_state::{PAGE_ENTRIES, PageOwner, ShardState};
@@ -39,8 +40,10 @@ impl Default for PageCache {
 }
 
 impl PageCache {
-    pub fn grown(&mut self, entries: usize) {
-        self.new_entries += entries;
+    /// Counts the index entries of these messages.
+    pub fn stored(&mut self, heads: &[MessageHead]) {
+        let entries = heads.iter().map(|head| head.destinations.as_slice().len());
+        self.new_entries += entries.sum::<usize>();
     }
 
     /// The page stays until the next step has used it, unless far too many are loaded.

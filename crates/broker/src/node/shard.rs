@@ -30,10 +30,14 @@ pub struct Shard {
     /// All log entries up to this one are durable.
     pub synced: Index,
     pub unsynced: UnsyncedRecords,
-    pending: VecDeque<PendingEntry>,
-    next: Index,
+    /// It belongs to a member of a cluster: see [`commits`](super::commits).
+    pub(super) awaits_commits: bool,
+    pub(super) pending: VecDeque<PendingEntry>,
+    pub(super) next: Index,
+    /// The last log entry, if it is one of consensus and not among the pending ones.
+    pub(super) skipped: Option<Index>,
     /// The time of the last log entry; never decreases.
-    time: Millis,
+    pub(super) time: Millis,
     /// Producer sequence numbers that are decided but not applied.
     sent: BTreeMap<Box<str>, u64>,
     pub incoming_keys: IncomingKeys,
@@ -127,8 +131,10 @@ impl Shard {
             dispatch: Dispatch::new(id),
             synced: Index(0),
             unsynced: UnsyncedRecords::default(),
+            awaits_commits: false,
             pending: VecDeque::new(),
             next: Index(1),
+            skipped: None,
             time: Millis(0),
             sent: BTreeMap::new(),
             incoming_keys: IncomingKeys::default(),
@@ -207,12 +213,14 @@ impl Shard {
     }
 
     /// The state, and the logged entries that are not applied yet. Nobody waits for their answers.
+    /// A member keeps none of them, since they may be truncated.
     pub fn cease_lead(self) -> Shard {
         let logged = self.pending.into_iter();
-        let logged = logged.filter(|entry| entry.index.is_some());
+        let logged = logged.filter(|entry| entry.index.is_some() && !self.awaits_commits);
         Shard {
             state: self.state,
             synced: self.synced,
+            awaits_commits: self.awaits_commits,
             pending: logged.map(PendingEntry::without_session_parts).collect(),
             ..Shard::new(self.id)
         }
@@ -229,9 +237,12 @@ impl Shard {
     }
 
     /// Closes a log entry: assigns its index and adds it to the effects.
-    pub fn flush(&mut self, draft: EntryDraft, now: Millis, effects: &mut Effects) {
+    pub fn flush(&mut self, mut draft: EntryDraft, now: Millis, effects: &mut Effects) {
         if draft.is_empty() {
             return;
+        }
+        if self.awaits_commits {
+            self.hurry(&mut draft);
         }
         let EntryDraft {
             batch,
@@ -249,6 +260,7 @@ impl Shard {
         let index = if !heads.is_empty() || logged || needs_entry {
             let index = self.next;
             self.next = index.next();
+            self.skipped = None;
             let mut encoded = Vec::new();
             if self.has_log() {
                 self.unsynced.add(index, origin, batch.records.len());
@@ -305,7 +317,7 @@ impl Shard {
     /// The next log entry, if it and all entries before it are as durable as they must be.
     pub fn first_durable(&self) -> Option<&PendingEntry> {
         let first = self.pending.front()?;
-        let waits = first.must_sync && first.index.is_some_and(|index| index > self.synced);
+        let waits = (first.must_sync || self.awaits_commits) && first.index > Some(self.synced);
         (!waits).then_some(first)
     }
 
@@ -570,7 +582,7 @@ impl Shard {
     }
 
     pub fn has_work(&self) -> bool {
-        self.dispatch.has_work()
+        self.dispatch.has_work() || self.skipped.is_some()
     }
 }
 

@@ -150,6 +150,15 @@ impl TimerProgress {
         buckets
     }
 
+    /// Counts facts that another lead has decided.
+    pub fn replayed(&mut self, facts: &[Fact]) {
+        for fact in facts {
+            if let Fact::Rescheduled { entries, .. } = fact {
+                self.opened += entries.len();
+            }
+        }
+    }
+
     /// Drops the read positions of removed buckets: if such a bucket is created again, its
     /// positions start at 0.
     pub fn drop_removed_buckets(&mut self, buckets: &[Bucket], shard_state: &ShardState) {

@@ -2,6 +2,7 @@
 //! with naive models.
 
 mod cold_queues;
+mod commits;
 mod deferred_work;
 mod delayed_returns;
 mod filtering;

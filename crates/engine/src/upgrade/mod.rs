@@ -95,7 +95,7 @@ pub(crate) fn is_needed(state: Option<&[u8]>, replay: LogReplay) -> bool {
         // Damage is reported by the replay that follows.
         None => replay
             .map_while(Result::ok)
-            .find(|entry| !entry.facts().is_empty())
+            .find(|entry| !restore::node_facts(entry).is_empty())
             .is_some_and(|first| shard::are_first_old_facts(first.facts())),
     }
 }

@@ -154,7 +154,9 @@ fn a_damaged_checkpoint_is_set_aside_and_the_older_one_is_upgraded() {
             disk.bytes(&format!("{newest}.damaged")).is_some(),
             is_damaged
         );
-        let (node, _) = restore::inspected(&store::inspect(held(&disk)).unwrap()).unwrap();
+        let node = restore::inspected(&store::inspect(held(&disk)).unwrap())
+            .unwrap()
+            .node;
         let stored = node.stored_contents();
         let queues = stored.queues.iter().map(|(id, held)| (id.0, held.messages));
         (

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 use broker::command_batch::CommandBatch;
 use broker::event::{Event, Records};
 use broker::id::{Index, Millis, SessionId};
-use broker::node::PublisherPace;
+use broker::node::{Node, PublisherPace};
 use broker::topology::Topology;
 use gateway::amqp::{AmqpFrontend, AmqpSettings};
 use gateway::event_loop::{Engine, EventLoop};
@@ -13,13 +13,13 @@ use gateway::frontend::Frontend;
 use gateway::frontends::Frontends;
 use gateway::openwire::{OpenwireFrontend, OpenwireSettings};
 use gateway::rocketmq::{RocketmqFrontend, RocketmqSettings};
-use store::Rng;
+use store::{LogIndex, Rng};
 
 use super::super::{BrokerEngine, SHARD};
 use super::access::SimAccess;
 use super::frontends::pipes::SimPipes;
 use super::node::InjectedBug;
-use crate::EngineError;
+use crate::{EngineError, EngineRole, restore};
 
 pub(crate) type SimEventLoop = EventLoop<SimEngine, SimPipes, SimAccess>;
 
@@ -72,6 +72,22 @@ impl SimEngine {
         let last = self.engine.records.store.last_index(SHARD).number();
         self.engine.node.synced(Index(last));
     }
+
+    /// Must be called after a member was driven.
+    pub fn plant_bug(&mut self) {
+        let is_leader = self.role() == EngineRole::Leads;
+        let BrokerEngine { node, records, .. } = &mut self.engine;
+        let synced = records.store.synced_index(SHARD);
+        if self.bug == InjectedBug::CommitsAlone && is_leader {
+            node.synced(Index(synced.number()));
+        }
+        if self.bug == InjectedBug::AppliesUncommitted && !is_leader {
+            let next = |node: &Node| LogIndex::new(node.applied().next().0);
+            while let Some(entry) = records.store.entry(SHARD, next(node)) {
+                restore::apply(node, &entry).expect("a leader has written it");
+            }
+        }
+    }
 }
 
 impl Deref for SimEngine {
@@ -109,7 +125,7 @@ impl Engine for SimEngine {
 
     fn deadline(&self) -> Option<Millis> {
         let spill = self.engine.records.volatile.deadline();
-        self.engine.node.deadline().into_iter().chain(spill).min()
+        self.engine.node_deadline().into_iter().chain(spill).min()
     }
 
     fn publisher_pace(&self, session: SessionId, now: Millis) -> PublisherPace {

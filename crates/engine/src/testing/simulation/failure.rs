@@ -1,16 +1,31 @@
 //! The result of all steps and checks of a scenario.
 
+use std::fmt;
+
 use crate::EngineError;
 
 /// Why a scenario stops early.
+#[derive(Debug)]
 pub(crate) enum SimFailure {
     /// The process must stop. This is a violation unless a fault was injected.
     Fault(EngineError),
+    /// In a cluster: the lead to which the clients were connected is over.
+    LeadEnded,
     /// A check has failed.
     Violation(String),
 }
 
 pub(crate) type SimResult<T = ()> = Result<T, SimFailure>;
+
+impl fmt::Display for SimFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SimFailure::Fault(fault) => fault.fmt(f),
+            SimFailure::LeadEnded => f.write_str("the lead ends without a fault"),
+            SimFailure::Violation(words) => f.write_str(words),
+        }
+    }
+}
 
 impl From<EngineError> for SimFailure {
     fn from(fault: EngineError) -> SimFailure {

@@ -36,7 +36,7 @@ impl SimFollower {
     pub fn attach(&mut self, engine: &mut BrokerEngine) {
         engine.taps.entries = Some(self.channel.0.clone());
         self.receive();
-        let applied = engine.node.digest_index().0 as usize;
+        let applied = engine.node.applied().0 as usize;
         self.log.truncate(applied);
         if self.applied > applied {
             (self.node, self.applied) = (Node::new(node_config()), 0);
@@ -46,7 +46,7 @@ impl SimFollower {
 
     /// Applies what the leader has applied, and compares the digests if that is anything.
     pub fn follow(&mut self, leader: &Node) {
-        if leader.digest_index() != Index(self.applied as u64) {
+        if leader.applied() != Index(self.applied as u64) {
             self.receive();
             self.catch_up(leader);
         }
@@ -59,7 +59,7 @@ impl SimFollower {
     }
 
     fn catch_up(&mut self, leader: &Node) {
-        let index = leader.digest_index();
+        let index = leader.applied();
         while self.applied < index.0 as usize {
             replay(&mut self.node, &self.log[self.applied]);
             self.applied += 1;

@@ -3,7 +3,7 @@
 //! slow, loses data, tears writes, fills up and fails. Some messages fit into no cache, and in some
 //! scenarios each read takes up to a second.
 //!
-//! [`frontends`] adds the protocols.
+//! [`frontends`] adds the protocols. [`cluster`] runs both kinds of scenarios on three members.
 //!
 //! Both simulations report to the same [`judge`], which knows nothing of protocols, pages, log
 //! entries and checkpoints. This simulation sees more than clients do: the positions of messages,
@@ -25,7 +25,7 @@
 //! it: `TROIKA_SIMULATION=17..18 cargo test -p engine simulation`. `cargo xtask test --long` runs
 //! thousands of scenarios.
 //!
-//! Caveats: there is one node, and one queue of each kind ([`queues::SimQueue`]). The sessions use
+//! Caveats: there is one queue of each kind ([`queues::SimQueue`]). The sessions use
 //! the node directly, without front ends. Failing reads of the log are not simulated, because they
 //! stop the process. After damage to spilled volatile messages, any of them may be missing until the
 //! next start.
@@ -33,6 +33,7 @@
 mod access;
 mod checks;
 mod clients;
+mod cluster;
 mod counters;
 mod deliveries;
 pub(crate) mod event_loop;
@@ -47,14 +48,15 @@ mod publishers;
 mod queues;
 mod recovery;
 mod scenario;
+mod small_limits;
 mod streams;
 
 use std::ops::Range;
 use std::panic::RefUnwindSafe;
 
 use counters::{EXPECTED, SimCounters};
-use failure::SimFailure;
-use node::InjectedBug;
+use failure::SimResult;
+use node::{InjectedBug, SimSetup};
 use scenario::SimScenario;
 
 /// Scenarios of a default run.
@@ -74,11 +76,12 @@ fn chosen_seeds(usual: Range<u64>) -> Range<u64> {
     parsed.unwrap_or_else(|| panic!("{SEEDS_VARIABLE} is from..to, not {chosen:?}"))
 }
 
-fn run(seed: u64, bug: InjectedBug) -> Result<SimScenario, String> {
-    SimScenario::run(seed, bug).map_err(|stop| match stop {
-        SimFailure::Fault(fault) => format!("seed {seed}: {fault}"),
-        SimFailure::Violation(words) => format!("seed {seed}: {words}"),
-    })
+fn run_on(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<SimCounters> {
+    SimScenario::run(setup, seed, bug).map(|scenario| scenario.counters)
+}
+
+fn run(seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
+    run_on(SimSetup::Single, seed, bug).map_err(|failure| format!("seed {seed}: {failure}"))
 }
 
 /// Runs the scenarios of the selected seeds or of `ordinary`, and the regression seeds `kept`. A
@@ -119,14 +122,14 @@ fn run_all(
 #[test]
 fn random_scenarios() {
     run_all(SEEDS, &REGRESSION_SEEDS, &EXPECTED, "simulation", |seed| {
-        run(seed, InjectedBug::NoBug).map(|scenario| scenario.counters)
+        run(seed, InjectedBug::NoBug)
     });
 }
 
 #[test]
 fn a_seed_is_deterministic() {
     for seed in 0..4 {
-        let told = || run(seed, InjectedBug::NoBug).map(|scenario| scenario.counters);
+        let told = || run(seed, InjectedBug::NoBug);
         assert_eq!(told(), told(), "seed {seed}");
     }
 }

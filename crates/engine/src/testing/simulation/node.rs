@@ -1,5 +1,6 @@
 //! One simulated node: the server's event loop and engine with a disk in memory, pipes instead of
-//! sockets, a simulated clock, and random faults. One seed determines everything.
+//! sockets, a simulated clock, and random faults. One seed determines everything. A [`SimCluster`] can
+//! stand in its place.
 
 use std::sync::Arc;
 
@@ -9,25 +10,30 @@ use gateway::event_loop::{Engine as _, EventLoop};
 use gateway::frontend::Alarms;
 use gateway::frontends::Frontends;
 use gateway::internal_event::InternalEvent;
-use store::{CheckedStore, CrashLoss, NodeId, Rng, SimDisk, StoreOptions};
+use store::{CheckedStore, CrashLoss, Rng, SimDisk, StoreOptions};
 
-use super::super::{BrokerEngine, lookup};
+use super::super::BrokerEngine;
 use super::access::SimAccess;
+use super::cluster::SimCluster;
+use super::counters::SimCounters;
 use super::event_loop::{SimEngine, SimEventLoop};
-use super::failure::{SimFailure, SimResult};
+use super::failure::{SimFailure, SimResult, ensure};
 use super::follower::SimFollower;
 use super::frontends::pipes::{SimPipe, SimPipes};
-use crate::volatile::{VolatileLimits, VolatileRecords};
+use super::small_limits::{
+    set_small_limits, small_options, small_settings, small_volatile_records,
+};
 use crate::{EngineError, EngineSettings};
 
 /// Start time.
-const START: Millis = Millis(1_800_000_000_000);
+pub(super) const START: Millis = Millis(1_800_000_000_000);
 /// More turns without new input mean that the node never becomes idle.
 const TURNS_MAX: usize = 20_000;
 /// One of this many commits syncs at once.
 const INLINE_COMMITS: u64 = 4;
 /// How long a read takes, by seed: also longer than marks are kept, and than a load is awaited.
 const READ_MS: [u64; 5] = [0, 0, 150, 0, 1100];
+const STEPS_PER_CLUSTER_FAULT: u64 = 12;
 /// Maximum number of interrupted starts in a row.
 const STARTS_MAX: usize = 8;
 
@@ -47,6 +53,17 @@ pub(crate) enum InjectedBug {
     RepeatingLeads,
     /// A queue that must recognise duplicates stores them.
     StoredDuplicates,
+    /// A follower applies every entry that it has.
+    AppliesUncommitted,
+    /// A leader takes its own sync for a commit.
+    CommitsAlone,
+}
+
+/// What the clients of a scenario are connected to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum SimSetup {
+    Single,
+    Cluster,
 }
 
 /// Creates the front ends of a new process.
@@ -61,6 +78,8 @@ pub(crate) struct SimNode {
     pub short_of_memory: bool,
     /// Number of leads: starts and changes of the lead.
     pub generation: u64,
+    /// It has its own event loops and disks.
+    cluster: Option<SimCluster>,
     event_loop: Option<SimEventLoop>,
     follower: SimFollower,
     new_frontends: NewFrontends,
@@ -86,33 +105,27 @@ pub(crate) struct SimNode {
 }
 
 impl SimNode {
-    pub fn new(seed: u64, bug: InjectedBug, new_frontends: NewFrontends) -> SimResult<SimNode> {
+    pub fn new(
+        setup: SimSetup,
+        seed: u64,
+        bug: InjectedBug,
+        new_frontends: NewFrontends,
+    ) -> SimResult<SimNode> {
         let mut rng = Rng(seed);
-        let mut options = StoreOptions::new(NodeId(u128::from(seed)), Arc::new(|| {}));
-        // Small, so that records and pages are often read back, and segments change often.
-        options.segment_bytes = 16 << (10 + rng.below(3));
-        options.tail_bytes_max = 1 << (10 + rng.below(6));
-        options.read_bytes_max = 1 << (10 + rng.below(4));
-        options.checkpoint_bytes = 16 << (10 + rng.below(4));
-        options.compaction_slice_bytes = 4 << 10;
-        options.keys = lookup::KEYS;
-        // Segments are compacted as soon as they are sparse.
-        let settings = EngineSettings {
-            garbage_bytes_min: 32 << 10,
-            ..EngineSettings::default()
-        };
+        let options = small_options(seed, &mut rng);
         let mut node = SimNode {
             rng,
             now: START,
             events: Vec::new(),
             short_of_memory: false,
             generation: 0,
+            cluster: None,
             event_loop: None,
             follower: SimFollower::new(),
             new_frontends,
             seed,
             disk: SimDisk::new(),
-            settings,
+            settings: small_settings(),
             options,
             bug,
             fault_planned: false,
@@ -124,8 +137,53 @@ impl SimNode {
             is_time_stopped: false,
             has_read_slowly: false,
         };
-        node.start()?;
+        match setup {
+            SimSetup::Single => node.start()?,
+            SimSetup::Cluster => {
+                let disk = SimDisk::new();
+                node.cluster = Some(SimCluster::new(seed, disk, bug, new_frontends, START)?);
+                node.generation = 1;
+            }
+        }
         Ok(node)
+    }
+
+    pub fn is_cluster(&self) -> bool {
+        self.cluster.is_some()
+    }
+
+    fn cluster(&mut self) -> Option<&mut SimCluster> {
+        let cluster = self.cluster.as_mut()?;
+        cluster.now = self.now;
+        Some(cluster)
+    }
+
+    /// In a cluster: that of the clients' lead.
+    fn disk(&self) -> &SimDisk {
+        let cluster = self.cluster.as_ref();
+        cluster.map_or(&self.disk, |it| &it.machines[it.serving].disk)
+    }
+
+    /// In a cluster: sometimes injects a fault of a machine or of the network.
+    pub fn disturb(&mut self) {
+        if self.is_cluster() && self.once_in(STEPS_PER_CLUSTER_FAULT) {
+            self.cluster().expect("checked").disturb();
+        }
+    }
+
+    /// Adds what has happened in the cluster.
+    pub(super) fn report(&self, counters: &mut SimCounters) {
+        if let Some(cluster) = &self.cluster {
+            counters.add(&cluster.counters);
+        }
+    }
+
+    /// Lets a cluster get to its next lead.
+    fn fail_over<R>(&mut self, how: fn(&mut SimCluster) -> SimResult<R>) -> SimResult<R> {
+        self.events.clear();
+        self.let_time_pass();
+        self.generation += 1;
+        how(self.cluster().expect("only a cluster fails over"))
     }
 
     pub fn token(&mut self) -> Token {
@@ -139,7 +197,10 @@ impl SimNode {
     }
 
     pub fn event_loop(&mut self) -> &mut SimEventLoop {
-        let event_loop = self.event_loop.as_mut();
+        let event_loop = match &mut self.cluster {
+            Some(cluster) => Some(cluster.event_loop()),
+            None => self.event_loop.as_mut(),
+        };
         let event_loop = event_loop.expect("it lives, but between a crash and a start");
         event_loop.now = self.now;
         event_loop
@@ -178,26 +239,34 @@ impl SimNode {
     }
 
     /// Runs one turn. `false`: there was nothing to do.
-    pub fn turn(&mut self) -> Result<bool, EngineError> {
+    pub fn turn(&mut self) -> SimResult<bool> {
         let memory = self.short_of_memory;
         // Every other node gets the disk alarm before it refuses messages.
         let watches_disk = self.seed.is_multiple_of(2);
-        let event_loop = self.event_loop();
-        let worked = event_loop.turn(|engine| Alarms {
+        let alarms = |is_full| Alarms {
             memory,
-            disk: watches_disk && engine.engine.disk_full(),
-        });
+            disk: watches_disk && is_full,
+        };
+        let worked = match self.cluster() {
+            Some(cluster) => cluster.turn(alarms(true)),
+            None => {
+                let worked = self.event_loop().turn(|engine| alarms(engine.disk_full()));
+                worked.map_err(SimFailure::from)
+            }
+        };
+        let event_loop = self.event_loop();
         let has_input = event_loop.connections.has_input();
         let mut events = std::mem::take(&mut event_loop.internal_events);
         self.events.append(&mut events);
-        let leader = &self.event_loop.as_ref().expect("it lives").engine.node;
-        self.follower.follow(leader);
+        if let Some(single) = &self.event_loop {
+            self.follower.follow(&single.engine.node);
+        }
         Ok(worked? || has_input)
     }
 
     /// Runs until everything is durable and there is no more work. Clients may still have bytes to
     /// read. Time advances only for slow reads, and for jobs that run in slices.
-    pub fn run_until_idle(&mut self) -> Result<(), EngineError> {
+    pub fn run_until_idle(&mut self) -> SimResult {
         self.turn()?;
         for _ in 0..TURNS_MAX {
             let pipes = self.event_loop().connections.each();
@@ -238,18 +307,28 @@ impl SimNode {
     /// Injects a power failure at a step of the disk. 1 is the next step. A write in that step is
     /// torn.
     pub fn cut_power_in(&mut self, steps: u64) {
-        self.disk.cut_power_at(self.disk.steps() + steps);
-        self.fault_planned = true;
+        self.disk().cut_power_at(self.disk().steps() + steps);
+        self.plan_fault();
+    }
+
+    fn plan_fault(&mut self) {
+        match self.cluster() {
+            Some(cluster) => cluster.machines[cluster.serving].may_fail = true,
+            None => self.fault_planned = true,
+        }
     }
 
     pub fn fail_sync_soon(&mut self) {
-        let sync = self.disk.syncs() + 1 + self.rng.below(6);
-        self.disk.fail_sync_at(sync);
-        self.fault_planned = true;
+        let sync = self.disk().syncs() + 1 + self.rng.below(6);
+        self.disk().fail_sync_at(sync);
+        self.plan_fault();
     }
 
     /// Limits the disk to at most three more segments.
     pub fn fill_disk(&mut self) {
+        if let Some(cluster) = self.cluster() {
+            return cluster.fill_disk(cluster.serving);
+        }
         let room = self.rng.below(3 * self.options.segment_bytes);
         self.disk.set_capacity(Some(self.disk.used_bytes() + room));
         self.disk_limited = true;
@@ -257,6 +336,9 @@ impl SimNode {
     }
 
     pub fn free_disk(&mut self) {
+        if let Some(cluster) = self.cluster() {
+            return cluster.machines[cluster.serving].free_disk();
+        }
         self.disk.set_capacity(None);
         self.disk_limited = false;
     }
@@ -269,19 +351,41 @@ impl SimNode {
         self.fault_planned = false;
     }
 
-    /// Injects no more faults.
-    pub fn disable_faults(&mut self) {
+    /// Injects no more faults. `true`: an injected one may be pending or unnoticed.
+    pub fn disable_faults(&mut self) -> bool {
+        let trouble = self.fault_planned || self.is_cluster();
         self.cancel_faults();
         self.no_faults = true;
+        if let Some(cluster) = self.cluster() {
+            cluster.heal();
+            cluster.has_no_faults = true;
+        }
+        trouble
     }
 
     /// Whether errors are allowed.
     pub fn may_fail(&self) -> bool {
-        self.fault_planned
+        self.fault_planned || self.cluster.as_ref().is_some_and(SimCluster::may_fail)
+    }
+
+    /// Passes a failure on unless an injected fault explains it. A cluster has checked its own.
+    pub fn excuse(&self, failure: SimFailure) -> SimResult {
+        match failure {
+            SimFailure::Fault(fault) => ensure(self.fault_planned || self.is_cluster(), || {
+                format!("an unexpected error: {fault}")
+            }),
+            SimFailure::LeadEnded => Ok(()),
+            SimFailure::Violation(_) => Err(failure),
+        }
+    }
+
+    /// Whether publishers may be blocked or refused for want of disk space.
+    pub fn is_short_of_disk(&mut self) -> bool {
+        self.engine().disk_full() || self.event_loop().alarms().disk
     }
 
     /// Waits for a running checkpoint, which a stop requires.
-    pub fn finish_checkpoint(&mut self) -> Result<(), EngineError> {
+    pub fn finish_checkpoint(&mut self) -> SimResult {
         for _ in 0..TURNS_MAX {
             if self.engine().can_close() {
                 return Ok(());
@@ -294,6 +398,9 @@ impl SimNode {
 
     /// Stops in order, followed by a power failure. Returns whether the stop was completed.
     pub fn close(&mut self) -> SimResult<bool> {
+        if self.is_cluster() {
+            return self.fail_over(SimCluster::stop);
+        }
         let now = self.now;
         let event_loop = self.event_loop.take().expect("it lives");
         let closed = event_loop.engine.engine.close(now);
@@ -309,6 +416,9 @@ impl SimNode {
 
     /// The process or the machine crashes and restarts.
     pub fn crash(&mut self) -> SimResult {
+        if self.is_cluster() {
+            return self.fail_over(SimCluster::crash);
+        }
         let loss = match self.rng.below(4) {
             _ if self.bug != InjectedBug::NoBug => CrashLoss::Everything,
             0 => CrashLoss::Nothing,
@@ -326,6 +436,9 @@ impl SimNode {
 
     /// The node ceases to lead and begins again.
     pub fn change_lead(&mut self) -> SimResult {
+        if self.is_cluster() {
+            return self.fail_over(SimCluster::hand_over);
+        }
         if self.bug == InjectedBug::LossyLeads {
             self.event_loop = None;
             return self.restart(CrashLoss::Everything);
@@ -356,17 +469,6 @@ impl SimNode {
         panic!("a node that has ceased to lead never begins again");
     }
 
-    /// With a small budget, so that most volatile messages are spilled.
-    fn volatile_records(&mut self) -> VolatileRecords {
-        let budget_bytes = 1 << (10 + self.rng.below(8));
-        let sizes = VolatileLimits {
-            budget_bytes,
-            block_bytes_min: budget_bytes / 8,
-            file_bytes: 32 << 10,
-        };
-        VolatileRecords::new(Arc::new(self.disk.clone()), self.generation, sizes, None)
-    }
-
     /// Inverts one bit of the spilled volatile messages. `false`: there are none.
     pub fn damage_spilled(&mut self) -> bool {
         let mut spilled = self.files();
@@ -374,25 +476,19 @@ impl SimNode {
         let Some(name) = spilled.get(self.rng.below(spilled.len().max(1) as u64) as usize) else {
             return false;
         };
-        let length = self.disk.bytes(name).map_or(0, |bytes| bytes.len());
+        let length = self.disk().bytes(name).map_or(0, |bytes| bytes.len());
         if length > 0 {
             let byte = self.rng.below(length as u64) as usize;
-            self.disk.flip(name, byte, self.rng.below(8) as u8);
+            let bit = self.rng.below(8) as u8;
+            self.disk().flip(name, byte, bit);
         }
         length > 0
     }
 
-    /// Small limits, so that pages are often read back, large jobs run in slices, and dead letters wait
-    /// for syncs.
     fn set_node_limits(&mut self) {
-        let pages_max = 4 + self.rng.below(4) as usize;
         let is_sliced = !self.generation.is_multiple_of(2);
-        let node = &mut self.engine().node;
-        node.set_cached_pages_max(pages_max);
-        if is_sliced {
-            node.set_slice_limits(1, 64);
-            node.set_republished_bytes_max(256);
-        }
+        let event_loop = self.event_loop.as_mut().expect("it leads");
+        set_small_limits(&mut event_loop.engine.node, is_sliced, &mut self.rng);
     }
 
     fn restart(&mut self, loss: CrashLoss) -> SimResult {
@@ -429,7 +525,8 @@ impl SimNode {
                     });
             match opened {
                 Ok(mut engine) => {
-                    engine.records.volatile = self.volatile_records();
+                    engine.records.volatile =
+                        small_volatile_records(&self.disk, self.generation, &mut self.rng);
                     self.follower.attach(&mut engine);
                     let frontends = (self.new_frontends)(engine.identity());
                     let seed = self.seed ^ self.generation << 32;
@@ -471,7 +568,7 @@ impl SimNode {
 
     /// Whether an index page was written.
     pub fn has_pages(&self) -> bool {
-        let pages = self.disk.bytes("pages");
+        let pages = self.disk().bytes("pages");
         pages.is_some_and(|bytes| bytes.len() > store::PAGE_BYTES)
     }
 
@@ -482,6 +579,6 @@ impl SimNode {
 
     /// The names of all files.
     pub fn files(&self) -> Vec<String> {
-        self.disk.names()
+        self.disk().names()
     }
 }

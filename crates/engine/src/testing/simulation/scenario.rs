@@ -14,11 +14,13 @@ use gateway::frontends::Frontends;
 use super::counters::SimCounters;
 use super::failure::{SimFailure, SimResult, ensure};
 use super::judge::{HolderId, OffsetCommit, PRIORITY_MAX, QueueJudge, ReceivedMessage, SenderId};
-use super::node::{InjectedBug, SimNode};
+use super::node::{InjectedBug, SimNode, SimSetup};
 use super::partitions::SimPartitions;
 use super::queues::{PRIORITIZED, QUEUES, SimQueue, SimQueueIds, deduplication};
 
 const STEPS: u64 = 150;
+/// A step of three members costs more.
+const CLUSTER_STEPS: u64 = 100;
 /// After this many failures in a row the scenario fails.
 const FAILURES_MAX: usize = 12;
 /// Session of the scenario itself.
@@ -170,8 +172,8 @@ pub(super) struct SimScenario {
 }
 
 impl SimScenario {
-    pub fn run(seed: u64, bug: InjectedBug) -> SimResult<SimScenario> {
-        let mut node = SimNode::new(seed, bug, |_| Frontends::default())?;
+    pub fn run(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<SimScenario> {
+        let mut node = SimNode::new(setup, seed, bug, |_| Frontends::default())?;
         let disk_percent = [15, 50, 90][node.rng.below(3) as usize];
         let appends = !seed.is_multiple_of(4);
         let mut scenario = SimScenario {
@@ -204,23 +206,35 @@ impl SimScenario {
                 | InjectedBug::IgnoredSyncs
                 | InjectedBug::EarlyConfirms
                 | InjectedBug::LostTransactions
+                | InjectedBug::AppliesUncommitted
+                | InjectedBug::CommitsAlone
                 | InjectedBug::LossyLeads => seed % 2 == 1,
             },
         };
         if !seed.is_multiple_of(3) {
             scenario.queues.prioritized = PRIORITIZED.into();
         }
+        let steps = match setup {
+            SimSetup::Single => STEPS,
+            SimSetup::Cluster => {
+                let logged = QUEUES.into_iter().filter(|it| SimScenario::is_durable(*it));
+                scenario.queues.committed.extend(logged);
+                CLUSTER_STEPS
+            }
+        };
         scenario.declare_queues()?;
-        for _ in 0..STEPS {
+        for _ in 0..steps {
             if let Err(stop) = scenario.step() {
                 scenario.handle_failure(stop)?;
             }
         }
         scenario.finish()?;
+        scenario.node.report(&mut scenario.counters);
         Ok(scenario)
     }
 
     fn step(&mut self) -> SimResult {
+        self.node.disturb();
         self.act();
         self.node.turn()?;
         self.check_events()?;
@@ -308,12 +322,7 @@ impl SimScenario {
     /// Restarts after an expected failure. Everything else is a violation.
     fn handle_failure(&mut self, mut stop: SimFailure) -> SimResult {
         for failure in 1..=FAILURES_MAX {
-            let SimFailure::Fault(fault) = stop else {
-                return Err(stop);
-            };
-            ensure(self.node.may_fail(), || {
-                format!("an unexpected error: {fault}")
-            })?;
+            self.node.excuse(stop)?;
             self.counters.count("fault");
             // Each start uses another segment, so on a full disk no start would succeed in the end.
             if self.node.once_in(3) || failure > FAILURES_MAX / 2 {
@@ -381,6 +390,10 @@ impl SimScenario {
                 Some(id) => id,
                 None => {
                     let mut spec = queue.spec();
+                    // A cluster would log it without an owner.
+                    if self.node.is_cluster() && !SimScenario::is_durable(queue) {
+                        spec.owner = Some(SessionId(0));
+                    }
                     let is_prioritized = self.queues.prioritized.contains(&queue);
                     spec.options.priority_max = is_prioritized.then_some(PRIORITY_MAX);
                     let is_unique = self.deduplicates
@@ -424,10 +437,11 @@ impl SimScenario {
 
     /// Ends all sessions, then consumes and settles everything. Nothing may be left.
     fn finish(&mut self) -> SimResult {
-        let trouble = self.node.may_fail();
-        self.node.disable_faults();
-        // An injected fault may be pending or unnoticed.
+        let trouble = self.node.disable_faults();
         let idled = self.node.run_until_idle();
+        if let Err(violation @ SimFailure::Violation(_)) = idled {
+            return Err(violation);
+        }
         self.check_events()?;
         if trouble || idled.is_err() {
             self.crash()?;
@@ -469,6 +483,10 @@ impl SimScenario {
         }
         let names = self.node.files();
         let logs = names.iter().filter(|name| name.ends_with(".log")).count();
-        ensure(logs <= 8, || format!("nothing is left, but {names:?}"))
+        // A member keeps up to 512 KB for the others.
+        let logs_max = if self.node.is_cluster() { 8 + 32 } else { 8 };
+        ensure(logs <= logs_max, || {
+            format!("nothing is left, but {names:?}")
+        })
     }
 }

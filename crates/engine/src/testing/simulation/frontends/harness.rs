@@ -13,7 +13,7 @@ use gateway::frontend::{Peer, Protocol};
 use store::Rng;
 
 use super::super::failure::SimResult;
-use super::super::node::{InjectedBug, SimNode};
+use super::super::node::{InjectedBug, SimNode, SimSetup};
 use super::super::scenario::SCENARIO_SESSION;
 use super::message::ScenarioQueue;
 use super::pipes::SimPipe;
@@ -30,7 +30,7 @@ pub(super) struct SimHarness {
 }
 
 impl SimHarness {
-    pub fn new(seed: u64, bug: InjectedBug) -> SimResult<SimHarness> {
+    pub fn new(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<SimHarness> {
         let new_frontends = |identity| {
             let mut frontends = frontends(identity);
             frontends.set_namespace(Protocol::Openwire, NAMESPACE);
@@ -38,7 +38,7 @@ impl SimHarness {
             frontends
         };
         let mut harness = SimHarness {
-            node: SimNode::new(seed, bug, new_frontends)?,
+            node: SimNode::new(setup, seed, bug, new_frontends)?,
             sessions: 0,
         };
         // The clients send no heartbeats, so they must not wait for minutes.
@@ -69,7 +69,7 @@ impl SimHarness {
             SCENARIO_SESSION,
             Command::change(token, NamespaceId::DEFAULT, change),
         );
-        Ok(self.node.run_until_idle()?)
+        self.node.run_until_idle()
     }
 
     /// Limits a queue by a policy; `None` ends it. If the queue is full, it refuses messages. The change

@@ -48,8 +48,9 @@ mod scenario;
 
 use std::ops::Range;
 
-use super::failure::SimFailure;
-use super::node::InjectedBug;
+use super::counters::SimCounters;
+use super::failure::SimResult;
+use super::node::{InjectedBug, SimSetup};
 use super::run_all;
 use scenario::FrontendScenario;
 
@@ -109,11 +110,12 @@ const EXPECTED: [&str; 43] = [
     "orderly stop",
 ];
 
-fn run(seed: u64, bug: InjectedBug) -> Result<FrontendScenario, String> {
-    FrontendScenario::run(seed, bug).map_err(|stop| match stop {
-        SimFailure::Fault(fault) => format!("seed {seed}: {fault}"),
-        SimFailure::Violation(words) => format!("seed {seed}: {words}"),
-    })
+pub(super) fn run_on(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<SimCounters> {
+    FrontendScenario::run(setup, seed, bug).map(|scenario| scenario.counters)
+}
+
+fn run(seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
+    run_on(SimSetup::Single, seed, bug).map_err(|failure| format!("seed {seed}: {failure}"))
 }
 
 #[test]
@@ -123,14 +125,14 @@ fn random_scenarios() {
         &REGRESSION_SEEDS,
         &EXPECTED,
         "simulation::frontends",
-        |seed| run(seed, InjectedBug::NoBug).map(|scenario| scenario.counters),
+        |seed| run(seed, InjectedBug::NoBug),
     );
 }
 
 #[test]
 fn a_seed_is_deterministic() {
     for seed in 0..3 {
-        let told = || run(seed, InjectedBug::NoBug).map(|scenario| scenario.counters);
+        let told = || run(seed, InjectedBug::NoBug);
         assert_eq!(told(), told(), "seed {seed}");
     }
 }

@@ -8,7 +8,7 @@ use store::Rng;
 use super::super::counters::SimCounters;
 use super::super::failure::{SimFailure, SimResult, ensure};
 use super::super::judge::{PartitionJudge, QueueJudge};
-use super::super::node::InjectedBug;
+use super::super::node::{InjectedBug, SimSetup};
 use super::amqp::SimAmqpClient;
 use super::amqp_stream::SimStreamReader;
 use super::client::{SimClient, SimContext};
@@ -18,6 +18,8 @@ use super::openwire::SimOpenwireClient;
 use super::rocketmq::SimRocketmqClient;
 
 const STEPS: u64 = 250;
+/// A step of three members costs more.
+const CLUSTER_STEPS: u64 = 150;
 /// After this many failures in a row the scenario fails.
 const FAILURES_MAX: usize = 12;
 /// More rounds mean that the clients never become idle.
@@ -49,8 +51,8 @@ pub(super) struct FrontendScenario {
 }
 
 impl FrontendScenario {
-    pub fn run(seed: u64, bug: InjectedBug) -> SimResult<FrontendScenario> {
-        let harness = SimHarness::new(seed, bug)?;
+    pub fn run(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<FrontendScenario> {
+        let harness = SimHarness::new(setup, seed, bug)?;
         let mut rng = Rng(seed.rotate_left(32) ^ 0x5eed);
         let disk_percent = [15, 50, 90][rng.below(3) as usize];
         let mut scenario = FrontendScenario {
@@ -67,13 +69,21 @@ impl FrontendScenario {
         if scenario.is_quorum || !seed.is_multiple_of(3) {
             scenario.queues.prioritized.insert(ScenarioQueue::Jobs);
         }
+        let steps = match setup {
+            SimSetup::Single => STEPS,
+            SimSetup::Cluster => {
+                scenario.queues.committed.extend(QUEUES);
+                CLUSTER_STEPS
+            }
+        };
         scenario.declare_topology()?;
-        for _ in 0..STEPS {
+        for _ in 0..steps {
             if let Err(stop) = scenario.step() {
                 scenario.handle_failure(stop)?;
             }
         }
         scenario.finish()?;
+        scenario.harness.node.report(&mut scenario.counters);
         Ok(scenario)
     }
 
@@ -184,7 +194,7 @@ impl FrontendScenario {
                     None => {
                         client.disconnected(&mut context);
                         self.harness.disconnect(session);
-                        return Ok(self.harness.node.run_until_idle()?);
+                        return self.harness.node.run_until_idle();
                     }
                 }
             }
@@ -203,6 +213,7 @@ impl FrontendScenario {
         for at in 0..self.clients.len() {
             self.step_client(at);
         }
+        self.harness.node.disturb();
         self.harness.transfer(&mut self.rng);
         self.harness.node.is_time_stopped = !self.no_handshake_pending();
         self.harness.node.turn()?;
@@ -391,12 +402,7 @@ impl FrontendScenario {
     /// Restarts after an expected failure. Everything else is a violation.
     fn handle_failure(&mut self, mut stop: SimFailure) -> SimResult {
         for failure in 1..=FAILURES_MAX {
-            let SimFailure::Fault(fault) = stop else {
-                return Err(stop);
-            };
-            ensure(self.harness.node.may_fail(), || {
-                format!("an unexpected error: {fault}")
-            })?;
+            self.harness.node.excuse(stop)?;
             self.counters.count("fault");
             // Each start uses another segment, so on a full disk no start would succeed in the end.
             if self.rng.below(3) == 0 || failure > FAILURES_MAX / 2 {
@@ -413,8 +419,7 @@ impl FrontendScenario {
     /// Checks that everything is answered. Then all messages are consumed and settled, and nothing
     /// may be left, even after a crash.
     fn finish(&mut self) -> SimResult {
-        let trouble = self.harness.node.may_fail();
-        self.harness.node.disable_faults();
+        let trouble = self.harness.node.disable_faults();
         self.harness.node.short_of_memory = false;
         let idled = self.run_until_quiet();
         if trouble || idled.is_err() {
@@ -425,7 +430,7 @@ impl FrontendScenario {
                         "an unexpected error: {fault}"
                     )));
                 }
-                Err(SimFailure::Fault(_)) | Ok(()) => self.crash()?,
+                Err(SimFailure::Fault(_) | SimFailure::LeadEnded) | Ok(()) => self.crash()?,
             }
         }
         self.check_idle()?;
@@ -448,7 +453,7 @@ impl FrontendScenario {
         self.harness.node.now = self.harness.node.now.plus(REPLY_WAIT_MS);
         self.run_until_quiet()?;
         // Publishers may be blocked because the disk is full.
-        if self.harness.node.engine().disk_full() {
+        if self.harness.node.is_short_of_disk() {
             return Ok(());
         }
         let clients = self

@@ -79,6 +79,8 @@ pub(in super::super) struct QueueJudge<Q> {
     pub groups: Vec<AtomicGroup<Q>>,
     /// Queues that deliver by priority.
     pub prioritized: BTreeSet<Q>,
+    /// Queues in which every message is durable before it is confirmed or delivered, as in a cluster.
+    pub committed: BTreeSet<Q>,
     /// The last message of a priority that a receiver got from a queue as a first delivery: its
     /// position, or its number among those of its sender.
     pub(super) last: BTreeMap<(ReceiverId, Q, u8, Option<SenderId>), u64>,
@@ -103,6 +105,7 @@ impl<Q> Default for QueueJudge<Q> {
             copies: BTreeMap::new(),
             groups: Vec::new(),
             prioritized: BTreeSet::new(),
+            committed: BTreeSet::new(),
             last: BTreeMap::new(),
             leaving: BTreeMap::new(),
             consumed: BTreeSet::new(),
@@ -148,7 +151,7 @@ impl<Q: Copy + Ord + Debug> QueueJudge<Q> {
         let copy = ExpectedCopy {
             sender,
             state: ExpectedState::Live,
-            persistent,
+            persistent: persistent || self.committed.contains(&key.0),
             confirmed: false,
             durable: false,
             holder: None,

@@ -42,7 +42,7 @@ fn deliver(
 fn check<T>(verdict: SimResult<T>, expected: &str) {
     match verdict {
         Err(SimFailure::Violation(words)) => assert!(words.contains(expected), "{words}"),
-        Err(SimFailure::Fault(fault)) => panic!("{fault}"),
+        Err(other @ (SimFailure::Fault(_) | SimFailure::LeadEnded)) => panic!("{other}"),
         Ok(_) => panic!("nobody minds: {expected}"),
     }
 }

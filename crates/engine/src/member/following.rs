@@ -1,0 +1,51 @@
+//! A member that does not lead: it applies committed entries, and keeps its memory and its log small.
+
+use broker::id::Millis;
+use cluster::Standing;
+
+use super::{LeadChange, member_of};
+use crate::{BrokerEngine, EngineError, restore};
+
+/// One call applies no further entry after this many bytes, so that heartbeats are answered in time.
+const APPLIED_BYTES_MAX: usize = 2 << 20;
+/// An entry counts as at least this many bytes.
+const ENTRY_BYTES_MIN: usize = 1 << 10;
+
+impl BrokerEngine {
+    pub(super) fn drive_follower(
+        &mut self,
+        now: Millis,
+    ) -> Result<Option<LeadChange>, EngineError> {
+        self.apply_committed()?;
+        // An ended lead has asked for these.
+        self.records.loaded.clear();
+        self.evict_settled();
+        self.compaction
+            .step(&self.node, &mut self.records.store, &mut self.next_tag);
+        let member = member_of(&mut self.member);
+        if member.replica.standing(member.boot) != Standing::MayBegin {
+            return Ok(None);
+        }
+        member.replica.lead_begun();
+        member.leads = true;
+        member.has_work = true;
+        self.begin_lead(now);
+        Ok(Some(LeadChange::Begun))
+    }
+
+    fn apply_committed(&mut self) -> Result<(), EngineError> {
+        let member = member_of(&mut self.member);
+        let mut applied_bytes = 0;
+        while applied_bytes < APPLIED_BYTES_MAX
+            && let Some(entry) = member.replica.next_to_apply(&mut self.records.store)
+        {
+            restore::apply(&mut self.node, &entry)?;
+            member.replica.applied(entry.index());
+            let bytes = entry.memory_bytes();
+            applied_bytes += bytes.max(ENTRY_BYTES_MIN);
+            self.bytes_until_eviction = self.bytes_until_eviction.saturating_sub(bytes);
+        }
+        member.has_work = applied_bytes >= APPLIED_BYTES_MAX;
+        Ok(())
+    }
+}

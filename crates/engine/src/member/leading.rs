@@ -1,0 +1,95 @@
+//! A member that leads: the node decides, and the replica says what is committed.
+
+use broker::command_batch::CommandBatch;
+use broker::id::{Index, Millis};
+use cluster::{ProposeError, Standing};
+use store::{AppendDurability, LogEntry, LogIndex, Store};
+
+use super::{EngineMember, LeadChange, member_of};
+use crate::{BrokerEngine, EngineError};
+
+impl EngineMember {
+    /// `false` during a handover, and when the lead is lost.
+    pub fn may_decide(&self) -> bool {
+        let standing = self.replica.standing(self.boot);
+        !self.is_ending && matches!(standing, Standing::Leads { may_decide, .. } if may_decide)
+    }
+
+    pub fn propose(
+        &mut self,
+        entry: LogEntry,
+        durability: AppendDurability,
+        store: &mut Store,
+    ) -> Result<(), EngineError> {
+        match self.replica.propose(entry, durability, store) {
+            // The next `drive` ends the lead, and nothing more of it is applied.
+            Ok(()) | Err(ProposeError::LeadEnded) => Ok(()),
+            Err(ProposeError::Store(error)) => Err(EngineError::Append(error)),
+        }
+    }
+
+    /// Must be called after the node has advanced.
+    pub fn stepped(&mut self, applied: Index) {
+        self.has_work = false;
+        let applied = LogIndex::new(applied.0).min(self.replica.durable());
+        if applied > self.replica.applied_stamp().index {
+            self.replica.applied(applied);
+        }
+    }
+}
+
+impl BrokerEngine {
+    pub(super) fn drive_leader(&mut self) -> Option<LeadChange> {
+        let member = member_of(&mut self.member);
+        let own_entries = member.replica.take_own_entries();
+        let continues = match member.replica.standing(member.boot) {
+            // If it may decide again, the handover has failed.
+            Standing::Leads { may_decide, .. } => !(may_decide && member.is_ending),
+            Standing::Follows { .. }
+            | Standing::MayBegin
+            | Standing::MustCease
+            | Standing::Removed
+            | Standing::MustJoinAnew(_) => false,
+        };
+        if !continues {
+            member.replica.lead_ended();
+            member.leads = false;
+            member.is_ending = false;
+            member.has_work = true;
+            self.unsynced.clear();
+            self.unsynced_bytes = 0;
+            self.cease_lead();
+            return Some(LeadChange::Ceased);
+        }
+        for entry in own_entries {
+            self.node
+                .skip(Index(entry.index.number()), Millis(entry.time.0));
+            member.has_work = true;
+        }
+        let durable = Index(member.replica.durable().number());
+        if durable > self.node.last_synced() {
+            member.has_work = true;
+            self.synced(durable);
+        }
+        None
+    }
+
+    /// Lets the node decide about the batch, or drops it during a handover.
+    pub(crate) fn decide_as_member(&mut self, batch: CommandBatch, now: Millis) {
+        let member = member_of(&mut self.member);
+        assert!(member.leads, "only a lead has steps");
+        if member.may_decide() {
+            return self
+                .node
+                .handle(batch, now, &self.records, &mut self.effects);
+        }
+        member.is_ending |= !batch.is_empty();
+        member.is_ending |= self.node.apply_skipped_alone();
+    }
+
+    /// Whether every entry of the log is applied. In a member it is then committed, too.
+    pub fn is_all_applied(&self) -> bool {
+        let progress = self.log_progress();
+        progress.applied == progress.written
+    }
+}

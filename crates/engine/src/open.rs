@@ -1,0 +1,191 @@
+//! The start of the engine: as a single node, as a member, or as a node that waits for its cluster.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use broker::event::Effects;
+use broker::id::{Index, Millis};
+use broker::node::{MACHINE_VERSION, NodeConfig};
+use cluster::{Replica, ReplicaError};
+use store::{CheckedStore, Disk, LockedDisk, LogIndex, NodeId, StoreOptions};
+
+use crate::clock::{Clock, since_boot};
+use crate::compaction::CompactionScheduler;
+use crate::member::EngineMember;
+use crate::restore::{self, RestoredNode};
+use crate::taps::MessageTaps;
+use crate::volatile::{VolatileLimits, VolatileRecords};
+use crate::{
+    BrokerEngine, EngineError, EngineRole, EngineSettings, SHARD, StartCheck, StoredRecords,
+    lookup, node_config, sizes, upgrade,
+};
+
+impl BrokerEngine {
+    /// Recovers the data directory, and upgrades one of an earlier format. A directory that is refused
+    /// stays as it is. The store's threads call `wake` when [`BrokerEngine::complete`]
+    /// has something to do.
+    pub fn open(
+        settings: &EngineSettings,
+        disk: Arc<dyn Disk>,
+        wake: Arc<dyn Fn() + Send + Sync>,
+        clock: &mut Clock,
+    ) -> Result<BrokerEngine, EngineError> {
+        BrokerEngine::open_checked(settings, disk, wake, clock, None)
+    }
+
+    /// Like [`BrokerEngine::open`], unless `check` refuses.
+    pub fn open_checked(
+        settings: &EngineSettings,
+        disk: Arc<dyn Disk>,
+        wake: Arc<dyn Fn() + Send + Sync>,
+        clock: &mut Clock,
+        check: Option<StartCheck<'_>>,
+    ) -> Result<BrokerEngine, EngineError> {
+        let mut node_id = [0; 16];
+        getrandom::fill(&mut node_id)?;
+        let mut options = StoreOptions::new(NodeId(u128::from_le_bytes(node_id)), wake);
+        options.compaction_bytes_per_second = settings.compaction_bytes_per_second;
+        let disk_bytes = sizes::disk_bytes(&settings.data_dir);
+        if let Some(bytes) = disk_bytes {
+            sizes::fit(&mut options, bytes);
+        }
+        let mut settings = settings.clone();
+        if let Some(replica) = &mut settings.cluster {
+            replica.seed = getrandom::u64()?;
+            replica.machine_version = MACHINE_VERSION;
+            replica.whole_bytes_max = sizes::whole_bytes(replica.whole_bytes_max, disk_bytes);
+        }
+        BrokerEngine::open_with(&settings, disk, options, clock, check)
+    }
+
+    /// Like [`BrokerEngine::open`], with other store options: tests use small files.
+    pub(crate) fn open_with(
+        settings: &EngineSettings,
+        disk: Arc<dyn Disk>,
+        mut options: StoreOptions,
+        clock: &mut Clock,
+        check: Option<StartCheck<'_>>,
+    ) -> Result<BrokerEngine, EngineError> {
+        options.keys = lookup::KEYS;
+        let wake = Arc::clone(&options.waker);
+        let held = Arc::new(LockedDisk::hold(Arc::clone(&disk))?);
+        let withdraw = |_: &EngineError| held.withdraw();
+        let checked =
+            upgrade::read(held.clone(), options, settings, check).inspect_err(withdraw)?;
+        let recovered = BrokerEngine::recover_checked(settings, checked, check, since_boot());
+        let mut engine = recovered.inspect_err(withdraw)?;
+        let floor = engine.last_time();
+        *clock = match engine.member {
+            Some(_) => Clock::of_member(floor),
+            None => Clock::not_before(floor),
+        };
+        if engine.role() == EngineRole::Single {
+            engine.begin_lead(clock.now());
+        }
+        let sizes = VolatileLimits::new(settings.volatile_bytes);
+        let owner = getrandom::u64()?;
+        engine.records.volatile = VolatileRecords::new(disk, owner, sizes, Some(wake));
+        Ok(engine)
+    }
+
+    /// Restores a single node and begins to lead. `now` gets the newest time in the log.
+    pub(crate) fn recover(
+        settings: &EngineSettings,
+        checked: CheckedStore,
+        now: impl FnOnce(Millis) -> Millis,
+    ) -> Result<BrokerEngine, EngineError> {
+        let mut engine = BrokerEngine::recover_checked(settings, checked, None, Duration::ZERO)?;
+        engine.begin_lead(now(engine.last_time()));
+        Ok(engine)
+    }
+
+    fn last_time(&self) -> Millis {
+        Millis(self.records.store.last_time(SHARD).0)
+    }
+
+    /// Restores the node from the checkpoint and the log. It does not lead yet.
+    pub(crate) fn recover_checked(
+        settings: &EngineSettings,
+        mut checked: CheckedStore,
+        check: Option<StartCheck<'_>>,
+        boot: Duration,
+    ) -> Result<BrokerEngine, EngineError> {
+        let started = Instant::now();
+        let node_config = NodeConfig {
+            limits: settings.topology_limits,
+            ..node_config()
+        };
+        let RestoredNode {
+            mut node,
+            summary,
+            replayed,
+        } = restore::started(node_config, &mut checked)?;
+        node.set_retention(settings.retention);
+        check_membership(summary.has_members(), &checked, settings)?;
+        // A member's state may be old, and its file need not be in effect.
+        if let Some(check) = check.filter(|_| !summary.has_members()) {
+            check(node.topology()).map_err(EngineError::StartRefused)?;
+        }
+        // From here on, the directory is changed.
+        let (mut store, recovered) = checked.open()?;
+        let identity = recovered.node;
+        for note in recovered.notes {
+            tracing::warn!("{note}");
+        }
+        let member = match (recovered.member, settings.cluster.clone()) {
+            (Some(record), Some(settings)) => {
+                let applied = LogIndex::new(node.applied().0);
+                let replica =
+                    Replica::recover(settings, record, summary, applied, &mut store, boot)?;
+                Some(Box::new(EngineMember::new(replica, boot)))
+            }
+            (None, _) | (_, None) => None,
+        };
+        let seconds = started.elapsed().as_secs_f32();
+        tracing::info!("recovered in {seconds:.2} s, {replayed} log entries replayed");
+        tracing::debug!(%identity, "identity of the data directory");
+        // Everything before the replayed entries is in the checkpoint.
+        let checkpointed = Index(node.applied().0 - replayed);
+        let records = StoredRecords {
+            store,
+            volatile: VolatileRecords::in_memory(),
+            loaded: HashMap::new(),
+        };
+        let disk_bytes = sizes::disk_bytes(&settings.data_dir);
+        let garbage_bytes = sizes::garbage_bytes(settings.garbage_bytes_min, disk_bytes);
+        let compaction = CompactionScheduler::new(garbage_bytes, records.store.segment_bytes());
+        Ok(BrokerEngine {
+            node,
+            waits: member.is_none() && settings.cluster.is_some(),
+            member,
+            records,
+            compaction,
+            backup: None,
+            effects: Effects::default(),
+            next_tag: 0,
+            searches: HashMap::new(),
+            unsynced: VecDeque::new(),
+            unsynced_bytes: 0,
+            bytes_until_eviction: 0,
+            checkpointed,
+            meta: Vec::new(),
+            taps: MessageTaps::default(),
+        })
+    }
+}
+
+/// A log with members needs both its file `member` and the settings of a cluster. Otherwise it would serve
+/// alone, or vote under a forgotten identity.
+fn check_membership(
+    has_members: bool,
+    checked: &CheckedStore,
+    settings: &EngineSettings,
+) -> Result<(), EngineError> {
+    match (has_members, checked.member(), &settings.cluster) {
+        (false, None, _) | (true, Some(_), Some(_)) => Ok(()),
+        (true, _, None) | (false, Some(_), None) => Err(EngineError::MemberWithoutCluster),
+        (true, None, Some(_)) => Err(EngineError::MemberFileMissing),
+        (false, Some(_), Some(_)) => Err(ReplicaError::NoMembers.into()),
+    }
+}

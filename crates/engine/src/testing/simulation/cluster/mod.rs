@@ -1,0 +1,362 @@
+//! Three members with their engines, each on its own machine, on a simulated network.
+//!
+//! The clients of both simulations use the cluster like one node: they are connected to the lead that
+//! serves, and its end is a crash for them. So the [judge](super::judge) sees one broker. It knows that
+//! every confirmed message of a logged queue is durable.
+//!
+//! Links are slow, break, and are cut one or both ways. Machines pause, crash and lose writes, one or all;
+//! their disks stall, fill up and are wiped. `checks` compares the members. Besides:
+//! - A cluster without faults keeps its leader.
+//! - After the last fault a lead begins within [`RECOVERY_MAX`].
+//! - In the end all three vote, and have the same state.
+//!
+//! `TROIKA_SIMULATION=17..18 cargo test -p engine simulation::cluster` repeats a seed.
+//!
+//! Caveats: the time of consensus passes in ticks of its own, apart from the scenario's time. Every leader
+//! gets the latter as the shard's time, so only one of the `cases` uses a member's clock. Clients are connected
+//! to one lead at a time.
+
+mod cases;
+mod checks;
+mod failover;
+mod faults;
+mod joining;
+mod machine;
+mod network;
+mod tests;
+
+use std::time::Duration;
+
+use broker::id::Millis;
+use gateway::frontend::Alarms;
+use store::Rng;
+
+use super::counters::SimCounters;
+use super::event_loop::SimEventLoop;
+use super::failure::{SimFailure, SimResult, ensure};
+use super::frontends::pipes::SimPipes;
+use super::node::{InjectedBug, NewFrontends};
+use super::small_limits::set_small_limits;
+use crate::{EngineError, EngineRole, LeadChange, SHARD};
+use checks::{ClusterChecks, check_leases};
+use machine::SimMachine;
+use network::{LANES, SimNetwork};
+
+const MEMBERS: usize = 3;
+/// The election timeout.
+const T: Duration = Duration::from_millis(100);
+/// A lead may end this long after the last fault.
+const AFTERMATH: Duration = T.saturating_mul(4);
+const RECOVERY_MAX: Duration = T.saturating_mul(10);
+/// A tick takes 1 ms to this many.
+const TICK_MS_MAX: u64 = 7;
+
+pub(super) struct SimCluster {
+    pub machines: Vec<SimMachine>,
+    /// The machine to which the clients are connected.
+    pub serving: usize,
+    pub counters: SimCounters,
+    /// The scenario's time.
+    pub now: Millis,
+    pub has_no_faults: bool,
+    /// The true time of consensus.
+    time: Duration,
+    /// The last time with a fault.
+    troubled: Duration,
+    /// The clients' lead goes on, and the scenario runs its event loop.
+    has_clients: bool,
+    network: SimNetwork,
+    checks: ClusterChecks,
+    rng: Rng,
+    bug: InjectedBug,
+    new_frontends: NewFrontends,
+}
+
+impl SimCluster {
+    /// Founds a cluster on `disk`, and runs it until all three vote.
+    pub fn new(
+        seed: u64,
+        disk: store::SimDisk,
+        bug: InjectedBug,
+        new_frontends: NewFrontends,
+        now: Millis,
+    ) -> SimResult<SimCluster> {
+        let mut rng = Rng(seed ^ 0xc1 << 56);
+        let machine = |at| SimMachine::new(format!("machine-{at}:25672"), seed, &mut rng);
+        let mut cluster = SimCluster {
+            machines: (0..MEMBERS).map(machine).collect(),
+            serving: 0,
+            counters: SimCounters::default(),
+            now,
+            has_no_faults: false,
+            time: Duration::ZERO,
+            troubled: Duration::ZERO,
+            has_clients: false,
+            network: SimNetwork::default(),
+            checks: ClusterChecks::default(),
+            rng,
+            bug,
+            new_frontends,
+        };
+        cluster.machines[0].disk = disk;
+        cluster.found()?;
+        cluster.await_agreement()?;
+        cluster.await_lead()?;
+        Ok(cluster)
+    }
+
+    /// That of the clients' lead. It stays until the next lead is awaited.
+    pub fn event_loop(&mut self) -> &mut SimEventLoop {
+        let process = self.machines[self.serving].process.as_mut();
+        process.expect("it lives, but between a crash and a start")
+    }
+
+    /// Lets a tick pass, then runs a turn of the clients' lead if it has a lease. `false`: there was nothing
+    /// to do, and nothing waits for its commit.
+    pub fn turn(&mut self, alarms: Alarms) -> SimResult<bool> {
+        self.tick()?;
+        let at = self.serving;
+        if self.machines[at].running(self.time).is_none() || !self.machines[at].may_serve(self.time)
+        {
+            return Ok(true);
+        }
+        let has_worked = self.serve(at, alarms)?;
+        let engine = &self.event_loop().engine;
+        let is_handing_over = engine.replica().is_some_and(|it| it.is_handing_over());
+        Ok(has_worked || is_handing_over || !engine.is_all_applied())
+    }
+
+    /// A turn of every machine. Leads without clients run their event loops, too.
+    fn tick(&mut self) -> SimResult {
+        self.time += Duration::from_millis(1 + self.rng.below(TICK_MS_MAX));
+        if self.has_faults() {
+            self.troubled = self.time;
+        }
+        let first = self.rng.below(MEMBERS as u64) as usize;
+        for at in (first..first + MEMBERS).map(|at| at % MEMBERS) {
+            self.revive(at)?;
+            if self.machines[at].running(self.time).is_some() {
+                self.run_member(at)?;
+            }
+        }
+        check_leases(&self.machines, self.time)
+    }
+
+    fn has_faults(&self) -> bool {
+        let is_linked =
+            |from: usize, to: usize| from == to || self.network.0[from][to].is_sound(self.time);
+        !(0..MEMBERS).all(|at| {
+            self.machines[at].is_sound(self.time) && (0..MEMBERS).all(|to| is_linked(at, to))
+        })
+    }
+
+    /// Frees a disk, lets a machine join, or starts its process, when that is due.
+    fn revive(&mut self, at: usize) -> SimResult {
+        let machine = &mut self.machines[at];
+        if machine.disk_full_until.is_some_and(|end| end <= self.time) {
+            machine.free_disk();
+        }
+        if machine.process.is_some() || self.time < machine.down_until {
+            return Ok(());
+        }
+        if machine.join.is_some() {
+            return self.join(at);
+        }
+        match machine.start(self.time, self.bug, &mut self.rng) {
+            Ok(()) => self.checks.compare(at, machine.engine().expect("started")),
+            Err(error) => self.failed(at, error),
+        }
+    }
+
+    fn run_member(&mut self, at: usize) -> SimResult {
+        self.watch_links(at);
+        self.receive(at)?;
+        self.machines[at].report(self.time, self.now);
+        self.drive(at)?;
+        if self.machines[at].run_disk(self.time, &mut self.rng) {
+            self.drive(at)?;
+        }
+        if self.is_attended(at) {
+            return Ok(());
+        }
+        if self.machines[at].may_serve(self.time) {
+            self.serve(at, Alarms::NONE)?;
+        }
+        let (now, is_early) = (self.now, self.rng.below(100) == 0);
+        let Some(process) = &mut self.machines[at].process else {
+            return Ok(());
+        };
+        process.internal_events.clear();
+        match is_early && process.engine.can_close() {
+            true => process.engine.checkpoint(now),
+            false => process.engine.checkpoint_if_due(now),
+        }
+        if process.engine.role() == EngineRole::MustJoinAnew {
+            self.counters.count("member below the floor");
+            self.wipe(at);
+        }
+        Ok(())
+    }
+
+    fn is_attended(&self, at: usize) -> bool {
+        self.has_clients && at == self.serving
+    }
+
+    /// Tells a member which of its links have come up or ended. Two members are linked if one knows the other.
+    fn watch_links(&mut self, at: usize) {
+        for to in (0..MEMBERS).filter(|to| *to != at) {
+            let knows = |one: usize, other: usize| {
+                let replicas = self.machines[one]
+                    .replica()
+                    .zip(self.machines[other].replica());
+                replicas.is_some_and(|(one, other)| {
+                    one.peers().iter().any(|peer| peer.number == other.number())
+                })
+            };
+            let is_known = knows(at, to) || knows(to, at);
+            let path = &mut self.network.0[at][to];
+            let is_open = is_known && self.time >= path.cut_until;
+            let reachable = self.machines[to].running(self.time).filter(|_| is_open);
+            for (link, lane) in path.links.iter_mut().zip(LANES) {
+                if let Some((peer, is_up)) = link.watch(reachable, self.time, &mut self.rng) {
+                    let engine = self.machines[at].engine_mut().expect("it runs");
+                    engine.with_replica(|replica, _| replica.link_changed(peer, lane, is_up));
+                }
+            }
+        }
+    }
+
+    fn receive(&mut self, at: usize) -> SimResult {
+        let boot = self.machines[at].boot(self.time);
+        let engine = self.machines[at].engine_mut().expect("it runs");
+        let first = self.rng.below(2 * MEMBERS as u64) as usize;
+        for link in first..first + 2 * MEMBERS {
+            let path = &mut self.network.0[link / 2 % MEMBERS][at];
+            while let Some((from, frame)) = path.receive(link % 2, self.time) {
+                let received = engine.receive(from, &frame, boot);
+                received.map_err(|error| format!("machine {at} refuses member {from}: {error}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// One turn of the event loop of a member that may serve.
+    fn serve(&mut self, at: usize, alarms: Alarms) -> SimResult<bool> {
+        let process = self.machines[at].process.as_mut().expect("it serves");
+        process.now = self.now;
+        let is_blocked = process
+            .engine
+            .replica()
+            .is_some_and(|it| it.publishers_blocked());
+        let alarms = Alarms {
+            disk: alarms.disk && is_blocked,
+            ..alarms
+        };
+        match process.turn(|_| alarms) {
+            Ok(has_worked) => {
+                if has_worked {
+                    self.drive(at)?;
+                }
+                Ok(has_worked)
+            }
+            Err(error) => self.failed(at, error).map(|()| true),
+        }
+    }
+
+    /// Drives an engine, sends its messages, and checks its state.
+    fn drive(&mut self, at: usize) -> SimResult {
+        let boot = self.machines[at].boot(self.time);
+        let Some(process) = &mut self.machines[at].process else {
+            return Ok(());
+        };
+        let change = match process.engine.drive(boot, self.now) {
+            Ok(change) => change,
+            Err(error) => return self.failed(at, error),
+        };
+        process.engine.plant_bug();
+        self.checks.applied(at, &process.engine)?;
+        let from = process.engine.replica().expect("a member").number();
+        for message in process.engine.take_outgoing() {
+            let mut paths = self.network.0[at].iter_mut();
+            let path = paths.find(|it| it.links.iter().any(|link| link.peer == Some(message.to)));
+            if let Some(path) = path {
+                path.send(from, message, self.time, &mut self.rng);
+            }
+        }
+        match change {
+            None => Ok(()),
+            Some(LeadChange::Begun) => self.lead_begun(at),
+            Some(LeadChange::Ceased) => {
+                let engine = self.machines[at].engine().expect("it runs");
+                if !engine.is_all_applied() {
+                    self.counters.count("lead ended with uncommitted entries");
+                }
+                self.lose_clients(self.is_attended(at))
+            }
+        }
+    }
+
+    fn lead_begun(&mut self, at: usize) -> SimResult {
+        let process = self.machines[at].process.as_mut().expect("it leads");
+        self.checks
+            .lead_begun(process.engine.records.store.last_term(SHARD))?;
+        self.checks.compare(at, &process.engine)?;
+        let is_sliced = self.rng.below(2) == 0;
+        set_small_limits(&mut process.engine.node, is_sliced, &mut self.rng);
+        process.connections = SimPipes::default();
+        process.begin_lead((self.new_frontends)(process.engine.identity()));
+        self.counters.count("lead");
+        self.lose_clients(self.has_clients)
+    }
+
+    /// Fails if the clients' lead is over.
+    fn lose_clients(&mut self, is_over: bool) -> SimResult {
+        if !is_over {
+            return Ok(());
+        }
+        ensure(self.time < self.troubled + AFTERMATH, || {
+            format!("a lead ends without a fault: {}", self.describe())
+        })?;
+        self.has_clients = false;
+        Err(SimFailure::LeadEnded)
+    }
+
+    /// A process has failed. That of the clients stays until they have read its output.
+    fn failed(&mut self, at: usize, error: EngineError) -> SimResult {
+        ensure(self.machines[at].may_fail, || {
+            format!("an unexpected error of machine {at}: {error}")
+        })?;
+        self.counters.count("fault");
+        if self.is_attended(at) {
+            return Err(error.into());
+        }
+        // Each start uses another segment, so on a full disk no start would succeed in the end.
+        self.machines[at].free_disk();
+        self.crash_machine(at);
+        Ok(())
+    }
+
+    /// For the text of a violation.
+    fn describe(&self) -> String {
+        let describe = |machine: &SimMachine| match machine.engine().zip(machine.replica()) {
+            Some((engine, replica)) => format!(
+                "\n{}: {:?} {:?} {:?}",
+                machine.name,
+                replica.standing(machine.boot(self.time)),
+                engine.log_progress(),
+                replica.membership().members,
+            ),
+            None => format!(
+                "\n{}: down, joins: {}",
+                machine.name,
+                machine.join.is_some()
+            ),
+        };
+        let machines: String = self.machines.iter().map(describe).collect();
+        format!(
+            "at {:?}, {:?} after a fault{machines}",
+            self.time,
+            self.time - self.troubled
+        )
+    }
+}
