@@ -45,10 +45,10 @@ struct FileNames {
     /// Used files by their current name.
     open: BTreeMap<String, Arc<ForgetfulFile>>,
     /// Changes whose directory was not synced yet.
-    unsynced: Vec<DirectoryChange>,
+    unsynced: Vec<UnsyncedName>,
 }
 
-enum DirectoryChange {
+enum UnsyncedName {
     Create(String, Arc<ForgetfulFile>),
     Rename(String, String),
     Remove(String),
@@ -123,13 +123,11 @@ impl FileNames {
     /// Whether an unsynced change has created (`true`) or removed (`false`) this name.
     fn pending(&self, name: &str) -> Option<bool> {
         self.unsynced.iter().rev().find_map(|change| match change {
-            DirectoryChange::Create(made, _) if made == name => Some(true),
-            DirectoryChange::Rename(_, to) if to == name => Some(true),
-            DirectoryChange::Rename(from, _) if from == name => Some(false),
-            DirectoryChange::Remove(gone) if gone == name => Some(false),
-            DirectoryChange::Create(..)
-            | DirectoryChange::Rename(..)
-            | DirectoryChange::Remove(_) => None,
+            UnsyncedName::Create(made, _) if made == name => Some(true),
+            UnsyncedName::Rename(_, to) if to == name => Some(true),
+            UnsyncedName::Rename(from, _) if from == name => Some(false),
+            UnsyncedName::Remove(gone) if gone == name => Some(false),
+            UnsyncedName::Create(..) | UnsyncedName::Rename(..) | UnsyncedName::Remove(_) => None,
         })
     }
 }
@@ -174,7 +172,7 @@ impl Disk for ForgetfulDisk {
         let file = self.file(FileContents::default())?;
         names
             .unsynced
-            .push(DirectoryChange::Create(name.to_owned(), Arc::clone(&file)));
+            .push(UnsyncedName::Create(name.to_owned(), Arc::clone(&file)));
         names.open.insert(name.to_owned(), Arc::clone(&file));
         Ok(file)
     }
@@ -189,7 +187,7 @@ impl Disk for ForgetfulDisk {
         }
         names
             .unsynced
-            .push(DirectoryChange::Rename(from.to_owned(), to.to_owned()));
+            .push(UnsyncedName::Rename(from.to_owned(), to.to_owned()));
         Ok(())
     }
 
@@ -199,9 +197,7 @@ impl Disk for ForgetfulDisk {
         if let Some(file) = names.open.remove(name) {
             file.release();
         }
-        names
-            .unsynced
-            .push(DirectoryChange::Remove(name.to_owned()));
+        names.unsynced.push(UnsyncedName::Remove(name.to_owned()));
         Ok(())
     }
 
@@ -217,19 +213,19 @@ impl Disk for ForgetfulDisk {
         let (here, elsewhere): (Vec<_>, Vec<_>) = std::mem::take(&mut names.unsynced)
             .into_iter()
             .partition(|change| match change {
-                DirectoryChange::Create(name, _)
-                | DirectoryChange::Rename(name, _)
-                | DirectoryChange::Remove(name) => dir(name) == folder,
+                UnsyncedName::Create(name, _)
+                | UnsyncedName::Rename(name, _)
+                | UnsyncedName::Remove(name) => dir(name) == folder,
             });
         names.unsynced = elsewhere;
         for change in here {
             match change {
-                DirectoryChange::Create(name, file) => {
+                UnsyncedName::Create(name, file) => {
                     let below = self.below.create(&name)?;
                     locked(&file.state).persist(below)?;
                 }
-                DirectoryChange::Rename(from, to) => self.below.rename(&from, &to)?,
-                DirectoryChange::Remove(name) => self.below.remove(&name)?,
+                UnsyncedName::Rename(from, to) => self.below.rename(&from, &to)?,
+                UnsyncedName::Remove(name) => self.below.remove(&name)?,
             }
         }
         self.below.sync_dir(folder)
@@ -250,12 +246,12 @@ impl Disk for ForgetfulDisk {
                 }
             };
             match change {
-                DirectoryChange::Create(name, _) => put(name, true),
-                DirectoryChange::Rename(from, to) => {
+                UnsyncedName::Create(name, _) => put(name, true),
+                UnsyncedName::Rename(from, to) => {
                     put(from, false);
                     put(to, true);
                 }
-                DirectoryChange::Remove(name) => put(name, false),
+                UnsyncedName::Remove(name) => put(name, false),
             }
         }
         Ok(found.into_iter().collect())

@@ -213,6 +213,15 @@ pub fn unused_files(disk: &dyn Disk) -> Result<Vec<BackupFile>, StoreError> {
     Ok(files.map(whole).collect())
 }
 
+/// Whether a backup can have a file of this name. No such name leads out of a data directory.
+pub fn is_backup_file(name: &str) -> bool {
+    let segment = name.strip_prefix("log/").and_then(SegmentKey::of_file);
+    let checkpoint = CheckpointFile::sequence_of(name).map(CheckpointFile::file);
+    let spelled = segment.map(SegmentKey::file).or(checkpoint);
+    spelled.is_some_and(|spelled| spelled == name)
+        || ["node", PageFile::file_name()].contains(&name)
+}
+
 fn whole(name: String) -> BackupFile {
     BackupFile {
         name,

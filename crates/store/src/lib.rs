@@ -129,7 +129,7 @@ pub use api::{
     RecoveredCheckpoint, RecoveredStore, SearchError, SearchHit, ShardCheckpoint, StoreOptions,
     UNINDEXED_BYTES_MAX,
 };
-pub use backup::{BackupFile, copy_backup_file, seal_backup, unused_files};
+pub use backup::{BackupFile, copy_backup_file, is_backup_file, seal_backup, unused_files};
 pub use compaction_choice::{COMPACTION_SEGMENTS_MAX, CompactionCandidate, choose_compaction};
 pub use disk::{DIRECTORY_MODE, Disk, DiskFile, FILE_MODE, FileDisk, ReadOnlyDisk};
 pub use error::{AppendError, LoadError, StoreError};

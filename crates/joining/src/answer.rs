@@ -1,0 +1,158 @@
+//! Serves the requests of another node.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use links::LinkStream;
+use store::BackupFile;
+
+use crate::joiner::Joiner;
+use crate::message::{FILES_MAX, JoinAnswer, JoinRequest, NodeIntroduction, REQUEST_BYTES_MAX};
+use crate::node::{LocalNode, LocalStanding};
+use crate::pace::CopyPace;
+
+/// The server ends a backup after a minute without a report.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+const BACKUP_ENDED: &str = "it has given up the files of the copy: its disk is full, or it stops";
+
+impl Joiner {
+    /// Serves one connection on this thread, until it ends or is idle for its time-out.
+    pub fn answer(&self, mut stream: LinkStream, node: &dyn LocalNode) {
+        stream.set_timeout(self.settings.request_timeout());
+        let mut copy = None;
+        while let Ok(bytes) = stream.receive(REQUEST_BYTES_MAX) {
+            if self.is_stopped() {
+                return;
+            }
+            let request = JoinRequest::decode(&bytes).map_err(|bad| bad.to_string());
+            let answer = request.and_then(|request| self.perform(request, node, &mut copy));
+            let answer = answer
+                .unwrap_or_else(|why| JoinAnswer::Refused(why.replace(char::is_control, " ")));
+            let is_last = matches!(answer, JoinAnswer::Refused(_));
+            if stream.send(&answer.encode()).is_err() || is_last {
+                return;
+            }
+        }
+    }
+
+    fn perform<'a>(
+        &self,
+        request: JoinRequest,
+        node: &'a dyn LocalNode,
+        copy: &mut Option<OfferedCopy<'a>>,
+    ) -> Result<JoinAnswer, String> {
+        let no_copy = "no copy has begun";
+        match request {
+            JoinRequest::Introduce => Ok(JoinAnswer::Introduction(NodeIntroduction {
+                name: self.settings.name.clone(),
+                nodes: self.settings.nodes.clone(),
+                standing: node.standing()?,
+                is_changing: self.is_changing(),
+            })),
+            JoinRequest::BeginCopy { cluster } => {
+                require_member(node, cluster)?;
+                *copy = None;
+                let opening = self.opening()?;
+                let files = copy.insert(self.offer(node)?).files.clone();
+                Ok(JoinAnswer::Files { opening, files })
+            }
+            JoinRequest::Read {
+                file,
+                offset,
+                bytes_max,
+            } => self.read(copy.as_mut().ok_or(no_copy)?, file, offset, bytes_max),
+            JoinRequest::EndCopy => {
+                let copy = copy.take().ok_or(no_copy)?;
+                match node.extend_copy(copy.id) {
+                    true => Ok(JoinAnswer::CopyEnded),
+                    false => Err(BACKUP_ENDED.to_owned()),
+                }
+            }
+            JoinRequest::Admit { cluster, id, name } => {
+                require_member(node, cluster)?;
+                Ok(match node.admit(&name, id)? {
+                    Some(number) => JoinAnswer::Admitted { number },
+                    None => JoinAnswer::NotCommitted,
+                })
+            }
+        }
+    }
+
+    /// Begins a backup, and measures its files.
+    fn offer<'a>(&self, node: &'a dyn LocalNode) -> Result<OfferedCopy<'a>, String> {
+        let (id, files) = node.begin_copy()?;
+        let now = Instant::now();
+        let mut copy = OfferedCopy {
+            node,
+            id,
+            files,
+            reported: now,
+            pace: CopyPace::new(self.settings.copy_bytes_per_second, now),
+        };
+        if copy.files.len() > FILES_MAX {
+            return Err(format!("its log has more than {FILES_MAX} files"));
+        }
+        for file in &mut copy.files {
+            let length = self.settings.disk.open(&file.name);
+            let length = length.and_then(|opened| opened.len());
+            file.bytes = file.bytes.min(length.map_err(unreadable(&file.name))?);
+        }
+        Ok(copy)
+    }
+
+    fn read(
+        &self,
+        copy: &mut OfferedCopy<'_>,
+        file: u32,
+        offset: u64,
+        bytes_max: u32,
+    ) -> Result<JoinAnswer, String> {
+        if copy.reported.elapsed() >= REPORT_INTERVAL {
+            copy.reported = Instant::now();
+            if !copy.node.extend_copy(copy.id) {
+                return Err(BACKUP_ENDED.to_owned());
+            }
+        }
+        let file = copy.files.get(file as usize);
+        let file = file.filter(|file| offset < file.bytes && bytes_max > 0);
+        let file = file.ok_or("the copy has no such bytes")?;
+        let length = (file.bytes - offset).min(bytes_max.min(copy.pace.chunk_bytes()).into());
+        self.pause(copy.pace.delay(length, Instant::now()))
+            .map_err(|_| "it stops")?;
+        let mut chunk = vec![0; length as usize];
+        let opened = self.settings.disk.open(&file.name);
+        let read = opened.and_then(|opened| opened.read_at(&mut chunk, offset));
+        if read.map_err(unreadable(&file.name))? < chunk.len() {
+            return Err(BACKUP_ENDED.to_owned());
+        }
+        self.count_sent(length);
+        Ok(JoinAnswer::Chunk(chunk))
+    }
+}
+
+fn require_member(node: &dyn LocalNode, cluster: u128) -> Result<(), String> {
+    match node.standing()? {
+        LocalStanding::Member(view) if view.cluster == cluster => Ok(()),
+        LocalStanding::Member(_) => Err("it belongs to another cluster".to_owned()),
+        LocalStanding::Alone { .. } => Err("it belongs to no cluster".to_owned()),
+    }
+}
+
+fn unreadable(name: &str) -> impl FnOnce(io::Error) -> String {
+    move |error| format!("it cannot read its file {name:?}: {error}")
+}
+
+/// A backup that a peer reads; it ends on drop.
+struct OfferedCopy<'a> {
+    node: &'a dyn LocalNode,
+    id: u64,
+    files: Vec<BackupFile>,
+    reported: Instant,
+    pace: CopyPace,
+}
+
+impl Drop for OfferedCopy<'_> {
+    fn drop(&mut self) {
+        self.node.end_copy(self.id);
+    }
+}

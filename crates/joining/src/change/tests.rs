@@ -1,0 +1,216 @@
+//! Cuts the power at every step of a change, and again at every step of its completion.
+
+use std::collections::BTreeMap;
+
+use store::{
+    AppendDurability, CrashLoss, EntryClass, LogEntryBuilder, LogEntryKind, LogTime, MemberRecord,
+    NodeId, SimDisk, Store, StoreOptions, Term, member,
+};
+
+use super::*;
+use crate::replacing::delete_set_aside;
+use crate::stored_log::SHARD;
+
+const LOSSES: [CrashLoss; 5] = [
+    CrashLoss::Nothing,
+    CrashLoss::Everything,
+    CrashLoss::Some(1),
+    CrashLoss::Some(2),
+    CrashLoss::Some(3),
+];
+const OWN_FILES: [&str; 4] = [
+    "changes.log",
+    "definitions.sha256",
+    "nodes.txt",
+    "pages.bak",
+];
+const OLD: [&str; 6] = [
+    "checkpoint-0000000000000001",
+    "log/0000000001.log",
+    "log/spare-1",
+    "member",
+    "node",
+    "pages",
+];
+const NEW: [&str; 6] = [
+    "checkpoint-0000000000000009",
+    "log/0000000001.log",
+    "log/0000000002.log",
+    "member",
+    "node",
+    "pages",
+];
+
+fn shared(disk: &SimDisk) -> Arc<dyn Disk> {
+    Arc::new(disk.clone())
+}
+
+/// Calls `check` with every directory that a start finds after `complete`, and with whether `apply`
+/// had succeeded.
+fn after_each_crash(
+    before: &SimDisk,
+    change: impl Fn() -> DirectoryChange,
+    check: impl Fn(&SimDisk, bool),
+) {
+    for step in 1.. {
+        let disk = before.crash(CrashLoss::Nothing);
+        disk.cut_power_at(disk.steps() + step);
+        let is_applied = change().apply(shared(&disk)).is_ok();
+        for loss in LOSSES {
+            for again in 1.. {
+                let found = disk.crash(loss);
+                found.cut_power_at(found.steps() + again);
+                let is_complete = complete(shared(&found)).is_ok();
+                let found = found.crash(LOSSES[again as usize % LOSSES.len()]);
+                complete(shared(&found)).unwrap();
+                check(&found, is_applied);
+                if is_complete {
+                    break;
+                }
+            }
+        }
+        if is_applied {
+            return;
+        }
+    }
+}
+
+fn contents(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {
+    let names = disk.names().into_iter();
+    // The store removes drafts, and an unfinished copy is not read.
+    let names = names.filter(|name| !name.ends_with(".tmp"));
+    names
+        .map(|name| (name.clone(), disk.bytes(&name).unwrap()))
+        .collect()
+}
+
+fn directory(parts: &[(&str, &[&str], &str)]) -> SimDisk {
+    let disk = SimDisk::new();
+    for (folder, names, text) in parts {
+        for name in *names {
+            disk.put(&crate::files::path(folder, name), text.as_bytes());
+        }
+    }
+    disk
+}
+
+#[test]
+fn a_directory_has_all_old_files_or_all_of_the_copy_after_a_crash_at_any_step() {
+    let own = ("", &OWN_FILES[..], "own");
+    let before = directory(&[own, ("", &OLD, "old"), (DRAFT, &NEW, "new")]);
+    let old = contents(&directory(&[own, ("", &OLD, "old")]));
+    let new = directory(&[own, ("set-aside", &OLD, "old"), ("", &NEW, "new")]);
+    after_each_crash(&before, DirectoryChange::install, |disk, is_applied| {
+        let found = contents(disk);
+        assert!(
+            found == contents(&new) || (found == old && !is_applied),
+            "{found:?}"
+        );
+    });
+    assert!(delete_set_aside(&new).unwrap());
+    assert!(!delete_set_aside(&new).unwrap());
+    let cleaned = new.crash(CrashLoss::Everything);
+    let expected = directory(&[own, ("", &NEW, "new")]);
+    assert_eq!(contents(&cleaned), contents(&expected));
+}
+
+#[test]
+fn only_the_newest_old_data_is_kept() {
+    let older = ("set-aside", &["log/0000000077.log", "node"][..], "older");
+    let disk = directory(&[older, ("", &OLD, "old"), (DRAFT, &NEW, "new")]);
+    DirectoryChange::install().apply(shared(&disk)).unwrap();
+    let expected = directory(&[("set-aside", &OLD, "old"), ("", &NEW, "new")]);
+    assert_eq!(contents(&disk), contents(&expected));
+}
+
+#[test]
+fn nothing_is_replaced_by_a_copy_that_has_vanished_or_under_a_running_store() {
+    let disk = directory(&[("", &OLD, "old")]);
+    let before = contents(&disk);
+    let error = DirectoryChange::install().apply(shared(&disk)).unwrap_err();
+    assert!(error.to_string().contains("copy.tmp/member"), "{error}");
+    assert_eq!(contents(&disk), before);
+
+    let _server = LockedDisk::hold(shared(&disk)).unwrap();
+    complete(shared(&disk)).unwrap();
+    disk.put("copy.tmp/member", b"new");
+    let before = contents(&disk);
+    assert!(complete(shared(&disk)).is_err());
+    assert!(DirectoryChange::install().apply(shared(&disk)).is_err());
+    assert_eq!(contents(&disk), before);
+}
+
+fn open(disk: &SimDisk) -> (Store, store::RecoveredStore) {
+    let mut options = StoreOptions::new(NodeId(5), Arc::new(|| {}));
+    options.segment_bytes = 64 << 10;
+    Store::open_manual(shared(disk), options).unwrap()
+}
+
+/// A log with two entries of this term.
+fn log_of(term: u64) -> SimDisk {
+    let disk = SimDisk::new();
+    let (mut store, _) = open(&disk);
+    for _ in 0..2 {
+        let mut builder = LogEntryBuilder::new();
+        builder.push_facts(b"a queue").unwrap();
+        let index = store.last_index(SHARD).next();
+        let entry = builder.finish(index, SHARD, Term(term), LogTime(70));
+        let appended = store.append(entry, AppendDurability::Awaited, EntryClass::Ordinary);
+        appended.unwrap();
+        store.step();
+    }
+    drop(store);
+    disk.crash(CrashLoss::Everything)
+}
+
+fn check_founding(before: &SimDisk, term: u64) {
+    let former = member::read(before).unwrap();
+    let plan = FoundingPlan::parse(b"c1 1d 3 1500 a:25672\n").unwrap();
+    let change = || DirectoryChange::found(plan.clone());
+    after_each_crash(before, change, |disk, is_applied| {
+        assert!(disk.bytes(FOUNDING).is_none());
+        let (_store, recovered) = open(disk);
+        let entries: Vec<_> = recovered.replay.map(Result::unwrap).collect();
+        let kinds: Vec<_> = entries.iter().map(|entry| entry.kind()).collect();
+        assert_eq!(kinds[..2], [LogEntryKind::Batch; 2]);
+        if recovered.member == former {
+            assert!(!is_applied && entries.len() == 2);
+            return;
+        }
+        let expected = MemberRecord {
+            cluster: 0xc1,
+            id: 0x1d,
+            number: 3,
+            term: term + 1,
+            vote: 0,
+            election_timeout_ms: 1500,
+            applied_membership: 3,
+        };
+        assert_eq!((recovered.member, entries.len()), (Some(expected), 3));
+        let founding = cluster::Membership::founding(0xc1, 0x1d, "a:25672", 3, entries[2].index());
+        assert_eq!(
+            cluster::Membership::of_entry(&entries[2]).unwrap(),
+            founding
+        );
+        assert_eq!(entries[2].term(), Term(term + 1));
+    });
+}
+
+#[test]
+fn a_single_node_founds_once_or_not_at_all_after_a_crash_at_any_step() {
+    check_founding(&log_of(0), 0);
+}
+
+#[test]
+fn a_member_is_the_old_one_or_a_founder_after_a_crash_at_any_step() {
+    let disk = log_of(4);
+    let former = MemberRecord {
+        cluster: 9,
+        id: 9,
+        number: 1,
+        term: 6,
+        ..MemberRecord::default()
+    };
+    member::create(&disk, &former).unwrap();
+    check_founding(&disk, 4);
+}

@@ -1,0 +1,212 @@
+use cluster::{Member, MemberNumber};
+
+use super::*;
+
+const LIST: [&str; 3] = ["a", "b", "c"];
+
+fn strings(names: &[&str]) -> Vec<String> {
+    names.iter().map(|name| name.to_string()).collect()
+}
+
+fn node(name: &str, standing: LocalStanding) -> AskedNode {
+    AskedNode {
+        name: name.to_owned(),
+        answer: Ok(NodeIntroduction {
+            name: name.to_owned(),
+            nodes: strings(&LIST),
+            is_changing: false,
+            standing,
+        }),
+    }
+}
+
+fn alone(name: &str, has_data: bool) -> AskedNode {
+    node(name, LocalStanding::Alone { has_data })
+}
+
+fn silent(name: &str) -> AskedNode {
+    AskedNode {
+        name: name.to_owned(),
+        answer: Err(Passing(format!("{name} does not answer"))),
+    }
+}
+
+/// Of a cluster whose voters are a, b and c with the ids 1, 2 and 3, and whose learner is d.
+fn member(name: &str, cluster: u128, leader: Option<&str>, commit: u64) -> AskedNode {
+    let members = (1..).zip(["a", "b", "c", "d"]).map(|(id, name)| Member {
+        number: MemberNumber(id),
+        id: id.into(),
+        name: name.to_owned(),
+        is_voter: name != "d",
+    });
+    let view = ClusterView {
+        cluster,
+        leader: leader.map(str::to_owned),
+        commit,
+        members: members.collect(),
+    };
+    node(name, LocalStanding::Member(view))
+}
+
+fn changed(mut node: AskedNode, change: impl FnOnce(&mut NodeIntroduction)) -> AskedNode {
+    change(node.answer.as_mut().unwrap());
+    node
+}
+
+fn choice_with(name: &str, list: &[&str], past: CandidatePast, asked: &[AskedNode]) -> String {
+    let nodes = &strings(list);
+    match choose(&JoinCandidate { name, nodes, past }, asked) {
+        Ok(JoinChoice::Found) => "found".to_owned(),
+        Ok(JoinChoice::Join(JoinTarget {
+            leader, sources, ..
+        })) => format!("join {leader} from {}", sources.join(" ")),
+        Err(Passing(text)) => format!("wait: {text}"),
+        Err(Alarm(text)) => format!("alarm: {text}"),
+    }
+}
+
+fn choice(name: &str, past: CandidatePast, asked: &[AskedNode]) -> String {
+    choice_with(name, &LIST, past, asked)
+}
+
+#[track_caller]
+fn check(choice: String, kind: &str, words: &[&str]) {
+    assert!(choice.starts_with(kind), "{choice}");
+    for word in words {
+        assert!(choice.contains(word), "{word:?} is not in: {choice}");
+    }
+}
+
+fn former(cluster: u128, id: u128) -> CandidatePast {
+    CandidatePast::Member(Some(FormerIdentity { cluster, id }))
+}
+
+#[test]
+fn for_every_state_of_three_nodes_only_the_right_one_founds() {
+    let states = ["empty", "data", "silent", "changing", "member"];
+    for number in 0..states.len().pow(3) {
+        let of = [1, 5, 25].map(|weight| states[number / weight % 5]);
+        let asked = LIST.into_iter().zip(of).map(|(name, state)| match state {
+            "silent" => silent(name),
+            "changing" => changed(alone(name, false), |node| node.is_changing = true),
+            "member" => member(name, 7, None, 1),
+            _ => alone(name, state == "data"),
+        });
+        let asked: Vec<_> = asked.collect();
+        let founds = |at: &usize| {
+            let past = match of[*at] {
+                "empty" => CandidatePast::Empty,
+                "data" => CandidatePast::HasData,
+                _ => return false,
+            };
+            let mut others = asked.clone();
+            others.remove(*at);
+            choice(LIST[*at], past, &others) == "found"
+        };
+        let expected = match of {
+            ["empty" | "data", "empty", "empty"] => vec![0],
+            ["empty", "data", "empty"] => vec![1],
+            ["empty", "empty", "data"] => vec![2],
+            _ => vec![],
+        };
+        assert_eq!(
+            (0..3).filter(founds).collect::<Vec<_>>(),
+            expected,
+            "{of:?}"
+        );
+    }
+}
+
+#[test]
+fn what_prevents_a_founding_names_the_nodes_and_the_remedy() {
+    let empty = CandidatePast::Empty;
+    let two_with_data = [alone("b", true), alone("c", true)];
+    let words = ["has data: b, c", "empty their data directories"];
+    check(choice("a", empty, &two_with_data), "alarm", &words);
+    let known_early = choice(
+        "a",
+        CandidatePast::HasData,
+        &[alone("b", true), silent("c")],
+    );
+    check(known_early, "alarm", &["has data: a, b"]);
+
+    let reordered = changed(alone("b", false), |b| b.nodes = strings(&["b", "a", "c"]));
+    let words = ["a has [a, b, c]", "b has [b, a, c]", "same cluster.nodes"];
+    check(
+        choice("a", empty, &[reordered, silent("c")]),
+        "alarm",
+        &words,
+    );
+
+    let alias = changed(alone("b", false), |b| b.name = "a".to_owned());
+    let words = ["at b calls itself a", "cluster.advertise"];
+    check(
+        choice("a", empty, &[alias, alone("c", false)]),
+        "alarm",
+        &words,
+    );
+
+    let two = choice_with("a", &["a", "b"], empty, &[silent("b")]);
+    check(two, "alarm", &["exactly two voters, [a, b]", "List three"]);
+    let unlisted = choice("d", empty, &LIST.map(|name| alone(name, false)));
+    check(unlisted, "alarm", &["does not list it as d"]);
+    let waiting = choice("a", empty, &[alone("b", false), silent("c")]);
+    check(waiting, "wait", &["c does not answer"]);
+    assert_eq!(choice_with("a", &["a"], empty, &[]), "found");
+}
+
+#[test]
+fn an_empty_node_copies_the_best_follower_and_one_with_data_waits() {
+    let asked = [
+        member("a", 7, Some("a"), 9),
+        member("b", 7, Some("a"), 8),
+        member("c", 7, Some("a"), 9),
+        member("d", 7, Some("a"), 9),
+    ];
+    let empty = CandidatePast::Empty;
+    assert_eq!(choice("e", empty, &asked), "join a from c b a");
+    let two_to_ask = choice_with("e", &["a", "b"], empty, &asked[..2]);
+    assert_eq!(two_to_ask, "join a from b a");
+    let with_data = choice("e", CandidatePast::HasData, &asked[..1]);
+    check(
+        with_data,
+        "alarm",
+        &["exists already at a", "empty its data"],
+    );
+
+    let cut_off = [member("a", 7, Some("a"), 9), member("b", 7, None, 9)];
+    assert_eq!(choice("c", empty, &cut_off), "join a from a");
+    let hearsay = [silent("a"), member("b", 7, Some("a"), 9)];
+    check(choice("c", empty, &hearsay), "wait", &["force-recover"]);
+    let two = [member("a", 7, Some("a"), 9), member("b", 8, Some("b"), 9)];
+    check(choice("c", empty, &two), "alarm", &["a, b lead different"]);
+}
+
+#[test]
+fn a_member_joins_anew_only_its_own_cluster_and_only_if_that_still_lists_it() {
+    let led = [member("a", 7, Some("a"), 9), silent("b")];
+    assert_eq!(choice("c", former(7, 3), &led), "join a from a");
+    assert_eq!(choice("d", former(7, 99), &led), "join a from a");
+    let without_file = CandidatePast::Member(None);
+    assert_eq!(choice("c", without_file, &led), "join a from a");
+    check(choice("c", former(7, 99), &led), "alarm", &["was removed"]);
+    check(choice("e", without_file, &led), "alarm", &["was removed"]);
+    check(
+        choice("c", former(8, 3), &led),
+        "alarm",
+        &["another cluster"],
+    );
+
+    let leaderless = [member("a", 7, None, 9), silent("b")];
+    check(
+        choice("c", former(7, 3), &leaderless),
+        "wait",
+        &["a leader"],
+    );
+    let wiped = [alone("b", false), alone("c", false)];
+    check(
+        choice("a", former(7, 1), &wiped),
+        "wait",
+        &["keeps its data"],
+    );
+}

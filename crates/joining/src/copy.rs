@@ -1,0 +1,236 @@
+//! Copies a member's files in rounds. The first round gets a whole backup; each later one gets what
+//! a newer backup has beyond it. The member's log only grows at its end while it stays open, so
+//! these are new files and the ends of segments.
+
+use std::time::Instant;
+
+use store::{BackupFile, MemberRecord, StoreError, Term};
+
+use crate::choice::JoinTarget;
+use crate::draft::{CopyDraft, DraftFault};
+use crate::error::JoinObstacle;
+use crate::inquiry::JoinConnection;
+use crate::joiner::Joiner;
+use crate::message::{JoinAnswer, JoinRequest};
+use crate::pace::CopyPace;
+
+/// A copy that lacks at most this much of the log is done: the leader sends the rest.
+const LITTLE_BYTES: u64 = 16 << 20;
+/// After this many rounds the log grows faster than it is copied. The leader has no rate limit.
+const ROUNDS_MAX: u32 = 8;
+/// A source is given up after this many failures in a row, and what was copied from it is lost.
+const FAILURES_MAX: u32 = 40;
+/// Space that a copy leaves free, for the new member's first segment.
+const RESERVE_BYTES: u64 = 4 << 20;
+
+pub(crate) struct MemberCopy<'a> {
+    joiner: &'a Joiner,
+    draft: CopyDraft,
+    /// The member that the draft's files are from, and the opening of its directory.
+    origin: Option<(String, u128)>,
+    /// The term of the draft's last entry, if the draft is complete and verified.
+    verified: Option<Term>,
+    /// Members that have failed as a source. They are tried again when all have.
+    failed: Vec<String>,
+    failures: u32,
+}
+
+impl<'a> MemberCopy<'a> {
+    pub fn new(joiner: &'a Joiner) -> MemberCopy<'a> {
+        MemberCopy {
+            joiner,
+            draft: CopyDraft::new(joiner.settings.disk.clone()),
+            origin: None,
+            verified: None,
+            failed: Vec::new(),
+            failures: 0,
+        }
+    }
+
+    /// Copies until the draft is verified and lacks little. Returns the term of its last entry.
+    pub fn catch_up(&mut self, target: &JoinTarget) -> Result<Term, JoinObstacle> {
+        let source = self.source(target);
+        let caught_up = self.rounds(&source, target.cluster);
+        if caught_up.is_err() {
+            self.failures += 1;
+            if !self.is_from(&source) || self.failures >= FAILURES_MAX {
+                self.failed.push(source);
+            }
+        }
+        caught_up
+    }
+
+    /// Makes the verified draft a member's directory.
+    pub fn give_identity(&mut self, record: &MemberRecord) -> Result<(), JoinObstacle> {
+        let written = self.draft.give_identity(record);
+        written.map_err(|error| self.disk_failed(error))
+    }
+
+    fn is_from(&self, source: &str) -> bool {
+        self.origin.as_ref().is_some_and(|(name, _)| name == source)
+    }
+
+    /// The source of the draft while it works, else the best one that has not failed.
+    fn source(&mut self, target: &JoinTarget) -> String {
+        if target.sources.iter().all(|name| self.failed.contains(name)) {
+            self.failed.clear();
+        }
+        let usable = target.sources.iter();
+        let usable = usable.filter(|name| !self.failed.contains(name));
+        let best = usable.min_by_key(|name| !self.is_from(name));
+        best.unwrap_or(&target.leader).clone()
+    }
+
+    fn rounds(&mut self, source: &str, cluster: u128) -> Result<Term, JoinObstacle> {
+        let mut rounds = 0;
+        loop {
+            let mut connection = JoinConnection::dial(&self.joiner.settings, source)?;
+            let JoinAnswer::Files { opening, files } =
+                connection.ask(&JoinRequest::BeginCopy { cluster })?
+            else {
+                return Err(connection.unexpected());
+            };
+            let origin = Some((source.to_owned(), opening));
+            if self.origin != origin {
+                // Members' files look alike, but do not fit together.
+                self.discard().map_err(|error| self.disk_failed(error))?;
+                self.origin = origin;
+            }
+            let lacking = self.draft.lacking_log_bytes(&files);
+            if let Some(term) = self.verified
+                && (lacking <= LITTLE_BYTES || rounds >= ROUNDS_MAX)
+            {
+                if lacking > LITTLE_BYTES {
+                    tracing::warn!(
+                        "the log of {source} grows faster than cluster.copy_bytes_per_second lets \
+                         this node copy it; the leader has to send the last {}",
+                        size(lacking)
+                    );
+                }
+                end_copy(&mut connection)?;
+                return Ok(term);
+            }
+            self.verified = None;
+            self.fetch(source, &mut connection, &files)?;
+            end_copy(&mut connection)?;
+            drop(connection);
+            self.verified = Some(self.verify(source)?);
+            rounds += 1;
+        }
+    }
+
+    fn fetch(
+        &mut self,
+        source: &str,
+        connection: &mut JoinConnection,
+        files: &[BackupFile],
+    ) -> Result<(), JoinObstacle> {
+        let kept = self.draft.keep_parts_of(files);
+        kept.map_err(|error| self.disk_failed(error))?;
+        let total = files.iter().map(|file| self.draft.lacking(file)).sum();
+        self.check_room(source, total)?;
+        let of_total = format!("{} from {source}", size(total));
+        self.joiner.report(format!("copying {of_total}"));
+        let rate = self.joiner.settings.copy_bytes_per_second;
+        let mut pace = CopyPace::new(rate, Instant::now());
+        let mut done = 0;
+        for (place, file) in files.iter().enumerate() {
+            while let lacking @ 1.. = self.draft.lacking(file) {
+                let bytes_max = lacking.min(pace.chunk_bytes().into());
+                let request = JoinRequest::Read {
+                    file: place as u32,
+                    offset: file.bytes - lacking,
+                    bytes_max: bytes_max as u32,
+                };
+                let chunk = match connection.ask(&request)? {
+                    JoinAnswer::Chunk(chunk) if (1..=bytes_max).contains(&(chunk.len() as u64)) => {
+                        chunk
+                    }
+                    _ => return Err(connection.unexpected()),
+                };
+                let written = self.draft.append(&file.name, &chunk);
+                written.map_err(|error| self.disk_failed(error))?;
+                let bytes = chunk.len() as u64;
+                done += bytes;
+                self.joiner.count_received(bytes);
+                self.joiner
+                    .report_quietly(format!("copied {} of {of_total}", size(done)));
+                self.joiner.pause(pace.delay(bytes, Instant::now()))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn verify(&mut self, source: &str) -> Result<Term, JoinObstacle> {
+        self.joiner
+            .report(format!("verifying the copy from {source}"));
+        match self.draft.verify(&|| self.joiner.is_stopped()) {
+            Ok(term) => {
+                self.failures = 0;
+                Ok(term)
+            }
+            Err(DraftFault::Stopped) => Err(JoinObstacle::Passing("the node stops".to_owned())),
+            Err(DraftFault::Disk(error)) => Err(self.disk_failed(error)),
+            Err(DraftFault::Unusable(why)) => {
+                self.discard().map_err(|error| self.disk_failed(error))?;
+                Err(JoinObstacle::Alarm(format!(
+                    "the copy from {source} is unusable and was deleted: {why}. If this happens \
+                     again, stop that node and check it with `troika inspect`"
+                )))
+            }
+        }
+    }
+
+    fn check_room(&mut self, source: &str, bytes: u64) -> Result<(), JoinObstacle> {
+        // If the system does not tell, a write does.
+        let Ok(room) = rustix::fs::statvfs(&self.joiner.settings.data_dir) else {
+            return Ok(());
+        };
+        let needed = self.draft.bytes() + bytes + RESERVE_BYTES;
+        let free = room.f_bavail.saturating_mul(room.f_frsize);
+        if free.saturating_add(self.draft.bytes()) >= needed {
+            return Ok(());
+        }
+        self.discard().map_err(|error| self.disk_failed(error))?;
+        Err(self.no_room(&format!("a copy of {source}, which needs {}", size(needed))))
+    }
+
+    fn no_room(&self, what: &str) -> JoinObstacle {
+        JoinObstacle::Alarm(format!(
+            "the disk of {} has no room for {what}. Free space or enlarge the disk. If this node's \
+             old data takes the space and the other members work, stop it and empty its data \
+             directory",
+            self.joiner.settings.data_dir.display()
+        ))
+    }
+
+    /// After a failed write or sync nothing in the draft can be trusted.
+    fn disk_failed(&mut self, error: StoreError) -> JoinObstacle {
+        // If this fails, the next round tries again.
+        let _ = self.discard();
+        match error.is_full() {
+            true => self.no_room("a copy of a member"),
+            false => JoinObstacle::Alarm(format!(
+                "this node cannot store a copy of a member: {}",
+                error.within(&self.joiner.settings.data_dir)
+            )),
+        }
+    }
+
+    fn discard(&mut self) -> Result<(), StoreError> {
+        (self.origin, self.verified, self.failures) = (None, None, 0);
+        self.draft.clear()
+    }
+}
+
+/// Succeeds if the source has kept the files unchanged while they were read.
+fn end_copy(connection: &mut JoinConnection) -> Result<(), JoinObstacle> {
+    match connection.ask(&JoinRequest::EndCopy)? {
+        JoinAnswer::CopyEnded => Ok(()),
+        _ => Err(connection.unexpected()),
+    }
+}
+
+fn size(bytes: u64) -> String {
+    format!("{} MB", bytes.div_ceil(1 << 20))
+}

@@ -1,0 +1,55 @@
+//! Errors for the operator.
+
+use std::io;
+use std::path::Path;
+
+use store::StoreError;
+
+/// Why a data directory was not changed, or not completely.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("the data directory is empty: run this on a node that has the cluster's data")]
+    NoData,
+    #[error(
+        "{leader} leads a cluster, so none has to be recovered; to join it, empty this node's data \
+         directory and start the node"
+    )]
+    LeaderAnswers { leader: String },
+    #[error("the system gives no random numbers: {0}")]
+    NoRandomness(String),
+}
+
+impl JoinError {
+    /// The same error with absolute paths.
+    pub fn within(self, data_dir: &Path) -> JoinError {
+        match self {
+            JoinError::Store(error) => JoinError::Store(error.within(data_dir)),
+            JoinError::NoData | JoinError::LeaderAnswers { .. } | JoinError::NoRandomness(_) => {
+                self
+            }
+        }
+    }
+}
+
+pub(crate) fn failed(file: &str, what: &'static str) -> impl FnOnce(io::Error) -> StoreError {
+    let file = file.to_owned();
+    move |source| StoreError::Io { file, what, source }
+}
+
+/// Why an attempt to found or join has ended. Another attempt follows.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum JoinObstacle {
+    /// It may go away without an operator.
+    Passing(String),
+    /// The text names the remedy.
+    Alarm(String),
+}
+
+/// An id that is not zero.
+pub(crate) fn random_id() -> Result<u128, JoinError> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(|error| JoinError::NoRandomness(error.to_string()))?;
+    Ok(u128::from_le_bytes(bytes).max(1))
+}

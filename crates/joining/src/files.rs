@@ -1,0 +1,145 @@
+//! Operations on the files of a data directory and of its folders.
+
+use std::io::{self, IoSlice};
+use std::sync::Arc;
+
+use store::{DataDirLock, Disk, DiskFile, StoreError};
+
+use crate::error::failed;
+
+/// The store's names: its folder of segments, its page file, and the file with its id.
+pub(crate) const LOG: &str = "log";
+pub(crate) const PAGES: &str = "pages";
+pub(crate) const NODE: &str = "node";
+
+/// The name of a file in a folder; either may be empty.
+pub(crate) fn path(folder: &str, name: &str) -> String {
+    match folder.is_empty() || name.is_empty() {
+        true => format!("{folder}{name}"),
+        false => format!("{folder}/{name}"),
+    }
+}
+
+fn if_there<T: Default>(result: io::Result<T>) -> io::Result<T> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(T::default()),
+        result => result,
+    }
+}
+
+/// A folder that does not exist is empty.
+pub(crate) fn list(disk: &dyn Disk, folder: &str) -> Result<Vec<String>, StoreError> {
+    if_there(disk.list(folder)).map_err(failed(folder, "list"))
+}
+
+/// The files in a folder and in its `log`, relative to the folder.
+pub(crate) fn list_with_log(disk: &dyn Disk, folder: &str) -> Result<Vec<String>, StoreError> {
+    let logs = list(disk, &path(folder, LOG))?;
+    let mut names = list(disk, folder)?;
+    names.extend(logs.iter().map(|name| path(LOG, name)));
+    Ok(names)
+}
+
+/// Makes the names in a folder and in its `log` durable.
+pub(crate) fn sync_with_log(disk: &dyn Disk, folder: &str) -> Result<(), StoreError> {
+    for dir in [&path(folder, LOG), folder] {
+        if_there(disk.sync_dir(dir)).map_err(failed(dir, "sync"))?;
+    }
+    Ok(())
+}
+
+/// Removes a folder with a store's files durably. `false`: it had none.
+pub(crate) fn remove_folder(disk: &dyn Disk, folder: &str) -> Result<bool, StoreError> {
+    let names = list_with_log(disk, folder)?;
+    for name in &names {
+        let name = path(folder, name);
+        if_there(disk.remove(&name)).map_err(failed(&name, "remove"))?;
+    }
+    if !names.is_empty() {
+        sync_with_log(disk, folder)?;
+    }
+    for dir in [&path(folder, LOG), folder] {
+        if_there(disk.remove_dir(dir)).map_err(failed(dir, "remove"))?;
+    }
+    Ok(!names.is_empty())
+}
+
+/// Creates a file in the data directory durably, whole or not at all.
+pub(crate) fn write_mark(disk: &dyn Disk, name: &str, bytes: &[u8]) -> Result<(), StoreError> {
+    // The store removes leftovers with this ending.
+    let draft = format!("{name}.tmp");
+    if_there(disk.remove(&draft)).map_err(failed(&draft, "remove"))?;
+    let written = disk.create(&draft).and_then(|file| {
+        if !bytes.is_empty() {
+            file.write_vectored_at(&mut [IoSlice::new(bytes)], 0)?;
+        }
+        file.sync_data()
+    });
+    written.map_err(failed(&draft, "write"))?;
+    rename_mark(disk, &draft, name)
+}
+
+pub(crate) fn rename_mark(disk: &dyn Disk, from: &str, to: &str) -> Result<(), StoreError> {
+    disk.rename(from, to).map_err(failed(from, "rename"))?;
+    disk.sync_dir("").map_err(failed("", "sync"))
+}
+
+pub(crate) fn remove_mark(disk: &dyn Disk, name: &str) -> Result<(), StoreError> {
+    disk.remove(name).map_err(failed(name, "remove"))?;
+    disk.sync_dir("").map_err(failed("", "sync"))
+}
+
+/// A folder of a data directory, as a data directory of its own.
+pub(crate) struct FolderDisk {
+    disk: Arc<dyn Disk>,
+    folder: &'static str,
+}
+
+impl FolderDisk {
+    pub fn new(disk: Arc<dyn Disk>, folder: &'static str) -> FolderDisk {
+        FolderDisk { disk, folder }
+    }
+
+    fn path(&self, name: &str) -> String {
+        path(self.folder, name)
+    }
+}
+
+impl Disk for FolderDisk {
+    fn create_dir(&self, name: &str) -> io::Result<()> {
+        self.disk.create_dir(&self.path(name))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.disk.open(&self.path(name))
+    }
+
+    fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.disk.create(&self.path(name))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.disk.rename(&self.path(from), &self.path(to))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.disk.remove(&self.path(name))
+    }
+
+    fn remove_dir(&self, name: &str) -> io::Result<()> {
+        self.disk.remove_dir(&self.path(name))
+    }
+
+    fn sync_dir(&self, dir: &str) -> io::Result<()> {
+        self.disk.sync_dir(&self.path(dir))
+    }
+
+    fn list(&self, dir: &str) -> io::Result<Vec<String>> {
+        self.disk.list(&self.path(dir))
+    }
+
+    /// The lock of the data directory covers its folders, and no store opens them.
+    fn lock(&self, _name: &str) -> io::Result<Arc<dyn DataDirLock>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}

@@ -1,0 +1,367 @@
+//! The requests of a node that wants to be a member, and their answers. Each is one frame of an
+//! authenticated connection, and each request gets one answer.
+//!
+//! ```text
+//! u8 version = 1, u8 kind, then the fields in the order of their declaration
+//! numbers: little-endian    text: u16 length, UTF-8    list: u32 count, items    bytes: the rest
+//! ```
+//!
+//! A peer never names a file to read, only its place in the list that it was given. The names in a
+//! received list must be those of a store's files.
+
+use std::collections::BTreeSet;
+
+use cluster::{Member, MemberNumber};
+use store::{BackupFile, is_backup_file};
+
+use crate::node::{ClusterView, LocalStanding};
+
+const VERSION: u8 = 1;
+/// The longest name or reason.
+pub const TEXT_BYTES_MAX: usize = 1024;
+/// The longest list of nodes or members.
+pub const NODES_MAX: usize = 64;
+/// The most files of a copy: 6 TB in segments of 64 MB.
+pub const FILES_MAX: usize = 100_000;
+/// The largest file of a copy.
+pub const FILE_BYTES_MAX: u64 = 1 << 40;
+/// The most bytes of a file in one answer.
+pub const CHUNK_BYTES_MAX: u32 = 1 << 20;
+/// The largest encoded request.
+pub const REQUEST_BYTES_MAX: usize = 2048;
+/// The largest encoded answer: a list of [`FILES_MAX`] files.
+pub const ANSWER_BYTES_MAX: usize = 8 << 20;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum JoinRequest {
+    /// Answered by [`JoinAnswer::Introduction`].
+    Introduce,
+    /// Answered by [`JoinAnswer::Files`]. They are kept until [`JoinRequest::EndCopy`], or until the
+    /// connection ends.
+    BeginCopy { cluster: u128 },
+    /// Answered by [`JoinAnswer::Chunk`]. `file` is a place in the list.
+    Read {
+        file: u32,
+        offset: u64,
+        bytes_max: u32,
+    },
+    /// Answered by [`JoinAnswer::CopyEnded`] if the files were kept all the time.
+    EndCopy,
+    /// Answered by [`JoinAnswer::Admitted`] or [`JoinAnswer::NotCommitted`].
+    Admit {
+        cluster: u128,
+        id: u128,
+        name: String,
+    },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum JoinAnswer {
+    Refused(String),
+    Introduction(NodeIntroduction),
+    /// Files with the same name and `opening` begin with the same bytes, except for the page file.
+    Files {
+        opening: u128,
+        files: Vec<BackupFile>,
+    },
+    Chunk(Vec<u8>),
+    CopyEnded,
+    NotCommitted,
+    Admitted {
+        number: u64,
+    },
+}
+
+/// What a node says about itself.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NodeIntroduction {
+    pub name: String,
+    pub nodes: Vec<String>,
+    /// It is about to found or join a cluster.
+    pub is_changing: bool,
+    pub standing: LocalStanding,
+}
+
+/// Why bytes are no request or answer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum BadJoinMessage {
+    #[error("the message has version {0}, and this node knows version {VERSION}")]
+    Version(u8),
+    #[error("the message is malformed: {0}")]
+    Malformed(&'static str),
+}
+
+use BadJoinMessage::Malformed;
+
+impl JoinRequest {
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = vec![VERSION];
+        match self {
+            JoinRequest::Introduce => out.push(1),
+            JoinRequest::BeginCopy { cluster } => {
+                out.push(2);
+                out.extend(cluster.to_le_bytes());
+            }
+            JoinRequest::Read {
+                file,
+                offset,
+                bytes_max,
+            } => {
+                out.push(3);
+                out.extend(file.to_le_bytes());
+                out.extend(offset.to_le_bytes());
+                out.extend(bytes_max.to_le_bytes());
+            }
+            JoinRequest::EndCopy => out.push(4),
+            JoinRequest::Admit { cluster, id, name } => {
+                out.push(5);
+                out.extend(cluster.to_le_bytes());
+                out.extend(id.to_le_bytes());
+                put_text(&mut out, name);
+            }
+        }
+        out
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<JoinRequest, BadJoinMessage> {
+        let mut input = JoinReader::versioned(bytes)?;
+        let request = match input.u8()? {
+            1 => JoinRequest::Introduce,
+            2 => JoinRequest::BeginCopy {
+                cluster: input.u128()?,
+            },
+            3 => JoinRequest::Read {
+                file: input.u32()?,
+                offset: input.u64()?,
+                bytes_max: input.u32()?,
+            },
+            4 => JoinRequest::EndCopy,
+            5 => JoinRequest::Admit {
+                cluster: input.u128()?,
+                id: input.u128()?,
+                name: input.text()?,
+            },
+            _ => return Err(Malformed("unknown kind")),
+        };
+        input.end(request)
+    }
+}
+
+impl JoinAnswer {
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = vec![VERSION];
+        match self {
+            JoinAnswer::Refused(why) => {
+                out.push(1);
+                put_text(&mut out, why);
+            }
+            JoinAnswer::Introduction(introduction) => {
+                out.push(2);
+                put_introduction(&mut out, introduction);
+            }
+            JoinAnswer::Files { opening, files } => {
+                out.push(3);
+                out.extend(opening.to_le_bytes());
+                put_list(&mut out, files, |out, file| {
+                    put_text(out, &file.name);
+                    out.extend(file.bytes.to_le_bytes());
+                });
+            }
+            JoinAnswer::Chunk(bytes) => {
+                out.push(4);
+                out.extend_from_slice(bytes);
+            }
+            JoinAnswer::CopyEnded => out.push(5),
+            JoinAnswer::NotCommitted => out.push(6),
+            JoinAnswer::Admitted { number } => {
+                out.push(7);
+                out.extend(number.to_le_bytes());
+            }
+        }
+        out
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<JoinAnswer, BadJoinMessage> {
+        let mut input = JoinReader::versioned(bytes)?;
+        let answer = match input.u8()? {
+            1 => JoinAnswer::Refused(input.text()?),
+            2 => JoinAnswer::Introduction(input.introduction()?),
+            3 => JoinAnswer::Files {
+                opening: input.u128()?,
+                files: input.files()?,
+            },
+            4 if input.0.len() > CHUNK_BYTES_MAX as usize => {
+                return Err(Malformed("a chunk is too large"));
+            }
+            4 => JoinAnswer::Chunk(std::mem::take(&mut input.0).to_vec()),
+            5 => JoinAnswer::CopyEnded,
+            6 => JoinAnswer::NotCommitted,
+            7 => match input.u64()? {
+                0 => return Err(Malformed("a member's number is 0")),
+                number => JoinAnswer::Admitted { number },
+            },
+            _ => return Err(Malformed("unknown kind")),
+        };
+        input.end(answer)
+    }
+}
+
+/// A longer text is cut.
+fn put_text(out: &mut Vec<u8>, text: &str) {
+    let ends = (0..=text.len().min(TEXT_BYTES_MAX)).rev();
+    let end = ends.into_iter().find(|end| text.is_char_boundary(*end));
+    let end = end.unwrap_or(0);
+    out.extend((end as u16).to_le_bytes());
+    out.extend_from_slice(&text.as_bytes()[..end]);
+}
+
+fn put_list<T>(out: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)) {
+    out.extend((items.len() as u32).to_le_bytes());
+    items.iter().for_each(|item| put(out, item));
+}
+
+fn put_introduction(out: &mut Vec<u8>, introduction: &NodeIntroduction) {
+    put_text(out, &introduction.name);
+    put_list(out, &introduction.nodes, |out, name| put_text(out, name));
+    out.push(introduction.is_changing.into());
+    match &introduction.standing {
+        LocalStanding::Alone { has_data } => out.extend([0, u8::from(*has_data)]),
+        LocalStanding::Member(view) => {
+            out.push(1);
+            out.extend(view.cluster.to_le_bytes());
+            put_list(out, view.leader.as_slice(), |out, name| put_text(out, name));
+            out.extend(view.commit.to_le_bytes());
+            put_list(out, &view.members, |out, member| {
+                out.extend(member.number.0.to_le_bytes());
+                out.extend(member.id.to_le_bytes());
+                put_text(out, &member.name);
+                out.push(member.is_voter.into());
+            });
+        }
+    }
+}
+
+/// The bytes of a message that are not read yet.
+struct JoinReader<'a>(&'a [u8]);
+
+const TOO_SHORT: BadJoinMessage = Malformed("it ends too early");
+
+impl<'a> JoinReader<'a> {
+    fn versioned(bytes: &'a [u8]) -> Result<JoinReader<'a>, BadJoinMessage> {
+        let mut input = JoinReader(bytes);
+        match input.u8()? {
+            VERSION => Ok(input),
+            other => Err(BadJoinMessage::Version(other)),
+        }
+    }
+
+    fn end<T>(self, message: T) -> Result<T, BadJoinMessage> {
+        match self.0.is_empty() {
+            true => Ok(message),
+            false => Err(Malformed("bytes follow its end")),
+        }
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], BadJoinMessage> {
+        let (first, rest) = self.0.split_first_chunk().ok_or(TOO_SHORT)?;
+        self.0 = rest;
+        Ok(*first)
+    }
+
+    fn u8(&mut self) -> Result<u8, BadJoinMessage> {
+        self.array().map(u8::from_le_bytes)
+    }
+
+    fn u32(&mut self) -> Result<u32, BadJoinMessage> {
+        self.array().map(u32::from_le_bytes)
+    }
+
+    fn u64(&mut self) -> Result<u64, BadJoinMessage> {
+        self.array().map(u64::from_le_bytes)
+    }
+
+    fn u128(&mut self) -> Result<u128, BadJoinMessage> {
+        self.array().map(u128::from_le_bytes)
+    }
+
+    fn flag(&mut self) -> Result<bool, BadJoinMessage> {
+        match self.u8()? {
+            0 => Ok(false),
+            1 => Ok(true),
+            _ => Err(Malformed("a flag is neither 0 nor 1")),
+        }
+    }
+
+    fn text(&mut self) -> Result<String, BadJoinMessage> {
+        let length = usize::from(u16::from_le_bytes(self.array()?));
+        if length > TEXT_BYTES_MAX {
+            return Err(Malformed("a text is too long"));
+        }
+        let (text, rest) = self.0.split_at_checked(length).ok_or(TOO_SHORT)?;
+        self.0 = rest;
+        let text = str::from_utf8(text).map_err(|_| Malformed("a text is not UTF-8"))?;
+        // Texts are written to the log and to terminals.
+        match text.contains(char::is_control) {
+            true => Err(Malformed("a text has a control character")),
+            false => Ok(text.to_owned()),
+        }
+    }
+
+    fn list<T>(
+        &mut self,
+        count_max: usize,
+        mut item: impl FnMut(&mut Self) -> Result<T, BadJoinMessage>,
+    ) -> Result<Vec<T>, BadJoinMessage> {
+        let count = self.u32()? as usize;
+        if count > count_max {
+            return Err(Malformed("a list is too long"));
+        }
+        (0..count).map(|_| item(self)).collect()
+    }
+
+    fn introduction(&mut self) -> Result<NodeIntroduction, BadJoinMessage> {
+        Ok(NodeIntroduction {
+            name: self.text()?,
+            nodes: self.list(NODES_MAX, Self::text)?,
+            is_changing: self.flag()?,
+            standing: match self.flag()? {
+                false => LocalStanding::Alone {
+                    has_data: self.flag()?,
+                },
+                true => LocalStanding::Member(ClusterView {
+                    cluster: self.u128()?,
+                    leader: self.list(1, Self::text)?.pop(),
+                    commit: self.u64()?,
+                    members: self.list(NODES_MAX, Self::member)?,
+                }),
+            },
+        })
+    }
+
+    fn member(&mut self) -> Result<Member, BadJoinMessage> {
+        Ok(Member {
+            number: MemberNumber(self.u64()?),
+            id: self.u128()?,
+            name: self.text()?,
+            is_voter: self.flag()?,
+        })
+    }
+
+    fn files(&mut self) -> Result<Vec<BackupFile>, BadJoinMessage> {
+        let files = self.list(FILES_MAX, |input| {
+            let (name, bytes) = (input.text()?, input.u64()?);
+            if !is_backup_file(&name) {
+                return Err(Malformed("a file is none of a data directory"));
+            }
+            if bytes > FILE_BYTES_MAX {
+                return Err(Malformed("a file is too large"));
+            }
+            Ok(BackupFile { name, bytes })
+        })?;
+        let names: BTreeSet<_> = files.iter().map(|file| &file.name).collect();
+        match names.len() == files.len() {
+            true => Ok(files),
+            false => Err(Malformed("a file is listed twice")),
+        }
+    }
+}

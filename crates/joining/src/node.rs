@@ -1,0 +1,45 @@
+//! What this crate needs from the running server.
+
+use cluster::Member;
+use store::BackupFile;
+
+/// The server, for one opening of its data directory: after that is closed, every call fails.
+/// Calls come from other threads than the reactor's, and may block. Errors are texts for the
+/// operator of the asking node.
+pub trait LocalNode {
+    /// Fails if the node takes no part: it stops, was removed, or must join anew.
+    fn standing(&self) -> Result<LocalStanding, String>;
+
+    /// Begins a backup, and returns its number and its files.
+    fn begin_copy(&self) -> Result<(u64, Vec<BackupFile>), String>;
+
+    /// The backup is still being copied. `false`: it has ended, and its files may have changed.
+    fn extend_copy(&self, id: u64) -> bool;
+
+    fn end_copy(&self, id: u64);
+
+    /// Adds a member, unless that was asked before, and returns its number once that is committed.
+    /// It does not wait. Fails unless this node leads.
+    fn admit(&self, name: &str, id: u128) -> Result<Option<u64>, String>;
+}
+
+/// Whether a node belongs to a cluster.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum LocalStanding {
+    /// Data is anything that the node's own configuration did not create.
+    Alone {
+        has_data: bool,
+    },
+    Member(ClusterView),
+}
+
+/// A cluster, as one of its members knows it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClusterView {
+    pub cluster: u128,
+    /// A member names itself only while its lease is valid.
+    pub leader: Option<String>,
+    /// The index of the last entry that it knows to be committed.
+    pub commit: u64,
+    pub members: Vec<Member>,
+}

@@ -1,0 +1,156 @@
+//! Tries to found or join a cluster until it succeeds.
+
+use std::time::{Duration, Instant};
+
+use store::MemberRecord;
+
+use crate::change::DirectoryChange;
+use crate::choice::{CandidatePast, FormerIdentity, JoinCandidate, JoinChoice, JoinTarget, choose};
+use crate::copy::MemberCopy;
+use crate::error::{JoinObstacle, random_id};
+use crate::founding::FoundingPlan;
+use crate::inquiry::{JoinConnection, ask_all};
+use crate::joiner::Joiner;
+use crate::message::{JoinAnswer, JoinRequest};
+use crate::node::{LocalNode, LocalStanding};
+
+/// The pause between two questions whether an admission is committed.
+const ADMISSION_POLL: Duration = Duration::from_millis(20);
+/// The longest pause between two attempts.
+const RETRY_MAX: Duration = Duration::from_secs(1);
+
+impl Joiner {
+    /// For a node that belongs to no cluster: waits until it may found one, or has a verified copy
+    /// and is admitted. Obstacles are logged, and shown by [`Joiner::progress`]. `None`: it was
+    /// stopped.
+    pub fn seek(&self, node: &dyn LocalNode) -> Option<DirectoryChange> {
+        self.persist(&|| match node.standing().map_err(JoinObstacle::Passing)? {
+            LocalStanding::Alone { has_data: false } => Ok(CandidatePast::Empty),
+            LocalStanding::Alone { has_data: true } => Ok(CandidatePast::HasData),
+            LocalStanding::Member(_) => Err(JoinObstacle::Alarm(
+                "this node is a member already".to_owned(),
+            )),
+        })
+    }
+
+    /// The same for a member that is damaged, or lacks entries that the leader has deleted. It needs
+    /// no open store; the caller holds the directory's lock and has closed the member's links. The
+    /// node never founds, and stays out if it was removed.
+    pub fn seek_anew(&self) -> Option<DirectoryChange> {
+        let record = store::member::read(&*self.settings.disk).ok().flatten();
+        let former = record.map(|MemberRecord { cluster, id, .. }| FormerIdentity { cluster, id });
+        self.persist(&|| Ok(CandidatePast::Member(former)))
+    }
+
+    fn persist(
+        &self,
+        past: &dyn Fn() -> Result<CandidatePast, JoinObstacle>,
+    ) -> Option<DirectoryChange> {
+        let mut attempts = JoinAttempts {
+            joiner: self,
+            copy: MemberCopy::new(self),
+            id: None,
+        };
+        let timeout = self.settings.election_timeout;
+        loop {
+            let obstacle = match past().and_then(|past| attempts.attempt(past)) {
+                Ok(change) => return Some(change),
+                Err(obstacle) => obstacle,
+            };
+            self.abandon_change();
+            if self.is_stopped() {
+                return None;
+            }
+            self.report_obstacle(&obstacle);
+            let pause = match obstacle {
+                JoinObstacle::Passing(_) => RETRY_MAX.min(timeout / 6),
+                JoinObstacle::Alarm(_) => RETRY_MAX.min(timeout),
+            };
+            self.pause(pause).ok()?;
+        }
+    }
+}
+
+/// What one attempt leaves to the next.
+struct JoinAttempts<'a> {
+    joiner: &'a Joiner,
+    copy: MemberCopy<'a>,
+    /// An admission that seemed to fail may have been committed, so the id stays the same.
+    id: Option<u128>,
+}
+
+impl JoinAttempts<'_> {
+    fn attempt(&mut self, past: CandidatePast) -> Result<DirectoryChange, JoinObstacle> {
+        let settings = &self.joiner.settings;
+        let own = JoinCandidate {
+            name: &settings.name,
+            nodes: &settings.nodes,
+            past,
+        };
+        let mut choice = choose(&own, &ask_all(settings))?;
+        self.joiner.begin_change();
+        if choice == JoinChoice::Found {
+            // A node may have restarted with other data since its answer. If it did before this
+            // second question, we see its data; if it does later, it sees that we are changing.
+            choice = choose(&own, &ask_all(settings))?;
+        }
+        match choice {
+            JoinChoice::Found => {
+                let plan = FoundingPlan::new(settings, settings.nodes.len()).map_err(alarm)?;
+                let nodes = settings.nodes.join(", ");
+                self.joiner.report(format!("founding a cluster of {nodes}"));
+                Ok(DirectoryChange::found(plan))
+            }
+            JoinChoice::Join(target) => self.join(&target),
+        }
+    }
+
+    fn join(&mut self, target: &JoinTarget) -> Result<DirectoryChange, JoinObstacle> {
+        let id = match self.id {
+            Some(id) => id,
+            None => *self.id.insert(random_id().map_err(alarm)?),
+        };
+        let term = self.copy.catch_up(target)?;
+        let number = self.admission(target, id)?;
+        self.copy.give_identity(&MemberRecord {
+            cluster: target.cluster,
+            id,
+            number,
+            term: term.0,
+            vote: 0,
+            election_timeout_ms: self.joiner.settings.election_timeout_ms(),
+            applied_membership: 0,
+        })?;
+        let leader = &target.leader;
+        self.joiner.report(format!(
+            "{leader} has admitted this node as member {number}"
+        ));
+        Ok(DirectoryChange::install())
+    }
+
+    /// Returns the member's number, once the cluster has committed it.
+    fn admission(&self, target: &JoinTarget, id: u128) -> Result<u64, JoinObstacle> {
+        let (settings, leader) = (&self.joiner.settings, &target.leader);
+        let request = JoinRequest::Admit {
+            cluster: target.cluster,
+            id,
+            name: settings.name.clone(),
+        };
+        let mut connection = JoinConnection::dial(settings, leader)?;
+        let deadline = Instant::now() + settings.request_timeout();
+        while Instant::now() < deadline {
+            match connection.ask(&request)? {
+                JoinAnswer::Admitted { number } => return Ok(number),
+                JoinAnswer::NotCommitted => self.joiner.pause(ADMISSION_POLL)?,
+                _ => return Err(connection.unexpected()),
+            }
+        }
+        Err(JoinObstacle::Passing(format!(
+            "the copy is verified; waiting for {leader} to commit this node's admission"
+        )))
+    }
+}
+
+fn alarm(error: crate::JoinError) -> JoinObstacle {
+    JoinObstacle::Alarm(error.to_string())
+}

@@ -1,0 +1,112 @@
+//! Members that join anew, and forced recovery.
+
+use std::fs;
+
+use joining::{JoinError, RecoveryPoint, force_recover, recovery_point};
+
+use crate::node::{JoiningNode, leader_and_newcomer, wait_for};
+
+fn leader_and_follower() -> (JoiningNode, JoiningNode) {
+    let (leader, mut follower) = leader_and_newcomer(3);
+    follower.start();
+    follower.become_member();
+    joining::delete_set_aside(&*follower.disk()).unwrap();
+    (leader, follower)
+}
+
+#[test]
+fn a_damaged_member_joins_anew_under_a_new_id_only_when_the_others_commit() {
+    let (leader, mut follower) = leader_and_follower();
+    follower.stop();
+    follower.damage();
+    let old = follower.record().unwrap();
+    let segment = fs::read(follower.path().join("log/0000000001.log")).unwrap();
+
+    leader.with(|state| (state.leader, state.is_stuck) = (None, true));
+    follower.start_damaged();
+    follower.shows("waiting for a leader");
+    leader.with(|state| (state.leader, state.admissions_asked) = (Some(state.name.clone()), 0));
+    wait_for("admissions", || {
+        leader.with(|state| state.admissions_asked > 2)
+    });
+    assert!(follower.is_seeking());
+    assert_eq!(follower.record(), Some(old));
+
+    leader.with(|state| state.is_stuck = false);
+    follower.become_member();
+    let new = follower.record().unwrap();
+    assert!(new.cluster == old.cluster && new.id != old.id && new.number > old.number);
+    assert_eq!(follower.messages(), [0, 1, 2]);
+    let kept = fs::read(follower.path().join("set-aside/log/0000000001.log"));
+    assert_eq!(kept.unwrap(), segment);
+}
+
+#[test]
+fn a_member_that_stops_before_it_installs_is_the_old_one_and_never_uses_the_new_id() {
+    let (leader, mut follower) = leader_and_follower();
+    follower.stop();
+    let old = follower.record();
+    follower.start_damaged();
+    follower.wait_until_sought();
+    assert!(follower.stop().is_some());
+    joining::complete(follower.disk()).unwrap();
+    assert!(follower.record() == old && !follower.path().join("copy.tmp").exists());
+
+    fs::write(follower.path().join("member"), "damaged").unwrap();
+    follower.start_damaged();
+    follower.become_member();
+    let members = leader.with(|state| state.membership.members.clone());
+    assert_eq!(
+        (members.len(), members[3].id),
+        (4, follower.record().unwrap().id)
+    );
+}
+
+#[test]
+fn a_forgotten_node_stays_out() {
+    let (leader, mut follower) = leader_and_follower();
+    follower.stop();
+    leader.with(|state| state.membership.members.truncate(1));
+    follower.start_damaged();
+    assert!(follower.shows("was removed from the cluster"));
+    assert_eq!(follower.joiner().progress().received_bytes, 0);
+}
+
+#[test]
+fn force_recover_founds_from_the_whole_log_unless_a_leader_or_a_server_is_there() {
+    let (mut leader, mut follower) = leader_and_follower();
+    follower.with(|state| {
+        state.publish(&[9]);
+        state.checkpoint(b"a page");
+    });
+    let old = follower.record().unwrap();
+    let refusal = |node: &JoiningNode| force_recover(&node.settings).unwrap_err();
+    let in_use = refusal(&follower).to_string();
+    assert!(in_use.contains("in use"), "{in_use}");
+    follower.stop();
+    follower.be_patient();
+    let led = refusal(&follower);
+    assert!(matches!(&led, JoinError::LeaderAnswers { leader: name } if *name == leader.name()));
+    assert!(matches!(refusal(&leader.newcomer()), JoinError::NoData));
+
+    leader.wipe();
+    let point = RecoveryPoint {
+        term: 1,
+        index: 5,
+        time_ms: 77,
+    };
+    assert_eq!(recovery_point(&follower.settings).unwrap(), point);
+    assert_eq!(follower.record(), Some(old));
+    assert_eq!(force_recover(&follower.settings).unwrap(), point);
+    let new = follower.record().unwrap();
+    assert!(new.cluster != old.cluster && new.id != old.id);
+    assert_eq!((new.number, new.term), (6, 2));
+
+    follower.start();
+    assert_eq!(follower.with(|state| state.membership.voters_awaited), 0);
+    leader.settings.nodes.push(follower.name());
+    leader.start();
+    assert!(!leader.become_member());
+    assert_eq!(leader.messages(), [0, 1, 2, 9]);
+    assert_eq!(leader.record().unwrap().term, 2);
+}
