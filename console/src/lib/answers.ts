@@ -111,6 +111,51 @@ export interface ChurnRates {
   queue_deleted_details?: RateDetails;
 }
 
+/** Since this node was started. */
+export interface ClusterCounters {
+  /** The sum of their times from the proposal on, in microseconds. */
+  commit_us: number;
+  /** Measured commits of this node's leads. */
+  commits: number;
+  copy_received_bytes: number;
+  /** Of files that were copied for new members. */
+  copy_sent_bytes: number;
+  /** In which this node was a candidate. */
+  elections: number;
+  leader_changes: number;
+  /** Of the event loop, in microseconds. It must stay well below the election timeout. */
+  longest_turn_us: number;
+}
+
+/** What a node does in its cluster. A single node is a leader. A standby has no role: it answers no requests. */
+export type ClusterRole = "follower" | "leader" | "candidate" | "waiting" | "removed";
+
+export interface ClusterStatus {
+  /** What an operator must see to, as sentences. Those of a member are in its row. */
+  alarms: string[];
+  applied_index: number;
+  /** In hexadecimal. `null` until this node is a member. */
+  cluster_id: string | null;
+  commit_index: number;
+  counters: ClusterCounters;
+  election_timeout_ms: number;
+  /** Of the last entry in this node's log. */
+  last_index: number;
+  leader: string | null;
+  /** The last ones that this node has seen, the oldest first. */
+  leader_changes: LeaderChangeRow[];
+  /** With this node. */
+  members: MemberRow[];
+  /** Of the node that answers. */
+  name: string;
+  /** What would happen if one more node failed: [`ClusterStatus::assess_next_failure`]. */
+  next_failure: string;
+  /** What this node waits for, or how far its copy is. `null` while it simply leads or follows. */
+  progress: string | null;
+  role: ClusterRole;
+  term: number;
+}
+
 export type ComponentValue = Record<string, number> | PolicyRule;
 
 export interface ConnectionRow {
@@ -476,7 +521,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "other";
 
 /** The answer to a search, for the HTTP API. */
 export interface FoundMessages {
@@ -558,6 +603,14 @@ export interface ImportPreview {
   objects: DefinitionNote[];
 }
 
+export interface LeaderChangeRow {
+  /** `null`: from then on there was none. */
+  leader: string | null;
+  reason: string;
+  seconds_ago: number;
+  term: number;
+}
+
 export interface ListenerStatus {
   address: string;
   is_open: boolean;
@@ -582,6 +635,27 @@ export interface LoginToken {
 export interface LongestQueues {
   longest: QueueRow[];
   vhost: string;
+}
+
+export interface MemberRow {
+  /** `memory`, `disk` or `suspended`. */
+  alarms: string[];
+  /** How far its clock is ahead of that of the node that answers. */
+  clock_offset_ms: number | null;
+  /** Whether the shared settings in its file are not those in effect. */
+  file_differs: boolean | null;
+  /** Whether the node that answers has a link to it, or is this member. */
+  is_connected: boolean;
+  is_leader: boolean;
+  /** A new member gets its vote when it has caught up. */
+  is_voter: boolean;
+  /** Entries of the leader's log that it has not synced. */
+  lag_entries: number | null;
+  /** Why it lags, or why it is not connected. */
+  lag_reason: string | null;
+  name: string;
+  /** The index of the entry that added it. A member that replaces another has the same name and a new number. */
+  number: number;
 }
 
 /** The parts that RabbitMQ tells apart. All memory of this process is in `other_system`. */
@@ -1157,6 +1231,9 @@ export interface RabbitLoginAttempts {
   protocol: string;
 }
 
+/** Only the node that answers has statistics. */
+export type RabbitMember = RabbitNode | RabbitPeer;
+
 export interface RabbitMemory {
   memory: MemoryBreakdown;
 }
@@ -1291,6 +1368,17 @@ export interface RabbitParameter {
 export interface RabbitPasswordHash {
   /** The salt and the hash, in Base64. */
   ok: string;
+}
+
+/** Another member of the cluster, with what it has reported to the leader. */
+export interface RabbitPeer {
+  being_drained: boolean;
+  disk_free_alarm: boolean;
+  mem_alarm: boolean;
+  name: string;
+  /** The leader hears it. */
+  running: boolean;
+  type: string;
 }
 
 /** Regular expressions for the names of resources. */
@@ -1589,7 +1677,10 @@ export interface ServerStatus {
   bindings: number;
   /** That of all listeners. */
   certificate: CertificateExpiry | null;
+  /** Absent on a single node. */
+  cluster?: ClusterStatus;
   cluster_name: string;
+  /** Like the other totals, 0 on a node of a cluster that does not lead. */
   connections: number;
   data_dir: string;
   disk_alarm: boolean;

@@ -1,8 +1,13 @@
 // Objects of the API under the names that the pages use. Their fields are generated: see answers.ts.
 
-import type { DestinationRow as Destination, RabbitConnection as Connection } from './answers';
+import type {
+  DestinationRow as Destination,
+  RabbitConnection as Connection,
+  RabbitMember as Member,
+  RabbitNode as Node,
+} from './answers';
 
-export type { Connection, Destination };
+export type { Connection, Destination, Member, Node };
 export type {
   MessageStats,
   QueueTotals,
@@ -11,7 +16,6 @@ export type {
   RabbitConsumer as Consumer,
   RabbitExchange as Exchange,
   RabbitListener as Listener,
-  RabbitNode as Node,
   RabbitOverview as Overview,
   RabbitPermission as Permission,
   RabbitPolicy as Policy,
@@ -24,6 +28,9 @@ export type {
 export type Kind = Destination['kind'];
 
 export type Arguments = Record<string, unknown>;
+
+/** Only the node that answers has statistics. */
+export const isOwn = (member: Member): member is Node => 'os_pid' in member;
 
 /** What a person calls the client. */
 export function clientName(connection: Connection): string {

@@ -5,7 +5,7 @@
   import { count, duration, rate, short } from '../lib/format';
   import { levels, type Line, range, rates, timesOf } from '../lib/history';
   import { live } from '../lib/live.svelte';
-  import type { Node, Overview } from '../lib/objects';
+  import { type Member, type Overview, isOwn } from '../lib/objects';
   import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
   import Chart from '../parts/Chart.svelte';
@@ -30,7 +30,9 @@
     const loaded = await get<Overview>(`/overview?${range(seconds, steps.get(seconds)!)}`, signal);
     return { ...loaded, ...(await splitReady(loaded.queue_totals.messages_ready, signal)) };
   });
-  const nodes = live(async (signal) => (session.isMonitoring ? get<Node[]>('/nodes', signal) : []));
+  const nodes = live(async (signal) =>
+    session.isMonitoring ? (await get<Member[]>('/nodes', signal)).filter(isOwn) : [],
+  );
   const stats = $derived(overview.data?.message_stats);
   const queued = $derived(overview.data?.queue_totals);
   const totals = $derived(overview.data?.object_totals);

@@ -572,7 +572,13 @@ export const en = {
     'A second server can wait as a standby and take over when this one stops. Both need the same data directory, on storage with file locks. On one machine, the takeover begins at once. On NFS 4, which is untested, it waits for the lease to expire: 90 seconds by default.',
   'cluster.standby.clients': 'Give your clients both addresses. They use the one that is open.',
   'cluster.standby.guide': 'How to set it up',
-  'cluster.more': 'Multiple active nodes are not supported.',
+  'cluster.more': 'Three nodes with their own disks can form a cluster, which survives the loss of any one.',
+  'cluster.guide': 'Guide to clusters',
+  'cluster.several': 'The leader serves all clients. Every member holds all messages.',
+  'cluster.follows': 'It is connected and follows the leader.',
+  'cluster.absent': 'The leader does not hear it.',
+  'cluster.details':
+    'The command “troika cluster status” shows who lags, and what the next failure would do.',
   'start.title': 'Send the first message',
   'start.text':
     'Choose your client. The sample already has this server’s address; replace the user and password with your own.',

@@ -2,7 +2,29 @@
 //!
 //! Names are `host:port`. Every field has a default, because the server may be older.
 
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+
+use crate::node::rabbitmq_name;
+use crate::question::{NoRow, Question};
+use crate::request::{AlarmResource, ControlRequest};
+
+/// Every node tells its status. Only the leader executes the others.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(tag = "action", rename_all = "kebab-case", deny_unknown_fields)]
+pub enum ClusterCommand {
+    Status,
+    /// Removes a member.
+    Forget {
+        member: String,
+    },
+    /// Hands the lead over.
+    Lead {
+        member: String,
+    },
+    /// Puts the shared settings of the leader's file into effect.
+    ApplyConfig,
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -104,6 +126,34 @@ pub struct ClusterCounters {
     pub copy_received_bytes: u64,
 }
 
+impl ClusterCommand {
+    pub fn question(self) -> Question<NoRow, IgnoredAny> {
+        Question::new(ControlRequest::Cluster(self))
+    }
+}
+
+impl MemberRow {
+    /// As RabbitMQ shows a replica of a quorum queue.
+    pub fn rabbitmq_state(&self) -> &'static str {
+        match (self.is_connected, self.is_leader) {
+            (false, _) => "noproc",
+            (true, true) => "leader",
+            (true, false) => "follower",
+        }
+    }
+
+    pub fn rabbitmq_membership(&self) -> &'static str {
+        match self.is_voter {
+            true => "voter",
+            false => "promotable",
+        }
+    }
+
+    pub fn has_alarm(&self, name: &str) -> bool {
+        self.alarms.iter().any(|alarm| alarm == name)
+    }
+}
+
 impl ClusterRole {
     /// As Raft names it.
     pub fn name(self) -> &'static str {
@@ -118,6 +168,49 @@ impl ClusterRole {
 }
 
 impl ClusterStatus {
+    pub fn question() -> Question<NoRow, ClusterStatus> {
+        Question::new(ControlRequest::Cluster(ClusterCommand::Status))
+    }
+
+    pub fn is_member(&self) -> bool {
+        !matches!(self.role, ClusterRole::Waiting | ClusterRole::Removed)
+    }
+
+    /// The members without the node that answers.
+    pub fn others(&self) -> impl Iterator<Item = &MemberRow> {
+        self.members
+            .iter()
+            .filter(|member| member.name != self.name)
+    }
+
+    /// The last alarms that the other members have reported.
+    pub fn alarms_of_others(&self) -> impl Iterator<Item = (&MemberRow, AlarmResource)> {
+        self.others().flat_map(|member| {
+            let resources = [AlarmResource::Memory, AlarmResource::Disk].into_iter();
+            let raised = resources.filter(|resource| member.has_alarm(resource.name()));
+            raised.map(move |resource| (member, resource))
+        })
+    }
+
+    /// The chosen members as RabbitMQ's tools name them: sorted, and each name once.
+    pub fn rabbitmq_names(&self, is_wanted: fn(&MemberRow) -> bool) -> Vec<String> {
+        let wanted = self.members.iter().filter(|member| is_wanted(member));
+        let mut names: Vec<_> = wanted.map(|member| rabbitmq_name(&member.name)).collect();
+        names.sort();
+        names.dedup();
+        names
+    }
+
+    /// Whether the others would be no majority without the node that answers.
+    pub fn is_critical(&self) -> bool {
+        let mut own = self
+            .members
+            .iter()
+            .filter(|member| member.name == self.name);
+        own.any(|member| member.is_voter && member.is_connected)
+            && self.spare_voters().unwrap_or(0) == 0
+    }
+
     /// How many more voters can fail while the others go on. `None` if this node reaches no majority.
     pub fn spare_voters(&self) -> Option<usize> {
         let voters = self.members.iter().filter(|member| member.is_voter);
@@ -127,7 +220,7 @@ impl ClusterStatus {
 
     /// A sentence for `next_failure`. Empty if this node is no member.
     pub fn assess_next_failure(&self) -> String {
-        if matches!(self.role, ClusterRole::Waiting | ClusterRole::Removed) {
+        if !self.is_member() {
             return String::new();
         }
         match self.spare_voters() {

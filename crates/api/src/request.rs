@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::object_request::{BindingChange, GroupReset, NewExchange, TopicDeclaration};
+use crate::cluster::ClusterCommand;
 use crate::message_request::{
     ExplainRequest, FindRequest, FollowRequest, PeekRequest, SelectedMessages, SendRequest,
 };
@@ -111,6 +112,7 @@ pub enum ControlRequest {
         definitions: Value,
     },
     Backup(BackupRequest),
+    Cluster(ClusterCommand),
     /// Returns the same rows without changing anything, and others for what would be changed.
     PreviewDefinitions {
         #[serde(default)]
@@ -329,6 +331,15 @@ pub enum BackupRequest {
 pub enum AlarmResource {
     Memory,
     Disk,
+}
+
+impl AlarmResource {
+    pub fn name(self) -> &'static str {
+        match self {
+            AlarmResource::Memory => "memory",
+            AlarmResource::Disk => "disk",
+        }
+    }
 }
 
 /// A policy to set. A field that is missing keeps the value of the present policy.

@@ -114,7 +114,7 @@ named! {
         RabbitClusterName, RabbitConnection, RabbitConsumer, RabbitDefinitions,
         RabbitDeprecatedFeature, RabbitError, RabbitExchange, RabbitExchangeDetails,
         RabbitFeatureFlag, RabbitIdentity, RabbitLogin, RabbitLoginAttempts, RabbitMemory,
-        RabbitMessage, RabbitNode, RabbitOverview, RabbitPage, RabbitParameter,
+        RabbitMember, RabbitMessage, RabbitOverview, RabbitPage, RabbitParameter,
         RabbitPasswordHash, RabbitPermission, RabbitPolicy, RabbitPublished, RabbitQueue,
         RabbitQueueDetails, RabbitReplica, RabbitTopicPermission, RabbitUser,
         RabbitUserConnection, RabbitUserLimits, RabbitVhostLimits,

@@ -3,10 +3,12 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use api::answer::{Diagnosis, Finding, FindingCode};
+use api::cluster::ClusterRole;
 use api::question;
 use terminal::say::say;
 
 use super::ServerOptions;
+use super::cluster::role_line;
 use super::messages::at;
 use super::output::{argument, count, shown_text};
 use crate::failure::CommandFailure;
@@ -17,12 +19,18 @@ pub fn diagnose(server: &ServerOptions) -> Result<(), CommandFailure> {
     if server.is_json() {
         return Ok(());
     }
-    say!(
-        "Troika {} is running with {} and {}",
-        shown_text(&status.version),
-        count(status.connections as u64, "connection"),
-        count(status.queues as u64, "queue")
-    );
+    let version = shown_text(&status.version);
+    match &status.cluster {
+        Some(cluster) if cluster.role != ClusterRole::Leader => say!("Troika {version} is running"),
+        Some(_) | None => say!(
+            "Troika {version} is running with {} and {}",
+            count(status.connections as u64, "connection"),
+            count(status.queues as u64, "queue")
+        ),
+    }
+    if let Some(cluster) = &status.cluster {
+        say!("{}", role_line(cluster));
+    }
     print_findings(&diagnosis);
     for user in &diagnosis.default_passwords {
         let (shown, word) = (shown_text(user), argument(user));
@@ -101,6 +109,7 @@ fn advice(finding: &Finding) -> Option<String> {
         | FindingCode::NoDeadLetterBinding
         | FindingCode::NoDeadLetterTarget => format!("troika queue show {queue}{vhost}"),
         FindingCode::GroupWithoutMembers => format!("troika group show {group}{vhost}"),
+        FindingCode::NoLeader | FindingCode::ClusterAtRisk => "troika cluster status".to_owned(),
         FindingCode::Other => return None,
     })
 }

@@ -9,6 +9,7 @@
 mod binding;
 mod changed;
 pub mod changes;
+pub mod cluster;
 pub mod dead_letters;
 pub mod definitions;
 mod diagnosis;

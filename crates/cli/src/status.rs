@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::answer::{ProtocolRow, ServerStatus};
+use api::cluster::ClusterRole;
 use api::question;
 use api::request::ControlRequest;
 use clap::Args;
@@ -10,6 +11,7 @@ use terminal::say::say;
 use terminal::table::{row, table_below};
 
 use super::ServerOptions;
+use super::cluster::role_line;
 use super::diagnosis::print_findings;
 use super::output::{WatchOption, print_json, shown_text};
 use crate::failure::CommandFailure;
@@ -57,6 +59,12 @@ fn print_status(status: &ServerStatus) {
         humantime::format_duration(Duration::from_secs(status.seconds)),
         shown_text(&status.data_dir)
     );
+    if let Some(cluster) = &status.cluster {
+        say!("{}", role_line(cluster));
+        if cluster.role != ClusterRole::Leader {
+            return;
+        }
+    }
     let totals = [
         ("connections", status.connections),
         ("vhosts", status.vhosts),

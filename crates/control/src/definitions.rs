@@ -21,7 +21,7 @@ pub(super) fn export(
 ) -> Result<Value, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let document = match vhost {
-        None => export::all(&topology, handle.node(), version),
+        None => export::all(&topology, version),
         Some(vhost) => {
             let namespace = scope(&topology, vhost)?.namespace();
             let namespace = topology.namespace_by_id(namespace);

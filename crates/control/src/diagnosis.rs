@@ -17,12 +17,12 @@ use broker::topology::Topology;
 use engine::clock::since_1970;
 use engine::megabytes;
 use gateway::frontend::Protocol;
-use server::mailbox::{ControlHandle, TakeTopology};
+use server::mailbox::{ControlHandle, InAnyRole, NodeRole, TakeTopology};
 use server::remote_logins::RemoteLogins;
 use server::tls::ServerTls;
 
-use super::lists;
 use super::queries::{FindNamespace, TakeOverview};
+use super::{cluster, lists};
 use crate::error::ControlError;
 use crate::rabbitmq::objects::milliseconds;
 use pauses::SettlementPauses;
@@ -56,14 +56,22 @@ pub(super) fn diagnose(
     pauses: &SettlementPauses,
     logins: &RemoteLogins,
 ) -> Result<Diagnosis, ControlError> {
-    let topology = handle.ask(TakeTopology)?;
-    let (mut found, unnamed) = queues::find(handle, &topology, pauses)?;
-    found.extend(groups(handle, &topology)?);
-    sort(&mut found);
-    let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
-    found.truncate(FINDINGS_MAX);
-    found.extend(queues::dead_ends(&topology));
-    found.extend(queues::volatile_targets(&topology));
+    let of_lead = match of_lead(handle, pauses, logins) {
+        Err(ControlError::Unavailable(_)) if handle.role() != NodeRole::Single => {
+            LeadFindings::default()
+        }
+        other => other?,
+    };
+    let mut found = of_lead.found;
+    if let Some(status) = handle.cluster_status()? {
+        let ranked = |harm| move |row| RankedFinding { harm, row };
+        found.extend(cluster::outage(&status).map(ranked(Harm::ClientsBlocked)));
+        found.extend(
+            cluster::warnings(&status)
+                .into_iter()
+                .map(ranked(Harm::Later)),
+        );
+    }
     found.extend(certificates(tls));
     found.extend(blocked(handle, data_dir)?);
     sort(&mut found);
@@ -75,12 +83,38 @@ pub(super) fn diagnose(
     Ok(Diagnosis {
         status,
         findings: found.into_iter().map(|finding| finding.row).collect(),
-        more_findings: others,
-        default_passwords: logins
-            .default_passwords(&topology)
-            .into_iter()
-            .map(String::from)
-            .collect(),
+        more_findings: of_lead.others,
+        default_passwords: of_lead.default_passwords,
+    })
+}
+
+/// What only a node that leads can tell.
+#[derive(Default)]
+struct LeadFindings {
+    found: Vec<RankedFinding>,
+    /// Queues and groups that are not named.
+    others: usize,
+    default_passwords: Vec<String>,
+}
+
+fn of_lead(
+    handle: &ControlHandle,
+    pauses: &SettlementPauses,
+    logins: &RemoteLogins,
+) -> Result<LeadFindings, ControlError> {
+    let topology = handle.ask(TakeTopology)?;
+    let (mut found, unnamed) = queues::find(handle, &topology, pauses)?;
+    found.extend(groups(handle, &topology)?);
+    sort(&mut found);
+    let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
+    found.truncate(FINDINGS_MAX);
+    found.extend(queues::dead_ends(&topology));
+    found.extend(queues::volatile_targets(&topology));
+    let users = logins.default_passwords(&topology).into_iter();
+    Ok(LeadFindings {
+        found,
+        others,
+        default_passwords: users.map(String::from).collect(),
     })
 }
 
@@ -90,7 +124,7 @@ fn sort(findings: &mut [RankedFinding]) {
 
 /// What stops all publishers, or all new clients.
 fn blocked(handle: &ControlHandle, data_dir: &Path) -> Result<Vec<RankedFinding>, ControlError> {
-    let overview = handle.ask(TakeOverview)?;
+    let overview = handle.ask(InAnyRole(TakeOverview))?;
     let (usage, limits) = (overview.usage, overview.limits);
     let since = |since: Option<Instant>| since.map(milliseconds);
     let size = |bytes: Option<u64>| bytes.map_or("an unknown size".to_owned(), megabytes);

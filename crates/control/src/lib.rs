@@ -35,6 +35,7 @@ pub(crate) mod backups;
 mod bindings;
 mod change_request;
 mod changes;
+mod cluster;
 pub(crate) mod definitions;
 mod details;
 mod diagnosis;

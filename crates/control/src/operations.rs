@@ -92,6 +92,7 @@ struct RecordOperation {
 
 impl LoopQuery for RecordOperation {
     type Answer = ();
+    const NEEDS_LEAD: bool = false;
 
     fn answer(self, view: &mut LoopView<'_>) {
         let by = self.by.as_deref();

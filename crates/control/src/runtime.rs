@@ -2,7 +2,7 @@
 
 use gateway::frontend::Protocol;
 use server::alarm::AlarmChange;
-use server::mailbox::{ControlHandle, LoopQuery, LoopView};
+use server::mailbox::{ControlHandle, InAnyRole, LoopQuery, LoopView};
 use server::reactor::PortClosures;
 
 use super::queries::TakeOverview;
@@ -11,7 +11,7 @@ use crate::error::ControlError;
 /// Opens the ports again. Fails if another process has taken one; the others are open then.
 pub(super) fn resume_listeners(handle: &ControlHandle) -> Result<(), ControlError> {
     handle.ask(SuspendListeners(false))?;
-    let failures = handle.ask(TakeOverview)?.ports.failures;
+    let failures = handle.ask(InAnyRole(TakeOverview))?.ports.failures;
     match &Vec::from_iter(failures.into_values())[..] {
         [] => Ok(()),
         failures => Err(ControlError::Refused(format!(
@@ -25,6 +25,7 @@ pub(super) struct ChangeAlarm(pub AlarmChange);
 
 impl LoopQuery for ChangeAlarm {
     type Answer = ();
+    const NEEDS_LEAD: bool = false;
 
     fn answer(self, view: &mut LoopView<'_>) {
         view.monitor.change(self.0);
@@ -36,6 +37,7 @@ pub(super) struct SuspendListeners(pub bool);
 
 impl LoopQuery for SuspendListeners {
     type Answer = ();
+    const NEEDS_LEAD: bool = false;
 
     fn answer(self, view: &mut LoopView<'_>) {
         *view.ports = PortClosures {

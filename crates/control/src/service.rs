@@ -9,17 +9,21 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use api::answer::{LogLine, LogPosition};
+use api::cluster::ClusterRole;
 use api::json::to_json;
+use api::node::NodeIdentity;
 use api::question::{ListTotal, Question, TypedAnswer};
 use api::rabbitmq::RabbitEnvironment;
-use api::request::{AnswerLine, ControlRequest, ERROR_KINDS, FieldNames, ListedObjects};
+use api::request::{
+    AnswerLine, ChangeRequest, ControlRequest, ERROR_KINDS, FieldNames, ListRequest, ListedObjects,
+};
 use api::socket;
 use config::ListenerName;
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::Serialize;
 use serde_json::{Value, json};
 use server::audit::RecentChanges;
-use server::mailbox::ControlHandle;
+use server::mailbox::{ControlHandle, NodeRole};
 use server::parts::ServiceContext;
 use server::remote_logins::RemoteLogins;
 use server::server_log::ServerLog;
@@ -30,7 +34,8 @@ use super::messages::{dead_letters, explain, follow, show};
 use super::page::EmitRow;
 use super::rabbitmq::parameters::DefaultParameters;
 use super::{
-    backups, definitions, details, diagnosis, lists, operations, policies, rights, status, users,
+    backups, cluster, definitions, details, diagnosis, lists, operations, policies, rights, status,
+    users,
 };
 use crate::error::ControlError;
 use crate::rabbitmq;
@@ -210,9 +215,32 @@ impl ControlState {
         request: &ControlRequest,
         emit: EmitRow<'_>,
     ) -> Result<Value, ControlError> {
+        if is_about_node(request) {
+            return self.execute(request, emit);
+        }
+        let within_lead = ControlState {
+            handle: self.handle.within_lead()?,
+            ..self.clone()
+        };
+        within_lead.execute(request, emit)
+    }
+
+    /// With its role at this moment.
+    fn identity(&self) -> NodeIdentity {
+        let role = match self.handle.role() {
+            NodeRole::Single | NodeRole::Prepares | NodeRole::Leads => ClusterRole::Leader,
+            NodeRole::Follows { .. } => ClusterRole::Follower,
+            NodeRole::Waits(_) => ClusterRole::Waiting,
+        };
+        let name = self.handle.node().name.clone();
+        NodeIdentity { name, role }
+    }
+
+    fn execute(&self, request: &ControlRequest, emit: EmitRow<'_>) -> Result<Value, ControlError> {
         match request {
             ControlRequest::Status => result(status::status(self)),
-            ControlRequest::Node => Ok(to_json(self.handle.node())),
+            ControlRequest::Node => Ok(to_json(&self.identity())),
+            ControlRequest::Cluster(command) => cluster::answer(&self.handle, command),
             ControlRequest::List(request) => {
                 let (handle, defaults) = (&self.handle, &self.default_parameters);
                 let total = match (request.fields, request.what) {
@@ -306,6 +334,31 @@ impl ControlState {
             }
         }
     }
+}
+
+/// Whether a node that does not lead answers it, too. Any other request belongs to one lead.
+fn is_about_node(request: &ControlRequest) -> bool {
+    matches!(
+        request,
+        ControlRequest::Status
+            | ControlRequest::Node
+            | ControlRequest::Diagnose
+            | ControlRequest::ReadLog { .. }
+            | ControlRequest::ReadAudit
+            | ControlRequest::Backup(_)
+            | ControlRequest::Cluster(_)
+            | ControlRequest::List(ListRequest {
+                what: ListedObjects::Settings | ListedObjects::Certificates,
+                ..
+            })
+            | ControlRequest::Change(
+                ChangeRequest::SetAlarmLimit { .. }
+                    | ChangeRequest::ForceAlarm { .. }
+                    | ChangeRequest::SuspendListeners
+                    | ChangeRequest::ResumeListeners
+                    | ChangeRequest::SetLogLevel { .. }
+            )
+    )
 }
 
 fn result<Done: Serialize>(

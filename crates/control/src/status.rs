@@ -9,7 +9,7 @@ use broker::counters::ClientCounters;
 use broker::topology::Topology;
 use config::ListenerName;
 use gateway::frontend::Protocol;
-use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
+use server::mailbox::{ControlHandle, InAnyRole, LoopEnded, TakeTopology};
 use server::usage::usable_memory_bytes;
 
 use super::kinds::is_exchange;
@@ -18,22 +18,21 @@ use super::service::ControlState;
 use super::{lists, rabbitmq};
 
 pub(super) fn status(state: &ControlState) -> Result<ServerStatus, LoopEnded> {
-    let overview = state.handle.ask(TakeOverview)?;
-    let topology = state.handle.ask(TakeTopology)?;
+    let cluster = state.handle.cluster_status()?;
+    let overview = state.handle.ask(InAnyRole(TakeOverview))?;
+    let topology = state.handle.ask(InAnyRole(TakeTopology))?;
     let (limits, usage) = (overview.limits, overview.usage);
-    let exchanges = topology.all_addresses();
-    let exchanges = exchanges.filter(|address| is_exchange(address));
     let listener = |(name, address): &(ListenerName, SocketAddr)| ListenerStatus {
         name: name.to_string(),
         address: address.ip(),
         port: address.port(),
         is_open: overview.ports.is_open(*name, address.port()),
     };
-    Ok(ServerStatus {
+    let mut status = ServerStatus {
         node: format!("{:032x}", overview.identity),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         rabbitmq_version: state.rabbitmq_version.clone(),
-        cluster_name: rabbitmq::parameters::cluster_name(&topology, state.handle.node()),
+        cluster_name: rabbitmq::parameters::cluster_name(&topology),
         process: std::process::id(),
         data_dir: state.data_dir.to_string_lossy().into_owned(),
         seconds: state.started.elapsed().as_secs(),
@@ -46,18 +45,39 @@ pub(super) fn status(state: &ControlState) -> Result<ServerStatus, LoopEnded> {
         disk_free_limit_bytes: limits.disk_free_bytes,
         is_suspended: overview.ports.is_suspended,
         connections: overview.connections,
-        vhosts: topology.namespace_count(),
-        queues: topology.queue_count(),
-        exchanges: exchanges.count(),
-        topics: topics(&state.handle, &topology)?,
-        bindings: topology.binding_count(),
-        groups: groups(&state.handle, &topology)?,
-        users: topology.user_count(),
+        vhosts: 0,
+        queues: 0,
+        exchanges: 0,
+        topics: 0,
+        bindings: 0,
+        groups: 0,
+        users: 0,
         protocols: overview.protocols.iter().map(protocol).collect(),
         listeners: state.listeners.iter().map(listener).collect(),
         certificate: state.certificate.as_deref().map(certificate),
         environment: state.environment.clone(),
-    })
+        cluster,
+    };
+    match count_objects(&state.handle, &topology, &mut status) {
+        Ok(()) | Err(LoopEnded::NotLeading(_) | LoopEnded::LeadEnded { .. }) => Ok(status),
+        Err(LoopEnded::Stopping) => Err(LoopEnded::Stopping),
+    }
+}
+
+/// Changes nothing without a lead.
+fn count_objects(
+    handle: &ControlHandle,
+    topology: &Topology,
+    status: &mut ServerStatus,
+) -> Result<(), LoopEnded> {
+    (status.topics, status.groups) = (topics(handle, topology)?, groups(handle, topology)?);
+    let exchanges = topology.all_addresses();
+    status.exchanges = exchanges.filter(|address| is_exchange(address)).count();
+    status.vhosts = topology.namespace_count();
+    status.queues = topology.queue_count();
+    status.bindings = topology.binding_count();
+    status.users = topology.user_count();
+    Ok(())
 }
 
 fn protocol((protocol, counters): &(Protocol, ClientCounters)) -> ProtocolRow {

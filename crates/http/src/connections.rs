@@ -31,7 +31,7 @@ fn visible(request: &ApiRequest) -> Result<Vec<ConnectionDetails>, ApiError> {
         vhost: vhost.map(str::to_owned),
         ..ListRequest::all(ListedObjects::Connections)
     };
-    let mut found = connections(&request.node.control.handle, &wanted, &request.topology)?;
+    let mut found = connections(&request.handle, &wanted, &request.topology)?;
     found.retain(|connection| may_see(request, connection));
     Ok(found)
 }
@@ -199,7 +199,7 @@ pub(super) fn channel(request: &ApiRequest) -> ApiResult<RabbitChannelDetails> {
 
 /// All consumers of the queues that the user may see.
 fn consumer_rows(request: &ApiRequest) -> Result<Vec<RabbitConsumer>, ApiError> {
-    let handle = &request.node.control.handle;
+    let handle = &request.handle;
     let all = ListRequest::all(ListedObjects::Connections);
     let connections = connections(handle, &all, &request.topology)?;
     let by_session: BTreeMap<_, _> = connections.iter().map(|one| (one.session, one)).collect();
@@ -215,7 +215,7 @@ fn consumer_rows_of(
     request: &ApiRequest,
     connection: &ConnectionDetails,
 ) -> Result<Vec<RabbitConsumer>, ApiError> {
-    let handle = &request.node.control.handle;
+    let handle = &request.handle;
     let consumers = lists::consumers_of_session(handle, connection.session)?;
     rows_of_consumers(request, consumers.iter().map(|one| (connection, one)))
 }
@@ -261,7 +261,7 @@ pub(super) fn consumers_of(
     request: &ApiRequest,
     queue: &Queue,
 ) -> Result<Vec<RabbitConsumer>, ApiError> {
-    let found = lists::consumers_of(&request.node.control.handle, queue.id)?;
+    let found = lists::consumers_of(&request.handle, queue.id)?;
     let (topology, node) = (&request.topology, request.node.identity());
     let rows = found.iter().flat_map(|(connection, consumers)| {
         let consumers = consumers.iter();

@@ -20,7 +20,7 @@ const PREVIEWED_MAX: usize = 1000;
 pub(super) fn export(request: &ApiRequest) -> ApiResult<RabbitDefinitions> {
     let version = &request.node.control.rabbitmq_version;
     let document = match request.head.path("vhost") {
-        None => export::all(&request.topology, request.node.identity(), version),
+        None => export::all(&request.topology, version),
         Some(vhost) => {
             let namespace = request.topology.namespace(vhost);
             let namespace = namespace.ok_or_else(|| ApiError::bad_request("vhost_not_found"))?;

@@ -118,7 +118,7 @@ fn rows(
         _ => None,
     });
     let reports = ReportQueues(queues.collect());
-    let mut reports = request.node.control.handle.ask(reports)?.into_iter();
+    let mut reports = request.handle.ask(reports)?.into_iter();
     let exchanges = slice.iter().filter_map(|one| match one {
         ListedDestination::Exchange { exchange, .. } => Some(&***exchange),
         _ => None,

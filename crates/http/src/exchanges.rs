@@ -55,7 +55,7 @@ pub(super) fn rows(
     samples: Option<&RequestedSamples<'_>>,
 ) -> Result<Vec<RabbitExchange>, ApiError> {
     let ids = exchanges.iter().map(|exchange| exchange.id).collect();
-    let counters = request.node.control.handle.ask(CountAddresses(ids))?;
+    let counters = request.handle.ask(CountAddresses(ids))?;
     let rows = exchanges.into_iter().zip(counters);
     let rows = rows.map(|(exchange, counters)| {
         let mut row = objects::exchange(exchange, &counters, &request.topology);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::names::checked_protocol;
+use api::node::rabbitmq_name;
 use api::rabbitmq::{ExpiringListener, HealthCheck, MissingListeners, RabbitAlarm};
 use api::request::AlarmResource;
 use control::queries::TakeOverview;
@@ -30,21 +31,14 @@ pub(super) fn of_running(_: &ApiRequest) -> ApiResult<HealthCheck> {
 
 /// Clients can connect.
 pub(super) fn of_serving(request: &ApiRequest) -> ApiResult<HealthCheck> {
-    match request
-        .node
-        .control
-        .handle
-        .ask(TakeOverview)?
-        .ports
-        .reason()
-    {
+    match request.handle.ask(TakeOverview)?.ports.reason() {
         None => passed(),
         Some(reason) => reply(HealthCheck::failed(reason)),
     }
 }
 
 fn open_listeners(request: &ApiRequest) -> Result<impl Iterator<Item = ApiListener>, ApiError> {
-    let ports = request.node.control.handle.ask(TakeOverview)?.ports;
+    let ports = request.handle.ask(TakeOverview)?.ports;
     let listeners = request.node.listeners();
     Ok(listeners.filter(move |listener| ports.is_open(listener.name, listener.port)))
 }
@@ -56,7 +50,22 @@ pub(super) fn of_vhost(request: &ApiRequest) -> ApiResult<HealthCheck> {
 }
 
 pub(super) fn alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
-    let alarms = request.node.control.handle.ask(TakeOverview)?.alarms;
+    let cluster = request.handle.cluster_status()?.unwrap_or_default();
+    let others = cluster
+        .alarms_of_others()
+        .map(|(member, resource)| RabbitAlarm {
+            node: rabbitmq_name(&member.name),
+            resource,
+        });
+    own_alarms_and(request, others.collect())
+}
+
+pub(super) fn local_alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
+    own_alarms_and(request, Vec::new())
+}
+
+fn own_alarms_and(request: &ApiRequest, others: Vec<RabbitAlarm>) -> ApiResult<HealthCheck> {
+    let alarms = request.handle.ask(TakeOverview)?.alarms;
     let names = [
         (AlarmResource::Memory, alarms.memory),
         (AlarmResource::Disk, alarms.disk),
@@ -67,6 +76,7 @@ pub(super) fn alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
             node: request.node.name().to_owned(),
             resource,
         })
+        .chain(others)
         .collect();
     if raised.is_empty() {
         return passed();
@@ -77,10 +87,16 @@ pub(super) fn alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
     })
 }
 
-pub(super) fn quorum(_: &ApiRequest) -> ApiResult<HealthCheck> {
-    reply(HealthCheck {
-        reason: Some("single node cluster".into()),
-        ..HealthCheck::default()
+pub(super) fn quorum(request: &ApiRequest) -> ApiResult<HealthCheck> {
+    reply(match request.handle.cluster_status()? {
+        None => HealthCheck {
+            reason: Some("single node cluster".into()),
+            ..HealthCheck::default()
+        },
+        Some(cluster) if cluster.is_critical() => {
+            HealthCheck::failed("the other voters are no majority")
+        }
+        Some(_) => HealthCheck::default(),
     })
 }
 
@@ -162,7 +178,7 @@ pub(super) fn certificates(request: &ApiRequest) -> ApiResult<HealthCheck> {
 }
 
 pub(super) fn connection_limit(request: &ApiRequest) -> ApiResult<HealthCheck> {
-    let overview = request.node.control.handle.ask(TakeOverview)?;
+    let overview = request.handle.ask(TakeOverview)?;
     let (connections, limit) = (overview.connections, overview.connections_max);
     if connections < limit {
         return passed();

@@ -1,11 +1,14 @@
 //! The node and its totals.
 
+use std::cmp::Reverse;
+
 use api::json::to_json;
 use api::names::{ERLANG_FULL_VERSION, ERLANG_VERSION};
+use api::node::rabbitmq_name;
 use api::rabbitmq::{
     HttpContext, MemoryBreakdown, MemoryTotal, NoFields, NoItems, ObjectTotals, RabbitApplication,
-    RabbitCapability, RabbitLoginAttempts, RabbitMemory, RabbitNode, RabbitOverview, RaftOpenFiles,
-    SampleRetention,
+    RabbitCapability, RabbitLoginAttempts, RabbitMember, RabbitMemory, RabbitNode, RabbitOverview,
+    RabbitPeer, RaftOpenFiles, SampleRetention,
 };
 use api::schema::{PlainText, RowList};
 use control::kinds::is_exchange;
@@ -40,7 +43,7 @@ pub(super) fn overview(request: &ApiRequest) -> ApiResult<RabbitOverview> {
         product_version: env!("CARGO_PKG_VERSION"),
         product_name: "Troika",
         rabbitmq_version: version.clone(),
-        cluster_name: parameters::cluster_name(&request.topology, node.identity()),
+        cluster_name: parameters::cluster_name(&request.topology),
         cluster_tags: NoFields {},
         node_tags: NoFields {},
         erlang_version: ERLANG_VERSION,
@@ -195,8 +198,27 @@ fn node_row(request: &ApiRequest) -> Result<RabbitNode, ApiError> {
     Ok(row)
 }
 
-pub(super) fn nodes(request: &ApiRequest) -> ApiResult<RowList<RabbitNode>> {
-    list::reply_rows(request, vec![node_row(request)?])
+pub(super) fn nodes(request: &ApiRequest) -> ApiResult<RowList<RabbitMember>> {
+    let own = RabbitMember::Own(Box::new(node_row(request)?));
+    let others = peers(request)?.into_iter().map(RabbitMember::Other);
+    list::reply_rows(request, others.chain([own]).collect())
+}
+
+/// The other members of the cluster. Of two with one name, the new one replaces the old one.
+pub(super) fn peers(request: &ApiRequest) -> Result<Vec<RabbitPeer>, ApiError> {
+    let cluster = request.handle.cluster_status()?.unwrap_or_default();
+    let mut members: Vec<_> = cluster.others().collect();
+    members.sort_by_key(|member| (&member.name, Reverse(member.number)));
+    members.dedup_by_key(|member| &member.name);
+    let rows = members.into_iter().map(|member| RabbitPeer {
+        name: rabbitmq_name(&member.name),
+        r#type: "disc",
+        running: member.is_connected,
+        being_drained: member.has_alarm("suspended"),
+        mem_alarm: member.has_alarm("memory"),
+        disk_free_alarm: member.has_alarm("disk"),
+    });
+    Ok(rows.collect())
 }
 
 /// The path names this node, or none.
@@ -207,9 +229,19 @@ pub(super) fn check_node(request: &ApiRequest) -> Result<(), ApiError> {
     }
 }
 
-pub(super) fn node(request: &ApiRequest) -> ApiResult<RabbitNode> {
-    check_node(request)?;
-    list::reply_one(request, node_row(request)?)
+pub(super) fn node(request: &ApiRequest) -> ApiResult<RabbitMember> {
+    let row = match check_node(request) {
+        Ok(()) => RabbitMember::Own(Box::new(node_row(request)?)),
+        Err(missing) => {
+            let mut others = peers(request)?.into_iter();
+            RabbitMember::Other(
+                others
+                    .find(|peer| peer.name == request.path("node"))
+                    .ok_or(missing)?,
+            )
+        }
+    };
+    list::reply_one(request, row)
 }
 
 pub(super) fn memory(request: &ApiRequest) -> ApiResult<RabbitMemory> {
@@ -276,7 +308,7 @@ pub(super) fn reset_node_statistics(request: &ApiRequest) -> ApiResult {
     reset_statistics(request)
 }
 
-/// There is one node, which leads all queues.
+/// One node leads all queues.
 pub(super) fn rebalance(_: &ApiRequest) -> ApiResult {
     Ok(ApiReply::done())
 }

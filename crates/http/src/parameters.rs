@@ -40,7 +40,7 @@ pub(super) fn delete(request: &ApiRequest) -> ApiResult {
 }
 
 pub(super) fn cluster_name(request: &ApiRequest) -> ApiResult<RabbitClusterName> {
-    let name = parameters::cluster_name(&request.topology, request.node.identity());
+    let name = parameters::cluster_name(&request.topology);
     Ok(ApiReply::json(&RabbitClusterName { name }))
 }
 

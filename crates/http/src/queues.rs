@@ -62,7 +62,7 @@ fn status_rows(
     slice: &[&(&str, &Arc<Queue>)],
 ) -> Result<Vec<Value>, ApiError> {
     let ids = slice.iter().map(|(_, queue)| queue.id).collect();
-    let reports = request.node.control.handle.ask(ReportQueues(ids))?;
+    let reports = request.handle.ask(ReportQueues(ids))?;
     let rows = reports.into_iter().zip(slice);
     let rows = rows.map(|(report, (vhost, queue))| {
         let status = report.unwrap_or_default().status;
@@ -106,7 +106,7 @@ fn rows(
     queues: Vec<&Queue>,
     samples: Option<&RequestedSamples<'_>>,
 ) -> Result<Vec<Option<RabbitQueue>>, ApiError> {
-    let mut rows = queue_rows(&request.node.control.handle, &queues, &request.topology)?;
+    let mut rows = queue_rows(&request.handle, &queues, &request.topology)?;
     for (queue, row) in queues.iter().zip(&mut rows) {
         if let Some(row) = row {
             (row.pid, row.owner_pid, row.typed_arguments) = (None, None, None);

@@ -3,6 +3,12 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use super::body;
+use super::client_refusal::refused_change;
+use super::login::ApiUser;
+use super::node::ApiNode;
+use super::reply::ApiError;
+use super::warnings::RequestWarnings;
 use api::answer::ChangeOutcome;
 use api::ignored::{quoted_key, unknown_keys};
 use api::question::{self, Question, TypedAnswer};
@@ -16,13 +22,7 @@ use control::object_change::ObjectChange;
 use control::service::ControlState;
 use gateway::frontend::{Peer, Protocol};
 use serde_json::{Map, Value};
-
-use super::body;
-use super::client_refusal::refused_change;
-use super::login::ApiUser;
-use super::node::ApiNode;
-use super::reply::ApiError;
-use super::warnings::RequestWarnings;
+use server::mailbox::{ControlAuthor, ControlHandle};
 
 /// Both ends of the HTTP connection.
 #[derive(Clone, Copy, Debug)]
@@ -90,6 +90,8 @@ pub(super) struct RequestHead {
 
 pub(super) struct ApiRequest {
     pub node: Arc<ApiNode>,
+    /// For the lead in which the user was admitted.
+    pub handle: ControlHandle,
     /// As of the beginning of the request.
     pub topology: Topology,
     pub user: ApiUser,
@@ -263,7 +265,14 @@ impl ApiRequest {
 
     /// Answers requests in the name of the user.
     pub fn control(&self) -> ControlState {
-        self.node.control_of(&self.user.name, self.head.peer)
+        let author = ControlAuthor {
+            user: self.user.name.clone(),
+            address: self.head.peer.remote,
+        };
+        ControlState {
+            handle: self.handle.by(author),
+            ..self.node.control.clone()
+        }
     }
 
     /// Makes a change in the virtual host of the path, with the rights of the user's clients.
@@ -274,7 +283,7 @@ impl ApiRequest {
     /// The user as an AMQP client in the virtual host of the path.
     pub fn local_user(&self) -> LocalUser<'_> {
         LocalUser {
-            handle: &self.node.control.handle,
+            handle: &self.handle,
             name: &self.user.name,
             vhost: self.path("vhost"),
             peer: Peer {

@@ -284,7 +284,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/healthchecks/node": get(Management, health::of_running, "Whether the node works");
     "/healthchecks/node/{node}": get(Management, health::of_running, "Whether a node works");
     "/health/checks/alarms": get(Management, health::alarms, "No alarm blocks publishers");
-    "/health/checks/local-alarms": get(Management, health::alarms, "No alarm blocks publishers");
+    "/health/checks/local-alarms": get(Management, health::local_alarms, "This node has no alarm");
     "/health/checks/port-listener/{port}":
         get(Management, health::port_listener, "A port is open");
     "/health/checks/protocol-listener/{protocols}":

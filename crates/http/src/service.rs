@@ -17,6 +17,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use server::mailbox::TakeTopology;
 use server::parts::ServiceContext;
 use server::tls::ServerTls;
 use socket2::SockRef;
@@ -461,7 +462,8 @@ fn admit(
     mut head: RequestHead,
     change: Option<&RequestedChange>,
 ) -> Result<ApiRequest, ApiError> {
-    let topology = node.topology()?;
+    let handle = node.control.handle.within_lead()?;
+    let topology = handle.ask(TakeTopology)?;
     let user = match operation.permitted {
         Permitted::Anyone => ApiUser::nobody(),
         _ => {
@@ -488,6 +490,7 @@ fn admit(
     head.headers.remove(AUTHORIZATION);
     Ok(ApiRequest {
         node,
+        handle,
         topology,
         user,
         head,

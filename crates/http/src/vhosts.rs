@@ -40,7 +40,7 @@ fn rows(
     samples: Option<&RequestedSamples<'_>>,
 ) -> Result<Vec<RabbitVhostTotals>, ApiError> {
     let vhosts: Vec<&Namespace> = vhosts.iter().map(|vhost| **vhost).collect();
-    let rows = vhost_rows(&request.node.control.handle, &vhosts)?;
+    let rows = vhost_rows(&request.handle, &vhosts)?;
     let statistics = &request.node.statistics;
     let rows = rows.into_iter().zip(vhosts).map(|(vhost, namespace)| {
         let queues = request.topology.scope(namespace.id).queues();

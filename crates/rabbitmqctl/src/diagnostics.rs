@@ -10,7 +10,7 @@ use super::call::Call;
 use super::failure::{CtlError, ExitStatus};
 use super::listeners::{ListenerRow, listener_lines, listeners};
 use super::output::Answer;
-use super::status::alarm_lines;
+use super::status::{alarm_lines, others_alarm_lines};
 use super::verbs::{CtlVerb, verb};
 use super::verdict::{CtlVerdict, OK};
 
@@ -62,7 +62,8 @@ pub(super) static VERBS: [CtlVerb; 14] = [
             format!("Asking node {node} to report any local resource alarms ...")
         },
         |call| {
-            let lines = alarm_lines(call, &call.status()?);
+            let status = call.status()?;
+            let lines = [alarm_lines(call, &status), others_alarm_lines(&status)].concat();
             match lines.is_empty() {
                 true => Ok(no_alarms(call)),
                 false => Err(failed(lines.join("\n"))),
@@ -191,7 +192,7 @@ struct CtlAlarms {
     result: &'static str,
     message: String,
     local: Vec<String>,
-    global: NoItems,
+    global: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -224,17 +225,19 @@ pub(super) fn passed(call: &Call, text: &str) -> Result<Answer, CtlError> {
 }
 
 fn list_alarms(call: &Call) -> Result<Answer, CtlError> {
-    let local = alarm_lines(call, &call.status()?);
-    if local.is_empty() {
+    let status = call.status()?;
+    let (local, global) = (alarm_lines(call, &status), others_alarm_lines(&status));
+    let text = [&local[..], &global].concat().join("\n");
+    if text.is_empty() {
         return Ok(no_alarms(call));
     }
     let object = CtlAlarms {
         result: OK,
         message: format!("Node {} reported alarms", call.node()),
         local,
-        global: [],
+        global,
     };
-    Ok(Answer::report(&object.local.join("\n"), &object))
+    Ok(Answer::report(&text, &object))
 }
 
 fn no_alarms(call: &Call) -> Answer {

@@ -83,7 +83,6 @@ impl UsageError {
         }
     }
 
-    /// There is one node.
     pub fn no_member(node: &str) -> UsageError {
         UsageError {
             status: ExitStatus::Usage,

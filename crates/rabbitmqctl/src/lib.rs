@@ -11,7 +11,7 @@
 //! Results, errors and the lines that announce them are RabbitMQ's, because scripts match them. Help,
 //! explanations and advice are our own.
 //!
-//! Caveats: there is one node, so commands for clusters are refused, and `--node` is only a name in
+//! Caveats: commands that change a cluster are refused, and `--node` is only a name in
 //! texts. Erlang's own formats are not supported.
 
 // These macros panic if the stream is closed: see `terminal`.
@@ -29,6 +29,7 @@ mod lifecycle;
 mod listeners;
 mod lists;
 mod log;
+mod members;
 mod node;
 mod options;
 mod output;

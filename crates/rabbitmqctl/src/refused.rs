@@ -15,7 +15,10 @@ const fn refused(
 
 const fn of_clusters(name: &'static str, usage: &'static str) -> CtlVerb {
     refused(name, usage, |call| {
-        refuse(call, "is for clusters, and Troika runs on one node")
+        refuse(
+            call,
+            "is for clusters of RabbitMQ; those of Troika are managed with `troika cluster`",
+        )
     })
 }
 

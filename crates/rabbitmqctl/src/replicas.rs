@@ -1,15 +1,17 @@
-//! `rabbitmq-queues` and `rabbitmq-streams`: the replicas of queues. There is one node, so each queue
-//! has one replica, which leads it.
+//! `rabbitmq-queues` and `rabbitmq-streams`: the replicas of queues. Each member of a cluster has one
+//! of every queue, and a single node the only one.
 
 use serde_json::Value;
 
 use super::call::Call;
 use super::diagnostics::{of_running, passed};
 use super::failure::{CtlError, ExitStatus, UsageError, quoted};
+use super::members::{is_member, quorum_critical, quorum_rows};
 use super::options::{Switch, SwitchKind, switch};
 use super::output::{Answer, Cell, Format};
 use super::verbs::{CtlVerb, verb};
 
+const EVERYWHERE: &str = "every queue is on every member of the cluster";
 const MEMBERSHIP: Switch = switch("membership", SwitchKind::Text);
 const PATTERNS: [Switch; 4] = [
     switch("vhost_pattern", SwitchKind::Text),
@@ -39,7 +41,8 @@ pub(super) static QUEUES: [CtlVerb; 8] = [
         "[--vhost <vhost>] <queue> <node>",
         |call| {
             expect(call, "quorum")?;
-            match call.argument(1) == call.node() {
+            match is_member(call, call.argument(1)) {
+                true if call.status()?.cluster.is_some() => Err(refused(EVERYWHERE)),
                 true => Err(refused("last_node")),
                 // It has no replica.
                 false => Ok(Answer::Done),
@@ -137,7 +140,7 @@ pub(super) static QUEUES: [CtlVerb; 8] = [
 pub(super) static STREAMS: [CtlVerb; 6] = [
     verb("add_replica", "[--vhost <vhost>] <stream> <node>", |call| {
         expect_stream(call, "add replicas to", "queues")?;
-        match call.argument(1) == call.node() {
+        match is_member(call, call.argument(1)) {
             true => Ok(Answer::Done),
             false => Err(refused("node_not_running")),
         }
@@ -205,7 +208,7 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
     }),
     verb("shrink", "<node> [--errors-only]", |call| {
         // Other nodes have no streams.
-        match call.argument(0) == call.node() {
+        match is_member(call, call.argument(0)) {
             true => shrink(call),
             false => nothing_grows(call),
         }
@@ -236,16 +239,11 @@ pub(super) static CHECKS: [CtlVerb; 8] = [
             let node = call.node();
             format!("Checking if node {node} is critical for quorum of any queues/streams ...")
         },
-        |call| {
-            passed(
-                call,
-                "Node NODE seems to be the only one in a single node cluster, the check does not apply",
-            )
-        },
+        quorum_critical,
     ),
     verb("quorum_status", "[--vhost <vhost>] <queue>", |call| {
         expect(call, "quorum")?;
-        Ok(status(call, &QUORUM_FIELDS))
+        quorum_status(call)
     })
     .arguments(1, 1)
     .formatted(Format::PrettyTable)
@@ -310,12 +308,9 @@ pub(super) static CHECKS: [CtlVerb; 8] = [
 
 /// Commands of `rabbitmq-diagnostics` only.
 pub(super) static DIAGNOSTICS: [CtlVerb; 2] = [
-    verb("metadata_store_status", "", |call| {
-        call.status()?;
-        Ok(status(call, &QUORUM_FIELDS))
-    })
-    .formatted(Format::PrettyTable)
-    .banner(|call| format!("Status of metadata store on node {} ...", call.node())),
+    verb("metadata_store_status", "", quorum_status)
+        .formatted(Format::PrettyTable)
+        .banner(|call| format!("Status of metadata store on node {} ...", call.node())),
     verb(
         "check_for_quorum_queues_without_an_elected_leader",
         "[--vhost <vhost>] [--across-all-vhosts] <pattern>",
@@ -396,7 +391,17 @@ static STREAM_FIELDS: [StatusField; 9] = [
     ("segments", None),
 ];
 
-/// The row of the only replica.
+fn quorum_status(call: &Call) -> Result<Answer, CtlError> {
+    Ok(match call.status()?.cluster {
+        None => status(call, &QUORUM_FIELDS),
+        Some(cluster) => quorum_rows(
+            &cluster,
+            QUORUM_FIELDS.iter().map(|(name, _)| *name).collect(),
+        ),
+    })
+}
+
+/// The row of the node that is asked.
 fn status(call: &Call, fields: &[StatusField]) -> Answer {
     let value = |(_, value): &StatusField| value.map_or(Value::Null, |value| value(call));
     Answer::Rows {
@@ -451,6 +456,9 @@ fn removing(call: &Call) -> String {
 fn already_leads(call: &Call) -> CtlError {
     refused(match call.argument(1) == call.node() {
         true => "The target node is already the leader of this queue",
+        false if is_member(call, call.argument(1)) => {
+            "one node leads all queues: see `troika cluster lead`"
+        }
         false => "unknown_member",
     })
 }
@@ -466,9 +474,10 @@ fn nothing_grows(call: &Call) -> Result<Answer, CtlError> {
 }
 
 fn shrink(call: &Call) -> Result<Answer, CtlError> {
-    call.status()?;
+    let status = call.status()?;
     let node = call.argument(0);
-    Err(match node == call.node() {
+    Err(match is_member(call, node) {
+        true if status.cluster.is_some() => refused(EVERYWHERE),
         true => refused("the only replica of a queue cannot be removed"),
         false => refused(&format!("{{:node_not_running, :{node}}}")),
     })
@@ -504,9 +513,9 @@ fn check_membership(call: &Call) -> Result<(), UsageError> {
     }
 }
 
-/// The node in this argument must be the only one.
+/// The node in this argument must be a member.
 fn check_member(call: &Call, place: usize) -> Result<(), UsageError> {
-    match call.argument(place) == call.node() {
+    match is_member(call, call.argument(place)) {
         true => Ok(()),
         false => Err(UsageError::no_member(call.argument(place))),
     }

@@ -1,11 +1,13 @@
 //! Commands that have nothing to do on a single node that runs, or only wait for it.
 
+use api::cluster::ClusterStatus;
 use api::rabbitmq::NoItems;
 use serde::Serialize;
 
 use super::call::Call;
 use super::failure::{CtlError, ExitStatus, UsageError};
 use super::lists::check_known;
+use super::members;
 use super::options::{SwitchKind, switch};
 use super::output::Answer;
 use super::verbs::{CtlVerb, verb};
@@ -181,12 +183,15 @@ fn count(call: &Call) -> Result<u64, UsageError> {
     }
 }
 
-/// More than one node never comes, so nothing is waited for.
+/// A single node gets no others, so it waits for nothing.
 fn await_nodes(call: &Call) -> Result<Answer, CtlError> {
-    call.status()?;
-    match count(call) {
-        Ok(1) => Ok(Answer::Done),
-        _ => {
+    let wanted = count(call).unwrap_or(u64::MAX);
+    let has_them = |cluster: &ClusterStatus| {
+        cluster.rabbitmq_names(|member| member.is_connected).len() as u64 >= wanted
+    };
+    match members::wait_until(call, AWAIT_S, has_them)?.unwrap_or(wanted == 1) {
+        true => Ok(Answer::Done),
+        false => {
             let node = call.node();
             let text = format!(
                 "Error: timed out while waiting. Not enough nodes joined {node}'s cluster."

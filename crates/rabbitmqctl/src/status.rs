@@ -4,6 +4,7 @@ use std::thread;
 
 use api::answer::ServerStatus;
 use api::features::FEATURE_FLAGS;
+use api::node::rabbitmq_name;
 use api::rabbitmq::{NoFields, NoItems};
 use serde::{Serialize, Serializer};
 
@@ -11,6 +12,7 @@ use super::call::Call;
 use super::failure::CtlError;
 use super::features::{CtlFeatureFlag, feature_flags};
 use super::listeners::{ListenerRow, listener_lines, listeners};
+use super::members;
 use super::output::Answer;
 use super::runtime::unit;
 
@@ -61,9 +63,9 @@ struct CtlClusterStatus<'a> {
     cpu_cores: OfNode<'a, usize>,
     feature_flags: Vec<CtlFeatureFlag>,
     cluster_tags: NoItems,
-    disk_nodes: [&'a str; 1],
+    disk_nodes: Vec<String>,
     ram_nodes: NoItems,
-    running_nodes: [&'a str; 1],
+    running_nodes: Vec<String>,
     versions: OfNode<'a, CtlProduct<'a>>,
     maintenance_status: OfNode<'a, &'static str>,
     alarms: Vec<&'static str>,
@@ -94,11 +96,21 @@ fn alarms(status: &ServerStatus) -> Vec<&'static str> {
 }
 
 pub(super) fn alarm_lines(call: &Call, status: &ServerStatus) -> Vec<String> {
-    let line = |name: &str| match name {
-        "memory" => format!("Memory alarm on node {}", call.node()),
-        _ => format!("Free disk space alarm on node {}", call.node()),
-    };
+    let line = |name| alarm_line(call.node(), name);
     alarms(status).into_iter().map(line).collect()
+}
+
+/// Those of the other members of the cluster.
+pub(super) fn others_alarm_lines(status: &ServerStatus) -> Vec<String> {
+    let alarms = members::alarms_of_others(status).into_iter();
+    alarms.map(|(node, name)| alarm_line(&node, name)).collect()
+}
+
+fn alarm_line(node: &str, name: &str) -> String {
+    match name {
+        "memory" => format!("Memory alarm on node {node}"),
+        _ => format!("Free disk space alarm on node {node}"),
+    }
 }
 
 /// Lines below a title, after an empty line.
@@ -203,18 +215,34 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
         true => "marked for maintenance",
         false => "not under maintenance",
     };
-    let basics = vec![
-        format!("Cluster name: {cluster}"),
-        format!("Total CPU cores available cluster-wide: {cores}"),
-    ];
+    let mut basics = vec![format!("Cluster name: {cluster}")];
+    // A node knows the cores, the version and the listeners of no other.
+    basics.push(match &status.cluster {
+        None => format!("Total CPU cores available cluster-wide: {cores}"),
+        Some(cluster) => format!(
+            "Leader: {}",
+            cluster
+                .leader
+                .as_deref()
+                .map_or("(none)".into(), rabbitmq_name)
+        ),
+    });
+    let disk_nodes = members::names(call, &status, |_| true);
+    let running_nodes = members::names(call, &status, |member| member.is_connected);
+    let mut all_alarms = alarms(&status);
+    all_alarms.extend(
+        members::alarms_of_others(&status)
+            .into_iter()
+            .map(|(_, resource)| resource),
+    );
     let listener = |row: &ListenerRow<'_>| format!("Node: {node}, interface: {}", row.line());
     let flags = FEATURE_FLAGS.iter();
     let flags = flags.map(|flag| format!("Flag: {}, state: enabled", flag.name));
     let sections = [
         section("Basics", basics),
         section("Cluster Tags", Vec::new()),
-        section("Disk Nodes", vec![node.to_owned()]),
-        section("Running Nodes", vec![node.to_owned()]),
+        section("Disk Nodes", disk_nodes.clone()),
+        section("Running Nodes", running_nodes.clone()),
         section("Versions", vec![format!("{node}: {PRODUCT} {version}")]),
         section(
             "CPU Cores",
@@ -224,7 +252,10 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
             "Maintenance status",
             vec![format!("Node: {node}, status: {maintenance}")],
         ),
-        section("Alarms", alarm_lines(call, &status)),
+        section(
+            "Alarms",
+            [alarm_lines(call, &status), others_alarm_lines(&status)].concat(),
+        ),
         section("Network Partitions", Vec::new()),
         section("Listeners", listeners.iter().map(listener).collect()),
         section("Feature flags", flags.collect()),
@@ -238,12 +269,12 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
         cpu_cores: OfNode(node, cores),
         feature_flags: feature_flags(),
         cluster_tags: [],
-        disk_nodes: [node],
+        disk_nodes,
         ram_nodes: [],
-        running_nodes: [node],
+        running_nodes,
         versions: OfNode(node, product),
         maintenance_status: OfNode(node, maintenance),
-        alarms: alarms(&status),
+        alarms: all_alarms,
         partitions: NoFields {},
         listeners: OfNode(node, listeners),
     };

@@ -1,15 +1,19 @@
 //! `rabbitmq-upgrade`: prepares a node for its restart.
 
+use api::cluster::ClusterRole;
 use api::request::ChangeRequest;
 
 use super::call::Call;
 use super::connections::close_all;
-use super::failure::CtlError;
+use super::failure::{CtlError, ExitStatus};
+use super::members;
 use super::output::Answer;
 use super::verbs::{CtlVerb, verb};
 
 const ALONE: &str =
     "Target node seems to be the only one in a single node cluster, the command does not apply";
+
+const AWAIT_S: i64 = 120;
 
 pub(super) static VERBS: [CtlVerb; 5] = [
     verb("drain", "", drain).banner(|call| {
@@ -31,28 +35,43 @@ pub(super) static VERBS: [CtlVerb; 5] = [
     verb(
         "await_online_quorum_plus_one",
         "[--timeout <timeout>]",
-        |call| {
-            call.status()?;
-            Ok(Answer::Text(ALONE.to_owned()))
-        },
+        await_spare_voter,
     )
     .banner(|call| {
-        let seconds = call.options.number("timeout").unwrap_or(120);
+        let seconds = call.options.number("timeout").unwrap_or(AWAIT_S);
         format!("Waiting up to {seconds} s until every queue can spare a node ...")
     }),
     // RabbitMQ 3 has it, and Ansible calls it.
     verb(
         "await_online_synchronized_mirror",
         "[--timeout <timeout>]",
-        |call| {
-            call.status()?;
-            Ok(Answer::Text(ALONE.to_owned()))
-        },
+        await_spare_voter,
     ),
 ];
 
 fn drain(call: &Call) -> Result<Answer, CtlError> {
     call.set(ChangeRequest::SuspendListeners)?;
-    close_all(call, None, None, "Node was put into maintenance mode")?;
-    Ok(Answer::Done)
+    match close_all(call, None, None, "Node was put into maintenance mode") {
+        // A node that does not lead has no connections.
+        Err(error)
+            if call
+                .status()?
+                .cluster
+                .is_none_or(|cluster| cluster.role == ClusterRole::Leader) =>
+        {
+            Err(error)
+        }
+        Ok(_) | Err(_) => Ok(Answer::Done),
+    }
+}
+
+fn await_spare_voter(call: &Call) -> Result<Answer, CtlError> {
+    match members::wait_until(call, AWAIT_S, |cluster| !cluster.is_critical())? {
+        None => Ok(Answer::Text(ALONE.to_owned())),
+        Some(true) => Ok(Answer::Done),
+        Some(false) => Err(CtlError::new(
+            ExitStatus::Unavailable,
+            "the other voters are no majority",
+        )),
+    }
 }

@@ -106,12 +106,12 @@ fn active_server_may_have_users(config: &ServerConfig) -> bool {
 }
 
 /// Refuses to listen on the network if nobody can log in from there. `has_others` says whether a user
-/// can who is not in the configuration.
+/// can who is not in the configuration. A node of a cluster cannot tell: it may get its users from the others.
 pub(crate) fn check_users(
     config: &ServerConfig,
     has_others: impl FnOnce() -> bool,
 ) -> Result<(), ServerError> {
-    match listeners::reachable(&config.listeners)? {
+    match listeners::reachable(&config.listeners)?.filter(|_| config.cluster.is_none()) {
         Some(at) if !users::admit_others(config) && !has_others() => {
             Err(ServerError::UnprotectedListener { at })
         }

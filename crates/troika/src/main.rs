@@ -5,6 +5,7 @@
 
 mod backup;
 mod certificates;
+mod cluster;
 mod completion;
 #[cfg(test)]
 mod documents;
@@ -85,6 +86,8 @@ enum Verb {
     Parameter(cli::ParameterVerb),
     #[command(subcommand)]
     Definitions(cli::DefinitionsVerb),
+    #[command(subcommand)]
+    Cluster(cluster::ClusterTask),
     Import(import::ImportOptions),
     Backup(backup::BackupOptions),
     Restore(backup::RestoreOptions),
@@ -179,6 +182,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Report(options)) => cli::report(&options)?,
         Some(Verb::DeadLetters(verb)) => cli::dead_letters(verb)?,
         Some(Verb::Group(verb)) => cli::change_group(verb)?,
+        Some(Verb::Cluster(task)) => cluster::run(task)?,
         Some(Verb::Import(options)) => import::import(&options)?,
         Some(Verb::Backup(options)) => backup::back_up(options)?,
         Some(Verb::Restore(options)) => backup::restore(options)?,

@@ -85,6 +85,13 @@ pub struct ServeOptions {
 }
 
 impl ServeOptions {
+    pub fn of_file(config: PathBuf) -> ServeOptions {
+        ServeOptions {
+            config: Some(config),
+            ..ServeOptions::default()
+        }
+    }
+
     fn overrides(&self) -> Result<Vec<ConfigOverride>, String> {
         let ports = [
             ("listeners.amqp", self.amqp_port),

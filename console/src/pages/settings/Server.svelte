@@ -3,7 +3,7 @@
   import { get } from '../../lib/api';
   import { duration } from '../../lib/format';
   import { live } from '../../lib/live.svelte';
-  import type { Listener, Node, Overview } from '../../lib/objects';
+  import { type Listener, type Member, type Overview, isOwn } from '../../lib/objects';
   import { session } from '../../lib/session.svelte';
   import { t } from '../../lib/words.svelte';
   import Certificates from '../../parts/Certificates.svelte';
@@ -11,7 +11,9 @@
   import Icon from '../../parts/Icon.svelte';
 
   const overview = live((signal) => get<Overview>('/overview', signal));
-  const nodes = live(async (signal) => (session.isMonitoring ? get<Node[]>('/nodes', signal) : []));
+  const nodes = live(async (signal) =>
+    session.isMonitoring ? (await get<Member[]>('/nodes', signal)).filter(isOwn) : [],
+  );
   const node = $derived(nodes.data?.[0]);
 
   /** Most ports are open at several addresses. */

@@ -98,6 +98,8 @@ pub enum FindingCode {
     NoDeadLetterTarget,
     NoDeadLetterBinding,
     DeadLettersNotDurable,
+    NoLeader,
+    ClusterAtRisk,
     /// A code of a newer server.
     #[default]
     #[serde(other)]

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::cluster::ClusterStatus;
 use crate::rabbitmq::RabbitEnvironment;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,6 +30,7 @@ pub struct ServerStatus {
     pub disk_free_limit_bytes: u64,
     /// An operator has suspended the listeners.
     pub is_suspended: bool,
+    /// Like the other totals, 0 on a node of a cluster that does not lead.
     pub connections: usize,
     pub vhosts: usize,
     pub queues: usize,
@@ -43,6 +45,9 @@ pub struct ServerStatus {
     pub certificate: Option<CertificateExpiry>,
     /// The settings that RabbitMQ has, too, under its names.
     pub environment: RabbitEnvironment,
+    /// Absent on a single node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<ClusterStatus>,
 }
 
 /// What the clients of a protocol have done.

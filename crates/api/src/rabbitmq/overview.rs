@@ -148,6 +148,28 @@ pub struct RabbitNode {
     pub churn: ChurnRates,
 }
 
+/// Another member of the cluster, with what it has reported to the leader.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RabbitPeer {
+    pub name: String,
+    pub r#type: &'static str,
+    /// The leader hears it.
+    pub running: bool,
+    pub being_drained: bool,
+    pub mem_alarm: bool,
+    pub disk_free_alarm: bool,
+}
+
+/// Only the node that answers has statistics.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(untagged)]
+pub enum RabbitMember {
+    Own(Box<RabbitNode>),
+    Other(RabbitPeer),
+}
+
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RabbitApplication {

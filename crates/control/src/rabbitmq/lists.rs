@@ -113,14 +113,14 @@ pub fn queue_rows(
     }
     let reports = handle.ask(ReportQueues(ids))?;
     let found = queues.iter().zip(reports.into_iter().zip(sizes));
+    let cluster = handle.cluster_status()?;
     let rows = found.map(|(queue, (report, sizes))| {
-        Some(objects::queue(
-            queue,
-            &report?,
-            &sizes?,
-            topology,
-            handle.node(),
-        ))
+        let mut row = objects::queue(queue, &report?, &sizes?, topology, handle.node());
+        if let Some(cluster) = cluster.as_ref().filter(|_| row.members.is_some()) {
+            row.members = Some(cluster.rabbitmq_names(|_| true));
+            row.online = Some(cluster.rabbitmq_names(|member| member.is_connected));
+        }
+        Some(row)
     });
     Ok(rows.collect())
 }

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
-use api::node::NodeIdentity;
 use api::rabbitmq::{ComponentValue, RabbitParameter, RabbitVhostParameter};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -44,9 +43,9 @@ pub fn set(name: &str, value: &Value) -> Result<TopologyChange, String> {
     })
 }
 
-/// The name that an operator gave the cluster, or else that of the node.
-pub fn cluster_name(topology: &Topology, node: &NodeIdentity) -> String {
-    given_cluster_name(topology).unwrap_or_else(|| node.name.clone())
+/// The name that an operator gave the cluster, or else the default.
+pub fn cluster_name(topology: &Topology) -> String {
+    given_cluster_name(topology).unwrap_or_else(|| gateway::amqp::DEFAULT_CLUSTER_NAME.to_owned())
 }
 
 /// Identifies the cluster, so definitions do not contain it.

@@ -97,7 +97,7 @@ pub use arguments::{
 pub use deduplication::queued_deduplication;
 pub use definition::{DefinedBinding, DefinedExchange, DefinedQueue};
 pub use exchange_kind::{name_of as exchange_type, type_names as exchange_type_names};
-pub use parameter::{CLUSTER_NAME, cluster_name as given_cluster_name};
+pub use parameter::{CLUSTER_NAME, DEFAULT_CLUSTER_NAME, cluster_name as given_cluster_name};
 pub use rendering::{death_reason, with_native};
 pub use requester::{ChangeRequester, QueueRefusal};
 pub use settings::AmqpSettings;

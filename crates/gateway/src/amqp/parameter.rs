@@ -7,6 +7,9 @@ use remoting::json::{JsonLimits, JsonValue, from_slice};
 
 pub const CLUSTER_NAME: &str = "cluster_name";
 
+/// That of a single node, which stays when it founds a cluster, and does not change with the leader.
+pub const DEFAULT_CLUSTER_NAME: &str = "rabbit@localhost";
+
 /// The name that an operator gave the cluster.
 pub fn cluster_name(topology: &Topology) -> Option<String> {
     let json = topology.parameter(CLUSTER_NAME)?;

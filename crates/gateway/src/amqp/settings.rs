@@ -120,7 +120,8 @@ impl AmqpSettings {
         ]
         .into_iter()
         .fold(Table::new(), |table, name| table.with(name, true));
-        let cluster = cluster_name(topology).unwrap_or_else(|| self.node_name.clone());
+        let cluster = cluster_name(topology)
+            .unwrap_or_else(|| super::parameter::DEFAULT_CLUSTER_NAME.to_owned());
         Table::new()
             .with("capabilities", capabilities)
             .with("cluster_name", cluster)

@@ -106,7 +106,11 @@ impl ActivemqSite {
         let admitted = spawn_blocking(admit).await.map_err(failed);
         admitted.flatten().map_err(|error| {
             let status = error.status();
-            let mut refusal = response(status, "");
+            let text = match status {
+                StatusCode::SERVICE_UNAVAILABLE => error.into_reason() + "\n",
+                _ => String::new(),
+            };
+            let mut refusal = response(status, text);
             if status == StatusCode::UNAUTHORIZED {
                 refusal.headers_mut().insert(WWW_AUTHENTICATE, REALM);
             }

@@ -13,6 +13,9 @@ use super::reading::{LoginAttempts, NodeReading, ProtocolReading};
 const RETURNED: &str = "Messages without a route that went back to their sender";
 const DROPPED: &str = "Messages without a route that were discarded";
 
+/// The family of [`NODE`] that is about clients and queues.
+pub(super) const CHURN: &str = "connection_churn_metrics";
+
 /// Unknown values are left out.
 fn known(value: Option<u64>) -> f64 {
     value.map_or(f64::NAN, |value| value as f64)
@@ -20,7 +23,7 @@ fn known(value: Option<u64>) -> f64 {
 
 pub(super) static NODE: &[MetricFamily<NodeReading>] = &[
     MetricFamily {
-        name: "connection_churn_metrics",
+        name: CHURN,
         metrics: &[
             counter(
                 "connections_opened_total",

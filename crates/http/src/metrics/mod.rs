@@ -4,6 +4,7 @@
 //!   [`rabbitmq`]'s plugin; [`catalog`] lists them by family, a [`selection`] chooses some.
 //! - `/metrics/activemq`, `/metrics/rocketmq`: with the names of the usual exporters for
 //!   [`activemq`] and [`rocketmq`].
+//! - [`cluster`] adds those of a member. Only the leader reports queues and clients, so sums over nodes are right.
 //! - [`reading`] asks the event loop. [`text`] writes the format while it does.
 //!
 //! Invariants:
@@ -15,6 +16,7 @@
 
 mod activemq;
 mod catalog;
+mod cluster;
 mod family;
 mod memory;
 mod rabbitmq;
@@ -183,6 +185,13 @@ impl Metrics {
     fn write(&self, page: &MetricsPage, out: &mut MetricsText<'_>) -> ScrapeResult {
         let scrape = &Scrape::begin(&self.node)?;
         match page {
+            MetricsPage::Aggregated if !scrape.serves => {
+                rabbitmq::of_node("aggregated", scrape, out)
+            }
+            MetricsPage::PerObject if !scrape.serves => {
+                rabbitmq::of_node("per-object", scrape, out)
+            }
+            MetricsPage::Activemq | MetricsPage::Rocketmq if !scrape.serves => Ok(()),
             MetricsPage::Aggregated => rabbitmq::aggregated(scrape, out),
             MetricsPage::PerObject => rabbitmq::per_object(scrape, out),
             MetricsPage::Detailed(selection) => rabbitmq::detailed(selection, scrape, out),

@@ -15,7 +15,7 @@ use gateway::frontend::Protocol;
 use server::connection_table::TransferredBytes;
 
 use super::catalog::{
-    CHANNEL_MESSAGES, CHANNELS, CONNECTION_BYTES, CONNECTIONS, EXCHANGES, LOGINS, NODE,
+    CHANNEL_MESSAGES, CHANNELS, CHURN, CONNECTION_BYTES, CONNECTIONS, EXCHANGES, LOGINS, NODE,
     QUEUE_CONSUMERS, QUEUES, REMOVALS,
 };
 use super::family::{Labelled, MetricFamily, MetricSums, write_each};
@@ -23,7 +23,7 @@ use super::memory::{MEMORY_PARTS, WHOLE_PROCESS};
 use super::reading::{ConnectionTotals, Scrape};
 use super::selection::MetricSelection;
 use super::text::{MetricKind, MetricsText, ScrapeAborted, ScrapeResult};
-use super::totals::{queue_type_label, write_identity, write_totals};
+use super::totals::{queue_type_label, write_health, write_identity, write_totals};
 
 pub(super) const PREFIX: &str = "rabbitmq_";
 const DETAILED: &str = "rabbitmq_detailed_";
@@ -39,6 +39,17 @@ pub(super) fn aggregated(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     let totals = write_client_sums(&closed_connections, scrape, out)?;
     write_totals(&totals, scrape, out)?;
     write_identity("aggregated", scrape, out)
+}
+
+/// `/metrics` and `/metrics/per-object` on a node that does not lead.
+pub(super) fn of_node(
+    endpoint: &str,
+    scrape: &Scrape<'_>,
+    out: &mut MetricsText<'_>,
+) -> ScrapeResult {
+    write_node(PREFIX, &MetricSelection::EVERYTHING, scrape, out)?;
+    write_health(scrape, out)?;
+    write_identity(endpoint, scrape, out)
 }
 
 /// Sums over queues, also deleted ones, and exchanges.
@@ -139,6 +150,9 @@ pub(super) fn detailed(
     out: &mut MetricsText<'_>,
 ) -> ScrapeResult {
     write_node(DETAILED, selection, scrape, out)?;
+    if !scrape.serves {
+        return write_identity("detailed", scrape, out);
+    }
     write_queues(DETAILED, "troika_detailed_", selection, scrape, out)?;
     write_exchanges(DETAILED, selection, scrape, out)?;
     let is_selected = !selection.of(CHANNELS).is_empty()
@@ -197,6 +211,7 @@ fn write_node(
 ) -> ScrapeResult {
     let node = scrape.node();
     let families = selection.of(NODE).into_iter();
+    let families = families.filter(|family| scrape.serves || family.name != CHURN);
     for metric in families.flat_map(|family| family.metrics) {
         metric.begin(prefix, out);
         out.sample(&[], (metric.value)(&node))?;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::cluster::ClusterStatus;
 use broker::counters::{AddressCounters, ClientCounters, QueueReport};
 use broker::topology::{Address, Namespace, Queue, Topology};
 use control::kinds::is_exchange;
@@ -15,7 +16,7 @@ use engine::progress::LogProgress;
 use gateway::frontend::Protocol;
 use gateway::report::TrafficReport;
 use server::alarm::AlarmLimits;
-use server::mailbox::LoopEnded;
+use server::mailbox::{InAnyRole, LoopEnded, TakeTopology};
 use server::usage::ResourceUsage;
 
 use super::selection::MetricSelection;
@@ -26,6 +27,9 @@ pub(super) struct Scrape<'a> {
     pub topology: Topology,
     pub overview: Overview,
     pub log: LogProgress,
+    pub cluster: Option<ClusterStatus>,
+    /// If not, the node reports only about itself.
+    pub serves: bool,
 }
 
 pub(super) struct NodeReading {
@@ -62,11 +66,14 @@ pub(super) struct ConnectionTotals {
 
 impl<'a> Scrape<'a> {
     pub fn begin(node: &'a ApiNode) -> Result<Scrape<'a>, LoopEnded> {
+        let handle = &node.control.handle;
         Ok(Scrape {
             node,
-            topology: node.topology()?,
-            overview: node.control.handle.ask(TakeOverview)?,
-            log: node.control.handle.ask(ReportLog)?,
+            serves: handle.role().serves(),
+            topology: handle.ask(InAnyRole(TakeTopology))?,
+            overview: handle.ask(InAnyRole(TakeOverview))?,
+            log: handle.ask(InAnyRole(ReportLog))?,
+            cluster: handle.cluster_status()?,
         })
     }
 

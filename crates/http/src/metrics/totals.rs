@@ -65,6 +65,11 @@ pub(super) fn write_totals(
     }
     write_dead_letters(scrape, out)?;
     write_drops(scrape, out)?;
+    write_health(scrape, out)
+}
+
+/// The log, the alarms and the cluster, as every node reports them.
+pub(super) fn write_health(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
     write_log(scrape, out)?;
     let alarms = scrape.overview.alarms;
     for (name, help, is_raised) in [
@@ -85,7 +90,12 @@ pub(super) fn write_totals(
     let help = "Other nodes that do not answer";
     let name = (PREFIX, "unreachable_cluster_peers_count");
     out.begin(name, MetricKind::Gauge, help);
-    out.sample(&[], 0.0)
+    let Some(cluster) = &scrape.cluster else {
+        return out.sample(&[], 0.0);
+    };
+    let unreachable = cluster.others().filter(|member| !member.is_connected);
+    out.sample(&[], unreachable.count() as f64)?;
+    super::cluster::write(cluster, out)
 }
 
 /// RabbitMQ also counts messages of queues without a dead-letter exchange; here `queue_removal_metrics`
@@ -189,7 +199,10 @@ fn write_log(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
             "raft_commit_index",
             MetricKind::Counter,
             "Index of the newest entry that is durable",
-            log.synced.0 as f64,
+            scrape
+                .cluster
+                .as_ref()
+                .map_or(log.synced.0, |cluster| cluster.commit_index) as f64,
         ),
         (
             "raft_snapshot_index",
@@ -283,7 +296,7 @@ pub(super) fn write_identity(
     out.sample(&build, 1.0)?;
     let help = "Always 1; the labels name the node and its cluster";
     out.begin((PREFIX, "identity_info"), MetricKind::Untyped, help);
-    let cluster = parameters::cluster_name(&scrape.topology, scrape.node.identity());
+    let cluster = parameters::cluster_name(&scrape.topology);
     let id = format!("{:032x}", scrape.overview.identity);
     let identity = [
         ("rabbitmq_node", scrape.node.name()),

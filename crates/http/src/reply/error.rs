@@ -116,6 +116,11 @@ impl ApiError {
         self.status
     }
 
+    /// Empty unless it is a text.
+    pub fn into_reason(self) -> String {
+        self.reason.as_str().unwrap_or_default().to_owned()
+    }
+
     /// Why a client was refused, for the audit log. `None` if the server has failed.
     pub fn refusal(&self) -> Option<String> {
         let status = self.status;

@@ -61,16 +61,17 @@ impl ControlHandle {
         let claim = request.needs_lead().then_some(self.claim);
         let (reply, answer) = mpsc::sync_channel(1);
         self.send(claim, MailboxLetter::Cluster(request, ClusterReply(reply)))?;
-        answer.recv().map_err(|_| self.interruption())?
+        let mut answer = answer.recv().map_err(|_| self.interruption())??;
+        if let ClusterAnswer::Status(status) = &mut answer {
+            status.next_failure = status.assess_next_failure();
+        }
+        Ok(answer)
     }
 
     /// `None` on a single node.
     pub fn cluster_status(&self) -> Result<Option<ClusterStatus>, LoopEnded> {
         Ok(match self.cluster(ClusterRequest::Status)? {
-            ClusterAnswer::Status(status) => Some(ClusterStatus {
-                next_failure: status.assess_next_failure(),
-                ..*status
-            }),
+            ClusterAnswer::Status(status) => Some(*status),
             ClusterAnswer::Done | ClusterAnswer::Refused(_) => None,
         })
     }

@@ -13,7 +13,7 @@ const REFUSED: &ReasonedKeys = &[
         "auth_backends auth_ldap auth_http auth_oauth2 auth_cache trust_store",
     ),
     (
-        "Troika runs as a single node, so each server would have queues of its own; remove the key",
+        "each server would have queues of its own; remove the key, and name the nodes in Troika's cluster.nodes",
         "cluster_formation.classic_config cluster_formation.dns cluster_formation.k8s \
          cluster_formation.consul cluster_formation.etcd cluster_formation.aws",
     ),
@@ -42,7 +42,7 @@ const WITHOUT_EFFECT: &ReasonedKeys = &[
          session_max_per_connection link_max_per_session",
     ),
     (
-        "it is about a cluster, and Troika runs as a single node",
+        "it is about a cluster of RabbitMQ; those of Troika have the section [cluster]",
         "cluster_formation cluster_partition_handling cluster_keepalive_interval cluster_tags \
          node_tags queue_master_locator queue_leader_locator mirroring_sync_batch_size raft \
          quorum_* net_ticktime distribution mnesia_* mnesia khepri_* delegate_count",

@@ -1,7 +1,6 @@
 //! Exports definitions. Exclusive queues and the broker's own objects are left out, as in RabbitMQ.
 
 use api::answer::BindingTargetKind;
-use api::node::NodeIdentity;
 use api::rabbitmq::{
     ExportedBinding, ExportedExchange, ExportedPolicy, ExportedQueue, ExportedVhost,
     RabbitDefinitions, VhostMetadata,
@@ -17,8 +16,8 @@ use crate::rabbitmq::policy::PolicyDefinition;
 use crate::rabbitmq::{arguments, limits, objects, parameters, users};
 
 /// The definitions of everything. `version` is the one that clients see.
-pub fn all(topology: &Topology, node: &NodeIdentity, version: &str) -> RabbitDefinitions {
-    let cluster = parameters::cluster_name(topology, node);
+pub fn all(topology: &Topology, version: &str) -> RabbitDefinitions {
+    let cluster = parameters::cluster_name(topology);
     RabbitDefinitions {
         explanation: format!("Definitions of cluster '{cluster}'"),
         original_cluster_name: Some(cluster),

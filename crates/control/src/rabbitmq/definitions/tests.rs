@@ -1,7 +1,6 @@
 //! `rabbitmq-4.3.6.json` was exported by that version.
 
 use api::definitions::DefinitionOutcome;
-use api::node::NodeIdentity;
 use broker::id::NamespaceId;
 use broker::topology::{Topology, UserOrigin};
 use config::password;
@@ -30,7 +29,7 @@ fn started() -> Topology {
 }
 
 fn export_all(topology: &Topology) -> Value {
-    json!(export::all(topology, &NodeIdentity::single(), "4.3"))
+    json!(export::all(topology, "4.3"))
 }
 
 fn exported() -> Value {

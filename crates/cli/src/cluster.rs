@@ -1,0 +1,148 @@
+//! `troika cluster`: the verbs that ask a running node.
+
+use std::time::Duration;
+
+use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow};
+use api::json::to_json;
+use clap::Subcommand;
+use terminal::say::say;
+use terminal::table::{row, table_below};
+
+use super::ServerOptions;
+use super::output::{WatchOption, print_json, shown_text};
+use crate::failure::CommandFailure;
+
+#[derive(Subcommand)]
+pub enum ClusterVerb {
+    /// Show the leader and the members, as this node sees them
+    Status {
+        #[command(flatten)]
+        watch: WatchOption,
+        #[command(flatten)]
+        server: ServerOptions,
+    },
+    /// Remove a member for good; run it on the leader
+    Forget {
+        /// As in `troika cluster status`; the port 25672 can be left out
+        name: String,
+        #[command(flatten)]
+        server: ServerOptions,
+    },
+    /// Make another member the leader; run it on the leader. All clients must connect again
+    Lead {
+        /// As in `troika cluster status`; the port 25672 can be left out
+        name: String,
+        #[command(flatten)]
+        server: ServerOptions,
+    },
+    /// Put the shared settings of the leader's configuration into effect; run it on the leader
+    ApplyConfig {
+        #[command(flatten)]
+        server: ServerOptions,
+    },
+}
+
+const COLUMNS: [&str; 6] = ["member", "role", "connected", "lag", "clock", "notes"];
+
+pub fn cluster(verb: ClusterVerb) -> Result<(), CommandFailure> {
+    let (command, server) = match verb {
+        ClusterVerb::Status { watch, server } => {
+            return watch.run(|| {
+                let status = server.ask_printing_result(&ClusterStatus::question())?;
+                if !server.is_json() {
+                    print_cluster(&status);
+                }
+                Ok(())
+            });
+        }
+        ClusterVerb::Forget { name, server } => (ClusterCommand::Forget { member: name }, server),
+        ClusterVerb::Lead { name, server } => (ClusterCommand::Lead { member: name }, server),
+        ClusterVerb::ApplyConfig { server } => (ClusterCommand::ApplyConfig, server),
+    };
+    server.ask(&command.clone().question())?;
+    if server.is_json() {
+        print_json(&to_json(&command));
+    }
+    Ok(())
+}
+
+/// What the node does, in one line.
+pub(super) fn role_line(status: &ClusterStatus) -> String {
+    let role = match (status.role, &status.leader) {
+        (ClusterRole::Leader, _) => "leads its cluster".to_owned(),
+        (ClusterRole::Follower | ClusterRole::Candidate, Some(leader)) => {
+            format!("follows the leader {leader}")
+        }
+        (ClusterRole::Follower | ClusterRole::Candidate, None) => "knows no leader".to_owned(),
+        (ClusterRole::Waiting, _) => "is no member of a cluster yet".to_owned(),
+        (ClusterRole::Removed, _) => "was removed from its cluster".to_owned(),
+    };
+    shown_text(&format!("node {} {role}", status.name))
+}
+
+pub fn print_cluster(status: &ClusterStatus) {
+    say!("{}", role_line(status));
+    if let Some(progress) = &status.progress {
+        say!("{}", shown_text(progress));
+    }
+    if status.is_member() {
+        say!(
+            "term {}, last entry {}, committed {}, applied {}",
+            status.term,
+            status.last_index,
+            status.commit_index,
+            status.applied_index
+        );
+        let mut rows = vec![row(&COLUMNS)];
+        rows.extend(status.members.iter().map(cells));
+        table_below(&rows);
+        say!("next failure: {}", shown_text(&status.next_failure));
+    }
+    for alarm in status
+        .alarms
+        .iter()
+        .filter(|alarm| status.progress.as_ref() != Some(alarm))
+    {
+        say!("alarm: {}", shown_text(alarm));
+    }
+    for change in &status.leader_changes {
+        say!(
+            "{} ago, term {}: {} became the leader; {}",
+            humantime::format_duration(Duration::from_secs(change.seconds_ago)),
+            change.term,
+            shown_text(change.leader.as_deref().unwrap_or("no node")),
+            shown_text(&change.reason)
+        );
+    }
+}
+
+/// Those of the [`COLUMNS`].
+fn cells(member: &MemberRow) -> Vec<String> {
+    let role = match (member.is_leader, member.is_voter) {
+        (true, _) => "leader",
+        (false, true) => "follower",
+        (false, false) => "no vote yet",
+    };
+    let alarms = member.alarms.iter().map(|alarm| match alarm.as_str() {
+        "memory" | "disk" => format!("{alarm} alarm"),
+        _ => alarm.clone(),
+    });
+    let differs = (member.file_differs == Some(true))
+        .then(|| "its shared settings are not in effect".to_owned());
+    let notes: Vec<_> = member
+        .lag_reason
+        .iter()
+        .cloned()
+        .chain(alarms)
+        .chain(differs)
+        .collect();
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    vec![
+        shown_text(&member.name),
+        role.to_owned(),
+        if member.is_connected { "yes" } else { "no" }.to_owned(),
+        or_dash(member.lag_entries.map(|entries| entries.to_string())),
+        or_dash(member.clock_offset_ms.map(|ms| format!("{ms:+} ms"))),
+        shown_text(&notes.join("; ")),
+    ]
+}

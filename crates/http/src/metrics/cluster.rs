@@ -1,0 +1,147 @@
+//! The metrics of a node in a cluster. Every node has its own.
+
+use api::cluster::{ClusterRole, ClusterStatus, MemberRow};
+
+use super::text::MetricKind::{Counter, Gauge};
+use super::text::{MetricsText, ScrapeResult};
+
+const PREFIX: &str = "troika_cluster_";
+const MICROSECONDS: f64 = 1e6;
+
+pub(super) fn write(status: &ClusterStatus, out: &mut MetricsText<'_>) -> ScrapeResult {
+    out.begin(
+        (PREFIX, "role"),
+        Gauge,
+        "Always 1; the label is the role of this node",
+    );
+    out.sample(&[("role", status.role.name())], 1.0)?;
+    let counters = &status.counters;
+    let spare = status.spare_voters().map_or(-1.0, |spare| spare as f64);
+    let seconds = |microseconds: u64| microseconds as f64 / MICROSECONDS;
+    for (name, kind, help, value) in [
+        (
+            "is_leader",
+            Gauge,
+            "1 while this node leads, else 0",
+            f64::from(status.role == ClusterRole::Leader),
+        ),
+        (
+            "has_leader",
+            Gauge,
+            "1 while this node knows a leader, else 0",
+            f64::from(status.leader.is_some()),
+        ),
+        (
+            "spare_voters",
+            Gauge,
+            "Voters that can fail while the others go on; -1 without a majority",
+            spare,
+        ),
+        (
+            "alarms",
+            Gauge,
+            "Alarms that `troika cluster status` shows",
+            status.alarms.len() as f64,
+        ),
+        ("term", Gauge, "Term of this node", status.term as f64),
+        (
+            "commit_index",
+            Gauge,
+            "Index of the newest entry that a majority has synced",
+            status.commit_index as f64,
+        ),
+        (
+            "applied_index",
+            Gauge,
+            "Index of the newest entry that this node has applied",
+            status.applied_index as f64,
+        ),
+        (
+            "elections_total",
+            Counter,
+            "Elections in which this node was a candidate",
+            counters.elections as f64,
+        ),
+        (
+            "leader_changes_total",
+            Counter,
+            "Leaders that this node has seen",
+            counters.leader_changes as f64,
+        ),
+        (
+            "measured_commits_total",
+            Counter,
+            "Commits whose time was measured",
+            counters.commits as f64,
+        ),
+        (
+            "measured_commit_seconds_total",
+            Counter,
+            "Sum of their times",
+            seconds(counters.commit_us),
+        ),
+        (
+            "longest_turn_seconds",
+            Gauge,
+            "Longest turn of the event loop",
+            seconds(counters.longest_turn_us),
+        ),
+        (
+            "copy_sent_bytes_total",
+            Counter,
+            "Bytes of files sent to new members",
+            counters.copy_sent_bytes as f64,
+        ),
+        (
+            "copy_received_bytes_total",
+            Counter,
+            "Bytes of files received to join",
+            counters.copy_received_bytes as f64,
+        ),
+    ] {
+        out.begin((PREFIX, name), kind, help);
+        out.sample(&[], value)?;
+    }
+    write_members(&status.members, out)
+}
+
+fn write_members(members: &[MemberRow], out: &mut MetricsText<'_>) -> ScrapeResult {
+    type MemberValue = fn(&MemberRow) -> Option<f64>;
+    let metrics: [(&str, &str, MemberValue); 5] = [
+        (
+            "member_connected",
+            "1 while this node hears the member, else 0",
+            |member| Some(member.is_connected.into()),
+        ),
+        ("member_voter", "1 if the member votes, else 0", |member| {
+            Some(member.is_voter.into())
+        }),
+        (
+            "member_lag_entries",
+            "Committed entries that the member lacks",
+            |member| member.lag_entries.map(|entries| entries as f64),
+        ),
+        (
+            "member_clock_offset_seconds",
+            "How far its clock is ahead of this node's",
+            |member| member.clock_offset_ms.map(|ms| ms as f64 / 1000.0),
+        ),
+        (
+            "member_file_differs",
+            "1 if the shared settings of its file are not in effect, else 0",
+            |member| member.file_differs.map(f64::from),
+        ),
+    ];
+    for (name, help, value) in metrics {
+        out.begin((PREFIX, name), Gauge, help);
+        for member in members {
+            // While one replaces the other, two members have the same name.
+            let labels = [
+                ("member", &*member.name),
+                ("number", &member.number.to_string()),
+            ];
+            out.sample(&labels, value(member).unwrap_or(f64::NAN))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,269 @@
+//! `troika cluster demo`: three nodes on this machine, whose leader the user can kill.
+//!
+//! A line of standard input is read only while the cluster is complete, so a script can write all its lines at once.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::net::Ipv4Addr;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+use std::{env, thread};
+
+use api::answer::ServerStatus;
+use api::cluster::{ClusterRole, ClusterStatus};
+use clap::Args;
+use config::{ListenerName, ListenersConfig};
+use terminal::say::say;
+use terminal::table::table_below;
+
+use super::demo_node::{DIRECTORY_PREFIX, DemoNode, PORT_SHIFTS, SECRET_FILE};
+
+const NODES: usize = 3;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// While nothing is expected to change.
+const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the others serve alone before a node is started again.
+const RESTART_DELAY: Duration = Duration::from_secs(2);
+const KEYS: &str = "Enter kills the leader, s shows the status, q quits";
+
+/// Start three nodes on this machine, and watch them survive the loss of their leader
+///
+/// Their data is in a temporary directory, which is removed at the end. Each line of standard input is a command:
+/// an empty one or `k` kills the leader, `s` shows the status, `q` or the end of the input quits.
+#[derive(Args)]
+pub struct DemoOptions {
+    /// The loopback address to listen on
+    #[arg(long, value_name = "ADDRESS", default_value_t = Ipv4Addr::LOCALHOST)]
+    bind: Ipv4Addr,
+}
+
+/// Removed when it is dropped.
+struct DemoDirectory(PathBuf);
+
+struct Demo {
+    nodes: Vec<DemoNode>,
+    /// The index of the node that serves clients.
+    leader: Option<usize>,
+    /// When the leader was killed, until another serves.
+    killed: Option<Instant>,
+    /// When the nodes that do not run are started.
+    restart_at: Option<Instant>,
+    /// The leader's view while all nodes vote and are connected.
+    complete: Option<ClusterStatus>,
+    was_complete: bool,
+}
+
+pub(super) fn run(options: &DemoOptions) -> Result<(), String> {
+    if !options.bind.is_loopback() {
+        return Err(format!(
+            "--bind {} is no loopback address: the demo is for this machine",
+            options.bind
+        ));
+    }
+    let failed = |error: io::Error| {
+        format!(
+            "cannot start the demo in {}: {error}",
+            env::temp_dir().display()
+        )
+    };
+    let directory = DemoDirectory::create().map_err(failed)?;
+    let mut demo = Demo {
+        nodes: choose_ports(&directory.0, options.bind)?,
+        leader: None,
+        killed: None,
+        restart_at: None,
+        complete: None,
+        was_complete: false,
+    };
+    let names: Vec<_> = demo.nodes.iter().map(DemoNode::name).collect();
+    for node in &mut demo.nodes {
+        node.write_config(&names)
+            .and_then(|()| node.start())
+            .map_err(failed)?;
+    }
+    say!(
+        "Three nodes are starting. Their files and logs are in {}",
+        directory.0.display()
+    );
+    print_addresses(&demo.nodes);
+    demo.follow(&read_lines())
+}
+
+impl DemoDirectory {
+    /// With the secret in it. Only this user can read it.
+    fn create() -> io::Result<DemoDirectory> {
+        let name = format!("{DIRECTORY_PREFIX}{:08x}", getrandom::u32()?);
+        let path = std::path::absolute(env::temp_dir().join(name))?;
+        DirBuilder::new().mode(0o700).create(&path)?;
+        let directory = DemoDirectory(path);
+        let secret = format!("{:016x}{:016x}", getrandom::u64()?, getrandom::u64()?);
+        fs::write(directory.0.join(SECRET_FILE), secret)?;
+        Ok(directory)
+    }
+}
+
+impl Drop for DemoDirectory {
+    fn drop(&mut self) {
+        // The system empties its temporary directory, too.
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Each node gets the first ports that are free, from the usual ones on.
+fn choose_ports(directory: &Path, address: Ipv4Addr) -> Result<Vec<DemoNode>, String> {
+    let mut shifts = 0..PORT_SHIFTS;
+    let nodes = (1..=NODES)
+        .map(|number| shifts.find_map(|shift| DemoNode::new(number, directory, address, shift)));
+    let nodes: Option<_> = nodes.collect();
+    nodes.ok_or_else(|| format!("too many ports are in use at {address}; try --bind 127.0.0.2"))
+}
+
+fn print_addresses(nodes: &[DemoNode]) {
+    let list = |scheme: &str, port: fn(&ListenersConfig) -> u16, separator: &str| {
+        let addresses = nodes
+            .iter()
+            .map(|node| format!("{scheme}{}:{}", node.address, port(&node.ports)));
+        addresses.collect::<Vec<_>>().join(separator)
+    };
+    let jms = format!("failover:({})", list("tcp://", |ports| ports.openwire, ","));
+    let lines = [
+        (
+            "AMQP, as guest with the password guest",
+            list("", |ports| ports.amqp, ","),
+        ),
+        ("JMS", jms),
+        (
+            "RocketMQ name servers",
+            list("", |ports| ports.nameserver, ";"),
+        ),
+    ];
+    table_below(&lines.map(|(name, addresses)| vec![name.to_owned(), addresses]));
+    say!("");
+}
+
+/// The channel closes at the end of the input.
+fn read_lines() -> Receiver<String> {
+    let (sender, lines) = mpsc::sync_channel(0);
+    thread::spawn(move || {
+        io::stdin()
+            .lines()
+            .map_while(Result::ok)
+            .try_for_each(|line| sender.send(line))
+    });
+    lines
+}
+
+/// The view of a node that leads and has opened its ports.
+fn as_leader(status: ServerStatus) -> Option<ClusterStatus> {
+    let mut listeners = status.listeners.iter();
+    let is_open =
+        listeners.any(|listener| listener.name == ListenerName::Amqp.as_str() && listener.is_open);
+    status
+        .cluster
+        .filter(|cluster| is_open && cluster.role == ClusterRole::Leader)
+}
+
+impl Demo {
+    /// Until the user quits.
+    fn follow(&mut self, lines: &Receiver<String>) -> Result<(), String> {
+        loop {
+            self.restart_nodes()?;
+            self.observe();
+            let Some(status) = &self.complete else {
+                thread::sleep(POLL_INTERVAL);
+                continue;
+            };
+            match lines.recv_timeout(IDLE_INTERVAL).as_deref().map(str::trim) {
+                Ok("" | "k") => self.kill_leader(),
+                Ok("s") => cli::cluster::print_cluster(status),
+                Ok("q") | Err(RecvTimeoutError::Disconnected) => return Ok(()),
+                Ok(_) => say!("{KEYS}"),
+                Err(RecvTimeoutError::Timeout) => {}
+            }
+        }
+    }
+
+    /// Prints what has changed.
+    fn observe(&mut self) {
+        let running = self
+            .nodes
+            .iter()
+            .enumerate()
+            .filter(|(_, node)| node.is_running());
+        let leaders = running.filter_map(|(index, node)| Some((index, as_leader(node.status()?)?)));
+        let (leader, status) = leaders.max_by_key(|(_, status)| status.term).unzip();
+        if std::mem::replace(&mut self.leader, leader) != leader {
+            self.print_leader();
+        }
+        let complete = status.filter(|status| {
+            let members = status.members.iter();
+            let voters = members.filter(|member| member.is_voter && member.is_connected);
+            voters.count() == NODES && self.nodes.iter().all(|node| node.status().is_some())
+        });
+        if complete.is_some() && self.complete.is_none() {
+            say!("all three nodes are up. {KEYS}");
+            self.was_complete = true;
+        }
+        self.complete = complete;
+    }
+
+    fn print_leader(&mut self) {
+        let Some(node) = self.leader.map(|index| &self.nodes[index]) else {
+            return say!("no node leads");
+        };
+        let after = self
+            .killed
+            .take()
+            .map(|killed| format!(", {:.1} s after the kill", killed.elapsed().as_secs_f32()));
+        say!(
+            "node {} leads{}: console at http://{}:{}, commands with --data-dir {}",
+            node.number,
+            after.unwrap_or_default(),
+            node.address,
+            node.ports.management,
+            node.data_dir().display()
+        );
+    }
+
+    fn kill_leader(&mut self) {
+        if let Some(index) = self.leader.take() {
+            let node = &mut self.nodes[index];
+            node.kill();
+            say!("killed node {} with SIGKILL", node.number);
+            (self.killed, self.complete) = (Some(Instant::now()), None);
+        }
+    }
+
+    /// Fails if a node does not get through its first start.
+    fn restart_nodes(&mut self) -> Result<(), String> {
+        for node in &mut self.nodes {
+            match node.take_exit() {
+                Some(log) if !self.was_complete => {
+                    return Err(format!("node {} has ended:\n{log}", node.number));
+                }
+                Some(log) => say!("node {} has ended:\n{log}", node.number),
+                None => {}
+            }
+        }
+        let stopped = self.nodes.iter().filter(|node| !node.is_running()).count();
+        // The user shall see that two nodes elect a leader.
+        if stopped == 0 || (stopped == 1 && self.killed.is_some()) {
+            return Ok(());
+        }
+        if *self
+            .restart_at
+            .get_or_insert_with(|| Instant::now() + RESTART_DELAY)
+            <= Instant::now()
+        {
+            self.restart_at = None;
+            for node in self.nodes.iter_mut().filter(|node| !node.is_running()) {
+                say!("starting node {} again", node.number);
+                node.start()
+                    .map_err(|error| format!("cannot start node {}: {error}", node.number))?;
+            }
+        }
+        Ok(())
+    }
+}

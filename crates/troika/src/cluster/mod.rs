@@ -1,0 +1,25 @@
+//! `troika cluster`. The verbs that ask a running node are in `cli`.
+
+mod demo;
+mod demo_node;
+
+use clap::Subcommand;
+use cli::failure::CommandFailure;
+
+/// Show and change a cluster of several nodes, or try one
+#[derive(Subcommand)]
+pub enum ClusterTask {
+    #[command(flatten)]
+    Ask(cli::cluster::ClusterVerb),
+    Demo(demo::DemoOptions),
+    #[command(hide = true)]
+    DemoNode(demo_node::DemoNodeOptions),
+}
+
+pub fn run(task: ClusterTask) -> Result<(), CommandFailure> {
+    match task {
+        ClusterTask::Ask(verb) => cli::cluster::cluster(verb),
+        ClusterTask::Demo(options) => Ok(demo::run(&options)?),
+        ClusterTask::DemoNode(options) => Ok(demo_node::serve(&options)?),
+    }
+}
