@@ -24,6 +24,7 @@ mod checkpoint_state;
 mod checkpoints;
 pub mod clock;
 mod compaction;
+mod damage;
 mod error;
 mod eviction;
 mod lead;

@@ -116,6 +116,11 @@ impl ResourceMonitor {
         }
     }
 
+    /// As of the last check.
+    pub fn alarms(&self) -> Alarms {
+        self.alarms
+    }
+
     pub fn raised_since(&self) -> AlarmTimes {
         self.raised_since
     }

@@ -51,6 +51,8 @@ fn slot_of(session: SessionId) -> ConnectionSlot {
 #[derive(Default)]
 pub struct ConnectionTable {
     limits: LimitsConfig,
+    /// In a cluster: until when this node may write to clients, by [`engine::clock::since_boot`].
+    pub lease_end: Option<Duration>,
     slots: Vec<SlotState>,
     free: Vec<ConnectionSlot>,
     count: usize,

@@ -2,7 +2,8 @@
 
 use broker::node::Retention;
 use broker::topology::TopologyLimits;
-use config::{AmqpConfig, RetentionConfig, ServerConfig};
+use cluster::ReplicaSettings;
+use config::{AmqpConfig, ClusterConfig, RetentionConfig, ServerConfig};
 use engine::EngineSettings;
 
 pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
@@ -15,8 +16,13 @@ pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
         volatile_bytes: config.limits.volatile_bytes,
         broker_name: config.broker.name.clone(),
         cluster_name: config.broker.cluster.clone(),
-        cluster: None,
+        cluster: config.cluster.as_ref().map(replica_settings),
     }
+}
+
+/// The engine draws the seed.
+fn replica_settings(config: &ClusterConfig) -> ReplicaSettings {
+    ReplicaSettings::new(engine::SHARD, config.election_timeout(), 0)
 }
 
 /// The limits for objects of all protocols.

@@ -6,10 +6,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use broker::refusal::Refusal;
-use config::{ConfigError, ListenerName};
+use config::{ConfigError, ListenerName, ServerConfig};
 use engine::EngineError;
+use joining::JoinError;
+use links::LinkSecretError;
 use store::StoreError;
 
+use crate::mailbox::LoopEnded;
 use crate::tls::TlsFileError;
 
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +61,19 @@ pub enum ServerError {
     Poll(io::Error),
     #[error("cannot start the thread that checks passwords: {0}")]
     PasswordThread(io::Error),
+    #[error("cannot start a thread: {0}")]
+    Thread(io::Error),
+    #[error(transparent)]
+    LeadEnded(#[from] LoopEnded),
+    #[error("cluster.secret_file: {0}")]
+    Secret(#[from] LinkSecretError),
+    #[error(
+        "cannot listen at port {port} for the other nodes of the cluster: {source}; cluster.advertise or \
+             cluster.listen names another"
+    )]
+    ListenForLinks { port: u16, source: io::Error },
+    #[error(transparent)]
+    Join(#[from] JoinError),
     #[error("cannot start the HTTP API: {0}")]
     Http(io::Error),
     #[error("cannot take signals: {0}")]
@@ -75,7 +91,21 @@ impl ServerError {
     pub fn within(self, data_dir: &Path) -> ServerError {
         match self {
             ServerError::Engine(error) => ServerError::Engine(error.within(data_dir)),
+            ServerError::Join(error) => ServerError::Join(error.within(data_dir)),
             other => other,
+        }
+    }
+
+    /// The text of an error that a member mends by joining anew. Any other error is returned.
+    pub(crate) fn into_damage(self, config: &ServerConfig) -> Result<String, ServerError> {
+        let data_dir = &config.data_dir.0;
+        match self {
+            ServerError::Engine(error)
+                if config.cluster.is_some() && error.is_member_damage(data_dir) =>
+            {
+                Ok(error.within(data_dir).cause())
+            }
+            other => Err(other),
         }
     }
 

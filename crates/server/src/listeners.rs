@@ -32,7 +32,7 @@ pub(crate) struct ReservedPort {
     socket: Socket,
 }
 
-/// A port that was closed while the server runs. Another process can take it.
+/// A port that is closed while the server runs. Another process can take it.
 pub(crate) struct ClosedPort {
     name: ListenerName,
     pub at: SocketAddr,
@@ -163,6 +163,20 @@ impl ReservedPort {
             .and_then(|()| socket.set_nonblocking(true))
             .map_err(|source| ServerError::Listen { name, at, source })?;
         Ok(socket.into())
+    }
+}
+
+impl From<ReservedPort> for ClosedPort {
+    fn from(port: ReservedPort) -> ClosedPort {
+        ClosedPort {
+            name: port.name,
+            at: port.at,
+            expects_proxy_header: port.expects_proxy_header,
+            tls: port.tls,
+            only_v6: port.at.is_ipv6() && port.socket.only_v6().unwrap_or(false),
+            reserved: Some(port.socket),
+            is_reported: false,
+        }
     }
 }
 

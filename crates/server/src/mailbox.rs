@@ -40,8 +40,8 @@ pub use role::{LoopEnded, NodeRole};
 
 /// Queries answered in one turn of the event loop.
 const QUERIES_MAX: usize = 4;
-/// The sessions of other threads. Lower numbers belong to the node and to the server's start.
-const FIRST_SESSION: u64 = 2;
+/// The sessions of other threads. 0 is the node's.
+const FIRST_SESSION: u64 = 1;
 /// Unread records of a session, without those of the last turn.
 pub(super) const UNREAD_BYTES_MAX: usize = 1 << 20;
 

@@ -3,6 +3,7 @@
 
 use std::any::Any;
 use std::net::{SocketAddr, TcpListener};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use api::node::NodeIdentity;
@@ -12,13 +13,15 @@ use gateway::frontend::Frontend;
 
 use crate::audit::RecentChanges;
 use crate::error::ServerError;
+use crate::lead_setup::LoadDefinitions;
 use crate::mailbox::ControlHandle;
 use crate::password_checker::PasswordChecker;
-use crate::reactor::{CreateFrontends, LoadDefinitions};
+use crate::reactor::CreateFrontends;
 use crate::remote_logins::RemoteLogins;
 use crate::server_log::ServerLog;
 use crate::tls::ServerTls;
 
+#[derive(Clone)]
 pub struct ServerParts {
     pub create_frontends: CreateFrontends,
     pub check_definitions: CheckDefinitions,
@@ -62,7 +65,7 @@ impl ServerParts {
         frontends: impl Fn(&ServerConfig, &NodeIdentity, u128) -> [Box<dyn Frontend>; 3] + 'static,
     ) -> ServerParts {
         ServerParts {
-            create_frontends: Box::new(frontends),
+            create_frontends: Rc::new(frontends),
             check_definitions: |_, _| Ok(()),
             load_definitions: |_, _| Ok(Vec::new()),
             start_services: |_| Ok(Box::new(())),

@@ -7,6 +7,9 @@
 //! - after it: write the unsent bytes of each connection at once, close connections, write a
 //!   checkpoint if one is due
 //!
+//! A node of a cluster also exchanges messages with its peers in each turn (`member`). Without a lead and its
+//! lease, it does nothing for clients.
+//!
 //! Invariants:
 //! - A front end gets `opened` first and `closed` last, each once, for every session.
 //! - No step waits for a peer: a full socket delays only its own session. Only the commit of a
@@ -25,11 +28,14 @@ mod handshakes;
 mod lead;
 mod lingering;
 mod local_clients;
+mod member;
 mod ports;
 mod proxied;
 mod sockets;
+mod stopping;
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
@@ -37,17 +43,17 @@ use std::time::{Duration, Instant};
 
 use mio::{Events, Poll, Token, Waker};
 
-use broker::id::SessionId;
 use engine::BrokerEngine;
-use engine::clock::Clock;
-use gateway::event_loop::{Engine, EventLoop};
-use gateway::frontend::{CloseMode, Connections};
+use engine::clock::{Clock, since_boot};
+use gateway::event_loop::EventLoop;
+use gateway::frontend::Alarms;
 
 use crate::access::AccessRules;
 use crate::alarm::ResourceMonitor;
 use crate::audit::AuditLog;
+use crate::cluster_node::{ClusterNode, Reopening};
 use crate::connection::READ_BYTES;
-use crate::connection_table::{ConnectionSlot, ConnectionTable};
+use crate::connection_table::ConnectionTable;
 use crate::error::ServerError;
 use crate::linger::LingeringSockets;
 use crate::listeners::{ClosedPort, Listener, ReservedPort};
@@ -59,9 +65,10 @@ use crate::turn_pacer::{TurnPacer, TurnStats};
 use drops::ReportedDrops;
 use exhaustions::ReportedExhaustions;
 use handshakes::HandshakeLimits;
+use lead::LeadPhase;
 pub use ports::PortClosures;
 
-pub(crate) use lead::{CreateFrontends, LeadSettings, LoadDefinitions};
+pub(crate) use lead::{CreateFrontends, LeadSettings};
 
 /// Wakes the reactor. Connections use the number of their slot as token.
 pub(crate) const WAKER: Token = Token(usize::MAX);
@@ -70,6 +77,7 @@ pub(crate) const SIGNAL: Token = Token(usize::MAX - 1);
 const LISTENERS: usize = usize::MAX - LISTENERS_MAX;
 /// Seven listeners at every address.
 const LISTENERS_MAX: usize = 4096;
+pub(crate) const LINKS: Range<usize> = LISTENERS - links::LINK_TOKENS..LISTENERS;
 const EVENTS_MAX: usize = 1024;
 
 /// Extra polls of the sockets before a group is committed in this thread, as long as they find
@@ -78,17 +86,9 @@ const EXTRA_POLLS_MAX: usize = 2;
 
 /// At shutdown, clients have this long to receive our last frames and to close.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
-/// Shutdown waits this long for dead letters to reach their queues. The others stay in their old
-/// queue and are moved after the next start.
-const DEAD_LETTERS_WAIT: Duration = Duration::from_secs(5);
-/// Interval of the checks during that wait.
-const DEAD_LETTERS_POLL: Duration = Duration::from_millis(10);
 /// At shutdown, clients that have sent nothing for this long and have received everything are
 /// closed without waiting: no data of theirs is in transit.
 const SHUTDOWN_QUIET: Duration = Duration::from_millis(200);
-
-/// The session of the server itself. 0 is the node's.
-const SERVER_SESSION: SessionId = SessionId(1);
 
 pub(crate) type ServerEventLoop = EventLoop<BrokerEngine, ConnectionTable, AccessRules>;
 
@@ -103,10 +103,13 @@ pub(crate) struct Reactor {
     events: Events,
     listeners: Vec<ActiveListener>,
     /// They open when this server leads.
-    reserved_ports: Vec<ReservedPort>,
     closed_ports: Vec<ClosedPort>,
     closures: PortClosures,
     lead: LeadSettings,
+    phase: LeadPhase,
+    /// `None` on a single node.
+    cluster: Option<ClusterNode>,
+    waker: Arc<Waker>,
     accept_retry: Option<Instant>,
     /// Limits log lines about rejected connections.
     rejected_log: LogThrottle,
@@ -151,6 +154,8 @@ struct TurnWork {
 impl Reactor {
     pub fn new(
         poll: Poll,
+        waker: Arc<Waker>,
+        cluster: Option<ClusterNode>,
         event_loop: ServerEventLoop,
         clock: Clock,
         lead: LeadSettings,
@@ -162,13 +167,18 @@ impl Reactor {
         reloader: Sender<Reload>,
     ) -> Self {
         let config = &lead.config;
-        Reactor {
+        let mut reactor = Reactor {
             poll,
             events: Events::with_capacity(EVENTS_MAX),
             listeners: Vec::new(),
-            reserved_ports: ports,
-            closed_ports: Vec::new(),
-            closures: PortClosures::default(),
+            closed_ports: ports.into_iter().map(ClosedPort::from).collect(),
+            closures: PortClosures {
+                is_without_lead: true,
+                ..PortClosures::default()
+            },
+            phase: LeadPhase::Absent,
+            cluster,
+            waker,
             accept_retry: None,
             rejected_log: LogThrottle::default(),
             foreign: SourceThrottle::default(),
@@ -188,37 +198,51 @@ impl Reactor {
             mailbox,
             requests,
             reloader,
-        }
+        };
+        reactor.update_role();
+        reactor
     }
 
     pub fn topology(&self) -> &broker::topology::Topology {
         self.event_loop.engine.topology()
     }
 
-    /// Runs turns until the stop flag is set. [`Reactor::shut_down`] must follow.
-    pub fn run(&mut self) -> Result<(), ServerError> {
+    /// Runs turns until the stop flag is set, or the data directory must be opened again.
+    /// [`Reactor::shut_down`] must follow.
+    pub fn run(&mut self) -> Result<Option<Reopening>, ServerError> {
         while !self.requests.stop.load(Ordering::Acquire) {
+            if let Some(reopening) = self.take_reopening() {
+                return Ok(Some(reopening));
+            }
             if self.requests.change_lead.swap(false, Ordering::AcqRel) {
-                self.change_lead()?;
+                self.change_lead();
             }
             if self.requests.reload.swap(false, Ordering::AcqRel) {
                 // Fails only if the thread could not be started, which was logged.
                 let _ = self.reloader.send(Reload);
             }
-            self.mailbox.answer(
-                &mut self.event_loop,
-                &mut self.monitor,
-                &mut self.closures,
-                &mut self.lead.config,
-                &mut self.audit,
-            );
-            self.suspend_or_resume()?;
-            self.mailbox.reply();
-            self.add_local_clients();
-            self.turn()?;
-            self.event_loop.access.check_next_password();
-            self.mailbox.deliver(&mut self.event_loop);
+            self.advance_lead()?;
+            self.answer_and_turn()?;
         }
+        Ok(None)
+    }
+
+    fn answer_and_turn(&mut self) -> Result<(), ServerError> {
+        self.update_role();
+        self.mailbox.answer(
+            &mut self.event_loop,
+            &mut self.monitor,
+            &mut self.closures,
+            &mut self.lead.config,
+            &mut self.audit,
+        );
+        self.answer_cluster_requests();
+        self.open_or_close_ports()?;
+        self.mailbox.reply();
+        self.add_local_clients();
+        self.turn()?;
+        self.event_loop.access.check_next_password();
+        self.mailbox.deliver(&mut self.event_loop);
         Ok(())
     }
 
@@ -239,6 +263,32 @@ impl Reactor {
         let start = Instant::now();
         self.update_now();
         self.note_readiness();
+        self.receive_from_peers()?;
+        let work = match self.may_serve() {
+            true => self.serve_clients(start)?,
+            false => self.stand_by(start)?,
+        };
+        self.event_loop
+            .engine
+            .checkpoint_if_due(self.event_loop.now);
+        let end = Instant::now();
+        if let Some(cluster) = &mut self.cluster {
+            cluster.turn_ended(end - start);
+        }
+        let gathered = work.messages.max(work.reads);
+        let turn = TurnStats {
+            commands: gathered,
+            read_bytes: work.read_bytes,
+        };
+        if let Some(pause) = self.pacer.pause(start, end, turn)
+            && !self.event_loop.connections.has_ready()
+        {
+            std::thread::sleep(pause);
+        }
+        Ok(())
+    }
+
+    fn serve_clients(&mut self, start: Instant) -> Result<TurnWork, ServerError> {
         self.begin_turn(start)?;
         self.accept();
         self.time_out_handshakes(start);
@@ -247,30 +297,30 @@ impl Reactor {
         self.poll_late_arrivals(&mut work)?;
         work.messages += self.event_loop.commit()?.unwrap_or(0);
         self.record_changes();
+        self.send_to_peers()?;
         self.report_drops();
         self.report_exhaustions();
         self.flush();
         self.release_held();
         self.close_ended();
         self.linger();
-        self.event_loop
-            .engine
-            .checkpoint_if_due(self.event_loop.now);
-        let gathered = work.messages.max(work.reads);
-        let turn = TurnStats {
-            commands: gathered,
-            read_bytes: work.read_bytes,
-        };
-        if let Some(pause) = self.pacer.pause(start, Instant::now(), turn)
-            && !self.event_loop.connections.has_ready()
-        {
-            std::thread::sleep(pause);
-        }
-        Ok(())
+        Ok(work)
+    }
+
+    /// The turn of a node without a lead, or without its lease.
+    fn stand_by(&mut self, start: Instant) -> Result<TurnWork, ServerError> {
+        self.event_loop.complete()?;
+        check_alarms(&mut self.monitor, &self.event_loop.engine, start);
+        self.send_to_peers()?;
+        Ok(TurnWork::default())
     }
 
     /// Must be called at the start of a turn. The time is constant within it.
     fn update_now(&mut self) {
+        if self.cluster.is_some() {
+            let engine = &self.event_loop.engine;
+            engine.adjust_clock(&mut self.clock, since_boot());
+        }
         let now = self.clock.now();
         self.event_loop.now = now;
         self.event_loop.ahead_ms = self.clock.ahead_ms();
@@ -283,6 +333,15 @@ impl Reactor {
 
     /// How long the next poll may block.
     fn timeout(&mut self) -> Option<Duration> {
+        let clients = self.may_serve().then(|| self.clients_timeout());
+        clients
+            .flatten()
+            .into_iter()
+            .chain(self.cluster_timeout())
+            .min()
+    }
+
+    fn clients_timeout(&mut self) -> Option<Duration> {
         let event_loop = &self.event_loop;
         if event_loop.has_work()
             || event_loop.connections.has_ready() && !self.disk_is_behind()
@@ -312,8 +371,11 @@ impl Reactor {
     fn begin_turn(&mut self, start: Instant) -> Result<(), ServerError> {
         let monitor = &mut self.monitor;
         self.event_loop.begin_turn(|engine| {
-            monitor.store_is_full(engine.disk_full());
-            monitor.check(start, engine.held_bytes() as u64)
+            let own = check_alarms(monitor, engine, start);
+            match own.any() {
+                true => own,
+                false => member::alarms_of_peers(engine),
+            }
         })?;
         if let Some(disk) = self.monitor.take_disk() {
             self.event_loop.disk_measured(disk);
@@ -349,15 +411,6 @@ impl Reactor {
         Ok(messages.unwrap_or(0))
     }
 
-    /// Submits the remaining commands and commits the log.
-    fn finish_commands(&mut self) -> Result<(), ServerError> {
-        self.event_loop.submit()?;
-        self.event_loop.commit()?;
-        self.record_changes();
-        self.flush();
-        Ok(())
-    }
-
     /// Sends all unsent bytes, and writes the front ends' log lines.
     fn flush(&mut self) {
         let EventLoop {
@@ -370,55 +423,11 @@ impl Reactor {
             tracing::warn!("{line}");
         }
     }
+}
 
-    /// Stops in order: the front ends close their sessions, unsent bytes are sent, everything
-    /// appended is synced, and a checkpoint is written for the next start.
-    pub fn shut_down(mut self) -> Result<(), ServerError> {
-        self.listeners.clear();
-        self.event_loop.engine.disable_slicing();
-        self.event_loop.must_advance = true;
-        self.event_loop.stopping();
-        self.finish_commands()?;
-        let slots: Vec<ConnectionSlot> = self.event_loop.connections.slots().collect();
-        for slot in slots {
-            if let Some(connection) = self.event_loop.connections.at(slot) {
-                let session = connection.session;
-                self.event_loop
-                    .connections
-                    .set_end_reason(session, "the server stops");
-                self.event_loop
-                    .connections
-                    .close(session, CloseMode::AfterFlush);
-            }
-        }
-        self.close_ended();
-        self.linger_before_stop()?;
-        self.update_now();
-        self.finish_commands()?;
-        self.finish_dead_letters()?;
-        while !self.event_loop.engine.can_close() {
-            self.poll(None)?;
-            self.event_loop.engine.complete()?;
-        }
-        // The next server reads the last changes as soon as the data directory is unlocked.
-        drop(self.audit);
-        let EventLoop { engine, now, .. } = self.event_loop;
-        Ok(engine.close(now)?)
-    }
-
-    /// Waits until dead letters have reached their queues, including those that must be read from
-    /// disk first.
-    fn finish_dead_letters(&mut self) -> Result<(), ServerError> {
-        let limit = Instant::now() + DEAD_LETTERS_WAIT;
-        while self.event_loop.engine.is_dead_lettering() && Instant::now() < limit {
-            self.poll(Some(DEAD_LETTERS_POLL))?;
-            self.update_now();
-            self.event_loop.complete()?;
-            self.event_loop.must_advance = true;
-            self.finish_commands()?;
-        }
-        Ok(())
-    }
+fn check_alarms(monitor: &mut ResourceMonitor, engine: &BrokerEngine, now: Instant) -> Alarms {
+    monitor.store_is_full(engine.disk_full());
+    monitor.check(now, engine.held_bytes() as u64)
 }
 
 /// The store wakes the reactor with it when it has completions.

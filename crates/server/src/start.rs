@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
 
 use mio::{Poll, Waker};
 
@@ -17,11 +16,11 @@ use engine::clock::Clock;
 use gateway::event_loop::EventLoop;
 use gateway::frontends::Frontends;
 use gateway::internal_event::RecordReaders;
-use store::{Disk, FileDisk};
-use terminal::output;
+use store::{FileDisk, LockedDisk, StoreWaker};
 
 use crate::access::AccessRules;
 use crate::audit::{AuditLog, RecentChanges};
+use crate::cluster_node::{ClusterNode, NodeSurroundings};
 use crate::connection_table::ConnectionTable;
 use crate::descriptors::DescriptorBudget;
 use crate::engine_settings::engine_settings;
@@ -32,21 +31,25 @@ use crate::node_config::rehearse;
 use crate::parts::{HttpPort, ServerParts, ServiceContext};
 use crate::password_checker::PasswordChecker;
 use crate::pending_logins::PendingLogins;
-use crate::reactor::{LeadSettings, Reactor, ReactorRequests, waker};
+use crate::reactor::{LINKS, LeadSettings, Reactor, ReactorRequests, waker};
 use crate::remote_logins::RemoteLogins;
 use crate::server_log::ServerLog;
-use crate::signals::Signals;
 use crate::startup_lock::StartupLock;
 use crate::tls::ServerTls;
-use crate::{reload, report, service_manager, users};
+use crate::{reload, report, users};
+
+/// File descriptors for the links of a cluster, and for copies.
+const CLUSTER_FILES: usize = 128;
 
 /// A server that listens. Clients are served while [`Server::run`] runs.
 pub struct Server {
-    reactor: Reactor,
+    pub(crate) reactor: Reactor,
     addresses: Vec<(ListenerName, SocketAddr)>,
     handle: ServerHandle,
-    registry: mio::Registry,
+    pub(crate) registry: mio::Registry,
     _services: Box<dyn Any>,
+    /// The engine of a member that joins anew does not hold the lock.
+    _disk: Arc<LockedDisk>,
 }
 
 /// Controls a running server from another thread.
@@ -88,20 +91,27 @@ impl Server {
         let disk = Arc::new(FileDisk::new(config.data_dir.0.as_path()));
         let lock = StartupLock::try_acquire(disk, config)?;
         let log = Arc::default();
-        Server::open_claimed(lock, config, parts, Arc::default(), log)
+        Server::open_claimed(lock, config, parts, Arc::default(), log, None)
     }
 
-    /// Like [`Server::open`], with ports and data directory already locked.
-    fn open_claimed(
+    /// Like [`Server::open`], with ports and data directory already locked. `damage` says why a member
+    /// must join anew.
+    pub(crate) fn open_claimed(
         lock: StartupLock,
         config: &ServerConfig,
         parts: ServerParts,
         requests: Arc<ReactorRequests>,
         log: Arc<ServerLog>,
+        mut damage: Option<String>,
     ) -> Result<Server, ServerError> {
-        let StartupLock { ports, disk } = lock;
+        let StartupLock {
+            ports,
+            disk,
+            unlocked,
+        } = lock;
         let http_count = ports.iter().filter(|port| port.name.is_http()).count();
-        let descriptors = DescriptorBudget::claim(ports.len(), http_count)?;
+        let cluster_files = config.cluster.as_ref().map_or(0, |_| CLUSTER_FILES);
+        let descriptors = DescriptorBudget::claim(ports.len() + cluster_files, http_count)?;
         descriptors.report(config.limits.connections);
         let tls = ServerTls::open(&config.tls)?;
         let changes = Arc::<RecentChanges>::default();
@@ -114,17 +124,29 @@ impl Server {
             requests: Arc::clone(&requests),
             waker: Arc::clone(&waker),
         };
-        let node = Arc::new(NodeIdentity::single());
-        let (control, mailbox) = mailbox(Arc::clone(&waker), Arc::clone(&node));
-        let wake = Arc::new(move || {
-            let _ = waker.wake();
+        let node = Arc::new(match &config.cluster {
+            Some(cluster) => NodeIdentity::member(&cluster.name()),
+            None => NodeIdentity::single(),
         });
+        let (control, mailbox) = mailbox(Arc::clone(&waker), Arc::clone(&node));
+        let woken = Arc::clone(&waker);
+        // Fails only if the reactor has ended.
+        let wake = Arc::new(move || drop(woken.wake()));
         let mut clock = Clock::default();
-        let check = |stored: &Topology| {
-            rehearse(stored, config, parts.check_definitions).map_err(|error| error.to_string())
-        };
-        let settings = engine_settings(config);
-        let engine = BrokerEngine::open_checked(&settings, disk, wake, &mut clock, Some(&check))?;
+        let engine = open_engine(config, &parts, &disk, wake, &mut clock, &mut damage)?;
+        let cluster = config.cluster.as_ref().map(|cluster| {
+            let around = NodeSurroundings {
+                config,
+                cluster,
+                disk: unlocked,
+                handle: control.clone(),
+                registry: &registry,
+                tokens: LINKS,
+                waker: Arc::clone(&waker),
+            };
+            ClusterNode::start(around, &engine, damage)
+        });
+        let cluster = cluster.transpose()?;
         let anonymous = users::anonymous(config);
         report::anonymous(&anonymous.networks);
         let connections = ConnectionTable::new(config.limits.clone());
@@ -149,6 +171,7 @@ impl Server {
             load_definitions: parts.load_definitions,
             config: config.clone(),
             node,
+            handle: control.clone(),
             connections_max: descriptors.connections,
         };
         let (http_ports, ports): (Vec<_>, Vec<_>) =
@@ -162,6 +185,8 @@ impl Server {
         );
         let mut reactor = Reactor::new(
             poll,
+            waker,
+            cluster,
             event_loop,
             clock,
             lead,
@@ -172,8 +197,11 @@ impl Server {
             requests,
             reloader,
         );
-        reactor.begin_lead()?;
-        report::users(reactor.topology(), &remote_logins);
+        let is_single = config.cluster.is_none();
+        if is_single {
+            reactor.begin_first_lead()?;
+            report::users(reactor.topology(), &remote_logins);
+        }
         report::listening(&addresses);
         let http_ports = http_ports.into_iter().map(|port| {
             let (name, tls) = (port.name, port.tls.map(|_| Arc::clone(&tls)));
@@ -197,13 +225,16 @@ impl Server {
             remote_logins,
             http_connections_max: descriptors.per_http_port,
         })?;
-        reactor.open_ports()?;
+        if is_single {
+            reactor.open_ports()?;
+        }
         Ok(Server {
             reactor,
             addresses,
             handle,
             registry,
             _services: services,
+            _disk: disk,
         })
     }
 
@@ -229,57 +260,37 @@ impl Server {
         line
     }
 
-    /// Serves clients until it is stopped or the disk fails.
+    /// Serves the clients of a single node until it is stopped or the disk fails. A node of a cluster needs
+    /// [`serve`](crate::serve()).
     pub fn run(mut self) -> Result<(), ServerError> {
         self.reactor.run()?;
         self.reactor.shut_down()
     }
 }
 
-/// Runs the whole server: locks ports and data directory, recovers, prints the ready line, and
-/// serves clients until SIGTERM or SIGINT. SIGHUP reloads the configuration. The caller has the log
-/// written to `log`. All persistent files use `disk`.
-pub fn serve(
-    disk: Arc<dyn Disk>,
+/// A member whose data is damaged gets an empty engine, and `damage` says why.
+fn open_engine(
     config: &ServerConfig,
-    parts: ServerParts,
-    log: Arc<ServerLog>,
-) -> Result<(), ServerError> {
-    let signals = Signals::install().map_err(ServerError::Signals)?;
-    let was_stopped = || signals.received().is_some();
-    report::starting(config);
-    let Some(lock) = StartupLock::acquire(disk, config, &was_stopped)? else {
-        report::stopping(&signals);
-        return Ok(());
+    parts: &ServerParts,
+    disk: &Arc<LockedDisk>,
+    wake: StoreWaker,
+    clock: &mut Clock,
+    damage: &mut Option<String>,
+) -> Result<BrokerEngine, ServerError> {
+    joining::complete(disk.clone())?;
+    let settings = engine_settings(config);
+    let check = |stored: &Topology| {
+        rehearse(stored, config, parts.check_definitions).map_err(|error| error.to_string())
     };
-    let outcome = run_locked(lock, config, parts, log, &signals);
-    outcome.map_err(|fault| fault.within(&config.data_dir.0))
-}
-
-fn run_locked(
-    lock: StartupLock,
-    config: &ServerConfig,
-    parts: ServerParts,
-    log: Arc<ServerLog>,
-    signals: &Signals,
-) -> Result<(), ServerError> {
-    let requests = Arc::new(ReactorRequests {
-        stop: Arc::clone(signals.stop()),
-        reload: Arc::clone(signals.reload()),
-        ..ReactorRequests::default()
-    });
-    let mut server =
-        signals.run_interruptible(|| Server::open_claimed(lock, config, parts, requests, log))?;
-    let _readable = signals
-        .register(&server.registry)
-        .map_err(ServerError::Signals)?;
-    output::tell(&server.ready_line());
-    service_manager::notify("READY=1\nSTATUS=ready");
-    server.reactor.run()?;
-    let begun = Instant::now();
-    report::stopping(signals);
-    service_manager::notify("STOPPING=1");
-    server.reactor.shut_down()?;
-    report::stopped(begun);
-    Ok(())
+    if damage.is_none() {
+        let woken = Arc::clone(&wake);
+        match BrokerEngine::open_checked(&settings, disk.clone(), woken, clock, Some(&check)) {
+            Ok(engine) => return Ok(engine),
+            Err(error) => *damage = Some(ServerError::from(error).into_damage(config)?),
+        }
+    }
+    if let Some(why) = damage {
+        tracing::error!("this node leaves its cluster's work, and joins anew with a copy: {why}");
+    }
+    Ok(BrokerEngine::empty(&settings, wake, clock)?)
 }

@@ -40,6 +40,8 @@ const STANDBY_LINE: &str = "troika standby";
 pub(crate) struct StartupLock {
     pub ports: Vec<ReservedPort>,
     pub disk: Arc<LockedDisk>,
+    /// The same directory, for threads that must not keep the lock.
+    pub unlocked: Arc<dyn Disk>,
 }
 
 impl StartupLock {
@@ -50,8 +52,20 @@ impl StartupLock {
     ) -> Result<StartupLock, ServerError> {
         check(config)?;
         let ports = listeners::reserve(&config.listeners)?;
-        let disk = Arc::new(LockedDisk::hold(disk)?);
-        Ok(StartupLock { ports, disk })
+        let locked = Arc::new(LockedDisk::hold(Arc::clone(&disk))?);
+        Ok(StartupLock::of(ports, locked, &disk))
+    }
+
+    fn of(
+        ports: Vec<ReservedPort>,
+        disk: Arc<LockedDisk>,
+        unlocked: &Arc<dyn Disk>,
+    ) -> StartupLock {
+        StartupLock {
+            ports,
+            disk,
+            unlocked: Arc::clone(unlocked),
+        }
     }
 
     /// Locks both. Waits for a server that is ending; a standby waits as long as the other server
@@ -144,7 +158,7 @@ fn start(
         let seconds = PROCESS_EXIT_MAX.as_secs();
         tracing::warn!("{in_use}; waiting up to {seconds} s for it to end");
     };
-    let Some(disk) = retry(Some(PROCESS_EXIT_MAX), is_over, waits, || {
+    let Some(locked) = retry(Some(PROCESS_EXIT_MAX), is_over, waits, || {
         hold(disk, config)
     })?
     else {
@@ -154,7 +168,7 @@ fn start(
         Some(ports) => Some(ports),
         None => retry(Some(RELEASE_GAP_MAX), is_over, |_| {}, reserve)?,
     };
-    Ok(ports.map(|ports| StartupLock { ports, disk }))
+    Ok(ports.map(|ports| StartupLock::of(ports, locked, disk)))
 }
 
 /// A standby reserves its ports only when it takes over: the active server may need them.
@@ -177,7 +191,7 @@ fn stand_by(
             path: config.data_dir.0.clone(),
         }),
     };
-    let Some(disk) = retry(None, is_over, waits, hold_if_mounted)? else {
+    let Some(locked) = retry(None, is_over, waits, hold_if_mounted)? else {
         return Ok(None);
     };
     let waits = |taken: &ServerError| {
@@ -187,7 +201,7 @@ fn stand_by(
     let ports = retry(Some(PROCESS_EXIT_MAX), is_over, waits, || {
         listeners::reserve(&config.listeners)
     })?;
-    Ok(ports.map(|ports| StartupLock { ports, disk }))
+    Ok(ports.map(|ports| StartupLock::of(ports, locked, disk)))
 }
 
 fn hold(disk: &Arc<dyn Disk>, config: &ServerConfig) -> Result<Arc<LockedDisk>, ServerError> {

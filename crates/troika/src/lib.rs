@@ -1,6 +1,7 @@
 //! Puts a whole server together: the three front ends, the control socket and the HTTP API.
 
 use std::any::Any;
+use std::rc::Rc;
 
 use control::rabbitmq::definitions::load::{check, load};
 use control::service::{ControlService, ControlState};
@@ -12,7 +13,7 @@ use server::parts::{ServerParts, ServiceContext};
 /// The parts of the server that `troika serve` runs.
 pub fn server_parts() -> ServerParts {
     ServerParts {
-        create_frontends: Box::new(frontends),
+        create_frontends: Rc::new(frontends),
         check_definitions: check,
         load_definitions: load,
         start_services,

@@ -1,6 +1,7 @@
 //! Writes to the sockets. While a socket is full, deliveries to its session are paused.
 
 use broker::command_batch::{Command, CommandBatch};
+use engine::clock::since_boot;
 use gateway::frontend::{CloseMode, Connections};
 
 use super::{ConnectionSlot, ConnectionTable};
@@ -34,7 +35,15 @@ impl ConnectionTable {
         }
     }
 
+    /// Another node may lead by now, so nothing must be written.
+    pub fn has_lost_lease(&self) -> bool {
+        self.lease_end.is_some_and(|end| since_boot() >= end)
+    }
+
     fn send(&mut self, slot: ConnectionSlot, commands: &mut CommandBatch) {
+        if self.has_lost_lease() {
+            return self.mark_dirty(slot);
+        }
         let Some(connection) = self.slots[slot.0 as usize].connection.as_mut() else {
             return;
         };

@@ -1,36 +1,28 @@
 //! The beginning and the end of a lead. Front ends, connections and open ports belong to one lead.
+//!
+//! Each [`LeadPhase`] is a state of the ordinary turn, and a lead can end in any of them.
 
-use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use api::node::NodeIdentity;
-use broker::command_batch::Command;
-use broker::event::Event;
-use broker::id::{NamespaceId, Token};
-use broker::refusal::Refusal;
-use broker::topology::{Topology, TopologyChange};
 use config::ServerConfig;
+use engine::EngineRole;
+use engine::clock::since_boot;
 use gateway::event_loop::Engine;
 use gateway::frontend::{Frontend, Protocol};
 use gateway::frontends::Frontends;
 
-use super::{Reactor, SERVER_SESSION};
-use crate::apply_changes::ApplyChanges;
+use super::Reactor;
+use crate::background_job::BackgroundJob;
 use crate::error::ServerError;
-use crate::node_config::configured_changes;
+use crate::lead_setup::{self, LoadDefinitions, PreparedLead};
+use crate::mailbox::{ControlHandle, NodeRole};
 use crate::vhosts;
 
 /// Creates the front ends in the order of [`Protocol`]. The number is
 /// the identity of the data directory, which never changes.
-pub type CreateFrontends =
-    Box<dyn Fn(&ServerConfig, &NodeIdentity, u128) -> [Box<dyn Frontend>; 3]>;
-
-/// Imports the definitions file of the configuration. Returns the virtual hosts whose tracing is to be
-/// started or stopped.
-pub type LoadDefinitions = fn(
-    &ServerConfig,
-    &mut dyn ApplyChanges<Error = ServerError>,
-) -> Result<Vec<(String, bool)>, ServerError>;
+pub type CreateFrontends = Rc<dyn Fn(&ServerConfig, &NodeIdentity, u128) -> [Box<dyn Frontend>; 3]>;
 
 /// What every lead begins with.
 pub(crate) struct LeadSettings {
@@ -38,26 +30,75 @@ pub(crate) struct LeadSettings {
     pub load_definitions: LoadDefinitions,
     pub config: ServerConfig,
     pub node: Arc<NodeIdentity>,
+    pub handle: ControlHandle,
     /// What the limit of open files allows, whatever is configured.
     pub connections_max: usize,
 }
 
+pub(super) enum LeadPhase {
+    /// The engine does not lead.
+    Absent,
+    /// The engine leads, for the server's own changes alone.
+    Preparing(BackgroundJob<Result<PreparedLead, ServerError>>),
+    Serving,
+}
+
 impl Reactor {
-    /// Applies the virtual hosts, names and users of the configuration, and creates the front ends.
-    /// The engine has begun to lead.
-    pub fn begin_lead(&mut self) -> Result<(), ServerError> {
-        self.event_loop.begin_lead(Frontends::default());
-        let vhosts = vhosts::changes(self.topology(), &self.lead.config).into_iter();
-        self.apply_changes(vhosts.map(|vhost| (NamespaceId::DEFAULT, vhost)).collect())?;
-        self.apply_changes(configured_changes(self.topology(), &self.lead.config)?)?;
-        let config = self.lead.config.clone();
-        let traced = (self.lead.load_definitions)(&config, self)?;
-        if self.topology().user_count() == 0 {
-            tracing::warn!("AMQP clients cannot log in: there are no users; see `troika user add`");
+    /// Runs turns until the first lead of a single node serves.
+    pub fn begin_first_lead(&mut self) -> Result<(), ServerError> {
+        self.begin_lead()?;
+        while !matches!(self.phase, LeadPhase::Serving) {
+            self.answer_and_turn()?;
+            self.advance_lead()?;
         }
+        Ok(())
+    }
+
+    /// Whether clients may be read from and answered, and the node may decide.
+    pub(super) fn may_serve(&self) -> bool {
+        !matches!(self.phase, LeadPhase::Absent)
+            && (self.cluster.is_none() || self.event_loop.engine.may_serve(since_boot()))
+    }
+
+    /// The engine has begun to lead.
+    pub(super) fn begin_lead(&mut self) -> Result<(), ServerError> {
+        self.event_loop.begin_lead(Frontends::default());
+        self.mailbox.set_role(NodeRole::Prepares);
+        let handle = self.lead.handle.for_server().within_lead()?;
+        let (config, load) = (self.lead.config.clone(), self.lead.load_definitions);
+        let prepare = move || lead_setup::prepare(&handle, &config, load);
+        let job = BackgroundJob::start("lead", &self.waker, prepare);
+        self.phase = LeadPhase::Preparing(job.map_err(ServerError::Thread)?);
+        Ok(())
+    }
+
+    /// Goes on to the next phase if this one is over.
+    pub(super) fn advance_lead(&mut self) -> Result<(), ServerError> {
+        let engine = &mut self.event_loop.engine;
+        match &self.phase {
+            LeadPhase::Serving => {}
+            LeadPhase::Absent => {
+                if engine.role() == EngineRole::Single && engine.follow() {
+                    engine.begin_lead(self.event_loop.now);
+                    self.begin_lead()?;
+                }
+            }
+            LeadPhase::Preparing(job) => {
+                if let Some(prepared) = job.take_result() {
+                    self.begin_serving(prepared?);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn begin_serving(&mut self, prepared: PreparedLead) {
+        // The last command of the setup may be among them.
+        let commands = self.event_loop.commands.take();
         let frontends = self.create_frontends();
         self.event_loop.begin_lead(frontends);
-        for (vhost, is_on) in traced {
+        self.event_loop.commands = commands;
+        for (vhost, is_on) in prepared.traced {
             let Some(id) = self.topology().namespace(&vhost).map(|found| found.id) else {
                 continue;
             };
@@ -65,18 +106,11 @@ impl Reactor {
                 frontend.set_tracing(id, is_on);
             }
         }
-        Ok(())
-    }
-
-    /// Applies the server's own topology changes and waits until they are durable.
-    fn apply_changes(
-        &mut self,
-        changes: Vec<(NamespaceId, TopologyChange)>,
-    ) -> Result<(), ServerError> {
-        let results = self.apply(changes)?.into_iter();
-        results
-            .collect::<Result<(), _>>()
-            .map_err(ServerError::Refused)
+        self.phase = LeadPhase::Serving;
+        if self.cluster.is_none() {
+            self.closures.is_without_lead = false;
+            self.mailbox.set_role(NodeRole::Single);
+        }
     }
 
     fn create_frontends(&self) -> Frontends {
@@ -97,23 +131,20 @@ impl Reactor {
         frontends
     }
 
-    /// Ceases to lead and begins again. For clients that is a crash that loses nothing.
-    pub(super) fn change_lead(&mut self) -> Result<(), ServerError> {
-        tracing::warn!("this server ceases to lead: all clients are disconnected");
-        self.cease_lead()?;
-        while !self.event_loop.engine.follow() {
-            self.poll(None)?;
-            self.event_loop.engine.complete()?;
+    /// A single node ceases to lead, and begins again in a later turn.
+    pub(super) fn change_lead(&mut self) {
+        if self.cluster.is_none() && !matches!(self.phase, LeadPhase::Absent) {
+            self.event_loop.engine.cease_lead();
+            self.event_loop.engine.commit_in_background();
+            self.cease_lead();
         }
-        self.update_now();
-        self.event_loop.engine.begin_lead(self.event_loop.now);
-        self.begin_lead()?;
-        self.reopen_ports()?;
-        tracing::info!("this server leads again");
-        Ok(())
     }
 
-    fn cease_lead(&mut self) -> Result<(), ServerError> {
+    /// The engine has ceased to lead. For clients that is a crash that loses nothing confirmed.
+    pub(super) fn cease_lead(&mut self) {
+        tracing::warn!("this server ceases to lead: all clients are disconnected");
+        self.phase = LeadPhase::Absent;
+        self.closures.is_without_lead = true;
         self.close_ports();
         for mut connection in self.event_loop.connections.take_all() {
             if let Some(client) = &mut connection.client {
@@ -124,39 +155,8 @@ impl Reactor {
             let _ = self.poll.registry().deregister(connection.socket_mut());
             connection.finish_close(&mut self.scratch);
         }
-        self.mailbox.end_sessions();
-        self.event_loop.engine.cease_lead();
-        self.event_loop.engine.commit_in_background();
-        Ok(())
-    }
-}
-
-impl ApplyChanges for Reactor {
-    type Error = ServerError;
-
-    fn take_topology(&mut self) -> Result<Topology, ServerError> {
-        Ok(self.topology().clone())
-    }
-
-    fn apply(
-        &mut self,
-        changes: Vec<(NamespaceId, TopologyChange)>,
-    ) -> Result<Vec<Result<(), Refusal>>, ServerError> {
-        let mut results = BTreeMap::new();
-        let count = changes.len();
-        for (number, (namespace, change)) in (0..).zip(changes) {
-            let token = Token(number);
-            let command = Command::change(token, namespace, change);
-            self.event_loop.commands.push(SERVER_SESSION, command);
-        }
-        while results.len() < count {
-            self.turn()?;
-            for answer in self.event_loop.internal_events.drain(..) {
-                if let Event::Done { token, result, .. } = answer.event {
-                    results.insert(token, result.map(drop));
-                }
-            }
-        }
-        Ok(results.into_values().collect())
+        while self.release_oldest() {}
+        self.event_loop.begin_lead(Frontends::default());
+        self.mailbox.set_role(NodeRole::Follows { leader: None });
     }
 }

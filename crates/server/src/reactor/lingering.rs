@@ -22,6 +22,9 @@ impl Reactor {
 
     /// Continues with the ready sockets, and closes those that are finished or timed out.
     pub(super) fn linger(&mut self) {
+        if self.event_loop.connections.has_lost_lease() {
+            return;
+        }
         for (slot, connection) in self.lingering.work(Instant::now(), &mut self.scratch) {
             self.release(slot, connection);
         }

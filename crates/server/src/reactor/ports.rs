@@ -21,6 +21,8 @@ const PORT_RETRY: Duration = Duration::from_secs(1);
 pub struct PortClosures {
     /// An operator has closed all ports.
     pub is_suspended: bool,
+    /// This node does not serve: it does not lead, or not yet.
+    pub is_without_lead: bool,
     /// The ports that could not be opened again, with their errors.
     pub failures: BTreeMap<u16, String>,
     /// When these are tried again.
@@ -30,24 +32,30 @@ pub struct PortClosures {
 impl PortClosures {
     /// Why some clients cannot connect.
     pub fn reason(&self) -> Option<&'static str> {
-        match (self.is_suspended, self.failures.is_empty()) {
-            (true, _) => Some("an operator has closed the ports"),
-            (false, false) => Some("another process has taken a port"),
-            (false, true) => None,
+        if self.is_suspended {
+            Some("an operator has closed the ports")
+        } else if self.is_without_lead {
+            Some("this node does not lead")
+        } else {
+            (!self.failures.is_empty()).then_some("another process has taken a port")
         }
+    }
+
+    fn are_all_closed(&self) -> bool {
+        self.is_suspended || self.is_without_lead
     }
 
     /// The ports for HTTP are always open.
     pub fn is_open(&self, name: ListenerName, port: u16) -> bool {
-        name.is_http() || !(self.is_suspended || self.failures.contains_key(&port))
+        name.is_http() || !(self.are_all_closed() || self.failures.contains_key(&port))
     }
 }
 
 impl Reactor {
-    /// Accepts connections from now on.
+    /// Accepts connections from now on, or fails.
     pub fn open_ports(&mut self) -> Result<(), ServerError> {
-        for port in std::mem::take(&mut self.reserved_ports) {
-            self.add_listener(port.listen()?)?;
+        for mut port in std::mem::take(&mut self.closed_ports) {
+            self.add_listener(port.open()?)?;
         }
         Ok(())
     }
@@ -73,7 +81,7 @@ impl Reactor {
     }
 
     /// Opens the closed ports that no other process has taken.
-    pub(super) fn reopen_ports(&mut self) -> Result<(), ServerError> {
+    fn reopen_ports(&mut self) -> Result<(), ServerError> {
         self.closures.failures.clear();
         for mut port in std::mem::take(&mut self.closed_ports) {
             match port.open() {
@@ -97,9 +105,9 @@ impl Reactor {
         self.closed_ports.push(port);
     }
 
-    /// Does what an operator has requested last.
-    pub(super) fn suspend_or_resume(&mut self) -> Result<(), ServerError> {
-        if self.closures.is_suspended {
+    /// Follows the lead, and what an operator has requested last.
+    pub(super) fn open_or_close_ports(&mut self) -> Result<(), ServerError> {
+        if self.closures.are_all_closed() {
             self.closures.retry_at = None;
             if !self.listeners.is_empty() {
                 self.close_ports();

@@ -34,6 +34,9 @@ impl Reactor {
             if token == WAKER || token == SIGNAL {
                 continue;
             }
+            if self.cluster.as_mut().is_some_and(|node| node.ready(event)) {
+                continue;
+            }
             if let Some(number) = token.0.checked_sub(LISTENERS) {
                 if let Some(listening) = self.listeners.get_mut(number) {
                     listening.ready = true;

@@ -1,0 +1,343 @@
+//! A server with `[cluster]`: its links to the other nodes, and the threads that make nodes members.
+//!
+//! A [`ClusterNode`] lasts for one opening of the data directory. To found a cluster or to install a copy, the
+//! server closes the directory and opens it again, in the same process ([`Reopening`]).
+//!
+//! Invariant: a member whose log cannot continue has no links until it has a new id.
+
+mod operator_requests;
+mod own_data;
+mod peer_requests;
+mod status;
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use cluster::{Lane, MemberNumber, MemberReport, Outgoing, Standing};
+use config::{ClusterConfig, ServerConfig};
+use engine::clock::since_boot;
+use engine::{BrokerEngine, EngineRole};
+use gateway::frontend::Alarms;
+use joining::{DirectoryChange, JoinSettings, Joiner};
+use links::{LinkErrorKind, LinkEvent, LinkIdentity, LinkLane, LinkSecret, Links};
+use mio::event::Event;
+use mio::{Registry, Waker};
+use store::{Disk, LogTime};
+
+use crate::background_job::BackgroundJob;
+use crate::error::ServerError;
+use crate::mailbox::{ControlHandle, NodeRole};
+use operator_requests::PendingRequest;
+use peer_requests::PeerRequests;
+
+/// The own clock is reported this often, and a node that waits updates its role.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
+const REMOVED: &str =
+    "the cluster has forgotten it; to join again, stop it and empty its data directory";
+
+/// Why the server closes its data directory and opens it again.
+pub(crate) enum Reopening {
+    Change(DirectoryChange),
+    /// The log cannot continue, for this reason.
+    JoinAnew(String),
+}
+
+/// What a node needs of its server.
+pub(crate) struct NodeSurroundings<'a> {
+    pub config: &'a ServerConfig,
+    pub cluster: &'a ClusterConfig,
+    /// The data directory, without its lock.
+    pub disk: Arc<dyn Disk>,
+    pub handle: ControlHandle,
+    pub registry: &'a Registry,
+    pub tokens: Range<usize>,
+    pub waker: Arc<Waker>,
+}
+
+pub(crate) struct ClusterNode {
+    name: String,
+    election_timeout: Duration,
+    disk: Arc<dyn Disk>,
+    links: Option<Links>,
+    /// Of the peers that `links` knows.
+    peers_version: Option<u64>,
+    joiner: Arc<Joiner>,
+    /// Runs while this node is no member.
+    search: Option<BackgroundJob<Option<DirectoryChange>>>,
+    /// Why this node joins anew.
+    damage: Option<String>,
+    peer_requests: PeerRequests,
+    pending: Vec<PendingRequest>,
+    reported: MemberReport,
+    report_due: Duration,
+    /// The data that this member replaced, if any, has not been deleted.
+    may_have_set_aside: bool,
+    leader: Option<MemberNumber>,
+    longest_turn: Duration,
+}
+
+impl ClusterNode {
+    /// With `damage`, the engine is an empty one.
+    pub fn start(
+        around: NodeSurroundings<'_>,
+        engine: &BrokerEngine,
+        damage: Option<String>,
+    ) -> Result<ClusterNode, ServerError> {
+        let (config, cluster) = (around.config, around.cluster);
+        let secret = LinkSecret::read(&cluster.secret_file)?;
+        let links = match damage {
+            Some(_) => None,
+            None => Some(listen(&around, secret.clone(), engine)?),
+        };
+        let joiner = Arc::new(Joiner::new(JoinSettings {
+            data_dir: config.data_dir.0.clone(),
+            disk: Arc::clone(&around.disk),
+            name: cluster.name(),
+            nodes: cluster.node_names(),
+            secret,
+            election_timeout: cluster.election_timeout(),
+            copy_bytes_per_second: cluster.copy_bytes_per_second,
+        }));
+        let waits = engine.role() == EngineRole::Waits;
+        let has_data = waits && own_data::exists(engine.node(), config);
+        let peer_requests = PeerRequests::new(Arc::clone(&joiner), around.handle, has_data);
+        let (seeker, node) = (Arc::clone(&joiner), peer_requests.node());
+        let is_damaged = damage.is_some();
+        let seek = move || match is_damaged {
+            true => seeker.seek_anew(),
+            false => seeker.seek(&node),
+        };
+        let search = waits.then(|| BackgroundJob::start("joining", &around.waker, seek));
+        Ok(ClusterNode {
+            name: cluster.name(),
+            election_timeout: cluster.election_timeout(),
+            disk: around.disk,
+            links,
+            peers_version: None,
+            joiner,
+            search: search.transpose().map_err(ServerError::Thread)?,
+            damage,
+            peer_requests,
+            pending: Vec::new(),
+            reported: MemberReport {
+                version: env!("CARGO_PKG_VERSION").into(),
+                ..MemberReport::default()
+            },
+            report_due: Duration::ZERO,
+            may_have_set_aside: true,
+            leader: None,
+            longest_turn: Duration::ZERO,
+        })
+    }
+
+    pub fn election_timeout(&self) -> Duration {
+        self.election_timeout
+    }
+
+    /// Whether the event is about a link.
+    pub fn ready(&mut self, event: &Event) -> bool {
+        self.links.as_mut().is_some_and(|links| links.ready(event))
+    }
+
+    /// Passes on what the links have received.
+    pub fn receive(&mut self, engine: &mut BrokerEngine, boot: Duration) {
+        let Some(links) = &mut self.links else {
+            return;
+        };
+        if let Some(replica) = engine.replica()
+            && self.peers_version.replace(replica.peers_version()) != Some(replica.peers_version())
+        {
+            let peers = replica.peers().iter();
+            let peers: Vec<_> = peers.map(|it| (it.number.0, it.id, &it.name)).collect();
+            links.set_peers(&peers);
+        }
+        let mut refused: Vec<(u64, String)> = Vec::new();
+        links.work(boot, &mut |event| match event {
+            LinkEvent::Frame { from, .. } if refused.iter().any(|(peer, _)| *peer == from) => {}
+            LinkEvent::Frame { from, bytes } => {
+                if let Err(error) = engine.receive(MemberNumber(from), bytes, boot) {
+                    refused.push((from, error.to_string()));
+                }
+            }
+            LinkEvent::Up { peer, lane } => link_changed(engine, peer, lane, true),
+            LinkEvent::Down { peer, lane } => link_changed(engine, peer, lane, false),
+            LinkEvent::Progress { peer } => {
+                engine.with_replica(|replica, _| replica.link_progress(MemberNumber(peer), boot));
+            }
+            // Usual between the admission of a node and its start as a member.
+            LinkEvent::Refused { who, why } if why.kind == LinkErrorKind::NotMember => {
+                tracing::info!("link with {who}: {why}");
+            }
+            LinkEvent::Refused { who, why } => tracing::warn!("link with {who}: {why}"),
+            LinkEvent::Request(stream) => self.peer_requests.answer(stream),
+        });
+        for (peer, why) in refused {
+            links.refuse(peer, &why);
+        }
+    }
+
+    /// Sends what the engine has for its peers.
+    pub fn send(&mut self, engine: &mut BrokerEngine) {
+        let Some(links) = &mut self.links else {
+            return;
+        };
+        for outgoing in engine.take_outgoing() {
+            let Outgoing {
+                to,
+                lane,
+                head,
+                entry,
+            } = outgoing;
+            let lane = match lane {
+                Lane::Entries => LinkLane::Entries,
+                Lane::Control => LinkLane::Control,
+            };
+            links.send(to.0, lane, head, entry);
+        }
+        links.flush();
+    }
+
+    /// Tells the peers of changed alarms, and regularly of the clock.
+    pub fn report(
+        &mut self,
+        engine: &mut BrokerEngine,
+        alarms: Alarms,
+        is_suspended: bool,
+        boot: Duration,
+    ) {
+        let report = &mut self.reported;
+        let state = (alarms.any(), alarms.disk, is_suspended);
+        let before = (report.has_alarm, report.is_disk_short, report.is_suspended);
+        if state == before && boot < self.report_due {
+            return;
+        }
+        (report.has_alarm, report.is_disk_short, report.is_suspended) = state;
+        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
+        report.wall_clock = LogTime(since_1970.map_or(0, |time| time.as_millis() as u64));
+        engine.with_replica(|replica, _| replica.set_report(report.clone(), boot));
+        self.report_due = boot + REPORT_INTERVAL;
+        self.delete_set_aside(engine);
+    }
+
+    fn delete_set_aside(&mut self, engine: &BrokerEngine) {
+        let votes = engine.replica().is_some_and(|replica| {
+            let mut members = replica.membership().members.iter();
+            members.any(|member| member.number == replica.number() && member.is_voter)
+        });
+        if !(votes && std::mem::take(&mut self.may_have_set_aside)) {
+            return;
+        }
+        let disk = Arc::clone(&self.disk);
+        let delete = move || match joining::delete_set_aside(&*disk) {
+            Ok(false) => {}
+            Ok(true) => {
+                tracing::info!("this node votes; the files that its copy replaced are deleted")
+            }
+            Err(error) => {
+                tracing::warn!("the files that the copy replaced are not deleted: {error}")
+            }
+        };
+        self.may_have_set_aside = std::thread::Builder::new().spawn(delete).is_err();
+    }
+
+    /// Logs a new leader.
+    pub fn role_without_lead(&mut self, engine: &BrokerEngine) -> NodeRole {
+        if let Some(obstacle) = self.obstacle(engine) {
+            return NodeRole::Waits(obstacle);
+        }
+        let leader = engine.replica().and_then(|replica| replica.leader());
+        let leader = leader.filter(|leader| leader.name != self.name);
+        let number = leader.map(|leader| leader.number);
+        if std::mem::replace(&mut self.leader, number) != number {
+            match leader {
+                Some(leader) => tracing::info!("this node follows {}", leader.name),
+                None => tracing::warn!("this node has lost its leader"),
+            }
+        }
+        NodeRole::Follows {
+            leader: leader.map(|leader| leader.name.clone()),
+        }
+    }
+
+    /// Why this node is no member.
+    fn obstacle(&self, engine: &BrokerEngine) -> Option<String> {
+        match engine.role() {
+            EngineRole::Waits | EngineRole::MustJoinAnew => Some(self.joiner.progress().text),
+            EngineRole::Removed => Some(REMOVED.to_owned()),
+            EngineRole::Single | EngineRole::Follows | EngineRole::Leads => None,
+        }
+    }
+
+    pub fn take_reopening(&mut self, engine: &BrokerEngine) -> Option<Reopening> {
+        if engine.role() == EngineRole::MustJoinAnew
+            && let Standing::MustJoinAnew(reason) = engine.replica()?.standing(since_boot())
+        {
+            return Some(Reopening::JoinAnew(reason.to_string()));
+        }
+        let change = self.search.as_ref()?.take_result()?;
+        self.search = None;
+        change.map(Reopening::Change)
+    }
+
+    /// When the next turn is due, by [`since_boot`].
+    pub fn deadline(&self, engine: &BrokerEngine) -> Duration {
+        let links = self.links.as_ref();
+        if links.is_some_and(Links::has_work) {
+            return Duration::ZERO;
+        }
+        let others = [links.and_then(Links::deadline), engine.drive_deadline()];
+        let others = others.into_iter().flatten();
+        others.fold(self.report_due, Duration::min)
+    }
+
+    pub fn turn_ended(&mut self, duration: Duration) {
+        self.longest_turn = self.longest_turn.max(duration);
+    }
+}
+
+impl Drop for ClusterNode {
+    fn drop(&mut self) {
+        self.joiner.stop();
+    }
+}
+
+fn listen(
+    around: &NodeSurroundings<'_>,
+    secret: LinkSecret,
+    engine: &BrokerEngine,
+) -> Result<Links, ServerError> {
+    let cluster = around.cluster;
+    let mut identity = LinkIdentity::outsider(cluster.name());
+    if let Some(replica) = engine.replica() {
+        identity.cluster = Some(replica.cluster());
+        identity.number = replica.number().0;
+        identity.id = replica.id();
+    }
+    let waker = Arc::clone(&around.waker);
+    // Fails only if the reactor has ended.
+    let wake = Arc::new(move || drop(waker.wake()));
+    let links = cluster.listen_addresses().and_then(|addresses| {
+        let (timeout, tokens) = (cluster.election_timeout(), around.tokens.clone());
+        Links::listen(
+            &addresses,
+            secret,
+            identity,
+            timeout,
+            around.registry,
+            tokens,
+            wake,
+        )
+    });
+    let port = cluster.listen_port();
+    links.map_err(|source| ServerError::ListenForLinks { port, source })
+}
+
+fn link_changed(engine: &mut BrokerEngine, peer: u64, lane: LinkLane, is_up: bool) {
+    let lane = match lane {
+        LinkLane::Entries => Lane::Entries,
+        LinkLane::Control => Lane::Control,
+    };
+    engine.with_replica(|replica, _| replica.link_changed(MemberNumber(peer), lane, is_up));
+}

@@ -1,0 +1,132 @@
+//! Answers nodes that look for a cluster, copy this one, or ask to be admitted. Each has a thread, which asks the
+//! event loop.
+
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+
+use engine::EngineRole;
+use engine::clock::since_boot;
+use joining::{ClusterView, Joiner, LocalNode, LocalStanding};
+use links::LinkStream;
+use store::BackupFile;
+
+use crate::mailbox::{ControlHandle, LoopQuery, LoopView};
+use crate::reactor::ServerEventLoop;
+
+/// Further connections are closed; their nodes ask again.
+const THREADS_MAX: usize = 16;
+
+pub(super) struct PeerRequests {
+    joiner: Arc<Joiner>,
+    node: ServerAsNode,
+    threads: Vec<JoinHandle<()>>,
+}
+
+#[derive(Clone)]
+pub(super) struct ServerAsNode {
+    handle: ControlHandle,
+    /// Only of a node that is no member.
+    has_data: bool,
+}
+
+/// A short function of the event loop, in any role.
+struct OnEventLoop<F>(F);
+
+impl PeerRequests {
+    pub fn new(joiner: Arc<Joiner>, handle: ControlHandle, has_data: bool) -> PeerRequests {
+        PeerRequests {
+            joiner,
+            node: ServerAsNode { handle, has_data },
+            threads: Vec::new(),
+        }
+    }
+
+    pub fn node(&self) -> ServerAsNode {
+        self.node.clone()
+    }
+
+    pub fn answer(&mut self, stream: LinkStream) {
+        self.threads.retain(|thread| !thread.is_finished());
+        if self.threads.len() >= THREADS_MAX {
+            return;
+        }
+        let (joiner, node) = (Arc::clone(&self.joiner), self.node());
+        let thread = thread::Builder::new().name("peer".into());
+        match thread.spawn(move || joiner.answer(stream, &node)) {
+            Ok(thread) => self.threads.push(thread),
+            Err(error) => tracing::warn!("another node gets no answer: {error}"),
+        }
+    }
+}
+
+impl ServerAsNode {
+    fn ask<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&mut ServerEventLoop) -> T + Send + 'static,
+    ) -> Result<T, String> {
+        let answer = self.handle.ask(OnEventLoop(query));
+        answer.map_err(|error| error.to_string())
+    }
+}
+
+impl LocalNode for ServerAsNode {
+    fn standing(&self) -> Result<LocalStanding, String> {
+        let has_data = self.has_data;
+        self.ask(move |event_loop| {
+            let engine = &event_loop.engine;
+            let Some(replica) = engine.replica() else {
+                return Ok(LocalStanding::Alone { has_data });
+            };
+            if !matches!(engine.role(), EngineRole::Follows | EngineRole::Leads) {
+                return Err("it has left its cluster".to_owned());
+            }
+            let leader = replica.leader().filter(|leader| {
+                leader.number != replica.number() || replica.has_lease(since_boot())
+            });
+            Ok(LocalStanding::Member(ClusterView {
+                cluster: replica.cluster(),
+                leader: leader.map(|leader| leader.name.clone()),
+                commit: replica.committed().number(),
+                members: replica.membership().members.clone(),
+            }))
+        })?
+    }
+
+    fn begin_copy(&self) -> Result<(u64, Vec<BackupFile>), String> {
+        let begun = self.ask(|event_loop| event_loop.engine.begin_backup(event_loop.now))?;
+        begun.map_err(|refusal| refusal.to_string())
+    }
+
+    fn extend_copy(&self, id: u64) -> bool {
+        self.ask(move |event_loop| event_loop.engine.extend_backup(id, event_loop.now)) == Ok(true)
+    }
+
+    fn end_copy(&self, id: u64) {
+        // Fails only if the engine is closed, which has ended the copy, too.
+        let _ = self.ask(move |event_loop| event_loop.engine.end_backup(id));
+    }
+
+    fn admit(&self, name: &str, id: u128) -> Result<Option<u64>, String> {
+        let name = name.to_owned();
+        let admitted = self.ask(move |event_loop| {
+            let engine = &mut event_loop.engine;
+            engine.with_replica(|replica, _| replica.admit(&name, id))
+        })?;
+        let admitted = admitted.ok_or("it is no member of a cluster")?;
+        let number = admitted.map_err(|refusal| refusal.to_string())?;
+        Ok(number.map(|number| number.0))
+    }
+}
+
+impl<T, F> LoopQuery for OnEventLoop<F>
+where
+    T: Send + 'static,
+    F: FnOnce(&mut ServerEventLoop) -> T + Send + 'static,
+{
+    type Answer = T;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> T {
+        (self.0)(view.event_loop)
+    }
+}

@@ -1,0 +1,106 @@
+//! The cluster as this node sees it, for operators.
+
+use api::cluster::{ClusterCounters, ClusterRole, ClusterStatus, LeaderChangeRow, MemberRow};
+use cluster::{LagReason, MemberStatus, ReplicaRole, ReplicaStatus};
+use engine::BrokerEngine;
+use engine::clock::since_boot;
+
+use super::ClusterNode;
+
+impl ClusterNode {
+    pub(super) fn status(&self, engine: &BrokerEngine) -> ClusterStatus {
+        let progress = self.joiner.progress();
+        let damage = self.damage.iter();
+        let mut status = ClusterStatus {
+            name: self.name.clone(),
+            progress: self.obstacle(engine),
+            election_timeout_ms: self.election_timeout.as_millis() as u32,
+            alarms: damage
+                .map(|why| format!("this node joins anew: {why}"))
+                .collect(),
+            counters: ClusterCounters {
+                longest_turn_us: self.longest_turn.as_micros() as u64,
+                copy_sent_bytes: progress.sent_bytes,
+                copy_received_bytes: progress.received_bytes,
+                ..ClusterCounters::default()
+            },
+            ..ClusterStatus::default()
+        };
+        status
+            .alarms
+            .extend(progress.is_alarm.then_some(progress.text));
+        if let Some(replica) = engine.replica() {
+            self.add_replica(&mut status, &replica.status(since_boot()));
+        }
+        status
+    }
+
+    fn add_replica(&self, status: &mut ClusterStatus, replica: &ReplicaStatus) {
+        status.role = match replica.role {
+            ReplicaRole::Leader => ClusterRole::Leader,
+            ReplicaRole::Follower | ReplicaRole::Learner => ClusterRole::Follower,
+            ReplicaRole::Candidate => ClusterRole::Candidate,
+            ReplicaRole::Removed => ClusterRole::Removed,
+            ReplicaRole::JoinsAnew => ClusterRole::Waiting,
+        };
+        status.cluster_id = Some(format!("{:032x}", replica.cluster));
+        status.leader = replica.leader.as_ref().map(|leader| leader.name.clone());
+        status.term = replica.term.0;
+        status.last_index = replica.last.number();
+        status.commit_index = replica.committed.number();
+        status.applied_index = replica.applied.number();
+        if replica.voters_awaited > 0 && status.progress.is_none() {
+            let count = replica.voters_awaited;
+            status.progress = Some(format!("the new cluster serves when it has {count} voters"));
+        }
+        if replica.publishers_blocked {
+            let alarm = "publishers are blocked: the leader or too many voters have an alarm";
+            status.alarms.push(alarm.into());
+        }
+        let members = replica.members.iter();
+        status.members = members.map(|member| self.row(member, replica)).collect();
+        let now = self.reported.wall_clock.0;
+        let changes = replica.leader_changes.iter().map(|change| LeaderChangeRow {
+            seconds_ago: now.saturating_sub(change.time.0) / 1000,
+            term: change.term.0,
+            leader: Some(change.leader.clone()),
+            reason: change.reason.to_string(),
+        });
+        status.leader_changes = changes.collect();
+        let counters = &mut status.counters;
+        counters.elections = replica.elections;
+        counters.leader_changes = replica.leaders_seen;
+        counters.commits = replica.commit_latency_count;
+        counters.commit_us = replica.commit_latency_sum.as_micros() as u64;
+    }
+
+    fn row(&self, status: &MemberStatus, replica: &ReplicaStatus) -> MemberRow {
+        let member = &status.member;
+        let links = self.links.as_ref();
+        let error = links.and_then(|links| links.last_error(member.number.0));
+        let lag_reason = status.lag.map(|reason| match (reason, error) {
+            (LagReason::Disconnected, Some(error)) => format!("{reason}: {error}"),
+            _ => reason.to_string(),
+        });
+        let report = status.report.clone().filter(|_| status.is_connected);
+        let report = report.unwrap_or_default();
+        let alarms = [
+            ("memory", report.has_alarm && !report.is_disk_short),
+            ("disk", report.is_disk_short || status.is_disk_full),
+            ("suspended", report.is_suspended),
+        ];
+        let alarms = alarms.into_iter().filter(|(_, is_raised)| *is_raised);
+        MemberRow {
+            name: member.name.clone(),
+            number: member.number.0,
+            is_leader: replica.leader.as_ref().map(|it| it.number) == Some(member.number),
+            is_voter: member.is_voter,
+            is_connected: status.is_connected,
+            lag_entries: Some(status.lag_entries),
+            lag_reason,
+            clock_offset_ms: status.clock_offset_ms,
+            file_differs: None,
+            alarms: alarms.map(|(name, _)| name.to_owned()).collect(),
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! What the turn of a cluster's node adds: messages of its peers before the clients, and its own after them.
+
+use std::time::Duration;
+
+use engine::clock::since_boot;
+use engine::{BrokerEngine, EngineRole, LeadChange};
+use gateway::frontend::Alarms;
+
+use super::Reactor;
+use super::lead::LeadPhase;
+use crate::cluster_node::Reopening;
+use crate::error::ServerError;
+use crate::mailbox::{ClusterAnswer, NodeRole};
+
+impl Reactor {
+    pub(super) fn receive_from_peers(&mut self) -> Result<(), ServerError> {
+        let Some(cluster) = &mut self.cluster else {
+            return Ok(());
+        };
+        let (engine, boot) = (&mut self.event_loop.engine, since_boot());
+        cluster.report(
+            engine,
+            self.monitor.alarms(),
+            self.closures.is_suspended,
+            boot,
+        );
+        cluster.receive(engine, boot);
+        self.drive()
+    }
+
+    pub(super) fn send_to_peers(&mut self) -> Result<(), ServerError> {
+        if self.cluster.is_some() {
+            self.drive()?;
+        }
+        if let Some(cluster) = &mut self.cluster {
+            cluster.send(&mut self.event_loop.engine);
+        }
+        Ok(())
+    }
+
+    fn drive(&mut self) -> Result<(), ServerError> {
+        let engine = &mut self.event_loop.engine;
+        let change = engine.drive(since_boot(), self.event_loop.now)?;
+        let replica = engine.replica();
+        let lease_end = replica.and_then(|replica| replica.lease_end());
+        self.event_loop.connections.lease_end = Some(lease_end.unwrap_or(Duration::ZERO));
+        match change {
+            None => {}
+            Some(LeadChange::Begun) => {
+                let term = replica.map_or(0, |replica| replica.term().0);
+                tracing::info!(term, "this node leads the cluster");
+                self.begin_lead()?;
+            }
+            Some(LeadChange::Ceased) => self.cease_lead(),
+        }
+        Ok(())
+    }
+
+    /// Tells other threads what this node does, and decides whether its ports are open.
+    pub(super) fn update_role(&mut self) {
+        let is_paused = self.cluster.is_some() && !self.may_serve();
+        let Some(cluster) = &mut self.cluster else {
+            return;
+        };
+        let engine = &self.event_loop.engine;
+        let is_complete = engine.replica().is_some_and(|replica| replica.may_serve());
+        let role = match self.phase {
+            LeadPhase::Serving if is_complete => NodeRole::Leads,
+            LeadPhase::Serving | LeadPhase::Preparing(_) => NodeRole::Prepares,
+            LeadPhase::Absent => cluster.role_without_lead(engine),
+        };
+        self.closures.is_without_lead = role != NodeRole::Leads;
+        self.mailbox.set_role(role);
+        let leads = engine.role() == EngineRole::Leads;
+        self.mailbox.set_paused(leads && is_paused);
+    }
+
+    pub(super) fn answer_cluster_requests(&mut self) {
+        let requests = self.mailbox.take_cluster_requests();
+        match &mut self.cluster {
+            Some(cluster) => cluster.answer(requests, &mut self.event_loop.engine),
+            None => requests.into_iter().for_each(|(_, reply)| {
+                reply.send(ClusterAnswer::Refused(
+                    "this server is in no cluster".into(),
+                ));
+            }),
+        }
+    }
+
+    /// Why the server must close its data directory and open it again.
+    pub(super) fn take_reopening(&mut self) -> Option<Reopening> {
+        let cluster = self.cluster.as_mut()?;
+        cluster.take_reopening(&self.event_loop.engine)
+    }
+
+    /// How long a poll may block for the cluster's sake.
+    pub(super) fn cluster_timeout(&self) -> Option<Duration> {
+        let cluster = self.cluster.as_ref()?;
+        let deadline = cluster.deadline(&self.event_loop.engine);
+        Some(deadline.saturating_sub(since_boot()))
+    }
+}
+
+/// The alarms of other voters block publishers if those without one are no majority.
+pub(super) fn alarms_of_peers(engine: &BrokerEngine) -> Alarms {
+    let replica = engine.replica();
+    let Some(replica) = replica.filter(|replica| replica.publishers_blocked()) else {
+        return Alarms::NONE;
+    };
+    let reports = || replica.reports().filter_map(|(_, report)| report);
+    let memory = reports().any(|report| report.has_alarm && !report.is_disk_short);
+    let disk = !memory || reports().any(|report| report.is_disk_short);
+    Alarms { memory, disk }
+}

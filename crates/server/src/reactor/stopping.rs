@@ -1,0 +1,129 @@
+//! The orderly stop: the front ends close their sessions, unsent bytes are sent, everything appended is synced,
+//! and a checkpoint is written for the next start. A leader hands over first.
+
+use std::time::{Duration, Instant};
+
+use gateway::event_loop::{Engine, EventLoop};
+use gateway::frontend::{CloseMode, Connections};
+
+use super::Reactor;
+use super::lead::LeadPhase;
+use crate::connection_table::ConnectionSlot;
+use crate::error::ServerError;
+
+/// The stop waits this long for dead letters to reach their queues. The others stay in their old
+/// queue and are moved after the next start.
+const DEAD_LETTERS_WAIT: Duration = Duration::from_secs(5);
+/// Interval of the checks during that wait.
+const DEAD_LETTERS_POLL: Duration = Duration::from_millis(10);
+
+impl Reactor {
+    pub fn shut_down(mut self) -> Result<(), ServerError> {
+        self.listeners.clear();
+        match &self.cluster {
+            Some(cluster) => self.leave_cluster(cluster.election_timeout())?,
+            None => self.finish_lead()?,
+        }
+        // Its sockets would keep the poll awake.
+        self.cluster = None;
+        while !self.event_loop.engine.can_close() {
+            self.poll(None)?;
+            self.event_loop.engine.complete()?;
+        }
+        // The next server reads the last changes as soon as the data directory is unlocked.
+        drop(self.audit);
+        let EventLoop { engine, now, .. } = self.event_loop;
+        Ok(engine.close(now)?)
+    }
+
+    fn finish_lead(&mut self) -> Result<(), ServerError> {
+        while matches!(self.phase, LeadPhase::Absent) {
+            self.turn()?;
+            self.advance_lead()?;
+        }
+        self.event_loop.engine.disable_slicing();
+        self.event_loop.must_advance = true;
+        self.event_loop.stopping();
+        self.finish_commands()?;
+        self.close_clients();
+        self.close_ended();
+        self.linger_before_stop()?;
+        self.update_now();
+        self.finish_commands()?;
+        self.finish_dead_letters()
+    }
+
+    /// Ends the sessions of a lead and hands it over, in ordinary turns: the peers must hear this node
+    /// meanwhile. The next leader does what is left after `limit`.
+    fn leave_cluster(&mut self, limit: Duration) -> Result<(), ServerError> {
+        if self.may_serve() {
+            let end = Instant::now() + limit;
+            self.event_loop.stopping();
+            self.event_loop.must_advance = true;
+            self.turn()?;
+            self.close_clients();
+            self.close_ended();
+            self.turn_until_applied(end)?;
+            if self.may_serve() {
+                self.event_loop.engine.settle_marks();
+                self.turn_until_applied(end)?;
+            }
+        }
+        let engine = &mut self.event_loop.engine;
+        engine.with_replica(|replica, _| replica.begin_stop());
+        let end = Instant::now() + 2 * limit;
+        while Instant::now() < end
+            && let Some(replica) = self.event_loop.engine.replica()
+            && !replica.may_stop()
+        {
+            self.turn()?;
+        }
+        Ok(())
+    }
+
+    fn turn_until_applied(&mut self, end: Instant) -> Result<(), ServerError> {
+        self.event_loop.must_advance = true;
+        while self.may_serve()
+            && Instant::now() < end
+            && (self.event_loop.has_work() || !self.event_loop.engine.is_all_applied())
+        {
+            self.turn()?;
+        }
+        Ok(())
+    }
+
+    fn close_clients(&mut self) {
+        let connections = &mut self.event_loop.connections;
+        let slots: Vec<ConnectionSlot> = connections.slots().collect();
+        for slot in slots {
+            if let Some(connection) = connections.at(slot) {
+                let session = connection.session;
+                connections.set_end_reason(session, "the server stops");
+                connections.close(session, CloseMode::AfterFlush);
+            }
+        }
+    }
+
+    /// Submits the remaining commands and commits the log.
+    fn finish_commands(&mut self) -> Result<(), ServerError> {
+        self.event_loop.submit()?;
+        self.event_loop.commit()?;
+        self.record_changes();
+        self.flush();
+        Ok(())
+    }
+
+    /// Waits until dead letters have reached their queues, including those that must be read from
+    /// disk first.
+    fn finish_dead_letters(&mut self) -> Result<(), ServerError> {
+        let limit = Instant::now() + DEAD_LETTERS_WAIT;
+        while self.event_loop.engine.is_dead_lettering() && Instant::now() < limit {
+            self.poll(Some(DEAD_LETTERS_POLL))?;
+            self.update_now();
+            self.event_loop.complete()?;
+            self.event_loop.must_advance = true;
+            self.finish_commands()?;
+        }
+        Ok(())
+    }
+}

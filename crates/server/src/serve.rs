@@ -1,0 +1,102 @@
+//! Runs the whole server in a process of its own.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use config::ServerConfig;
+use store::Disk;
+use terminal::output;
+
+use crate::cluster_node::Reopening;
+use crate::error::ServerError;
+use crate::parts::ServerParts;
+use crate::reactor::ReactorRequests;
+use crate::server_log::ServerLog;
+use crate::signals::Signals;
+use crate::start::Server;
+use crate::startup_lock::StartupLock;
+use crate::{report, service_manager};
+
+/// What outlasts an opening of the data directory.
+struct ServerProcess<'a> {
+    config: &'a ServerConfig,
+    parts: ServerParts,
+    log: Arc<ServerLog>,
+    signals: Signals,
+    has_been_ready: bool,
+}
+
+/// Locks ports and data directory, recovers, prints the ready line, and serves clients until SIGTERM or SIGINT.
+/// SIGHUP reloads the configuration. The caller has the log written to `log`. All persistent files use `disk`.
+///
+/// A node that becomes a member of a cluster closes everything in between, and opens it again.
+pub fn serve(
+    disk: Arc<dyn Disk>,
+    config: &ServerConfig,
+    parts: ServerParts,
+    log: Arc<ServerLog>,
+) -> Result<(), ServerError> {
+    let mut process = ServerProcess {
+        config,
+        parts,
+        log,
+        signals: Signals::install().map_err(ServerError::Signals)?,
+        has_been_ready: false,
+    };
+    report::starting(config);
+    let within = |fault: ServerError| fault.within(&config.data_dir.0);
+    let mut damage = None;
+    loop {
+        let was_stopped = || process.signals.received().is_some();
+        let Some(lock) = StartupLock::acquire(Arc::clone(&disk), config, &was_stopped)? else {
+            report::stopping(&process.signals);
+            return Ok(());
+        };
+        match process.run(lock, damage.take()).map_err(within)? {
+            None => return Ok(()),
+            Some(Reopening::JoinAnew(why)) => damage = Some(why),
+            Some(Reopening::Change(change)) => {
+                let applied = change.apply(Arc::clone(&disk));
+                applied.map_err(|error| within(error.into()))?;
+            }
+        }
+    }
+}
+
+impl ServerProcess<'_> {
+    /// `None`: it has stopped.
+    fn run(
+        &mut self,
+        lock: StartupLock,
+        damage: Option<String>,
+    ) -> Result<Option<Reopening>, ServerError> {
+        let signals = &self.signals;
+        let requests = Arc::new(ReactorRequests {
+            stop: Arc::clone(signals.stop()),
+            reload: Arc::clone(signals.reload()),
+            ..ReactorRequests::default()
+        });
+        let (parts, log) = (self.parts.clone(), Arc::clone(&self.log));
+        let open = || Server::open_claimed(lock, self.config, parts, requests, log, damage);
+        let mut server = signals.run_interruptible(open)?;
+        let _readable = signals
+            .register(&server.registry)
+            .map_err(ServerError::Signals)?;
+        if !std::mem::replace(&mut self.has_been_ready, true) {
+            output::tell(&server.ready_line());
+            service_manager::notify("READY=1\nSTATUS=ready");
+        }
+        match server.reactor.run() {
+            Ok(None) => {}
+            // A directory that is about to be founded or replaced needs no checkpoint.
+            Ok(Some(reopening)) => return Ok(Some(reopening)),
+            Err(error) => return Ok(Some(Reopening::JoinAnew(error.into_damage(self.config)?))),
+        }
+        let begun = Instant::now();
+        report::stopping(signals);
+        service_manager::notify("STOPPING=1");
+        server.reactor.shut_down()?;
+        report::stopped(begun);
+        Ok(None)
+    }
+}
