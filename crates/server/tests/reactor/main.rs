@@ -15,6 +15,7 @@ use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
@@ -93,7 +94,7 @@ impl TestServer {
             let server = Server::open(
                 &config,
                 ServerParts {
-                    create_frontends: Box::new(move |_, _, _| frontends(&its_probe)),
+                    create_frontends: Rc::new(move |_, _, _| frontends(&its_probe)),
                     start_services: start_control,
                     ..line_parts()
                 },
