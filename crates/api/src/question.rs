@@ -248,6 +248,10 @@ pub fn begin_backup() -> Question<BackupFileRow, BegunBackup> {
     Question::new(ControlRequest::Backup(BackupRequest::Begin))
 }
 
+pub fn begin_forced_backup() -> Question<BackupFileRow, BegunBackup> {
+    Question::new(ControlRequest::Backup(BackupRequest::BeginForced))
+}
+
 /// A change of an object. Those of single messages have questions of their own.
 pub fn change(change: ChangeRequest) -> Question<NoRow, ChangeOutcome> {
     Question::new(ControlRequest::Change(change))

@@ -315,6 +315,8 @@ pub(super) fn default_vhost() -> String {
 pub enum BackupRequest {
     /// Returns a row for each file, and the `id` of the backup.
     Begin,
+    /// The same, also on a member of a cluster that may lack what was confirmed.
+    BeginForced,
     /// The files are still being copied. Refused if the backup has ended.
     Extend {
         id: u64,

@@ -1,10 +1,17 @@
 //! Backups: the client copies the files of the data directory itself, so that they can go wherever
 //! its user may write. Meanwhile it reports at least once per minute.
+//!
+//! A member of a cluster need not lead. It first applies what its leader has committed.
+
+use std::thread;
+use std::time::{Duration, Instant};
 
 use api::answer::{BackupFileRow, BegunBackup};
 use api::json::to_json;
 use api::request::BackupRequest;
-use engine::backup::BackupRefusal;
+use broker::id::Millis;
+use engine::backup::{BackupRefusal, ReadTicket};
+use engine::{BrokerEngine, EngineRole};
 use serde_json::{Value, json};
 use server::mailbox::{ControlHandle, LoopQuery, LoopView};
 use store::BackupFile;
@@ -12,65 +19,138 @@ use store::BackupFile;
 use super::page::EmitRow;
 use crate::error::ControlError;
 
+/// A member waits for a leader's answer for this many election time-outs: the longest election.
+const ELECTION_TIMEOUTS_MAX: u32 = 4;
+const LEADER_WAIT_MIN: Duration = Duration::from_secs(3);
+/// The longest wait for the answer and for applying. The client gives up after a minute.
+const WAIT_MAX: Duration = Duration::from_secs(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 pub(super) fn answer(
     handle: &ControlHandle,
     request: BackupRequest,
     emit: EmitRow<'_>,
 ) -> Result<Value, ControlError> {
     match request {
-        BackupRequest::Begin => {
-            let (id, files) = handle
-                .ask(BeginBackup)?
-                .map_err(|refusal| ControlError::Refused(refusal.to_string()))?;
-            tracing::info!("backup begins");
-            for BackupFile { name, bytes } in files {
-                emit(to_json(&BackupFileRow { name, bytes }));
-            }
-            Ok(to_json(&BegunBackup { id }))
-        }
-        BackupRequest::Extend { id } => match handle.ask(ExtendBackup(id))? {
-            true => Ok(json!({})),
-            false => {
-                let text = "the server has ended the backup: its disk is full, or the copy stalled";
-                Err(ControlError::Refused(text.to_owned()))
-            }
+        BackupRequest::Begin => match catch_up(handle)? {
+            None => begin(handle, None, emit),
+            Some(why) => Err(ControlError::Refused(format!(
+                "{why}, so a backup could lack confirmed messages; --force makes one anyway"
+            ))),
         },
+        BackupRequest::BeginForced => begin(handle, catch_up(handle)?, emit),
+        BackupRequest::Extend { id } => {
+            match ask(handle, move |engine, now| engine.extend_backup(id, now))? {
+                true => Ok(json!({})),
+                false => {
+                    let text =
+                        "the server has ended the backup: its disk is full, or the copy stalled";
+                    Err(ControlError::Refused(text.to_owned()))
+                }
+            }
+        }
         BackupRequest::End { id } => {
-            handle.ask(EndBackup(id))?;
+            ask(handle, move |engine, _| engine.end_backup(id))?;
             tracing::info!("backup ended");
             Ok(json!({}))
         }
     }
 }
 
-struct BeginBackup;
+fn begin(
+    handle: &ControlHandle,
+    incomplete: Option<&str>,
+    emit: EmitRow<'_>,
+) -> Result<Value, ControlError> {
+    let (begun, end) = ask(handle, |engine, now| {
+        (engine.begin_backup(now), engine.backup_end())
+    })?;
+    let refused = |refusal: BackupRefusal| ControlError::Refused(refusal.to_string());
+    let (id, files) = begun.map_err(refused)?;
+    tracing::info!("backup begins");
+    for BackupFile { name, bytes } in files {
+        emit(to_json(&BackupFileRow { name, bytes }));
+    }
+    Ok(to_json(&BegunBackup {
+        id,
+        end: end.map(|index| index.0),
+        incomplete: incomplete.map(str::to_owned),
+    }))
+}
 
-impl LoopQuery for BeginBackup {
-    type Answer = Result<(u64, Vec<BackupFile>), BackupRefusal>;
-
-    fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
-        let now = view.event_loop.now;
-        view.event_loop.engine.begin_backup(now)
+/// Waits until the node has applied everything that is confirmed now. Returns why it has not.
+fn catch_up(handle: &ControlHandle) -> Result<Option<&'static str>, ControlError> {
+    let began = Instant::now();
+    let (ticket, election_timeout) = match handle.ask(AskReadIndex)? {
+        ReadStart::Single => return Ok(None),
+        ReadStart::NoMember => {
+            let text = "this node is no member of its cluster yet; back up a member, or stop this \
+                node and copy its data directory";
+            return Err(ControlError::Refused(text.to_owned()));
+        }
+        ReadStart::Asked(ticket, election_timeout) => (ticket, election_timeout),
+    };
+    let leader_wait = (ELECTION_TIMEOUTS_MAX * election_timeout).clamp(LEADER_WAIT_MIN, WAIT_MAX);
+    loop {
+        let is_applied = ask(handle, move |engine, _| {
+            let committed = engine.replica()?.read_index(ticket)?;
+            Some(engine.log_progress().applied.0 >= committed.number())
+        })?;
+        match is_applied {
+            Some(true) => return Ok(None),
+            None if began.elapsed() >= leader_wait => return Ok(Some("no leader answers")),
+            Some(false) if began.elapsed() >= WAIT_MAX => {
+                return Ok(Some("this node lags behind its leader"));
+            }
+            Some(false) | None => thread::sleep(POLL_INTERVAL),
+        }
     }
 }
 
-struct ExtendBackup(u64);
+struct AskReadIndex;
 
-impl LoopQuery for ExtendBackup {
-    type Answer = bool;
+enum ReadStart {
+    Single,
+    NoMember,
+    /// With the election time-out.
+    Asked(ReadTicket, Duration),
+}
 
-    fn answer(self, view: &mut LoopView<'_>) -> bool {
-        let now = view.event_loop.now;
-        view.event_loop.engine.extend_backup(self.0, now)
+impl LoopQuery for AskReadIndex {
+    type Answer = ReadStart;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> ReadStart {
+        let engine = &mut view.event_loop.engine;
+        let ticket = engine.with_replica(|replica, _| replica.ask_read_index());
+        match ticket.zip(view.config.cluster.as_ref()) {
+            Some((ticket, cluster)) => ReadStart::Asked(ticket, cluster.election_timeout()),
+            None if engine.role() == EngineRole::Single => ReadStart::Single,
+            None => ReadStart::NoMember,
+        }
     }
 }
 
-struct EndBackup(u64);
+/// Uses the engine in any role.
+fn ask<T: Send + 'static>(
+    handle: &ControlHandle,
+    act: impl FnOnce(&mut BrokerEngine, Millis) -> T + Send + 'static,
+) -> Result<T, ControlError> {
+    Ok(handle.ask(BackupQuery(act))?)
+}
 
-impl LoopQuery for EndBackup {
-    type Answer = ();
+struct BackupQuery<F>(F);
 
-    fn answer(self, view: &mut LoopView<'_>) {
-        view.event_loop.engine.end_backup(self.0);
+impl<T, F> LoopQuery for BackupQuery<F>
+where
+    T: Send + 'static,
+    F: FnOnce(&mut BrokerEngine, Millis) -> T + Send + 'static,
+{
+    type Answer = T;
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) -> T {
+        let now = view.event_loop.now;
+        (self.0)(&mut view.event_loop.engine, now)
     }
 }

@@ -7,11 +7,14 @@
 
 use std::sync::Arc;
 
-use broker::id::{Index, Millis};
+use broker::id::Millis;
 use cluster::Membership;
 use store::{AppendDurability, BackupFile, CheckedStore, Disk, EntryClass, NodeId, StoreOptions};
 
 use super::{BrokerEngine, EngineError, SHARD, lookup};
+
+pub use broker::id::Index;
+pub use cluster::ReadTicket;
 
 /// The longest time between two reports of the process that copies.
 const REPORT_INTERVAL_MAX_MS: u64 = 60_000;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use broker::id::{Durability, NamespaceId, PartitionId, QueueId};
+use broker::id::{Durability, Index, NamespaceId, PartitionId, QueueId};
 use broker::node::Node;
 use broker::shard_state::{PageOwner, RebuildReport, StoredRange};
 use broker::topology::Topology;
@@ -105,6 +105,16 @@ impl OfflineDataDir {
             }
         };
         Ok(Some(contents(&node, replayed, &self.damaged_pages())))
+    }
+
+    /// The last entry, if the log is that of a cluster's member.
+    pub fn member_end(&self) -> Result<Option<Index>, EngineError> {
+        if self.needs_upgrade() {
+            return Ok(None);
+        }
+        let restored = restore::inspected(&self.survey)?;
+        let is_member = restored.summary.has_members();
+        Ok(is_member.then(|| restored.node.applied()))
     }
 
     /// Whether the directory has an earlier format, which the next start replaces.

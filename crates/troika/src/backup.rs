@@ -8,14 +8,15 @@ use clap::Args;
 use cli::ServerOptions;
 use cli::failure::CommandFailure;
 use indicatif::{ProgressBar, ProgressStyle};
-use terminal::say::say;
+use terminal::say::{complain, say};
 
-use copy::{BackupError, PresentData};
+use copy::{BackupError, PresentData, WithoutLeader};
 
 /// Copy the data of the running server to another directory
 ///
 /// The copy is complete: it has everything that was confirmed when the command began. Clients continue
-/// meanwhile. Configuration and certificates are not copied.
+/// meanwhile. Configuration and certificates are not copied. In a cluster, any member makes one; the copy
+/// starts as a single node.
 #[derive(Args)]
 pub struct BackupOptions {
     /// The directory for the copy: new or empty
@@ -27,6 +28,9 @@ pub struct BackupOptions {
     /// The server's configuration file [default: troika.toml here, else the installed one]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// In a cluster without a leader: copy what this member has applied, which may lack confirmed messages
+    #[arg(long)]
+    force: bool,
 }
 
 /// Restore a backup while the server is stopped
@@ -53,16 +57,27 @@ pub fn back_up(options: BackupOptions) -> Result<(), CommandFailure> {
         target,
         data_dir,
         config,
+        force,
     } = options;
     let server = ServerOptions::local(data_dir, config);
     let data_dir = server.data_dir()?;
-    let copied = with_progress(|progress| copy::back_up(&data_dir, &target, progress));
-    let bytes = copied.map_err(|error| match error {
+    let without_leader = match force {
+        true => WithoutLeader::Continue,
+        false => WithoutLeader::Refuse,
+    };
+    let copied =
+        with_progress(|progress| copy::back_up(&data_dir, &target, without_leader, progress));
+    let (bytes, incomplete) = copied.map_err(|error| match error {
         BackupError::Control(error) => server.failure(error),
         _ => error.into(),
     })?;
     let target = target.display();
     say!("copied and verified {bytes} bytes; `troika restore {target}` restores them");
+    if let Some(why) = incomplete {
+        complain(format_args!(
+            "warning: {why}, so the backup may lack confirmed messages"
+        ));
+    }
     Ok(())
 }
 
@@ -80,23 +95,22 @@ pub fn restore(options: RestoreOptions) -> Result<(), CommandFailure> {
     };
     let restore =
         |progress: &mut dyn FnMut(u64)| copy::restore(&backup, &data_dir, present, progress);
-    let bytes = with_progress(restore)?;
+    let (bytes, ()) = with_progress(restore)?;
     let data_dir = data_dir.display();
     say!("verified and restored {bytes} bytes in {data_dir}; start the server now");
     Ok(())
 }
 
-/// Shows the copied bytes on a terminal, and returns their number.
-fn with_progress(
-    copy: impl FnOnce(&mut dyn FnMut(u64)) -> Result<(), BackupError>,
-) -> Result<u64, BackupError> {
+/// Shows the copied bytes on a terminal, and returns their number and the result.
+fn with_progress<T>(
+    copy: impl FnOnce(&mut dyn FnMut(u64)) -> Result<T, BackupError>,
+) -> Result<(u64, T), BackupError> {
     let bar = ProgressBar::no_length();
     let style = ProgressStyle::with_template("{bytes} {bytes_per_sec}");
     bar.set_style(style.expect("a template of our own"));
     let copied = copy(&mut |bytes| bar.inc(bytes));
     bar.finish_and_clear();
-    copied?;
-    Ok(bar.position())
+    Ok((bar.position(), copied?))
 }
 
 impl From<BackupError> for CommandFailure {

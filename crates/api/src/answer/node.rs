@@ -202,4 +202,10 @@ pub struct BackupFileRow {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BegunBackup {
     pub id: u64,
+    /// From a member of a cluster: the last log entry of the backup. The files may have later ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<u64>,
+    /// Why a forced backup may lack what was confirmed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incomplete: Option<String>,
 }

@@ -5,6 +5,8 @@
 //!   certificates, are no part of it.
 //! - The file with the node id is written last, in a backup and in a restored directory. Without it,
 //!   a start is refused, so an incomplete copy does no harm.
+//! - A backup, and whatever is restored, is the directory of a single node: a member's identity is
+//!   never copied, and its log gets an entry that ends the cluster.
 //! - Copies belong to the owner of the directory that they are in, so that an administrator can make
 //!   them for a server that runs as another user.
 
@@ -18,9 +20,12 @@ use api::answer::BackupFileRow;
 use api::client::{ControlClient, ControlClientError};
 use api::question;
 use api::request::{BackupRequest, ControlRequest};
+use engine::backup::{Index, make_single};
 use engine::offline::OfflineDataDir;
 use engine::{EngineError, EngineSettings};
-use store::{BackupFile, Disk, FileDisk, LockedDisk, ReadOnlyDisk, StoreError, copy_backup_file};
+use store::{
+    BackupFile, Disk, FileDisk, LockedDisk, ReadOnlyDisk, StoreError, copy_backup_file, member,
+};
 
 /// The server ends a backup after a minute without a report.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
@@ -53,6 +58,13 @@ pub enum PresentData {
     Replace,
 }
 
+/// What to do if a member of a cluster may lack what was confirmed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum WithoutLeader {
+    Refuse,
+    Continue,
+}
+
 fn io_error(path: &Path) -> impl FnOnce(io::Error) -> BackupError {
     let path = path.to_owned();
     move |source| BackupError::Io { path, source }
@@ -63,15 +75,20 @@ fn store_error(path: &Path) -> impl FnOnce(StoreError) -> BackupError {
 }
 
 /// Copies the data of the server that runs in `data_dir` to `target`, which must be new or empty.
-/// `progress` gets the number of copied bytes after each step.
+/// `progress` gets the number of copied bytes after each step. Returns why the copy may lack what was
+/// confirmed.
 pub fn back_up(
     data_dir: &Path,
     target: &Path,
+    without_leader: WithoutLeader,
     progress: &mut dyn FnMut(u64),
-) -> Result<(), BackupError> {
+) -> Result<Option<String>, BackupError> {
     let mut client = ControlClient::connect(data_dir)?;
     create_empty(target)?;
-    let begun = client.ask(&question::begin_backup())?;
+    let begun = client.ask(&match without_leader {
+        WithoutLeader::Refuse => question::begin_backup(),
+        WithoutLeader::Continue => question::begin_forced_backup(),
+    })?;
     let id = begun.result.id;
     let file = |BackupFileRow { name, bytes }| BackupFile { name, bytes };
     let files: Vec<BackupFile> = begun.rows.into_iter().map(file).collect();
@@ -88,7 +105,17 @@ pub fn back_up(
             damage,
         });
     }
-    verify(target)
+    if let Some(end) = begun.result.end {
+        leave_cluster(target, Index(end))?;
+    }
+    verify(target)?;
+    Ok(begun.result.incomplete)
+}
+
+/// Makes a member's files those of a single node whose log ends with entry `end`.
+fn leave_cluster(dir: &Path, end: Index) -> Result<(), BackupError> {
+    let made = make_single(Arc::new(FileDisk::for_owner(dir)), end);
+    Ok(made.map_err(|error| error.within(dir))?)
 }
 
 /// Copies all files. Before the last one, the server confirms that the others are complete.
@@ -178,7 +205,7 @@ pub fn restore(
     let disk: Arc<dyn Disk> = Arc::new(FileDisk::for_owner(data_dir));
     let disk = LockedDisk::hold(disk).map_err(store_error(data_dir))?;
     // Without a node id, it may be damaged, or the rest of a restore that was interrupted.
-    let has_data = ["node", "log"]
+    let has_data = ["node", "log", member::FILE]
         .iter()
         .any(|name| data_dir.join(name).exists());
     if has_data && present == PresentData::Refuse {
@@ -191,6 +218,12 @@ pub fn restore(
     disk.create_dir(DRAFT).map_err(io_error(&draft))?;
     copy(backup, &draft, &files, progress)?;
     verify(&draft)?;
+    // The directory of a stopped member, copied with another tool.
+    let member_end = OfflineDataDir::open(&draft)?.member_end()?;
+    if let Some(end) = member_end {
+        leave_cluster(&draft, end)?;
+    }
+    let files = store::unused_files(&ReadOnlyDisk::new(&draft)).map_err(store_error(&draft))?;
     if has_data {
         set_aside(&disk, data_dir)?;
     }
@@ -207,7 +240,8 @@ pub fn restore(
 }
 
 /// Moves the present files to a folder of their own, the node id first: without it, a start refuses
-/// what is left.
+/// what is left. A member's identity goes even before that, durably: with another log, it could vote
+/// twice, or deny entries that it has acknowledged.
 fn set_aside(disk: &dyn Disk, data_dir: &Path) -> Result<(), BackupError> {
     let numbered = (2..).map(|number| format!("{REPLACED}-{number}"));
     let replaced = [REPLACED.to_owned()].into_iter().chain(numbered);
@@ -215,7 +249,12 @@ fn set_aside(disk: &dyn Disk, data_dir: &Path) -> Result<(), BackupError> {
     let replaced = replaced.take(1).collect::<String>();
     let moved = disk.create_dir(&replaced).and_then(|()| {
         let mut names = disk.list("")?;
-        names.retain(|name| name != "lock");
+        if names.iter().any(|name| name == member::FILE) {
+            disk.rename(member::FILE, &format!("{replaced}/{}", member::FILE))?;
+            disk.sync_dir(&replaced)?;
+            disk.sync_dir("")?;
+        }
+        names.retain(|name| name != "lock" && name != member::FILE);
         names.sort_by_key(|name| name != "node" && name != store::REWRITE_MARK);
         let dirs = ["log", store::REWRITE_DRAFT].map(String::from).into_iter();
         names.extend(dirs.filter(|dir| data_dir.join(dir).exists()));
