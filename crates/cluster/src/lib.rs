@@ -32,6 +32,14 @@
 //! - Peers are trusted not to lie. A well-formed message can depose a leader or remove a member.
 //! - Leases need clocks whose rates differ by less than a fifth.
 
+// `troika_single_node` comes from the flags of whoever builds, so Cargo does not know it.
+#![allow(unexpected_cfgs)]
+// Without `raft`, nothing reads some fields of the messages.
+#![cfg_attr(
+    not(all(target_os = "linux", not(troika_single_node))),
+    allow(dead_code)
+)]
+
 mod api;
 mod bytes;
 mod membership;

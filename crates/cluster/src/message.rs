@@ -407,3 +407,144 @@ fn timeout(input: &mut ByteCursor) -> Result<Duration, BadBytes> {
         _ => Err(BadBytes("an election time-out outside its range")),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use store::{LogEntryBuilder, Rng};
+
+    use super::*;
+
+    const SHARD: LogShard = LogShard::new(3);
+
+    fn bytes_of(message: PeerMessage) -> Vec<u8> {
+        let Outgoing {
+            mut head, entry, ..
+        } = message.encode(SHARD, MemberNumber(1));
+        assert!(head.len() <= MESSAGE_HEAD_BYTES_MAX);
+        if let Some(entry) = entry {
+            head.extend(entry.wire_header());
+            head.extend(entry.sections().concat());
+        }
+        head
+    }
+
+    fn one_of_each_kind(random: &mut Rng) -> Vec<PeerMessage> {
+        let [a, b, c, d] = [0; 4].map(|_| LogIndex::new(random.below(1 << 43)));
+        let [x, y] = [0; 2].map(|_| random.below(2) == 0);
+        let (term, reason) = (
+            Term(2 + random.below(1 << 61)),
+            REASONS[random.below(9) as usize],
+        );
+        let [one, other] = [a, b].map(|index| EntryPosition {
+            index,
+            term: Term(term.0 - 1),
+        });
+        let sent = Duration::from_micros(random.next_u64());
+        let timeout = Duration::from_millis(10 + random.below(100_000));
+        let mut builder = LogEntryBuilder::new();
+        builder.push_record(&[b"record"]).unwrap();
+        let append = AppendRequest {
+            previous: one,
+            committed: b,
+            is_awaited: x,
+            may_use_reserve: y,
+            entry: Some(builder.finish(a.next(), SHARD, term, LogTime(7))),
+        };
+        let heartbeat = LeaderHeartbeat {
+            sent,
+            acknowledged: one,
+            committed: a.min(b),
+            is_below_floor: x,
+            reason,
+            read_ticket: random.next_u64(),
+            read_index: c,
+        };
+        let status = PeerStatus {
+            report: MemberReport {
+                has_alarm: x,
+                is_disk_short: y,
+                is_suspended: x != y,
+                wall_clock: LogTime(random.next_u64()),
+                settings: vec![7; REPORT_SETTINGS_BYTES_MAX * usize::from(x && y)],
+                version: "v".repeat(REPORT_VERSION_BYTES_MAX),
+            },
+            timeout,
+            machine_version: random.next_u64() as u32,
+            is_disk_full: y,
+            is_leaving: x,
+            noted: a,
+            last: b,
+            synced: c,
+            applied: d,
+            read_ticket: random.next_u64(),
+        };
+        let kind =
+            [VoteKind::Pre, VoteKind::Ordinary, VoteKind::Handover][random.below(3) as usize];
+        vec![
+            PeerMessage::Append(term, append),
+            PeerMessage::AppendAnswer(term, AppendOutcome::Accepted(a)),
+            PeerMessage::AppendAnswer(
+                term,
+                AppendOutcome::Rejected {
+                    previous: b,
+                    hint: one,
+                },
+            ),
+            PeerMessage::Heartbeat(term, heartbeat),
+            PeerMessage::HeartbeatAnswer {
+                term,
+                sent,
+                timeout,
+            },
+            PeerMessage::VoteRequest(
+                term,
+                VoteRequest {
+                    kind,
+                    last: one,
+                    committed: other,
+                },
+            ),
+            PeerMessage::VoteAnswer(
+                term,
+                VoteAnswer {
+                    is_pre: x,
+                    is_granted: y,
+                    committed: one,
+                },
+            ),
+            PeerMessage::TakeOver(term, reason),
+            PeerMessage::NewerTerm(term),
+            PeerMessage::Status(status),
+            PeerMessage::Removed(a),
+        ]
+    }
+
+    #[test]
+    fn a_message_is_read_as_it_was_written() {
+        for message in (0..100).flat_map(|seed| one_of_each_kind(&mut Rng(seed))) {
+            let read = PeerMessage::decode(SHARD, &bytes_of(message.clone())).unwrap();
+            assert_eq!(format!("{read:?}"), format!("{message:?}"));
+        }
+    }
+
+    #[test]
+    fn a_changed_message_is_refused_or_has_exactly_these_bytes() {
+        let mut random = Rng(1);
+        for bytes in (0..8)
+            .flat_map(|seed| one_of_each_kind(&mut Rng(seed)))
+            .map(bytes_of)
+        {
+            let cut = (0..bytes.len()).map(|length| bytes[..length].to_vec());
+            let flipped = (0..bytes.len()).map(|at| {
+                let mut flipped = bytes.clone();
+                flipped[at] ^= 1 << random.below(8);
+                flipped
+            });
+            for changed in cut.chain(flipped).chain([[&bytes[..], &[0]].concat()]) {
+                if let Ok(message) = PeerMessage::decode(SHARD, &changed) {
+                    assert_eq!(bytes_of(message), changed);
+                }
+            }
+        }
+    }
+}

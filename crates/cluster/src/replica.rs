@@ -17,7 +17,7 @@ use std::time::Duration;
 use store::{Completion, EntryStamp, LogEntry, LogIndex, MemberRecord, Rng, Store, Term};
 
 use self::election::ElectionTimer;
-use self::lead::{LeadPhase, Leadership};
+use self::lead::{Leadership, OwnerLead};
 use self::peers::PeerState;
 use self::reports::{ReadTickets, ReplicaCounters};
 use self::writes::{LogWrites, VoteFile};
@@ -70,7 +70,7 @@ pub struct Replica {
     timer: ElectionTimer,
     /// Present exactly while consensus has this member as its leader.
     leadership: Option<Leadership>,
-    lead: LeadPhase,
+    lead: OwnerLead,
     own_entries: Vec<OwnEntry>,
     is_stopping: bool,
     /// Until then, it asks the leader to remove it.
@@ -161,7 +161,7 @@ impl Replica {
             tickets: ReadTickets::new(random.next_u64()),
             timer: ElectionTimer::new(settings.election_timeout, previous_timeout, random, now),
             leadership: None,
-            lead: LeadPhase::None,
+            lead: OwnerLead::None,
             own_entries: Vec::new(),
             is_stopping: false,
             leaving_until: Duration::ZERO,
@@ -282,7 +282,7 @@ impl Replica {
             return;
         }
         if store.disk_full() != self.is_disk_full {
-            self.is_disk_full = store.disk_full();
+            (self.is_disk_full, self.writes.reserve_bytes) = (store.disk_full(), 0);
             (self.has_news, self.is_status_due) = (true, true);
         }
         self.note_syncs(store);
@@ -346,11 +346,11 @@ impl Replica {
         self.apply_memberships();
         let durable = self.consensus.committed().min(self.consensus.synced());
         self.consensus.members_changed_up_to(durable);
-        if self.lead != LeadPhase::Over {
+        if self.lead != OwnerLead::Over {
             self.durable = self.durable.max(durable);
             #[cfg(test)]
             if self.planted == Some(crate::simulation::PlantedFault::CommitOnOwnSync)
-                && self.lead == LeadPhase::Running
+                && self.lead == OwnerLead::Running
             {
                 self.durable = self.consensus.synced();
             }

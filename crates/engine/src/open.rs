@@ -42,6 +42,9 @@ impl BrokerEngine {
         clock: &mut Clock,
         check: Option<StartCheck<'_>>,
     ) -> Result<BrokerEngine, EngineError> {
+        if settings.cluster.is_some() && !cluster::IS_BUILT {
+            return Err(ReplicaError::NotBuilt.into());
+        }
         let mut node_id = [0; 16];
         getrandom::fill(&mut node_id)?;
         let mut options = StoreOptions::new(NodeId(u128::from_le_bytes(node_id)), wake);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use store::{Rng, Store, Term};
 
-use super::lead::LeadPhase;
+use super::lead::OwnerLead;
 use super::{NEXT_TURN, Replica};
 use crate::membership::MemberNumber;
 use crate::message::{PeerMessage, VoteAnswer, VoteKind, VoteRequest};
@@ -110,7 +110,7 @@ impl Replica {
 
     fn may_campaign(&self) -> bool {
         self.leadership.is_none()
-            && self.lead == LeadPhase::None
+            && self.lead == OwnerLead::None
             && !self.is_stopping
             && self.consensus.synced() == self.last().index
             && self.members.is_voter(self.number)

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::lead::LeadPhase;
+use super::lead::OwnerLead;
 use super::{NEXT_TURN, Replica};
 use crate::api::{MemberRefusal, MemberReport};
 use crate::membership::MemberNumber;
@@ -191,7 +191,7 @@ impl Replica {
         );
         let progress = self.consensus.progress(handover.successor);
         let is_confirmed = self.applied == last
-            || self.lead != LeadPhase::Running
+            || self.lead != OwnerLead::Running
             || reason == ElectionReason::LogStalled;
         let is_drained = progress.is_some_and(|p| p.matched == last) && is_confirmed;
         let is_ready = is_drained && handover.drained_at.is_some_and(|at| at < now);
@@ -199,9 +199,9 @@ impl Replica {
         let Some(leadership) = &mut self.leadership else {
             return;
         };
-        if is_ready && self.lead == LeadPhase::None {
+        if is_ready && self.lead == OwnerLead::None {
             self.transfer_if_drained();
-        } else if has_failed && (must_leave || self.lead == LeadPhase::Over) {
+        } else if has_failed && (must_leave || self.lead == OwnerLead::Over) {
             self.step_down();
         } else if has_failed {
             // Nothing was sent to the successor, so the lease still holds.
@@ -210,9 +210,9 @@ impl Replica {
             leadership.next_handover = now + timeout * RETRY_TIMEOUTS;
         } else if let Some(handover) = &mut leadership.handover {
             if is_ready {
-                self.lead = LeadPhase::Over;
+                self.lead = OwnerLead::Over;
             }
-            let is_waiting = is_drained && self.lead != LeadPhase::Over;
+            let is_waiting = is_drained && self.lead != OwnerLead::Over;
             handover.drained_at = is_waiting.then_some(now);
         }
     }

@@ -15,7 +15,7 @@ use crate::summary::EntryMeaning;
 
 /// The lead of the owner. It begins after the election, and ends after consensus has moved on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LeadPhase {
+pub(super) enum OwnerLead {
     None,
     Running,
     /// The owner has yet to cease.
@@ -50,20 +50,20 @@ pub(super) struct Leadership {
 impl Replica {
     pub fn standing(&self, now: Duration) -> Standing {
         match (self.lead, &self.silence) {
-            (LeadPhase::Over, _) => Standing::MustCease,
-            (LeadPhase::Running, _) => {
+            (OwnerLead::Over, _) => Standing::MustCease,
+            (OwnerLead::Running, _) => {
                 let has_lease = self.has_lease(now);
                 Standing::Leads {
                     has_lease,
                     may_decide: has_lease && !self.is_handing_over(),
                 }
             }
-            (LeadPhase::None, Some(SilenceReason::Removed)) => Standing::Removed,
-            (LeadPhase::None, Some(SilenceReason::MustJoinAnew(reason))) => {
+            (OwnerLead::None, Some(SilenceReason::Removed)) => Standing::Removed,
+            (OwnerLead::None, Some(SilenceReason::MustJoinAnew(reason))) => {
                 Standing::MustJoinAnew(reason.clone())
             }
-            (LeadPhase::None, _) if self.has_lease(now) && self.may_begin() => Standing::MayBegin,
-            (LeadPhase::None, Some(SilenceReason::StoreFailed) | None) => Standing::Follows {
+            (OwnerLead::None, _) if self.has_lease(now) && self.may_begin() => Standing::MayBegin,
+            (OwnerLead::None, Some(SilenceReason::StoreFailed) | None) => Standing::Follows {
                 leader: self.consensus.leader(),
             },
         }
@@ -82,7 +82,7 @@ impl Replica {
     /// member is not elected, or must cease.
     pub fn lease_end(&self) -> Option<Duration> {
         let leadership = self.leadership.as_ref()?;
-        (self.lead != LeadPhase::Over).then_some(leadership.lease_until)
+        (self.lead != OwnerLead::Over).then_some(leadership.lease_until)
     }
 
     /// The leader of the current term, if this member knows one and its name.
@@ -95,17 +95,17 @@ impl Replica {
     /// # Panics
     /// If the standing was not [`Standing::MayBegin`].
     pub fn lead_begun(&mut self) {
-        let is_elected = self.leadership.is_some() && self.lead == LeadPhase::None;
+        let is_elected = self.leadership.is_some() && self.lead == OwnerLead::None;
         assert!(is_elected && self.may_begin(), "the lead may not begin");
-        self.lead = LeadPhase::Running;
+        self.lead = OwnerLead::Running;
     }
 
     /// The owner has ceased. A term has one lead, so a leader steps down or completes its handover.
     pub fn lead_ended(&mut self) {
-        if self.lead != LeadPhase::None {
+        if self.lead != OwnerLead::None {
             self.transfer_if_drained();
             self.step_down();
-            self.lead = LeadPhase::None;
+            self.lead = OwnerLead::None;
             self.own_entries.clear();
             self.has_news = true;
         }
@@ -122,7 +122,7 @@ impl Replica {
         durability: AppendDurability,
         store: &mut Store,
     ) -> Result<(), ProposeError> {
-        if self.lead != LeadPhase::Running {
+        if self.lead != OwnerLead::Running {
             return Err(ProposeError::LeadEnded);
         }
         assert_eq!(entry.kind(), LogEntryKind::Batch);
@@ -168,7 +168,7 @@ impl Replica {
         };
         let logged = self.log(entry, meaning, AppendDurability::Awaited, store);
         self.writes.is_commit_due = true;
-        if logged.is_ok() && self.lead == LeadPhase::Running {
+        if logged.is_ok() && self.lead == OwnerLead::Running {
             self.own_entries.push(OwnEntry { index, time });
         }
     }
@@ -218,8 +218,8 @@ impl Replica {
         if self.consensus.is_leader() {
             self.consensus.step_down(self.term());
         }
-        if self.lead == LeadPhase::Running {
-            self.lead = LeadPhase::Over;
+        if self.lead == OwnerLead::Running {
+            self.lead = OwnerLead::Over;
         }
         for peer in &mut self.peers {
             peer.flow = FollowerFlow::default();

@@ -157,7 +157,13 @@ impl Replica {
         let (now, committed, timeout) = (self.now, self.committed(), self.timeout());
         for at in 0..self.peers.len() {
             let synced = self.synced_by(&self.peers[at]);
+            let is_connected = self.is_connected(self.peers[at].member.number);
             let trend = &mut self.peers[at].trend;
+            if !is_connected {
+                // What it missed while it was away says nothing about its speed.
+                (trend.advanced_at, trend.sampled_lag, trend.is_growing) = (now, 0, false);
+                continue;
+            }
             if synced != trend.synced || synced >= committed {
                 (trend.synced, trend.advanced_at) = (synced, now);
             }

@@ -70,15 +70,20 @@ impl Replica {
         let (shard, last) = (self.settings.shard, self.last().index);
         let number = self.peers[at].member.number;
         self.peers[at].flow.cached_from = None;
-        if !self.is_up(number, Lane::Entries) || !self.takes_entries(&self.peers[at]) {
+        if !self.is_up(number, Lane::Entries) {
             return;
         }
+        // A full follower is probed, too: it frees space by applying what it learns is committed.
+        let takes_entries = self.takes_entries(&self.peers[at]);
         while let Some(progress) = self.consensus.progress(number) {
             let flow = &mut self.peers[at].flow;
             if progress.is_probing {
                 if !std::mem::replace(&mut flow.is_probed, true) {
                     self.probe(at);
                 }
+                return;
+            }
+            if !takes_entries {
                 return;
             }
             let next = progress.next;

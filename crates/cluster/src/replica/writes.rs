@@ -22,6 +22,8 @@ const WAITING_ANSWERS_MAX: usize = 8192;
 pub(super) struct LogWrites {
     unsynced: VecDeque<UnsyncedEntry>,
     pub unsynced_bytes: usize,
+    /// Of the entries with messages that were written since the disk became full.
+    pub reserve_bytes: usize,
     /// For the leader of the current term, each after the write with this number.
     answers: VecDeque<(WriteNumber, MemberNumber, AppendOutcome)>,
     /// The log thread has not been woken for an awaited entry.
@@ -95,6 +97,9 @@ impl Replica {
         store: &mut Store,
     ) -> Result<(), AppendError> {
         let (index, term, bytes) = (entry.index(), entry.term(), entry.wire_bytes());
+        if store.disk_full() && entry.messages() > 0 {
+            self.writes.reserve_bytes += bytes;
+        }
         store
             .append(entry, durability, EntryClass::Essential)
             .inspect_err(|_| self.fall_silent(SilenceReason::StoreFailed))?;

@@ -82,8 +82,10 @@ pub fn run_part(name: &str, troika: &str) -> Result<(), String> {
     (part.check)(Path::new(troika))
 }
 
-/// Randomized simulations: of a whole node on a simulated disk, and of clients at its front ends.
-const SIMULATIONS: [&str; 2] = [
+/// Randomized simulations: of a whole node on a simulated disk, of clients at its front ends, and of
+/// the members of a cluster.
+const SIMULATIONS: [&str; 3] = [
+    "simulation::random::membership_changes_are_safe_during_random_faults",
     "testing::simulation::random_scenarios",
     "testing::simulation::frontends::random_scenarios",
 ];
@@ -118,6 +120,8 @@ fn simulations() -> Command {
             "--release",
             "--package",
             "engine",
+            "--package",
+            "cluster",
             "--lib",
         ])
         .args(["--", "--exact"])

@@ -1,0 +1,36 @@
+//! Several members in simulated time, with real stores on simulated disks.
+//!
+//! [`world::ReplicaWorld`] has the nodes, their drifting clocks and the network. Each node has a small
+//! owner that uses its replica as the engine does. [`judge::ClusterJudge`] sees every message and
+//! every applied entry, and panics at the first broken invariant. A seed decides everything, so a
+//! failure can be repeated: `TROIKA_SIMULATION=17..18 cargo test -p cluster random`.
+//!
+//! Caveats: entries have no meaning, and there are no clients. A newcomer's copy is taken in one
+//! step. A disk does its waiting work at once, after a delay.
+
+mod judge;
+mod network;
+mod node;
+mod world;
+
+mod leaders;
+mod members;
+mod planted;
+mod random;
+mod requirements;
+
+use std::time::Duration;
+
+use store::LogShard;
+
+const SHARD: LogShard = LogShard::new(0);
+const T: Duration = Duration::from_millis(1500);
+
+/// Faults that the simulation must catch. No build but that of the unit tests has them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PlantedFault {
+    CommitOnOwnSync,
+    AcknowledgeByIndex,
+    ForgottenVote,
+    OldMembersAtStart,
+}

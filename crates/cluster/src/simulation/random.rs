@@ -1,0 +1,168 @@
+//! Random faults and changes of members. When they end, the cluster must become whole again.
+
+use std::ops::Range;
+use std::panic::catch_unwind;
+
+use store::CrashLoss;
+
+use super::world::ReplicaWorld;
+use super::{PlantedFault, T};
+
+const SEEDS_VARIABLE: &str = "TROIKA_SIMULATION";
+const FAULTS: usize = 24;
+
+fn chosen_seeds(usual: Range<u64>) -> Range<u64> {
+    let Ok(chosen) = std::env::var(SEEDS_VARIABLE) else {
+        return usual;
+    };
+    let bounds = chosen.split_once("..");
+    let parsed = bounds.and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
+    parsed.unwrap_or_else(|| panic!("{SEEDS_VARIABLE} is from..to, not {chosen:?}"))
+}
+
+pub fn run(seed: u64, planted: Option<PlantedFault>) -> ReplicaWorld {
+    let mut world = ReplicaWorld::empty(seed, [3, 3, 3, 5, 3, 3, 3, 4][seed as usize % 8]);
+    (world.planted, world.rejoins, world.has_strays) = (planted, true, true);
+    world.load = 1 + world.random.below(2);
+    world.delay_max = [T / 1000, T / 100, T / 12][world.random.below(3) as usize];
+    for machine in &mut world.machines {
+        let random = &mut world.random;
+        machine.settings.whole_bytes_max = [8 << 10, 1 << 20][random.below(2) as usize];
+        machine.checkpoint_bytes = [4 << 10, 32 << 10, 1 << 20][random.below(3) as usize];
+        machine.settings.election_timeout = [T, T, T, T * 2 / 3][random.below(4) as usize];
+        machine.wall_offset += T * random.below(100) as u32;
+    }
+    world.found();
+    // The others have their faults while they are being founded.
+    if !seed.is_multiple_of(3) {
+        world.within(T * 12, "founding", ReplicaWorld::is_whole);
+    }
+    for _ in 0..FAULTS {
+        world.disturb();
+        let limit = [T / 50, T / 3, T, T * 3][world.random.below(4) as usize];
+        let pause = world.up_to(limit);
+        world.run(pause);
+    }
+    world.mend();
+    world.within(T * 8, "an election", |world| world.leader().is_some());
+    world.within(T * 60, "recovery", ReplicaWorld::is_whole);
+    world.confirms_within(T * 4);
+    world.converge(T * 20);
+    world
+}
+
+impl ReplicaWorld {
+    fn disturb(&mut self) {
+        let count = self.machines.len() as u64;
+        let (leader, other) = (self.leader(), self.random.below(count) as usize);
+        // Half of the faults hit the leader.
+        let any = self.random.below(count) as usize;
+        let place = leader.filter(|_| self.random.below(2) == 0).unwrap_or(any);
+        let losses = [
+            CrashLoss::Nothing,
+            CrashLoss::Everything,
+            CrashLoss::Some(self.random.next_u64()),
+        ];
+        let loss = losses[self.random.below(3) as usize];
+        let name = self.machines[any].name.clone();
+        match self.random.below(30) {
+            0 => self.crash(place, loss),
+            1 | 2 => {
+                self.crash(place, loss);
+                self.start(place);
+            }
+            3 if self.random.below(2) == 0 => {
+                (0..count as usize).for_each(|place| self.crash(place, loss));
+                (0..count as usize).for_each(|place| self.start(place));
+            }
+            3 | 4 => self.isolate(place),
+            5 => self.cut(place, other),
+            6 => self.cut(other, place),
+            7 => {
+                let wire = self.wire(place, other, crate::Lane::Entries);
+                self.wires[wire].is_cut = true;
+            }
+            8 => {
+                for _ in 0..count * 2 {
+                    let wire = self.random.below(self.wires.len() as u64);
+                    self.reset(wire as usize);
+                }
+            }
+            9 => self.machines[place].is_paused = self.machines[place].process.is_some(),
+            10 => self.machines[place].is_disk_stalled = true,
+            11 => self.machines[place].disk_delay = T / (4 + self.random.below(100) as u32),
+            12 if self.machines[place].process.is_some() => self.fill_disk(place),
+            13 => self.machines[place].report.is_disk_short = true,
+            14 => self.machines[place].report.is_suspended = true,
+            15 | 16 => {
+                if let Some(leader) = leader {
+                    self.operate(leader, |replica| replica.hand_over(Some(&name)))
+                        .ok();
+                }
+            }
+            // A second lost directory could leave no majority.
+            17 | 18 if self.is_steady() => self.wipe(place),
+            19 | 20 if self.is_steady() => {
+                self.operate(leader.unwrap(), |replica| replica.forget(&name))
+                    .ok();
+                self.may_lose_disks = false;
+            }
+            21 => self.heal(),
+            22 if self.machines[place].process.is_some() => {
+                self.process(place).is_stopping = true;
+                self.operate(place, |replica| replica.begin_stop());
+            }
+            _ => self.mend(),
+        }
+    }
+
+    /// Whether a voter can be lost for good.
+    fn is_steady(&self) -> bool {
+        let is_level = |leader| {
+            self.status(leader)
+                .members
+                .iter()
+                .all(|m| m.lag_entries < 4)
+        };
+        self.may_lose_disks && self.is_whole() && self.leader().is_some_and(is_level)
+    }
+
+    fn mend(&mut self) {
+        self.heal();
+        for place in 0..self.machines.len() {
+            let machine = &mut self.machines[place];
+            machine.disk.set_capacity(None);
+            machine.disk_delay = machine.disk_delay.min(T / 50);
+            machine.is_disk_stalled = false;
+            (machine.report.is_disk_short, machine.report.is_suspended) = (false, false);
+            self.resume(place);
+            self.start(place);
+        }
+    }
+}
+
+#[test]
+fn membership_changes_are_safe_during_random_faults() {
+    let (mut leads, mut joins, mut confirms, mut failed) = (0, 0, 0, Vec::new());
+    for seed in chosen_seeds(0..12) {
+        match catch_unwind(|| run(seed, None)) {
+            Ok(world) => {
+                leads += world.judge.leads();
+                joins += world.joins;
+                confirms += world.judge.confirms;
+            }
+            Err(_) => {
+                eprintln!("seed {seed} has failed");
+                failed.push(seed);
+            }
+        }
+    }
+    eprintln!("{leads} leads, {joins} joins, {confirms} confirms");
+    assert_eq!(failed, [], "repeat one with {SEEDS_VARIABLE}=from..to");
+}
+
+#[test]
+fn a_seed_decides_everything() {
+    let outcome = |world: ReplicaWorld| (world.now, world.judge.confirms, world.describe());
+    assert_eq!(outcome(run(1, None)), outcome(run(1, None)));
+}
