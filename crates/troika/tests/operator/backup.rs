@@ -26,7 +26,7 @@ fn send(dir: &Path, confirmed: &AtomicU64, is_over: &AtomicBool) {
 }
 
 /// The numbers in the queue `orders`.
-fn numbers(dir: &Path) -> Vec<u64> {
+pub fn numbers(dir: &Path) -> Vec<u64> {
     let messages = json(dir, "queue peek orders --limit 100000");
     let messages = messages.as_array().unwrap().iter();
     let payloads = messages.map(|message| message["payload"].as_str().unwrap());

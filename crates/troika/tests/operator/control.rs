@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::server::{DEADLINE, OperatorProcess, OperatorServer};
 
 /// Runs a command for the server in this directory.
-fn troika(dir: &Path, words: &str) -> Output {
+pub fn troika(dir: &Path, words: &str) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
     let command = command.current_dir(dir).args(words.split(' '));
     command.args(["--data-dir", "data"]).output().unwrap()

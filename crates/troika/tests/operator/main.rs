@@ -22,6 +22,7 @@ mod limits;
 mod local_client;
 mod log;
 mod losses;
+mod member_backup;
 mod memory;
 mod messages;
 mod metrics;

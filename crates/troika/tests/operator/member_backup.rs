@@ -1,0 +1,133 @@
+//! Backups of a cluster's members, and what is restored from them.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use serde_json::Value;
+
+use crate::backup::numbers;
+use crate::control::{done, fails, troika, warnings};
+use crate::server::{DEADLINE, OperatorServer, free_address};
+
+struct BackedUpMember {
+    dir: PathBuf,
+    name: String,
+    server: Option<OperatorServer>,
+}
+
+impl BackedUpMember {
+    /// Null while the server opens its directory again.
+    fn json(&self, words: &str) -> Value {
+        let output = troika(&self.dir, &format!("{words} --json"));
+        serde_json::from_slice(&output.stdout).unwrap_or_default()
+    }
+
+    /// Only the leader does what needs a lead.
+    fn does(&self, words: &str) -> bool {
+        troika(&self.dir, words).status.success()
+    }
+}
+
+/// Repeats the check, because a busy machine can cause an election at any time.
+fn until<T>(members: &[BackedUpMember], mut check: impl FnMut() -> Option<T>) -> T {
+    let limit = Instant::now() + DEADLINE;
+    loop {
+        if let Some(found) = check() {
+            return found;
+        }
+        let logs = members.iter().filter_map(|member| member.server.as_ref());
+        let logs: Vec<_> = logs.map(OperatorServer::log).collect();
+        assert!(Instant::now() < limit, "{}", logs.join("\n"));
+        thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Returns the id of their cluster, once all vote.
+fn start_all(members: &mut [BackedUpMember]) -> Value {
+    let names: Vec<_> = members.iter().map(|member| &*member.name).collect();
+    let nodes = names.join(",");
+    for member in &mut *members {
+        let flags = [
+            ["--cluster-nodes", &nodes],
+            ["--cluster-advertise", &member.name],
+            ["--cluster-listen", &member.name],
+            ["--cluster-secret-file", "../secret"],
+        ];
+        let server = OperatorServer::start(&member.dir, "log", flags.as_flattened());
+        member.server = Some(server);
+    }
+    until(members, || {
+        let status = members[0].json("cluster status");
+        let rows = status["members"].as_array()?.iter();
+        let voters = rows.filter(|row| row["is_voter"] == true).count();
+        (voters == 3).then(|| status["cluster_id"].clone())
+    })
+}
+
+/// The numbers of a single node that is restored from a backup. A send that was repeated counts once.
+fn restored(backup: &Path) -> Vec<u64> {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    done(dir, &format!("restore {}", backup.display()));
+    assert!(!dir.join("data/member").exists());
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    let mut found = numbers(dir);
+    found.dedup();
+    found
+}
+
+#[test]
+fn any_member_makes_a_backup_that_starts_alone_or_founds_a_new_cluster() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    fs::write(root.join("secret"), "the secret of this test").unwrap();
+    let mut members = ["a", "b", "c"].map(|name| {
+        fs::create_dir(root.join(name)).unwrap();
+        BackedUpMember {
+            dir: root.join(name),
+            name: free_address().to_string(),
+            server: None,
+        }
+    });
+    let first = start_all(&mut members);
+    let on_leader = |members: &[BackedUpMember], words: &str| {
+        until(members, || members.iter().find(|m| m.does(words)).map(drop))
+    };
+    on_leader(&members, "queue declare orders");
+    let mut confirmed = Vec::new();
+    for (number, member) in (1..).zip(&members) {
+        on_leader(&members, &format!("send queue://orders --body {number}"));
+        confirmed.push(number);
+        until(&members, || member.does("backup copy").then_some(()));
+        assert!(!member.dir.join("copy/member").exists());
+        assert_eq!(restored(&member.dir.join("copy")), confirmed);
+    }
+
+    let [a, b, c] = &mut members;
+    (a.server, b.server) = (None, None);
+    let refusal = fails(&c.dir, "backup alone", 1);
+    assert!(refusal.contains("no leader answers"), "{refusal}");
+    let warning = warnings(&c.dir, "backup alone --force");
+    assert!(warning.contains("may lack confirmed"), "{warning}");
+    assert_eq!(restored(&c.dir.join("alone")), confirmed);
+
+    // The directory of a stopped member can be restored, too.
+    c.server = None;
+    assert_eq!(restored(&c.dir.join("data")), confirmed);
+
+    done(&c.dir, "restore ../b/copy --replace");
+    assert!(c.dir.join("data/replaced/member").exists() && !c.dir.join("data/member").exists());
+    for emptied in [a, b] {
+        fs::remove_dir_all(emptied.dir.join("data")).unwrap();
+    }
+    assert_ne!(start_all(&mut members), first);
+    let messages = until(&members, || {
+        let mut answers = members.iter().map(|m| m.json("queue peek orders"));
+        answers.find_map(|answer| answer.as_array().cloned())
+    });
+    let mut bodies: Vec<_> = messages.iter().map(|row| &row["payload"]).collect();
+    bodies.dedup();
+    assert_eq!(bodies, ["1", "2"]);
+}
