@@ -19,7 +19,7 @@ pub(crate) struct WholeEntries {
 
 /// What the owner keeps whole.
 pub(crate) struct WholeLog {
-    is_member: bool,
+    pub is_member: bool,
     shards: Mutex<Vec<(LogShard, WholeEntries)>>,
 }
 

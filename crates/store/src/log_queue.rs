@@ -376,6 +376,18 @@ mod tests {
     }
 
     #[test]
+    fn lazy_entries_that_are_hurried_count_as_awaited() {
+        let queue = LogQueue::default();
+        queue.synced(1, QUICK);
+        queue.hurry();
+        assert!(!queue.is_small(), "nothing waits");
+        queue.push(LogJob::Append(entry(1, 100)), JobPriority::Lazy);
+        queue.lock().sleep_state = SleepState::UntilUrgent;
+        queue.hurry();
+        assert!(queue.is_small() && queue.lock().sleep_state == SleepState::Awake);
+    }
+
+    #[test]
     fn a_lone_message_never_waits_and_dense_traffic_gathers() {
         let start = Instant::now();
         let at = |micros: u64| start + Duration::from_micros(micros);

@@ -18,6 +18,7 @@ use crate::log_queue::LogQueue;
 use crate::log_thread::{StoreEvent, StoreEvents};
 use crate::page_file::PageFile;
 use crate::record_reader::RecordReader;
+use crate::recovery::DRAFT_ENDING;
 use crate::segment::{LogSegment, SegmentTable};
 use crate::spare_segments::SpareSegments;
 use crate::tasks::{CompactionTask, StoreTask, StoreTasks};
@@ -243,11 +244,24 @@ impl StorePool {
                 .map_err(StoreError::io(&name, "remove"))?;
         }
         self.reader.forget(&segments);
-        for key in &segments {
-            let name = key.file();
-            remove_in_pieces(&*self.disk, &name).map_err(StoreError::io(&name, "remove"))?;
-            remove_block(&*self.disk, *key);
+        segments
+            .iter()
+            .try_for_each(|key| self.remove_segment(*key))
+    }
+
+    fn remove_segment(&self, key: SegmentKey) -> Result<(), StoreError> {
+        let mut name = key.file();
+        if self.whole.is_member {
+            // A member's start keeps unneeded segments, so it must not find one that is half removed.
+            let draft = format!("{name}{DRAFT_ENDING}");
+            let renamed = self.disk.rename(&name, &draft);
+            renamed
+                .and_then(|()| self.disk.sync_dir("log"))
+                .map_err(StoreError::io(&name, "remove"))?;
+            name = draft;
         }
+        remove_in_pieces(&*self.disk, &name).map_err(StoreError::io(&name, "remove"))?;
+        remove_block(&*self.disk, key);
         Ok(())
     }
 

@@ -33,6 +33,8 @@ use crate::truncation::LogTruncation;
 pub(crate) use checked_log::CheckedLog;
 
 pub(crate) const WINDOW_BYTES: usize = 1 << 20;
+/// Files in `log` that a start removes.
+pub(crate) const DRAFT_ENDING: &str = ".draft";
 /// An unfinished compacted segment, in `log`.
 pub(crate) const DRAFT_NAME: &str = "cold.draft";
 

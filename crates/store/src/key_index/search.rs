@@ -152,7 +152,8 @@ impl KeyIndexSearch {
                     Some(segment) => segment,
                     None => segment.insert(index.log.open(range)?),
                 };
-                let Some(hit) = segment.hit(*place) else {
+                let hit = segment.hit(*place);
+                let Some(hit) = hit.filter(|hit| hit.message.shard() == self.query.shard) else {
                     continue;
                 };
                 if hit.message.index() < self.query.from

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{DirectoryCheck, check_directory};
+use super::{DRAFT_ENDING, DirectoryCheck, check_directory};
 use crate::checkpoint::CheckpointFile;
 use crate::checkpoint_files::{create_identity, node_id, segment_files};
 use crate::disk::Disk;
@@ -15,9 +15,6 @@ use crate::page_file::PageFile;
 use crate::replay::LogReplay;
 use crate::segment::SegmentTable;
 use crate::{member, rewrite, takeover};
-
-/// Unfinished files in `log`.
-const DRAFT_ENDING: &str = ".draft";
 
 /// A locked directory that can be opened.
 pub(crate) struct CheckedLog {

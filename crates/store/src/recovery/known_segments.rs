@@ -43,7 +43,7 @@ impl LogScan {
             if self.kept.iter().any(is_needed) {
                 known.push(self.sealed_segment(listed)?);
             } else if is_member && !listed.key.is_compacted() {
-                // It may lie above the floor, or be cut off: a crash interrupted its removal.
+                // It may lie above the floor. Damage to it only raises the floor.
                 match self.sealed_segment(listed) {
                     Err(error) if error.is_corrupt() => {}
                     segment => known.push(segment?),

@@ -102,7 +102,7 @@ impl Store {
     /// Reads consecutive entries; answered by [`Completion::Entries`](crate::Completion::Entries)
     /// with the entry `from`, and perhaps later ones, as far as all have at most `bytes_max` on the
     /// wire. The error is [`LoadError::Gone`] if `from` lies below the floor or after the last
-    /// entry, or is voided before the answer.
+    /// entry, or is voided before the answer. [`Store::floor`] may show a deletion a moment later.
     pub fn read_entries(&mut self, shard: LogShard, from: LogIndex, bytes_max: usize, tag: u64) {
         let state = self.state(shard);
         let ticket = EntriesTicket {

@@ -6,6 +6,31 @@ mod replay;
 #[path = "../../../../fuzz/targets/store_recovery.rs"]
 mod store_recovery;
 
+#[path = "../../../../fuzz/targets/store_wire.rs"]
+mod store_wire;
+
+#[test]
+fn store_wire_corpus() {
+    replay::replay("store_wire", store_wire::run);
+}
+
+#[test]
+fn seeded_edits_of_an_entry_on_the_wire_are_refused_or_stored() {
+    let valid = include_bytes!("../../../../fuzz/corpus/store_wire/batch");
+    assert!(store_wire::decodes(valid));
+    let mut rng = store::Rng(1);
+    let is_accepted = |_: &u32| {
+        let mut bytes = valid.to_vec();
+        for _ in 0..=rng.below(3) {
+            let at = rng.below(bytes.len() as u64) as usize;
+            bytes[at] = [0, 1, 2, 255, rng.next_u64() as u8][rng.below(5) as usize];
+        }
+        store_wire::decodes(&bytes)
+    };
+    let accepted = (0..2000).filter(is_accepted).count();
+    assert!((200..1800).contains(&accepted), "{accepted}");
+}
+
 #[test]
 fn store_recovery_corpus() {
     replay::replay("store_recovery", store_recovery::run);

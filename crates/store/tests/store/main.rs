@@ -1,7 +1,7 @@
 //! Tests of the store through its public interface, on the simulated disk and on a real one.
 //!
 //! Two workloads are repeated with faults: one with pages and checkpoints, and one with repeated
-//! compaction.
+//! compaction. A member's workload adds truncations, and is compared with a model.
 //!
 //! Faults are injected one by one, at all places or at places chosen by a seed. After each fault,
 //! everything that was confirmed is read back and found by its keys, or the start (or the read) is
@@ -26,6 +26,9 @@
 //! | lock lost; a late write of the old holder | wherever its log ends | `takeover` |
 //! | key index lost, damaged, of other keys | every block | `keys` |
 //! | full disk, failing disk, flipped bit, missing file | every step and byte of spilled items | `spill` |
+//! | crash, full disk, failing sync among truncations | every step and sync of a member's workload | `member_faults` |
+//! | torn write, flipped bit | every byte and bit of a truncate entry | `member_faults` |
+//! | two crashes, flipped bit | every pair of steps, every bit of the file `member` | `member` |
 //! | a disk that ignores syncs | must be detected | `faults` |
 //! | a compaction that loses a message | must be detected | `faults` |
 
@@ -40,6 +43,8 @@ mod inspection;
 mod keys;
 mod loads;
 mod member;
+mod member_faults;
+mod member_model;
 mod real_disk;
 mod replication;
 mod spill;

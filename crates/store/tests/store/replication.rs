@@ -4,14 +4,18 @@ use std::sync::Arc;
 
 use store::{
     AppendDurability, Completion, CrashLoss, EntryClass, LoadError, LogEntry, LogEntryBuilder,
-    LogEntryKind, LogIndex, LogTime, RecordId, RecordSlot, SimDisk, Store, Term, WriteNumber,
-    copy_backup_file, member,
+    LogEntryKind, LogIndex, LogShard, LogTime, RecordId, RecordSlot, SimDisk, Store, Term,
+    WriteNumber, copy_backup_file, member,
 };
 
 use crate::workload::{SHARD, options, segments};
 
-/// Its contents tell its term. A later term may have an earlier time.
 pub fn entry(index: u64, term: u64) -> LogEntry {
+    entry_of(SHARD, index, term)
+}
+
+/// Its contents tell its term. Its time is its index, so a truncation turns the time back.
+pub fn entry_of(shard: LogShard, index: u64, term: u64) -> LogEntry {
     let mut builder = LogEntryBuilder::new();
     let name = format!("{index} of term {term};");
     let kind = match index {
@@ -27,20 +31,20 @@ pub fn entry(index: u64, term: u64) -> LogEntry {
     builder.finish_as(
         kind,
         LogIndex::new(index),
-        SHARD,
+        shard,
         Term(term),
         LogTime(index),
     )
 }
 
-pub fn id(index: u64, slot: u16) -> RecordId {
+fn id(index: u64, slot: u16) -> RecordId {
     RecordId::new(SHARD, LogIndex::new(index), RecordSlot::new(slot))
 }
 
 /// Index and term of an entry, whose contents must be those of [`entry`].
 pub fn checked(found: &LogEntry) -> (u64, u64) {
     let (index, term) = (found.index().number(), found.term().0);
-    let wanted = entry(index, term);
+    let wanted = entry_of(found.shard(), index, term);
     assert_eq!(
         (found.kind(), found.stamp()),
         (wanted.kind(), wanted.stamp())
@@ -49,13 +53,13 @@ pub fn checked(found: &LogEntry) -> (u64, u64) {
     (index, term)
 }
 
-fn open(disk: &SimDisk) -> (Store, Vec<(u64, u64)>) {
+pub fn open(disk: &SimDisk) -> (Store, Vec<(u64, u64)>) {
     let (store, recovered) = Store::open_manual(Arc::new(disk.clone()), options()).unwrap();
     let replayed = recovered.replay.map(|entry| checked(&entry.unwrap()));
     (store, replayed.collect())
 }
 
-fn append(store: &mut Store, count: u64, term: u64) {
+pub fn append(store: &mut Store, count: u64, term: u64) {
     for _ in 0..count {
         let next = entry(store.last_index(SHARD).number() + 1, term);
         let appended = store.append(next, AppendDurability::Awaited, EntryClass::Essential);
@@ -63,11 +67,11 @@ fn append(store: &mut Store, count: u64, term: u64) {
     }
 }
 
-fn truncate(store: &mut Store, index: u64, term: u64) {
+pub fn truncate(store: &mut Store, index: u64, term: u64) {
     store.truncate(SHARD, entry(index, term).stamp()).unwrap();
 }
 
-fn step(store: &mut Store) -> Vec<Completion> {
+pub fn step(store: &mut Store) -> Vec<Completion> {
     store.step();
     let completions = store.poll();
     let is_fault = |completion| matches!(completion, &Completion::Fault(_));
@@ -96,7 +100,7 @@ fn answer(store: &mut Store) -> Result<Vec<(u64, u64)>, LoadError> {
     Ok(found.unwrap()?.iter().map(checked).collect())
 }
 
-fn read(store: &mut Store, from: u64, bytes_max: usize) -> Result<Vec<(u64, u64)>, LoadError> {
+pub fn read(store: &mut Store, from: u64, bytes_max: usize) -> Result<Vec<(u64, u64)>, LoadError> {
     store.read_entries(SHARD, LogIndex::new(from), bytes_max, 0);
     answer(store)
 }
@@ -302,4 +306,42 @@ fn only_a_log_that_had_members_has_checkpoints_of_version_2() {
     store.close().unwrap();
     checkpoint(&mut open(&disk).0, 1, 1);
     assert_eq!(versions(&disk), [2]);
+}
+
+#[test]
+fn with_threads_each_write_is_reported_and_each_read_sees_the_latest_term() {
+    let disk = SimDisk::new();
+    let (wake, woken) = std::sync::mpsc::channel();
+    let mut options = options();
+    options.waker = Arc::new(move || wake.send(()).unwrap_or(()));
+    let (mut store, _) = Store::open(Arc::new(disk.clone()), options).unwrap();
+    append(&mut store, 3, 1);
+    for term in 2..30 {
+        append(&mut store, term, term * 2);
+        store.commit_in_background();
+        truncate(&mut store, 3, 1);
+        let next = entry(4, term * 2 + 1);
+        let lazy = store.append(next, AppendDurability::Lazy, EntryClass::Ordinary);
+        lazy.unwrap();
+        store.sync_soon();
+        store.read_entries(SHARD, LogIndex::new(3), usize::MAX, 0);
+        let mut found = Vec::new();
+        while found.is_empty() || store.synced_write() < store.last_write() {
+            woken
+                .recv_timeout(std::time::Duration::from_secs(120))
+                .unwrap();
+            for completion in store.poll() {
+                match completion {
+                    Completion::Entries { entries, .. } => found = entries.unwrap(),
+                    Completion::Synced { index, .. } => assert!(index.number() <= 4),
+                    other => panic!("{other:?}"),
+                }
+            }
+        }
+        let wanted = log(&[(3, 1), (1, term * 2 + 1)]);
+        let found: Vec<_> = found.iter().map(checked).collect();
+        assert!(wanted[2..].starts_with(&found), "{found:?}");
+        assert_eq!(open(&disk.crash(CrashLoss::Everything)).1, wanted);
+        truncate(&mut store, 3, 1);
+    }
 }
