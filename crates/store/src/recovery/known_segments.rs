@@ -40,7 +40,9 @@ impl LogScan {
             let is_needed = |kept: &CheckpointFile| {
                 kept.needs_segment(listed) || listed.end_position() > kept.replay_from
             };
-            if self.kept.iter().any(is_needed) {
+            // So does the fallback of the first checkpoint: a replay from the first segment.
+            let is_for_fallback = chosen.sequence == 1 && listed.ranges.is_empty();
+            if is_for_fallback || self.kept.iter().any(is_needed) {
                 known.push(self.sealed_segment(listed)?);
             } else if is_member && !listed.key.is_compacted() {
                 // It may lie above the floor. Damage to it only raises the floor.

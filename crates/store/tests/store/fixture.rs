@@ -58,6 +58,13 @@ fn the_fixture_of_v1_opens() {
             assert_eq!(bytes[..common], now[..common], "{name}");
         }
     }
+    for name in disk
+        .names()
+        .iter()
+        .filter(|name| name.starts_with("checkpoint-"))
+    {
+        assert!(again.bytes(name) == disk.bytes(name), "{name}");
+    }
     let acknowledged = AcknowledgedWork {
         appended: 64,
         synced: 64,

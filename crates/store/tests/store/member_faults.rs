@@ -5,8 +5,8 @@ use std::sync::Arc;
 use store::{CrashLoss, LoadError, SimDisk, Store};
 
 use crate::member_model::{PossibleLogs, WorkloadCounts};
-use crate::replication::{append, open, read, step, truncate};
-use crate::workload::options;
+use crate::replication::{append, checkpoint, mark, open, read, step, truncate};
+use crate::workload::{SHARD, options};
 
 const FILE: &str = "log/0000000001.log";
 
@@ -169,4 +169,30 @@ fn a_damaged_entry_is_never_read_for_a_peer() {
         disk.flip(FILE, byte, byte as u8 % 8);
     }
     assert_eq!(read(&mut store, 1, usize::MAX).unwrap().len(), 8);
+}
+
+#[test]
+fn a_start_keeps_the_segments_without_entries_that_a_fallback_replays() {
+    for has_older in [false, true] {
+        let disk = SimDisk::new();
+        let (mut store, _) = open(&disk);
+        append(&mut store, 2, 1);
+        if has_older {
+            checkpoint(&mut store, 2, 1);
+        }
+        for term in 2..5 {
+            append(&mut store, 1, term);
+            truncate(&mut store, 2, 1);
+        }
+        // All messages stay needed.
+        let mark = store::ShardCheckpoint {
+            low_water: store::LogIndex::new(1),
+            ..mark(2, 1)
+        };
+        store.checkpoint(Vec::new(), &[mark], [], store::LogTime(0));
+        store.close().unwrap();
+        drop(open(&disk));
+        disk.flip(&newest_checkpoint(&disk).unwrap(), 100, 0);
+        assert_eq!(open(&disk).0.last_index(SHARD).number(), 2);
+    }
 }

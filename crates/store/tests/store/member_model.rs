@@ -93,8 +93,14 @@ impl PossibleLogs {
             replayed[n].push(term);
             assert_eq!(index, applied[n] + replayed[n].len() as u64);
         }
-        let fits =
-            |log: &&Terms| (0..2).all(|n| log[n].get(applied[n] as usize..) == Some(&replayed[n]));
+        let fits = |log: &&Terms| {
+            (0..2).all(|n| {
+                let Some((before, after)) = log[n].split_at_checked(applied[n] as usize) else {
+                    return false;
+                };
+                before.last().unwrap_or(&0) == &stamps[n].term.0 && after == replayed[n]
+            })
+        };
         let Some(log) = self.logs.iter().find(fits) else {
             panic!("{replayed:?} after {applied:?} is none of {:?}", self.logs);
         };

@@ -80,15 +80,18 @@ pub fn step(store: &mut Store) -> Vec<Completion> {
 }
 
 /// No message of the applied entries is needed any more.
-fn checkpoint(store: &mut Store, applied: u64, term: u64) {
-    let mark = store::ShardCheckpoint {
+pub fn mark(applied: u64, term: u64) -> store::ShardCheckpoint {
+    store::ShardCheckpoint {
         shard: SHARD,
         applied: LogIndex::new(applied),
         low_water: LogIndex::new(applied + 1),
         term: Term(term),
         time: LogTime(applied),
-    };
-    store.checkpoint(Vec::new(), &[mark], [], LogTime(0));
+    }
+}
+
+pub fn checkpoint(store: &mut Store, applied: u64, term: u64) {
+    store.checkpoint(Vec::new(), &[mark(applied, term)], [], LogTime(0));
     step(store);
 }
 
