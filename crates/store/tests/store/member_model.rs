@@ -428,6 +428,8 @@ impl ModelledMember {
     pub fn read_everything(&mut self) {
         for n in 0..2 {
             self.load(n, 1, self.last(n) + 10);
+            let tag = self.question(n, u64::MAX);
+            self.store.find(id(n, self.last(n) + 1, 0), tag);
             self.search(n, 1);
             self.search(n, self.applied[n].max(1));
             for from in (self.store.floor(shard(n)).number()..=self.last(n)).step_by(3) {
