@@ -11,9 +11,9 @@ use crate::workload::{SHARD, options};
 const FILE: &str = "log/0000000001.log";
 
 /// Names the case in which a check panics.
-struct Case(String);
+struct FaultCase(String);
 
-impl Drop for Case {
+impl Drop for FaultCase {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("in {}", self.0);
@@ -35,7 +35,7 @@ fn every_answer_and_every_start_agrees_with_the_model() {
         let mut disk = SimDisk::new();
         let mut logs = PossibleLogs::new(&disk, seed);
         for life in 0..4 {
-            let _case = Case(format!("seed {seed}, life {life}"));
+            let _case = FaultCase(format!("seed {seed}, life {life}"));
             let mut member = logs.open(&disk, seed * 4 + life).unwrap();
             member.work(90);
             logs = member.possible_logs();
@@ -87,7 +87,7 @@ fn with_each_fault(count: fn(&SimDisk) -> u64, plan: fn(&SimDisk, u64), losses: 
                     CrashLoss::Some(_) => CrashLoss::Some(place),
                     other => *other,
                 };
-                let _case = Case(format!("seed {seed}, place {place}, {loss:?}"));
+                let _case = FaultCase(format!("seed {seed}, place {place}, {loss:?}"));
                 let found = disk.crash(loss);
                 // What a start has seen survives the next power failure.
                 let seen = logs.check(&found);

@@ -34,7 +34,7 @@ pub struct WorkloadCounts {
 }
 
 /// A read that was not answered yet.
-struct Question {
+struct AskedRead {
     shard: usize,
     from: u64,
     /// The last index that has stayed as it was at the request.
@@ -52,7 +52,7 @@ pub struct ModelledMember {
     /// Applied in the last checkpoint.
     applied: [u64; 2],
     /// By tag.
-    questions: Vec<Question>,
+    questions: Vec<AskedRead>,
     unanswered: usize,
     has_failed: bool,
     pub counts: WorkloadCounts,
@@ -290,7 +290,7 @@ impl ModelledMember {
 
     fn question(&mut self, n: usize, from: u64) -> u64 {
         self.unanswered += 1;
-        self.questions.push(Question {
+        self.questions.push(AskedRead {
             shard: n,
             from,
             unchanged: self.last(n),
@@ -360,7 +360,7 @@ impl ModelledMember {
     }
 
     /// The question, and the messages that its answer must have.
-    fn answered(&mut self, tag: u64) -> (&Question, Vec<RecordId>) {
+    fn answered(&mut self, tag: u64) -> (&AskedRead, Vec<RecordId>) {
         self.unanswered -= 1;
         let question = &self.questions[tag as usize];
         let live = self.live_ids(question.shard, question.from..=question.unchanged);
@@ -371,7 +371,7 @@ impl ModelledMember {
     fn check_answer(&mut self, answer: Completion) {
         match answer {
             Completion::Entries { tag, entries } => {
-                let Question {
+                let AskedRead {
                     shard: n,
                     from,
                     unchanged,
@@ -391,7 +391,7 @@ impl ModelledMember {
                 }
             }
             Completion::Loaded { tag, records } => {
-                let (&Question { shard: n, .. }, live) = self.answered(tag);
+                let (&AskedRead { shard: n, .. }, live) = self.answered(tag);
                 for (id, record) in records {
                     let wanted = || self.entry(n, id.index().number());
                     match record {
@@ -407,7 +407,7 @@ impl ModelledMember {
                 }
             }
             Completion::Found { tag, found } => {
-                let (&Question { shard: n, from, .. }, live) = self.answered(tag);
+                let (&AskedRead { shard: n, from, .. }, live) = self.answered(tag);
                 let Ok(hits) = found else {
                     return;
                 };
