@@ -10,9 +10,6 @@ use crate::summary::EntryMeaning;
 
 /// A follower drops entries while it has this many times the leader's window unsynced.
 const UNSYNCED_WINDOWS_MAX: usize = 4;
-/// A full follower takes this many windows of messages into its reserve. A longer backlog would
-/// exhaust the reserve and stop the process, which can still vote.
-const RESERVE_WINDOWS_MAX: usize = 3;
 
 impl Replica {
     /// Whether `from` may lead in `term`. A leader of an older term is told the current one.
@@ -116,13 +113,15 @@ impl Replica {
 
     /// Whether an entry is dropped before consensus sees it. The leader's next probe finds the gap.
     fn must_drop(&self, term: Term, append: &AppendRequest, store: &Store) -> bool {
-        let windows = |count| self.settings.in_flight_bytes_max.saturating_mul(count);
+        let window = self.settings.in_flight_bytes_max;
+        // Messages may use one of the two spare segments. A longer backlog would exhaust the reserve
+        // and stop the process, which can still vote.
         let has_messages = append.entry.as_ref().is_some_and(|e| e.messages() > 0);
-        let is_spent = has_messages && self.writes.reserve_bytes > windows(RESERVE_WINDOWS_MAX);
+        let is_spent = has_messages && self.writes.reserve_bytes >= store.segment_bytes();
         // A leader sends entries after an answer to its probe, which waits for the term's sync.
         term.0 > self.file.synced.term
             || (store.disk_full() && (!append.may_use_reserve || is_spent))
-            || self.writes.unsynced_bytes > windows(UNSYNCED_WINDOWS_MAX)
+            || self.writes.unsynced_bytes > window.saturating_mul(UNSYNCED_WINDOWS_MAX)
     }
 
     /// Checks what consensus and the store rely on, if the entry would be written.

@@ -23,7 +23,7 @@ pub(super) struct LogWrites {
     unsynced: VecDeque<UnsyncedEntry>,
     pub unsynced_bytes: usize,
     /// Of the entries with messages that were written since the disk became full.
-    pub reserve_bytes: usize,
+    pub reserve_bytes: u64,
     /// For the leader of the current term, each after the write with this number.
     answers: VecDeque<(WriteNumber, MemberNumber, AppendOutcome)>,
     /// The log thread has not been woken for an awaited entry.
@@ -98,7 +98,7 @@ impl Replica {
     ) -> Result<(), AppendError> {
         let (index, term, bytes) = (entry.index(), entry.term(), entry.wire_bytes());
         if store.disk_full() && entry.messages() > 0 {
-            self.writes.reserve_bytes += bytes;
+            self.writes.reserve_bytes += entry.disk_bytes();
         }
         store
             .append(entry, durability, EntryClass::Essential)
