@@ -152,6 +152,8 @@ export interface ClusterStatus {
   next_failure: string;
   /** What this node waits for, or how far its copy is. `null` while it simply leads or follows. */
   progress: string | null;
+  /** The leader has an alarm, or the voters without one are no majority. `alarms` says so, too. */
+  publishers_blocked: boolean;
   role: ClusterRole;
   term: number;
 }

@@ -44,6 +44,8 @@ pub struct ClusterStatus {
     pub commit_index: u64,
     pub applied_index: u64,
     pub election_timeout_ms: u32,
+    /// The leader has an alarm, or the voters without one are no majority. `alarms` says so, too.
+    pub publishers_blocked: bool,
     /// With this node.
     pub members: Vec<MemberRow>,
     /// What an operator must see to, as sentences. Those of a member are in its row.

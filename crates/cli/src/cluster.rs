@@ -95,6 +95,7 @@ pub fn print_cluster(status: &ClusterStatus) {
         );
         let mut rows = vec![row(&COLUMNS)];
         rows.extend(status.members.iter().map(cells));
+        rows[1..].sort();
         table_below(&rows);
         say!("next failure: {}", shown_text(&status.next_failure));
     }

@@ -5,7 +5,7 @@ use api::cluster::{ClusterCommand, ClusterStatus};
 use api::json::to_json;
 use config::NodeAddress;
 use serde_json::{Value, json};
-use server::mailbox::{ClusterAnswer, ClusterRequest, ControlHandle};
+use server::mailbox::{ClusterAnswer, ClusterRequest, ControlHandle, NodeRole};
 
 use crate::error::ControlError;
 
@@ -31,26 +31,33 @@ pub(super) fn answer(
 }
 
 /// Why no client is served, as far as this node knows.
-pub(super) fn outage(status: &ClusterStatus) -> Option<Finding> {
-    let text = match (status.is_member(), &status.leader, &status.progress) {
-        (true, Some(_), _) => return None,
-        (true, None, _) => "this node knows no leader of its cluster".to_owned(),
-        (false, _, Some(why)) => format!("this node is no member of a cluster: {why}"),
-        (false, _, None) => "this node is no member of a cluster".to_owned(),
-    };
+pub(super) fn outage(status: &ClusterStatus, role: &NodeRole) -> Option<Finding> {
+    let mut text = match (status.is_member(), &status.leader) {
+        (false, _) => "this node is no member of a cluster",
+        (true, None) => "this node knows no leader of its cluster",
+        (true, Some(leader)) if *leader == status.name && !role.serves() => {
+            "this node is elected, but does not serve yet"
+        }
+        (true, Some(_)) => return None,
+    }
+    .to_owned();
+    text.extend(status.progress.iter().map(|why| format!(": {why}")));
     Some(Finding::new(FindingCode::NoLeader, text))
 }
 
 /// What makes the cluster less safe.
 pub(super) fn warnings(status: &ClusterStatus) -> Vec<Finding> {
     let absent = status.members.iter().filter(|member| !member.is_connected);
-    let absent =
-        absent.map(|member| format!("member {} of the cluster is not connected", member.name));
+    let absent = absent.map(|member| format!("member {} is not connected", member.name));
+    let short = status.alarms_of_others();
+    let short = short.map(|(member, resource)| {
+        format!("member {} has a {} alarm", member.name, resource.name())
+    });
     let alarms = status
         .alarms
         .iter()
         .filter(|alarm| status.progress.as_ref() != Some(alarm));
-    let texts = absent.chain(alarms.cloned());
+    let texts = alarms.cloned().chain(absent).chain(short);
     texts
         .map(|text| Finding::new(FindingCode::ClusterAtRisk, text))
         .collect()

@@ -65,12 +65,12 @@ pub(super) fn diagnose(
     let mut found = of_lead.found;
     if let Some(status) = handle.cluster_status()? {
         let ranked = |harm| move |row| RankedFinding { harm, row };
-        found.extend(cluster::outage(&status).map(ranked(Harm::ClientsBlocked)));
-        found.extend(
-            cluster::warnings(&status)
-                .into_iter()
-                .map(ranked(Harm::Later)),
-        );
+        found.extend(cluster::outage(&status, &handle.role()).map(ranked(Harm::ClientsBlocked)));
+        let harm = match status.publishers_blocked {
+            true => Harm::ClientsBlocked,
+            false => Harm::Later,
+        };
+        found.extend(cluster::warnings(&status).into_iter().map(ranked(harm)));
     }
     found.extend(certificates(tls));
     found.extend(blocked(handle, data_dir)?);
@@ -129,10 +129,17 @@ fn blocked(handle: &ControlHandle, data_dir: &Path) -> Result<Vec<RankedFinding>
     let since = |since: Option<Instant>| since.map(milliseconds);
     let size = |bytes: Option<u64>| bytes.map_or("an unknown size".to_owned(), megabytes);
     let mut found = Vec::new();
-    if overview.alarms.memory {
+    let role = handle.role();
+    // In a cluster, the alarms of other members block publishers, too. They have findings of their own.
+    let is_own = |since: Option<Instant>| role == NodeRole::Single || since.is_some();
+    let (effect, harm) = match role.serves() {
+        true => ("publishers are blocked by", Harm::ClientsBlocked),
+        false => ("this node has", Harm::Later),
+    };
+    if overview.alarms.memory && is_own(overview.alarms_since.memory) {
         let (used, limit) = (usage.resident_bytes, limits.memory_max());
         let text = format!(
-            "publishers are blocked by the memory alarm: the server uses {}, \
+            "{effect} the memory alarm: the server uses {}, \
              limits.memory_bytes is {}",
             size(used),
             size(limit)
@@ -144,11 +151,11 @@ fn blocked(handle: &ControlHandle, data_dir: &Path) -> Result<Vec<RankedFinding>
             ..Finding::new(FindingCode::MemoryAlarm, text)
         });
     }
-    if overview.alarms.disk {
+    if overview.alarms.disk && is_own(overview.alarms_since.disk) {
         let (free, limit) = (usage.disk_free_bytes(), limits.disk_free_bytes);
         let path = data_dir.to_string_lossy();
         let text = format!(
-            "publishers are blocked by the disk alarm: {} are free in {path}, \
+            "{effect} the disk alarm: {} are free in {path}, \
              limits.disk_free_bytes is {}",
             size(free),
             megabytes(limit)
@@ -172,10 +179,7 @@ fn blocked(handle: &ControlHandle, data_dir: &Path) -> Result<Vec<RankedFinding>
             format!("a port is closed: {failure}"),
         )
     }));
-    let finding = |row| RankedFinding {
-        harm: Harm::ClientsBlocked,
-        row,
-    };
+    let finding = |row| RankedFinding { harm, row };
     Ok(found.into_iter().map(finding).collect())
 }
 

@@ -65,6 +65,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "control",
             "engine",
             "http",
+            "joining",
+            "links",
             "pages",
             "rabbitmqctl",
             "server",

@@ -21,6 +21,7 @@ const GUIDES: &[&str] = &[
     "docs/from-activemq.md",
     "docs/from-rocketmq.md",
     "docs/deploy.md",
+    "docs/cluster.md",
     "docs/secure.md",
     "docs/watch.md",
     "docs/backup.md",

@@ -1,9 +1,9 @@
 //! `troika cluster demo`: three nodes on this machine, whose leader the user can kill.
 //!
-//! A line of standard input is read only while the cluster is complete, so a script can write all its lines at once.
+//! From a pipe, a line is read only while the cluster is complete, so a script can write all its lines at once.
 
 use std::fs::{self, DirBuilder};
-use std::io;
+use std::io::{self, IsTerminal};
 use std::net::Ipv4Addr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -50,8 +50,10 @@ struct Demo {
     killed: Option<Instant>,
     /// When the nodes that do not run are started.
     restart_at: Option<Instant>,
-    /// The leader's view while all nodes vote and are connected.
-    complete: Option<ClusterStatus>,
+    /// As the leader sees it.
+    status: Option<ClusterStatus>,
+    /// All nodes vote, are connected and keep up.
+    is_complete: bool,
     was_complete: bool,
 }
 
@@ -74,7 +76,8 @@ pub(super) fn run(options: &DemoOptions) -> Result<(), String> {
         leader: None,
         killed: None,
         restart_at: None,
-        complete: None,
+        status: None,
+        is_complete: false,
         was_complete: false,
     };
     let names: Vec<_> = demo.nodes.iter().map(DemoNode::name).collect();
@@ -168,16 +171,24 @@ fn as_leader(status: ServerStatus) -> Option<ClusterStatus> {
 impl Demo {
     /// Until the user quits.
     fn follow(&mut self, lines: &Receiver<String>) -> Result<(), String> {
+        let is_typed = io::stdin().is_terminal();
         loop {
             self.restart_nodes()?;
             self.observe();
-            let Some(status) = &self.complete else {
+            if !self.is_complete && !is_typed {
                 thread::sleep(POLL_INTERVAL);
                 continue;
+            }
+            let interval = match self.is_complete {
+                true => IDLE_INTERVAL,
+                false => POLL_INTERVAL,
             };
-            match lines.recv_timeout(IDLE_INTERVAL).as_deref().map(str::trim) {
+            match lines.recv_timeout(interval).as_deref().map(str::trim) {
                 Ok("" | "k") => self.kill_leader(),
-                Ok("s") => cli::cluster::print_cluster(status),
+                Ok("s") => match &self.status {
+                    Some(status) => cli::cluster::print_cluster(status),
+                    None => say!("no node leads"),
+                },
                 Ok("q") | Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 Ok(_) => say!("{KEYS}"),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -197,16 +208,16 @@ impl Demo {
         if std::mem::replace(&mut self.leader, leader) != leader {
             self.print_leader();
         }
-        let complete = status.filter(|status| {
-            let members = status.members.iter();
-            let voters = members.filter(|member| member.is_voter && member.is_connected);
-            voters.count() == NODES && self.nodes.iter().all(|node| node.status().is_some())
-        });
-        if complete.is_some() && self.complete.is_none() {
+        let members = status.iter().flat_map(|status| &status.members);
+        let voters = members
+            .filter(|member| member.is_voter && member.is_connected && member.lag_reason.is_none());
+        let is_complete =
+            voters.count() == NODES && self.nodes.iter().all(|node| node.status().is_some());
+        if is_complete && !self.is_complete {
             say!("all three nodes are up. {KEYS}");
             self.was_complete = true;
         }
-        self.complete = complete;
+        (self.status, self.is_complete) = (status, is_complete);
     }
 
     fn print_leader(&mut self) {
@@ -232,7 +243,7 @@ impl Demo {
             let node = &mut self.nodes[index];
             node.kill();
             say!("killed node {} with SIGKILL", node.number);
-            (self.killed, self.complete) = (Some(Instant::now()), None);
+            (self.killed, self.is_complete) = (Some(Instant::now()), false);
         }
     }
 

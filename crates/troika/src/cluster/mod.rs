@@ -2,6 +2,7 @@
 
 mod demo;
 mod demo_node;
+mod recover;
 
 use clap::Subcommand;
 use cli::failure::CommandFailure;
@@ -11,6 +12,7 @@ use cli::failure::CommandFailure;
 pub enum ClusterTask {
     #[command(flatten)]
     Ask(cli::cluster::ClusterVerb),
+    ForceRecover(recover::ForceRecoverOptions),
     Demo(demo::DemoOptions),
     #[command(hide = true)]
     DemoNode(demo_node::DemoNodeOptions),
@@ -19,6 +21,7 @@ pub enum ClusterTask {
 pub fn run(task: ClusterTask) -> Result<(), CommandFailure> {
     match task {
         ClusterTask::Ask(verb) => cli::cluster::cluster(verb),
+        ClusterTask::ForceRecover(options) => Ok(recover::force_recover(&options)?),
         ClusterTask::Demo(options) => Ok(demo::run(&options)?),
         ClusterTask::DemoNode(options) => Ok(demo_node::serve(&options)?),
     }

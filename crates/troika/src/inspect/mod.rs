@@ -183,7 +183,7 @@ into their old positions go to the end of the queue."
     Ok(())
 }
 
-fn confirm() -> Result<bool, String> {
+pub fn confirm() -> Result<bool, String> {
     if !std::io::stdin().is_terminal() {
         return Err("cannot ask for confirmation without a terminal: use --yes".into());
     }

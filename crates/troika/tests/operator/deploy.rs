@@ -115,3 +115,30 @@ fn the_service_manager_learns_when_the_server_is_ready_and_when_it_stops() {
         .unwrap();
     manager.recv(&mut [0]).unwrap_err();
 }
+
+#[test]
+fn the_compose_file_configures_the_nodes_that_its_proxy_checks() {
+    let (compose, proxy) = (
+        deployed("cluster/compose.yaml"),
+        deployed("cluster/haproxy.cfg"),
+    );
+    let settings = compose
+        .lines()
+        .filter_map(|line| line.trim().split_once(": "));
+    let variables = settings.filter(|(name, _)| name.starts_with("TROIKA__"));
+    let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let config = ServerConfig::parse(Path::new("troika.toml"), "", variables, []).unwrap();
+    let cluster = config.cluster.unwrap();
+    assert!(cluster.is_founder() && cluster.nodes.len() == 3);
+    let listeners = config.listeners.open();
+    for (_, port) in listeners.filter(|(name, _)| *name != config::ListenerName::Metrics) {
+        assert!(compose.contains(&format!(":{port}:{port}\n")), "{port}");
+        assert!(proxy.contains(&format!("bind :{port}\n")), "{port}");
+        for node in &cluster.nodes {
+            assert!(
+                proxy.contains(&format!(" {}:{port} ", node.host)),
+                "{node} {port}"
+            );
+        }
+    }
+}

@@ -7,6 +7,7 @@ mod administration;
 mod answers;
 mod backup;
 mod bench;
+mod cluster;
 mod console;
 mod control;
 mod dead_letters;

@@ -1,0 +1,114 @@
+//! `troika cluster force-recover`: founds a new cluster from the log of a stopped node.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use clap::Args;
+use config::ServerConfig;
+use joining::{JoinError, JoinSettings, RecoveryPoint};
+use links::LinkSecret;
+use serde_json::json;
+use store::FileDisk;
+use terminal::say::{say, say_plainly};
+
+use crate::inspect::confirm;
+
+/// Found a new cluster from the log of this stopped node, after a majority is lost for good
+///
+/// Confirmed messages that this node lacks are lost. Among several nodes, choose the one with the highest term, then
+/// index. The others must stay stopped until their data directories are emptied.
+#[derive(Args)]
+pub struct ForceRecoverOptions {
+    /// The node's configuration file [default: troika.toml here, else the installed one]
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// The node's data directory [default: from the configuration]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Only show the last entry of the log
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+    /// Print JSON; needs --dry-run or --yes
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) fn force_recover(options: &ForceRecoverOptions) -> Result<(), String> {
+    if options.json && !options.dry_run && !options.yes {
+        return Err("--json cannot ask for confirmation: add --dry-run or --yes".into());
+    }
+    let mut config = cli::local_config::server_config(options.config.as_deref())?;
+    if let Some(data_dir) = &options.data_dir {
+        config.data_dir.0.clone_from(data_dir);
+    }
+    let settings = join_settings(&config)?;
+    let failed = |error: JoinError| error.within(&settings.data_dir).to_string();
+    let mut point = joining::recovery_point(&settings).map_err(failed)?;
+    if !options.json {
+        describe(&settings.name, &point);
+    }
+    if !options.dry_run {
+        if !options.yes && !confirm()? {
+            return Err("nothing was changed".into());
+        }
+        point = joining::force_recover(&settings).map_err(failed)?;
+    }
+    if options.json {
+        let RecoveryPoint {
+            term,
+            index,
+            time_ms,
+        } = point;
+        let (name, is_recovered) = (&settings.name, !options.dry_run);
+        let answer = json!({
+            "name": name, "term": term, "index": index, "time_ms": time_ms, "is_recovered": is_recovered,
+        });
+        say_plainly(&format!("{answer:#}"));
+    } else if !options.dry_run {
+        say!(
+            "This node is the only member of a new cluster. Start it, then the others with empty data directories."
+        );
+    }
+    Ok(())
+}
+
+fn join_settings(config: &ServerConfig) -> Result<JoinSettings, String> {
+    let missing = "the configuration has no [cluster]: name the node's file with --config, or set its variables";
+    let cluster = config.cluster.as_ref().ok_or(missing)?;
+    Ok(JoinSettings {
+        data_dir: config.data_dir.0.clone(),
+        disk: Arc::new(FileDisk::for_owner(&config.data_dir.0)),
+        name: cluster.name(),
+        nodes: cluster.node_names(),
+        secret: LinkSecret::read(&cluster.secret_file).map_err(|error| error.to_string())?,
+        election_timeout: cluster.election_timeout(),
+        copy_bytes_per_second: cluster.copy_bytes_per_second,
+    })
+}
+
+fn describe(name: &str, point: &RecoveryPoint) {
+    // The formatter ends with the year 9999.
+    const TIME_MS_MAX: u64 = 253_402_300_799_000;
+    let time = humantime::format_rfc3339_seconds(
+        UNIX_EPOCH + Duration::from_millis(point.time_ms.min(TIME_MS_MAX)),
+    );
+    say!(
+        "The log of {name} ends in term {} at index {}, written at {time}.",
+        point.term,
+        point.index
+    );
+    say!("A new cluster would begin with this log:");
+    say!(
+        "- Confirmed messages that only other nodes have are lost. The highest term, then index, loses the least."
+    );
+    say!(
+        "- The shared settings of this node's configuration, such as [[users]], replace those in effect."
+    );
+    say!(
+        "- The other nodes must stay stopped until they are emptied. Two of them would serve as the old cluster."
+    );
+}
