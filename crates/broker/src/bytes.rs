@@ -66,6 +66,21 @@ impl ByteWriter for Vec<u8> {
     }
 }
 
+/// Like [`ByteWriter::put_bytes`] for what `write` appends, without a buffer in between.
+pub(crate) fn put_sized(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    let start = out.len();
+    out.push(0);
+    write(out);
+    let length = out.len() - start - 1;
+    if length < 0x80 {
+        out[start] = length as u8;
+    } else {
+        let mut prefix = Vec::new();
+        prefix.put_number(length as u64);
+        out.splice(start..=start, prefix);
+    }
+}
+
 /// Reads values from the front of a slice.
 #[derive(Clone, Copy, Debug)]
 pub struct ByteReader<'a> {
@@ -178,6 +193,17 @@ impl<'a> ByteReader<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn bytes_that_are_written_in_place_get_the_same_prefix() {
+        for length in [0, 1, 127, 128, 16_383, 16_384] {
+            let value = vec![7; length];
+            let (mut in_place, mut copied) = (vec![9], vec![9]);
+            put_sized(&mut in_place, |out| out.extend(&value));
+            copied.put_bytes(&value);
+            assert_eq!(in_place, copied);
+        }
+    }
 
     #[test]
     fn values_round_trip() {

@@ -29,8 +29,7 @@
 //!
 //! # Caveats
 //!
-//! A checkpoint has a record for every page and cursor. Removing an address or a group scans every
-//! cursor.
+//! A checkpoint has a record for every page and cursor. Removing a group scans every cursor.
 
 pub mod band;
 pub mod budget;

@@ -26,32 +26,39 @@ impl BrokerEngine {
         self.expire_backup(now);
         let store = &mut self.records.store;
         let NodeCheckpoint {
-            mut state,
+            state,
             at,
             pages,
             freed,
             low_water,
         } = self
             .node
-            .checkpoint(&mut |page| from_store(store.write_page(&page)));
+            .begin_checkpoint(&mut |page| from_store(store.write_page(&page)));
         for slot in freed {
             store.free_page(to_store(slot));
         }
         let applied = store::LogIndex::new(at.0);
         let low_water = store::LogIndex::new(low_water.0).min(applied.next());
-        tracing::debug!(
-            applied = at.0,
-            state_bytes = state.len(),
-            pages = pages.len(),
-            "checkpoint"
-        );
         self.checkpointed = at;
-        let term = match &self.member {
-            Some(member) => {
-                add_replica(&mut state, &member.replica.checkpoint_state(applied));
-                member.replica.applied_stamp().term
+        let replica = self.member.as_ref().map(|member| &member.replica);
+        let term = replica.map_or(store.last_term(SHARD), |replica| {
+            replica.applied_stamp().term
+        });
+        let replica = replica.map(|replica| replica.checkpoint_state(applied));
+        let page_count = pages.len();
+        let encode = move || {
+            let mut state = state.encode();
+            let state_bytes = state.len();
+            tracing::debug!(
+                applied = at.0,
+                state_bytes,
+                pages = page_count,
+                "checkpoint"
+            );
+            if let Some(replica) = replica {
+                add_replica(&mut state, &replica);
             }
-            None => store.last_term(SHARD),
+            state
         };
         let mark = ShardCheckpoint {
             shard: SHARD,
@@ -60,8 +67,8 @@ impl BrokerEngine {
             term,
             time: store::LogTime(self.node.applied_time().0),
         };
-        store.checkpoint(
-            state,
+        store.checkpoint_with(
+            encode,
             &[mark],
             pages.into_iter().map(to_store),
             store::LogTime(now.0),

@@ -12,6 +12,9 @@ use broker::id::Millis;
 
 use super::BrokerEngine;
 
+/// With more queues, another thread frees the memory of a lead.
+const FREED_INLINE_QUEUES_MAX: usize = 1000;
+
 impl BrokerEngine {
     /// Ceases to lead. Sessions, deliveries, volatile messages and their files are gone; what was
     /// appended to the log stays there. The caller drops its front ends and connections.
@@ -24,7 +27,13 @@ impl BrokerEngine {
         self.searches.clear();
         self.records.loaded.clear();
         self.records.volatile.clear();
-        self.node.cease_lead();
+        let is_large = self.topology().queue_count() > FREED_INLINE_QUEUES_MAX;
+        let remains = self.node.cease_lead();
+        if is_large {
+            // If there is no thread, the closure is dropped here.
+            let thread = std::thread::Builder::new().name("end of lead".into());
+            let _ = thread.spawn(move || drop(remains));
+        }
     }
 
     /// Applies the log entries of an earlier lead, as far as they are durable. `true`: all are

@@ -18,7 +18,7 @@ use crate::log_writer::LogWriter;
 use crate::page_file::{PageFile, PageSlotSet};
 use crate::segment::SegmentTable;
 use crate::spare_segments::SpareSegments;
-use crate::tasks::{EntriesTicket, StoreTask, StoreTasks};
+use crate::tasks::{EntriesTicket, StateEncoder, StoreTask, StoreTasks};
 use crate::truncation::LogTruncation;
 
 /// Called from a thread of the store when there are events to poll.
@@ -101,7 +101,7 @@ impl StoreEvents {
 
 /// The owner's part of a checkpoint.
 pub(crate) struct CheckpointRequest {
-    pub state: Vec<u8>,
+    pub encode: StateEncoder,
     pub shards: Vec<CheckpointShard>,
     pub pages: PageSlotSet,
 }
@@ -318,23 +318,23 @@ impl LogThread {
             segment.forget_points();
         }
         let CheckpointRequest {
-            state,
+            encode,
             shards,
             pages,
         } = order;
         let sequence = self.next_checkpoint;
         self.next_checkpoint += 1;
-        self.tasks
-            .push(StoreTask::Checkpoint(Box::new(CheckpointFile {
-                sequence,
-                is_replicated,
-                replay_from,
-                synced_to,
-                shards,
-                segments,
-                pages,
-                state,
-            })));
+        let file = Box::new(CheckpointFile {
+            sequence,
+            is_replicated,
+            replay_from,
+            synced_to,
+            shards,
+            segments,
+            pages,
+            state: Vec::new(),
+        });
+        self.tasks.push(StoreTask::Checkpoint(file, encode));
         Ok(())
     }
 }

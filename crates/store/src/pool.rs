@@ -21,7 +21,7 @@ use crate::record_reader::RecordReader;
 use crate::recovery::DRAFT_ENDING;
 use crate::segment::{LogSegment, SegmentTable};
 use crate::spare_segments::SpareSegments;
-use crate::tasks::{CompactionTask, StoreTask, StoreTasks};
+use crate::tasks::{CompactionTask, StateEncoder, StoreTask, StoreTasks};
 
 pub(crate) struct StorePool {
     pub disk: Arc<dyn Disk>,
@@ -70,7 +70,8 @@ impl StorePool {
                 let page = self.pages.read(slot).map_err(LoadError::Failed);
                 StoreEvent::PageLoaded { tag, slot, page }
             }
-            StoreTask::Checkpoint(checkpoint) => match self.checkpoint(*checkpoint) {
+            StoreTask::Checkpoint(checkpoint, encode) => match self.checkpoint(*checkpoint, encode)
+            {
                 Ok(()) => {
                     self.outbox.push(StoreEvent::Checkpointed);
                     return self.refill();
@@ -223,7 +224,12 @@ impl StorePool {
 
     /// Syncs the pages, writes the checkpoint, then deletes the files that no kept checkpoint
     /// needs.
-    fn checkpoint(&self, mut checkpoint: CheckpointFile) -> Result<(), StoreError> {
+    fn checkpoint(
+        &self,
+        mut checkpoint: CheckpointFile,
+        encode: StateEncoder,
+    ) -> Result<(), StoreError> {
+        checkpoint.state = encode();
         self.pages.sync()?;
         loop {
             match checkpoint.write(&*self.disk, self.node) {

@@ -449,6 +449,17 @@ impl Store {
         pages: impl IntoIterator<Item = PageFileSlot>,
         now: LogTime,
     ) {
+        self.checkpoint_with(move || state, marks, pages, now);
+    }
+
+    /// Like [`Store::checkpoint`], but the thread that writes the checkpoint also encodes its state.
+    pub fn checkpoint_with(
+        &mut self,
+        encode: impl FnOnce() -> Vec<u8> + Send + 'static,
+        marks: &[ShardCheckpoint],
+        pages: impl IntoIterator<Item = PageFileSlot>,
+        now: LogTime,
+    ) {
         assert!(!self.checkpointing, "one checkpoint at a time");
         let row = |mark: &ShardCheckpoint| {
             let state = &mut self.shards[mark.shard.number() as usize];
@@ -482,7 +493,7 @@ impl Store {
         };
         self.bytes_since_checkpoint = 0;
         let order = CheckpointRequest {
-            state,
+            encode: Box::new(encode),
             shards,
             pages,
         };

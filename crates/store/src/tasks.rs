@@ -21,6 +21,9 @@ pub(crate) struct EntriesTicket {
     pub as_of: WriteNumber,
 }
 
+/// Returns the state of a checkpoint.
+pub(crate) type StateEncoder = Box<dyn FnOnce() -> Vec<u8> + Send>;
+
 /// Work that reads or takes long.
 pub(crate) enum StoreTask {
     Load {
@@ -37,7 +40,8 @@ pub(crate) enum StoreTask {
         tag: u64,
         slot: PageFileSlot,
     },
-    Checkpoint(Box<CheckpointFile>),
+    /// The file is complete but for its state.
+    Checkpoint(Box<CheckpointFile>, StateEncoder),
     /// Create spare segments.
     Refill,
     /// Compact segments, slice by slice.

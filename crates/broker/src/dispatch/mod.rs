@@ -73,6 +73,8 @@ pub(crate) use reads::Reads;
 
 /// One step continues at most this many queues that waited because of the backlog of removals.
 const RESUMED_QUEUES_MAX: usize = 64;
+/// One step looks at most at this many queues whose first message has expired or is due again.
+const DUE_QUEUES_MAX: usize = 4096;
 
 pub struct Dispatch {
     shard: ShardId,
@@ -315,9 +317,10 @@ impl Dispatch {
         self.return_overdue(shard_state, now, effects);
         self.loading = self.stalled.len() + self.waiting.len();
         self.wake_stalled(shard_state, records);
-        while let Some((at, queue)) = self.checks.first().copied()
-            && at <= now
-        {
+        for _ in 0..DUE_QUEUES_MAX {
+            let Some(&(_, queue)) = self.checks.first().filter(|(at, _)| *at <= now) else {
+                break;
+            };
             self.checks.pop_first();
             if let Some(state) = self.queues.get_mut(&queue) {
                 state.check = None;

@@ -1,6 +1,7 @@
 //! Large jobs run in slices, so that one client cannot stall the others: ending a session, deleting
 //! queues that lost their last consumer, emptying a namespace, applying policies, freeing the
-//! bindings of a deleted object, and settling thousands of messages.
+//! bindings of a deleted object, settling thousands of messages, and looking at all queues when a lead
+//! begins.
 //!
 //! Each millisecond has a cost budget; work beyond it waits. Small jobs are usually done
 //! immediately. While a settlement runs in slices, later commands of its session wait, except
@@ -17,7 +18,7 @@ use crate::command_batch::{Command, DeliveryOutcome};
 use crate::event::{CommandAnswer, ReportedAction};
 use crate::id::{Millis, NamespaceId, Position, QueueId, SessionId, ShardId, Token};
 use crate::map::IdMap;
-use crate::topology::{BindingTarget, TopologyChange};
+use crate::topology::{BindingTarget, Topology, TopologyChange};
 
 /// The cost budget per millisecond: about 0.1 ms of work on consumers and queues.
 const COST_PER_MS_MAX: usize = 256;
@@ -36,6 +37,8 @@ const SETTLED_PER_COST: usize = 8;
 /// The bindings of deleted objects that one slice frees in each topology, and the cost of one.
 const SWEPT_MAX: usize = 16;
 const SWEEP_COST: usize = 4;
+/// The queues that a new lead looks at in one slice; each costs 1.
+const RESUMED_MAX: usize = 1024;
 
 pub(super) struct DeferredWork {
     waiting: VecDeque<DeferredJob>,
@@ -63,6 +66,8 @@ enum DeferredJob {
     ApplyPolicies(NamespaceId),
     /// Frees the bindings of deleted queues and addresses.
     Sweep,
+    /// Looks at the queues that a new lead has found.
+    Resume(std::vec::IntoIter<QueueId>),
 }
 
 struct DeferredSettlement {
@@ -269,6 +274,10 @@ impl Node {
                 }
                 DeferredJob::ApplyPolicies(namespace) => self.continue_policies(namespace, context),
                 DeferredJob::Sweep => self.sweep_slice(),
+                DeferredJob::Resume(queues) => {
+                    self.deferred_work.spent += queues.len().min(RESUMED_MAX);
+                    self.resume_queues(queues, context.now);
+                }
             }
             self.take_facts(context);
         }
@@ -284,9 +293,30 @@ impl Node {
         }
     }
 
+    /// Lets the messages of these queues expire, and starts their idle time; one slice at once. A queue
+    /// that is used before its slice needs neither.
+    pub(super) fn resume_queues(&mut self, mut queues: std::vec::IntoIter<QueueId>, now: Millis) {
+        for id in queues.by_ref().take(RESUMED_MAX) {
+            let shard = &mut self.shards[ShardId::LOG];
+            let queue = shard.state.queue(id);
+            if queue.is_some_and(|queue| queue.message_count() > 0) {
+                shard.dispatch.mark_dirty(id, &shard.state);
+            }
+            if !self.idle_at.contains_key(&id) {
+                self.watch_idle(id, now);
+            }
+        }
+        if queues.len() > 0 {
+            let rest = DeferredJob::Resume(queues);
+            self.deferred_work.waiting.push_back(rest);
+        }
+    }
+
     /// Starts to free the bindings of deleted objects, if there are any.
     pub(super) fn sweep_orphans(&mut self) {
-        let has_orphans = self.planned.has_orphans() || self.visible.has_orphans();
+        let has_orphans = self.planned.has_orphans()
+            || self.visible.has_orphans()
+            || self.logged.as_ref().is_some_and(Topology::has_orphans);
         if has_orphans && !self.deferred_work.is_sweeping {
             self.deferred_work.is_sweeping = true;
             self.deferred_work.waiting.push_back(DeferredJob::Sweep);
@@ -297,6 +327,10 @@ impl Node {
         self.deferred_work.spent += 2 * SWEPT_MAX * SWEEP_COST;
         self.planned.sweep(SWEPT_MAX);
         self.visible.sweep(SWEPT_MAX);
+        if let Some(logged) = &mut self.logged {
+            self.deferred_work.spent += SWEPT_MAX * SWEEP_COST;
+            logged.sweep(SWEPT_MAX);
+        }
         self.deferred_work.is_sweeping = false;
         self.sweep_orphans();
     }

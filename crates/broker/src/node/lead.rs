@@ -15,6 +15,12 @@ use crate::command_batch::MessageHead;
 use crate::id::{Index, Millis, ShardId};
 use crate::shard_state::{Fact, TransactionDecision};
 
+/// What belonged to a lead that has ended. To drop it takes time in proportion to the number of queues, so
+/// a caller that must not stall does that on another thread.
+pub struct LeadRemains {
+    _leader: Box<Node>,
+}
+
 impl Node {
     /// Applies a log entry again. `metas` gives each message's record size and the bytes that
     /// [`MessageHead::encode_meta`] wrote. An entry that the checkpoint covers is skipped.
@@ -60,10 +66,11 @@ impl Node {
         Ok(())
     }
 
-    /// Begins to lead: aborts transactions without a decision and looks at all queues with messages.
+    /// Begins to lead: aborts transactions without a decision and starts to look at all queues.
     pub fn begin_lead(&mut self, now: Millis) {
         assert!(self.has_followed(), "decided entries are applied first");
         self.planned = self.visible.clone();
+        self.logged = self.visible.is_replicated().then(|| self.visible.clone());
         self.shards[ShardId::LOG].begin_lead();
         let undecided: Vec<_> = self.shards[ShardId::LOG].state.undecided().collect();
         for transaction in undecided {
@@ -87,23 +94,28 @@ impl Node {
         for namespace in self.planned.namespaces_with_policies() {
             self.apply_policies(namespace, None);
         }
-        for id in self.shards[ShardId::LOG].state.queue_ids() {
-            let shard = &mut self.shards[ShardId::LOG];
-            let queue = shard.state.queue(id);
-            if queue.is_some_and(|queue| queue.message_count() > 0) {
-                shard.dispatch.mark_dirty(id, &shard.state);
-            }
-            shard.dispatch.configured(id, &shard.state);
-            self.watch_idle(id, now);
+        self.sweep_orphans();
+        let Shard {
+            state, dispatch, ..
+        } = &mut self.shards[ShardId::LOG];
+        for id in state.refusing_queues() {
+            dispatch.configured(id, state);
         }
+        let queues = state.queue_ids();
+        self.resume_queues(queues.into_iter(), now);
     }
 
     /// Ceases to lead. Only the shard state and the durable topology are left, and in a single node the
     /// entries that were decided but not applied.
-    pub fn cease_lead(&mut self) {
-        let log = std::mem::replace(&mut self.shards[ShardId::LOG], Shard::new(ShardId::LOG));
+    pub fn cease_lead(&mut self) -> LeadRemains {
+        let mut log = std::mem::replace(&mut self.shards[ShardId::LOG], Shard::new(ShardId::LOG));
+        std::mem::swap(&mut log.dispatch, &mut self.shards[ShardId::LOG].dispatch);
+        let topology = match self.logged.take() {
+            Some(logged) => logged.replacing(&self.visible),
+            None => self.visible.durable(),
+        };
         let parts = NodeParts {
-            topology: self.visible.durable(),
+            topology,
             log: log.cease_lead(),
             tag_hash: self.tag_hash,
             implicit_options: self.implicit_options,
@@ -112,7 +124,11 @@ impl Node {
         next.page_cache = std::mem::take(&mut self.page_cache);
         next.set_retention(self.retention.retention);
         next.disk_full = self.disk_full;
-        *self = next;
+        // A copy would keep every object that changes while the node follows.
+        next.planned = next.visible.emptied();
+        LeadRemains {
+            _leader: Box::new(std::mem::replace(self, next)),
+        }
     }
 
     /// Applies the entries that were decided before the lead ended, as far as they are durable.

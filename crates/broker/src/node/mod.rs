@@ -29,6 +29,7 @@
 
 mod batch_context;
 mod change_reports;
+mod checkpoint;
 mod commits;
 mod created_queues;
 mod dead_letters;
@@ -65,25 +66,25 @@ mod waiting_room;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::counters::DeadLetterCounters;
 use crate::dispatch::{PendingLoads, Reads, Removal};
 use crate::drops::DropReason;
-use crate::event::{Effects, Event, OrphanedMessages, PageSlot, Records};
-use crate::id::{Index, Millis, QueueId, ShardId};
+use crate::event::{Effects, Event, OrphanedMessages, Records};
+use crate::id::{Durability, Index, Millis, QueueId, ShardId};
 use crate::per_shard::PerShard;
-use crate::record::MESSAGE_VERSION;
 pub use crate::shard_state::Retention;
 use crate::shard_state::{Fact, SettleReason};
 use crate::topology::{
     AddressSpec, ImplicitBindingRule, QueueOptions, Route, Topology, TopologyFact, TopologyLimits,
 };
+pub use checkpoint::{NodeCheckpoint, NodeSnapshot};
 use created_queues::CreatedQueues;
 use deferred_work::DeferredWork;
 use deleted_targets::DeletedTargets;
 pub use digest::{MACHINE_VERSION, StateDigest};
 use full_queues::RefusedMessages;
 use history::HistoryCopies;
+pub use lead::LeadRemains;
 use page_cache::PageCache;
 use pending_barriers::PendingBarriers;
 use pending_removals::PendingRemovals;
@@ -95,8 +96,6 @@ use shard::{PendingEntry, Shard};
 use timers::TimerProgress;
 use undelivered::UndeliveredRemovals;
 use waiting_room::WaitingRoom;
-
-const STATE_VERSION: u8 = 1;
 
 /// The configuration of a node.
 #[derive(Clone)]
@@ -117,6 +116,9 @@ pub struct Node {
     planned: Topology,
     /// Includes only durable changes; front ends see this one.
     visible: Topology,
+    /// `visible` without its volatile objects, while a member of a cluster leads. It is what remains
+    /// of the lead, and would take too long to build then.
+    logged: Option<Topology>,
     tag_hash: fn(&str) -> u32,
     implicit_options: fn(&str) -> QueueOptions,
     /// Deletions that are decided but not applied; `visible` still has these objects.
@@ -163,19 +165,6 @@ struct NodeParts {
     implicit_options: fn(&str) -> QueueOptions,
 }
 
-/// The checkpointed state of a node.
-pub struct NodeCheckpoint {
-    pub state: Vec<u8>,
-    /// The last log entry that the state includes.
-    pub at: Index,
-    /// The pages to which the state refers.
-    pub pages: Vec<PageSlot>,
-    /// Pages that are no longer used.
-    pub freed: Vec<PageSlot>,
-    /// The oldest log entry with a live message.
-    pub low_water: Index,
-}
-
 impl Node {
     pub fn new(config: NodeConfig) -> Node {
         Node::of(NodeParts {
@@ -193,6 +182,7 @@ impl Node {
         Node {
             planned: parts.topology.clone(),
             visible: parts.topology,
+            logged: None,
             tag_hash: parts.tag_hash,
             implicit_options: parts.implicit_options,
             deleted_targets: DeletedTargets::default(),
@@ -220,31 +210,6 @@ impl Node {
             paced: PacedSessions::default(),
             orphaned: Vec::new(),
         }
-    }
-
-    /// Starts the recovery from a checkpoint; call `replay` and `begin_lead` next.
-    pub fn restore(config: NodeConfig, state: &[u8]) -> Result<Node, Undecodable> {
-        let mut node = Node::new(config.clone());
-        let mut reader = ByteReader::new(state);
-        if reader.u8()? != STATE_VERSION {
-            return Err(Undecodable("state version"));
-        }
-        if reader.u8()? > MESSAGE_VERSION {
-            return Err(Undecodable("message version"));
-        }
-        let NodeConfig {
-            addresses,
-            implicit_binding,
-            limits,
-            tag_hash: _,
-            implicit_options: _,
-        } = &config;
-        node.visible =
-            Topology::decode_checkpoint(reader.bytes()?, addresses, *implicit_binding, *limits)?;
-        let log = &mut node.shards[ShardId::LOG];
-        log.restore(&mut reader)?;
-        log.state.restore_options(&node.visible);
-        Ok(node)
     }
 
     /// The topology that front ends use for routing.
@@ -347,6 +312,11 @@ impl Node {
             match fact {
                 Fact::Topology(change) => {
                     self.visible.apply(change);
+                    if let Some(logged) = &mut self.logged
+                        && change.durability() == Durability::Durable
+                    {
+                        logged.apply(change);
+                    }
                     self.sweep_orphans();
                     self.deleted_targets.applied(change);
                     for shard in self.shards.values_mut() {
@@ -432,37 +402,6 @@ impl Node {
             self.waiting_room.deadline(),
         ];
         shards.chain(others).flatten().min()
-    }
-
-    /// Whether rescheduled timers have filled so many pages that a checkpoint should spill them,
-    /// even if the log has not grown enough for one.
-    pub fn wants_checkpoint(&self) -> bool {
-        self.timer_progress.wants_checkpoint()
-    }
-
-    /// Returns the durable state as of the last applied log entry. Passes pages that are not in the
-    /// page file to `write_page`.
-    pub fn checkpoint(
-        &mut self,
-        write_page: &mut dyn FnMut(Vec<u8>) -> PageSlot,
-    ) -> NodeCheckpoint {
-        let shard_state = &mut self.shards[ShardId::LOG].state;
-        shard_state.close_long_tails();
-        self.page_cache.write(shard_state, write_page);
-        self.timer_progress.checkpointed();
-        let freed = shard_state.take_freed();
-        let mut state = vec![STATE_VERSION, MESSAGE_VERSION];
-        let mut topology = Vec::new();
-        self.visible.encode_checkpoint(&mut topology);
-        state.put_bytes(&topology);
-        shard_state.encode(&mut state);
-        NodeCheckpoint {
-            state,
-            at: shard_state.applied(),
-            pages: shard_state.slots(),
-            freed,
-            low_water: shard_state.index_min(),
-        }
     }
 
     /// The shard of a queue.

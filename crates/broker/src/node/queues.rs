@@ -13,6 +13,8 @@ use crate::topology::{QueueType, TopologyAnswer, TopologyChange, TopologyFact};
 
 /// An idle queue that still has dead letters to send is checked again after this time.
 const IDLE_RETRY_MS: u64 = 100;
+/// One step checks at most this many idle queues. A new lead starts the idle time of all at once.
+const IDLE_CHECKED_MAX: usize = 256;
 
 impl Node {
     /// Decides a topology change in a namespace.
@@ -166,9 +168,10 @@ impl Node {
 
     /// Deletes queues that have reached their idle limit, after their expired messages are dead-lettered.
     pub(super) fn expire_idle(&mut self, now: Millis, effects: &mut Effects) {
-        while let Some((at, id)) = self.idle.first().copied()
-            && at <= now
-        {
+        for _ in 0..IDLE_CHECKED_MAX {
+            let Some(&(_, id)) = self.idle.first().filter(|(at, _)| *at <= now) else {
+                return;
+            };
             self.idle.pop_first();
             self.idle_at.remove(&id);
             let Some(queue) = self.planned.queue_by_id(id) else {

@@ -6,7 +6,9 @@ use super::options::EnforcedOptions;
 use super::{Fact, HolderKey, SettleReason, ShardState, TransactionDecision};
 use crate::command_batch::{Destination, MessageHead};
 use crate::counters::StoredCounters;
-use crate::id::{Durability, Index, Millis, PartitionId, Position, QueueId, ShardId};
+use crate::id::{
+    ConsumerGroupId, Durability, Index, Millis, PartitionId, Position, QueueId, ShardId,
+};
 use crate::index_entry::{EntryFlags, IndexEntry};
 use crate::topology::TopologyFact;
 
@@ -352,8 +354,10 @@ impl ShardState {
                     self.freed.extend(state.pages.slots());
                     applied.deleted += state.pages.live();
                 }
-                self.cursors
-                    .retain(|(partition, _), _| partition.address != *id);
+                let cursors = (first, ConsumerGroupId(0))..=(last, ConsumerGroupId(u64::MAX));
+                while let Some((&cursor, _)) = self.cursors.range(cursors.clone()).next() {
+                    self.cursors.remove(&cursor);
+                }
             }
             TopologyFact::GroupRemoved { id } => {
                 self.cursors.retain(|(_, group), _| group != id);

@@ -16,13 +16,14 @@ impl ShardState {
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_number(self.applied.0);
         out.put_number(self.time.0);
-        let mut queues: Vec<_> = self.queues.iter().collect();
-        queues.sort_unstable_by_key(|(id, _)| **id);
+        // The ids are copied, so that sorting does not read them from all over the map.
+        let mut queues: Vec<_> = self.queues.iter().map(|(id, queue)| (*id, queue)).collect();
+        queues.sort_unstable_by_key(|(id, _)| *id);
         out.put_number(queues.len() as u64);
         for (id, queue) in queues {
             out.put_number(id.0);
             queue.encode(out);
-            out.put_flag(self.expiring.contains(id));
+            out.put_flag(self.expiring.contains(&id));
         }
         out.put_number(self.partitions.len() as u64);
         for (id, partition) in &self.partitions {

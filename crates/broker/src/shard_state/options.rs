@@ -218,6 +218,13 @@ impl ShardState {
             .collect();
     }
 
+    /// The queues that refuse messages when they are full, in no order.
+    pub fn refusing_queues(&self) -> impl Iterator<Item = QueueId> + '_ {
+        let refuses = |queue: &QueueState| queue.length_limits().is_some_and(LengthLimits::refuses);
+        let queues = self.queues.iter();
+        queues.filter_map(move |(id, queue)| refuses(queue).then_some(*id))
+    }
+
     pub fn is_stream(&self, queue: QueueId) -> bool {
         self.streams.contains(&queue)
     }

@@ -99,7 +99,16 @@ impl ShardState {
         write: &mut dyn FnMut(Vec<u8>) -> PageSlot,
     ) -> Vec<(PageOwner, Position)> {
         let mut spilled: Vec<(PageOwner, Position, PageSlot)> = Vec::new();
-        let mut ids: Vec<_> = self.queues.keys().copied().collect();
+        // Sorts only the queues that may have a page to write: most of very many have none.
+        let mut ids = Vec::new();
+        for (id, queue) in &mut self.queues {
+            let mut has_closed = false;
+            for (_, pages) in queue.pages.iter_mut() {
+                pages.shrink_tail();
+                has_closed |= pages.has_closed();
+            }
+            ids.extend(has_closed.then_some(*id));
+        }
         ids.sort_unstable();
         for id in ids {
             let queue = self.queues.get_mut(&id).expect("a key of the map");

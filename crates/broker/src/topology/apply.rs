@@ -15,12 +15,19 @@ use super::{ConsumerGroup, Queue, Topology};
 use crate::bytes::Undecodable;
 use crate::id::{AddressId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId};
 
+/// With each fact, a member of a cluster frees this many bindings of deleted objects.
+const SWEPT_PER_FACT: usize = 16;
+
 impl Topology {
     /// Applies a fact from the log or a checkpoint, unless it is invalid.
     pub fn apply_read(&mut self, fact: &TopologyFact) -> Result<(), Undecodable> {
         self.check(fact)?;
         self.apply(fact);
-        self.sweep(usize::MAX);
+        // A follower must not stall, and every binding took a fact: so the sweep keeps up.
+        self.sweep(match self.is_replicated {
+            true => SWEPT_PER_FACT,
+            false => usize::MAX,
+        });
         Ok(())
     }
 
@@ -244,7 +251,7 @@ impl Topology {
         self.remove_target(BindingTarget::Address(id), address.spec.owner);
     }
 
-    fn set_queue(&mut self, id: QueueId, spec: &QueueSpec) {
+    pub(super) fn set_queue(&mut self, id: QueueId, spec: &QueueSpec) {
         self.counters.queue = self.counters.queue.max(id.number() + 1);
         if !spec.name.is_empty() {
             let names = self.names_of(spec.namespace);
@@ -301,7 +308,7 @@ impl Topology {
             .insert_mut(target, ());
     }
 
-    fn bind(&mut self, binding: Arc<Binding>) {
+    pub(super) fn bind(&mut self, binding: Arc<Binding>) {
         self.counters.binding = self.counters.binding.max(binding.id.0 + 1);
         let target = binding.spec.target;
         let target_name = match target {

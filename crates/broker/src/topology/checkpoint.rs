@@ -7,16 +7,24 @@ use std::sync::Arc;
 use super::namespace::NamespaceSpec;
 use super::spec::*;
 use super::user::UserSpec;
-use super::{IdCounters, ImplicitBindingRule, Topology, TopologyLimits, TopologyScope};
-use crate::bytes::{ByteReader, ByteWriter, Undecodable};
+use super::{
+    Binding, IdCounters, ImplicitBindingRule, Queue, Topology, TopologyLimits, TopologyScope,
+};
+use crate::bytes::{ByteReader, ByteWriter, Undecodable, put_sized};
 use crate::id::{AddressId, Durability, NamespaceId};
 
 const ONE_NAMESPACE: u8 = 1;
 const NAMESPACES: u8 = 2;
 
+/// A fact of the durable part. Queues and bindings are too many to be copied for a checkpoint.
+enum DurablePart<'t> {
+    Queue(&'t Queue),
+    Binding(&'t Binding),
+    Other(&'t TopologyFact),
+}
+
 impl Topology {
-    /// Appends the durable part. Takes time in proportion to the size of the topology, so do it on
-    /// a snapshot, outside of the message path.
+    /// Appends the durable part. Takes time in proportion to the size of the topology.
     pub fn encode_checkpoint(&self, out: &mut Vec<u8>) {
         if self.counters.namespace == 1 {
             out.put_u8(ONE_NAMESPACE);
@@ -52,12 +60,14 @@ impl Topology {
     }
 
     fn encode_facts(&self, out: &mut Vec<u8>) {
-        let (mut count, mut facts, mut bytes) = (0, Vec::new(), Vec::new());
-        self.durable_facts(|fact| {
+        let (mut count, mut facts) = (0, Vec::new());
+        self.durable_parts(|part| {
             count += 1;
-            bytes.clear();
-            fact.encode(&mut bytes);
-            facts.put_bytes(&bytes);
+            put_sized(&mut facts, |out| match part {
+                DurablePart::Queue(queue) => queue.encode(out),
+                DurablePart::Binding(binding) => binding.encode(out),
+                DurablePart::Other(fact) => fact.encode(out),
+            });
         });
         out.put_number(count);
         out.extend_from_slice(&facts);
@@ -100,20 +110,35 @@ impl Topology {
         Ok(topology)
     }
 
-    /// The durable part alone: what a restart finds.
+    /// The durable part alone: what a restart finds. Builds it anew, which takes as long as a restart.
     pub fn durable(&self) -> Topology {
-        let mut durable = Topology::new(&self.predeclared, self.implicit_binding, self.limits);
-        self.durable_facts(|fact| durable.apply(fact));
-        durable.counters = self.counters;
-        durable.is_replicated = self.is_replicated;
-        // Caches that were derived from an earlier version are void.
-        durable.version += self.version;
-        durable.access_version += self.access_version;
-        durable
+        let mut durable = self.emptied();
+        self.durable_parts(|part| match part {
+            DurablePart::Queue(queue) => durable.set_queue(queue.id, &queue.spec),
+            DurablePart::Binding(binding) => durable.bind(Arc::new(binding.clone())),
+            DurablePart::Other(fact) => durable.apply(fact),
+        });
+        durable.replacing(self)
     }
 
-    /// The facts that recreate the durable part: an object comes after those to which it belongs.
-    fn durable_facts(&self, mut visit: impl FnMut(&TopologyFact)) {
+    /// A new topology with the same predeclared addresses and limits.
+    pub(crate) fn emptied(&self) -> Topology {
+        Topology::new(&self.predeclared, self.implicit_binding, self.limits)
+    }
+
+    /// Takes the place of a topology that also has volatile objects.
+    pub(crate) fn replacing(mut self, whole: &Topology) -> Topology {
+        self.counters = whole.counters;
+        self.is_replicated = whole.is_replicated;
+        // Caches that were derived from an earlier version are void.
+        self.version = whole.version + 1;
+        self.access_version = whole.access_version + 1;
+        self
+    }
+
+    /// What recreates the durable part: an object comes after those to which it belongs.
+    fn durable_parts(&self, mut visit: impl FnMut(DurablePart<'_>)) {
+        let is_logged = |durability| durability == Durability::Durable;
         let unchanged = NamespaceSpec::new(Topology::DEFAULT_NAMESPACE);
         let namespaces = self
             .namespaces
@@ -136,15 +161,25 @@ impl Topology {
                 id: address.id,
                 spec: AddressSpec::clone(&address.spec),
             });
-        let queues = self.queues.values().map(|queue| TopologyFact::QueueSet {
-            id: queue.id,
-            spec: queue.spec.clone(),
-        });
-        let bindings = self.bindings().map(|binding| TopologyFact::Bound {
-            id: binding.id,
-            binding: binding.spec.clone(),
-            durability: binding.durability,
-        });
+        for fact in namespaces
+            .chain(addresses)
+            .filter(|fact| is_logged(fact.durability()))
+        {
+            visit(DurablePart::Other(&fact));
+        }
+        for (_, queue) in self
+            .queues
+            .iter()
+            .filter(|(id, _)| is_logged(id.durability()))
+        {
+            visit(DurablePart::Queue(queue));
+        }
+        for binding in self
+            .bindings()
+            .filter(|binding| is_logged(binding.durability))
+        {
+            visit(DurablePart::Binding(binding));
+        }
         let groups = self.groups.values().map(|group| TopologyFact::GroupSet {
             id: group.id,
             spec: group.spec.clone(),
@@ -175,11 +210,7 @@ impl Topology {
                 name: Arc::clone(name),
                 value: Arc::clone(value),
             });
-        namespaces
-            .chain(addresses)
-            .chain(queues)
-            .chain(bindings)
-            .chain(groups)
+        groups
             .chain(users)
             .chain(no_users_left)
             .chain(policies)
@@ -187,7 +218,6 @@ impl Topology {
             .chain(topic_permissions)
             .chain(parameters)
             .chain(closed)
-            .filter(|fact| fact.durability() == Durability::Durable)
-            .for_each(|fact| visit(&fact));
+            .for_each(|fact| visit(DurablePart::Other(&fact)));
     }
 }

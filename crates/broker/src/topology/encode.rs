@@ -9,6 +9,7 @@ use super::permission::{PermissionSpec, TopicPermissionSpec};
 use super::policy::{PolicyLayer, PolicySpec};
 use super::spec::*;
 use super::user::UserSpec;
+use super::{Binding, Queue};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::id::{AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId};
 
@@ -56,11 +57,7 @@ impl TopologyFact {
                 out.put_number(id.0);
                 put_durability(out, *durability);
             }
-            TopologyFact::QueueSet { id, spec } => {
-                out.put_u8(3);
-                out.put_number(id.0);
-                put_queue(out, spec);
-            }
+            TopologyFact::QueueSet { id, spec } => put_queue_set(out, *id, spec),
             TopologyFact::QueueRemoved { id } => {
                 out.put_u8(4);
                 out.put_number(id.0);
@@ -69,12 +66,7 @@ impl TopologyFact {
                 id,
                 binding,
                 durability,
-            } => {
-                out.put_u8(5);
-                out.put_number(id.0);
-                put_binding(out, binding);
-                put_durability(out, *durability);
-            }
+            } => put_bound(out, *id, binding, *durability),
             TopologyFact::Unbound { id, durability } => {
                 out.put_u8(6);
                 out.put_number(id.0);
@@ -180,6 +172,22 @@ impl TopologyFact {
         } else {
             Err(Undecodable("topology fact end"))
         }
+    }
+}
+
+impl Queue {
+    /// Encodes the fact that creates it, without a copy of its declaration.
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u8(VERSION);
+        put_queue_set(out, self.id, &self.spec);
+    }
+}
+
+impl Binding {
+    /// Encodes the fact that creates it, without a copy of its declaration.
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u8(VERSION);
+        put_bound(out, self.id, &self.spec, self.durability);
     }
 }
 
@@ -350,7 +358,9 @@ fn address(reader: &mut ByteReader<'_>) -> Result<AddressSpec, Undecodable> {
     Ok(spec)
 }
 
-fn put_queue(out: &mut Vec<u8>, spec: &QueueSpec) {
+fn put_queue_set(out: &mut Vec<u8>, id: QueueId, spec: &QueueSpec) {
+    out.put_u8(3);
+    out.put_number(id.0);
     out.put_str(&spec.name);
     put_durability(out, spec.durability);
     spec.put_options(out);
@@ -362,7 +372,9 @@ fn queue(reader: &mut ByteReader<'_>) -> Result<QueueSpec, Undecodable> {
     Ok(spec)
 }
 
-fn put_binding(out: &mut Vec<u8>, binding: &BindingSpec) {
+fn put_bound(out: &mut Vec<u8>, id: BindingId, binding: &BindingSpec, durability: Durability) {
+    out.put_u8(5);
+    out.put_number(id.0);
     out.put_number(binding.source.0);
     match binding.target {
         BindingTarget::Queue(id) => {
@@ -376,6 +388,7 @@ fn put_binding(out: &mut Vec<u8>, binding: &BindingSpec) {
     }
     out.put_str(&binding.key);
     binding.put_options(out);
+    put_durability(out, durability);
 }
 
 fn binding(reader: &mut ByteReader<'_>) -> Result<BindingSpec, Undecodable> {

@@ -16,7 +16,7 @@ use super::policy::*;
 use super::queue_options::{DeadLetter, DeadLetterStrategy, DelayedReturns, Overflow, QueueType};
 use super::spec::*;
 use super::user::{SigningSecret, UserOrigin, UserSpec};
-use crate::bytes::{ByteReader, ByteWriter, Undecodable};
+use crate::bytes::{ByteReader, ByteWriter, Undecodable, put_sized};
 use crate::filter::{FilterLimits, Predicate};
 use crate::id::{Durability, NamespaceId, QueueId, SessionId};
 
@@ -183,10 +183,8 @@ impl UnknownOption {
 
 fn put_option<T: OptionValue + Default + PartialEq>(out: &mut Vec<u8>, tag: u64, value: &T) {
     if *value != T::default() {
-        let mut bytes = Vec::new();
-        value.put(&mut bytes);
         out.put_number(tag);
-        out.put_bytes(&bytes);
+        put_sized(out, |out| value.put(out));
     }
 }
 

@@ -10,6 +10,7 @@ mod fuzz_corpus;
 mod golden;
 mod invalid_commands;
 mod large_messages;
+mod leads;
 mod lookup;
 mod machine_version;
 mod messages;

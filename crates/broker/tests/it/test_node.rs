@@ -523,7 +523,9 @@ impl TestNode {
     /// The node ceases to lead and begins again in the same process. For sessions that is a crash
     /// that loses nothing of the log.
     pub fn change_lead(&mut self) {
+        let digest = self.node.digest();
         self.node.cease_lead();
+        assert_eq!(self.node.digest(), digest);
         assert!(self.node.has_followed() || self.unsynced() > 0);
         self.sync();
         self.node.follow().expect("written by us");

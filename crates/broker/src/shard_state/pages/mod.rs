@@ -386,8 +386,16 @@ impl IndexPages {
                 spilled.push((*first, slot));
             }
         }
-        self.tail.shrink_to_fit();
+        self.shrink_tail();
         spilled
+    }
+
+    pub(super) fn shrink_tail(&mut self) {
+        self.tail.shrink_to_fit();
+    }
+
+    pub(super) fn has_closed(&self) -> bool {
+        !self.closed.is_empty()
     }
 
     /// The slots of all pages in the page file.

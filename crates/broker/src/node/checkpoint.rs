@@ -1,0 +1,115 @@
+//! Checkpoints of a node: `state version | message version | topology | shard state`.
+
+use super::{Node, NodeConfig};
+use crate::bytes::{ByteReader, ByteWriter, Undecodable};
+use crate::event::PageSlot;
+use crate::id::{Index, ShardId};
+use crate::record::MESSAGE_VERSION;
+use crate::topology::Topology;
+
+const STATE_VERSION: u8 = 1;
+
+/// The checkpointed state of a node.
+pub struct NodeCheckpoint<State = Vec<u8>> {
+    pub state: State,
+    /// The last log entry that the state includes.
+    pub at: Index,
+    /// The pages to which the state refers.
+    pub pages: Vec<PageSlot>,
+    /// Pages that are no longer used.
+    pub freed: Vec<PageSlot>,
+    /// The oldest log entry with a live message.
+    pub low_water: Index,
+}
+
+/// The state of a checkpoint before its topology is encoded, which any thread can do.
+pub struct NodeSnapshot {
+    topology: Topology,
+    shard_state: Vec<u8>,
+}
+
+impl NodeSnapshot {
+    /// What [`Node::restore`] reads.
+    pub fn encode(self) -> Vec<u8> {
+        let mut topology = Vec::new();
+        self.topology.encode_checkpoint(&mut topology);
+        let mut head = vec![STATE_VERSION, MESSAGE_VERSION];
+        head.put_bytes(&topology);
+        let mut state = self.shard_state;
+        state.splice(..0, head);
+        state
+    }
+}
+
+impl Node {
+    /// Starts the recovery from a checkpoint; call `replay` and `begin_lead` next.
+    pub fn restore(config: NodeConfig, state: &[u8]) -> Result<Node, Undecodable> {
+        let mut node = Node::new(config.clone());
+        let mut reader = ByteReader::new(state);
+        if reader.u8()? != STATE_VERSION {
+            return Err(Undecodable("state version"));
+        }
+        if reader.u8()? > MESSAGE_VERSION {
+            return Err(Undecodable("message version"));
+        }
+        let NodeConfig {
+            addresses,
+            implicit_binding,
+            limits,
+            tag_hash: _,
+            implicit_options: _,
+        } = &config;
+        node.visible =
+            Topology::decode_checkpoint(reader.bytes()?, addresses, *implicit_binding, *limits)?;
+        let log = &mut node.shards[ShardId::LOG];
+        log.restore(&mut reader)?;
+        log.state.restore_options(&node.visible);
+        Ok(node)
+    }
+
+    /// Whether rescheduled timers have filled so many pages that a checkpoint should spill them,
+    /// even if the log has not grown enough for one.
+    pub fn wants_checkpoint(&self) -> bool {
+        self.timer_progress.wants_checkpoint()
+    }
+
+    /// Returns the durable state as of the last applied log entry. Passes pages that are not in the
+    /// page file to `write_page`.
+    pub fn checkpoint(
+        &mut self,
+        write_page: &mut dyn FnMut(Vec<u8>) -> PageSlot,
+    ) -> NodeCheckpoint {
+        let begun = self.begin_checkpoint(write_page);
+        NodeCheckpoint {
+            state: begun.state.encode(),
+            at: begun.at,
+            pages: begun.pages,
+            freed: begun.freed,
+            low_water: begun.low_water,
+        }
+    }
+
+    /// The part of [`Node::checkpoint`] that needs the node.
+    pub fn begin_checkpoint(
+        &mut self,
+        write_page: &mut dyn FnMut(Vec<u8>) -> PageSlot,
+    ) -> NodeCheckpoint<NodeSnapshot> {
+        let shard_state = &mut self.shards[ShardId::LOG].state;
+        shard_state.close_long_tails();
+        self.page_cache.write(shard_state, write_page);
+        self.timer_progress.checkpointed();
+        let freed = shard_state.take_freed();
+        let mut state = NodeSnapshot {
+            topology: self.visible.clone(),
+            shard_state: Vec::new(),
+        };
+        shard_state.encode(&mut state.shard_state);
+        NodeCheckpoint {
+            state,
+            at: shard_state.applied(),
+            pages: shard_state.slots(),
+            freed,
+            low_water: shard_state.index_min(),
+        }
+    }
+}
