@@ -17,7 +17,8 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         }
         BenchSubject::Openwire => install::activemq()?,
         BenchSubject::Rocketmq => install::rocketmq()?,
-        BenchSubject::Memory
+        BenchSubject::Cluster
+        | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
         | BenchSubject::Instructions => {}

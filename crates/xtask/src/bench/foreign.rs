@@ -18,7 +18,7 @@ use crate::peers::brokers::{RunningBroker, guarded};
 use crate::peers::{install, paths};
 
 /// Without output for this long, a generator has failed.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+pub const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// The results of one second.
 #[derive(Clone, Copy, PartialEq, Default, Debug)]
@@ -37,13 +37,18 @@ pub struct ForeignGenerator {
     span: u64,
 }
 
-fn java(class_path: &str) -> Command {
+pub fn java(class_path: &str) -> Command {
     let mut command = guarded(Path::new("java"));
     command.args(["-Xms256m", "-Xmx1g", "-cp", class_path]);
     command
 }
 
-pub fn perf_test(running: &RunningBroker, pairs: u32, plan: &BenchPlan) -> ForeignGenerator {
+pub fn perf_test(
+    running: &RunningBroker,
+    pairs: u32,
+    options: &[&str],
+    plan: &BenchPlan,
+) -> ForeignGenerator {
     let mut command = java(&paths::class_path(None, install::PERFTEST));
     let uri = format!("amqp://guest:guest@127.0.0.1:{}", running.ports.amqp());
     let (pairs, seconds) = (pairs.to_string(), plan.warmup_s + plan.seconds + 20);
@@ -69,7 +74,8 @@ pub fn perf_test(running: &RunningBroker, pairs: u32, plan: &BenchPlan) -> Forei
             "-mf",
             "default",
         ])
-        .args(["-ad", "false", "-z", &seconds.to_string()]);
+        .args(["-ad", "false", "-z", &seconds.to_string()])
+        .args(options);
     if pairs == "1" {
         command.args(["-u", "bench"]);
     } else {
@@ -178,7 +184,7 @@ fn apache_line(line: &str) -> Option<GeneratorSecond> {
 }
 
 /// Killed on drop.
-struct GeneratorProcesses(Vec<Child>);
+pub struct GeneratorProcesses(pub Vec<Child>);
 
 impl Drop for GeneratorProcesses {
     fn drop(&mut self) {

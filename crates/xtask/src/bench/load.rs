@@ -26,7 +26,10 @@ pub const TOPIC: &str = "BenchT8";
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum BenchLoad {
     /// RabbitMQ's PerfTest: persistent, confirms in a window of 1000, manual acks, prefetch 1000.
-    PerfTest { pairs: u32 },
+    PerfTest {
+        pairs: u32,
+        options: &'static [&'static str],
+    },
     /// A JMS program: synchronous persistent sends, automatic acks.
     Jms { pairs: u32 },
     /// Apache's benchmark Producer with this many threads, and its Consumer.
@@ -136,8 +139,8 @@ impl BenchLoad {
         troika: &Path,
     ) -> Result<Measurement, String> {
         match self {
-            BenchLoad::PerfTest { pairs } => {
-                foreign::perf_test(running, pairs, plan).measure(running, plan)
+            BenchLoad::PerfTest { pairs, options } => {
+                foreign::perf_test(running, pairs, options, plan).measure(running, plan)
             }
             BenchLoad::Jms { pairs } => foreign::jms(running, pairs, plan).measure(running, plan),
             BenchLoad::Apache { threads } => {
@@ -234,6 +237,7 @@ fn generate(
         BenchSubject::Rocketmq => ("rocketmq", running.ports.nameserver(), "", ""),
         BenchSubject::Amqp
         | BenchSubject::AmqpFeatures
+        | BenchSubject::Cluster
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator

@@ -16,7 +16,9 @@
 //! - Flushes and written bytes are counted for the whole disk, with the writes of other processes.
 //! - Context switches of threads that end during the measurement are missing.
 
+mod cluster;
 mod compare;
+mod failover;
 mod foreign;
 mod instructions;
 mod load;
@@ -33,13 +35,13 @@ use std::path::PathBuf;
 pub use instructions::line as instructions_line;
 
 pub const USAGE: &str =
-    "       cargo xtask bench [amqp] [amqp-features] [openwire] [rocketmq] [memory] [routing] [operator]
-                         [instructions] [--seconds N] [--warmup N] [--rounds N] [--only TEXT] [--quick] [--long]
-                         [--troika FILE]";
+    "       cargo xtask bench [amqp] [amqp-features] [openwire] [rocketmq] [cluster] [memory] [routing]
+                         [operator] [instructions] [--seconds N] [--warmup N] [--rounds N] [--only TEXT]
+                         [--quick] [--long] [--troika FILE]";
 
 pub const HELP: &str =
-    "bench   beside the real brokers, memory, the operator's jobs: all of these if none is named; writes
-        docs/benchmarks.md and docs/images. amqp-features, routing and instructions are only printed
+    "bench   beside the real brokers, as a cluster, memory, the operator's jobs: all of these if none is named;
+        writes docs/benchmarks.md and docs/images. amqp-features, routing and instructions are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
         --rounds N   runs of each broker, in turn; medians are reported (3)
         --only X     only comparisons whose name contains X; prints, leaves the documents alone
@@ -54,6 +56,7 @@ pub enum BenchSubject {
     AmqpFeatures,
     Openwire,
     Rocketmq,
+    Cluster,
     Memory,
     Routing,
     Operator,
@@ -61,11 +64,12 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 8] = [
+    const ALL: [BenchSubject; 9] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Openwire,
         BenchSubject::Rocketmq,
+        BenchSubject::Cluster,
         BenchSubject::Memory,
         BenchSubject::Routing,
         BenchSubject::Operator,
@@ -86,6 +90,7 @@ impl BenchSubject {
             BenchSubject::AmqpFeatures => "amqp-features",
             BenchSubject::Openwire => "openwire",
             BenchSubject::Rocketmq => "rocketmq",
+            BenchSubject::Cluster => "cluster",
             BenchSubject::Memory => "memory",
             BenchSubject::Routing => "routing",
             BenchSubject::Operator => "operator",
@@ -195,6 +200,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             | BenchSubject::AmqpFeatures
             | BenchSubject::Openwire
             | BenchSubject::Rocketmq => compare::run(subject, &plan)?,
+            BenchSubject::Cluster => cluster::run(&plan)?,
             BenchSubject::Memory => memory::run(&plan)?,
             BenchSubject::Routing => routing::run()?,
             BenchSubject::Operator => operator::run(&plan)?,
@@ -224,7 +230,9 @@ mod tests {
             .collect();
         assert_eq!(
             names,
-            ["amqp", "openwire", "rocketmq", "memory", "operator"]
+            [
+                "amqp", "openwire", "rocketmq", "cluster", "memory", "operator"
+            ]
         );
         assert_eq!(
             BenchPlan::parse(&["--only", "x"]).unwrap().target,

@@ -9,6 +9,10 @@ use super::load::Measurement;
 use super::scenarios::BrokerComparison;
 use crate::peers::paths;
 
+pub const TABLE_HEAD: &str = "| load | broker | messages per second | CPU per message, µs | \
+     peak memory, MB | confirm p99, µs |\n\
+     |---|---|---:|---:|---:|---:|\n";
+
 /// The results of a run on one line.
 pub fn short(m: &Measurement) -> String {
     let latency = match m.p99_us > 0.0 {
@@ -23,10 +27,7 @@ pub fn short(m: &Measurement) -> String {
 
 /// The section of one peer: a table, the loads, and the chart of the first.
 pub fn comparison(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
-    let mut table = String::from(
-        "| load | broker | messages per second | CPU per message, µs | peak memory, MB | confirm p99, µs |\n\
-         |---|---|---:|---:|---:|---:|\n",
-    );
+    let mut table = String::from(TABLE_HEAD);
     let mut loads = String::new();
     for one in compared {
         let scenario = &one.scenario;
@@ -53,7 +54,7 @@ pub fn comparison(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
 }
 
 /// Not every generator measures latency.
-fn cells(m: &Measurement) -> String {
+pub fn cells(m: &Measurement) -> String {
     let p99_us = if m.p99_us > 0.0 { m.p99_us } else { f64::NAN };
     [m.per_second, m.cpu_us, m.peak_mb, p99_us]
         .map(shown)
@@ -84,7 +85,7 @@ pub fn shown(value: f64) -> String {
 }
 
 /// Machine and settings of the measurements.
-fn conditions(plan: &BenchPlan) -> String {
+pub fn conditions(plan: &BenchPlan) -> String {
     let (seconds, warmup_s) = (plan.seconds, plan.warmup_s);
     format!(
         "{} of {seconds} s after {warmup_s} s of warming up.\n",

@@ -38,7 +38,8 @@ fn peer(subject: BenchSubject) -> ComparedBroker {
         BenchSubject::Amqp | BenchSubject::AmqpFeatures => ComparedBroker::RabbitMq,
         BenchSubject::Openwire => ComparedBroker::ActiveMq,
         BenchSubject::Rocketmq => ComparedBroker::RocketMq,
-        BenchSubject::Memory
+        BenchSubject::Cluster
+        | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
         | BenchSubject::Instructions => ComparedBroker::Troika,
@@ -74,14 +75,20 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
                 load_words: "PerfTest 2.22.1: persistent, 1 KB, confirms in a window of 1000, manual acks, \
                              prefetch 1000",
                 peer,
-                load: ScenarioLoad::Full(BenchLoad::PerfTest { pairs: 1 }),
+                load: ScenarioLoad::Full(BenchLoad::PerfTest {
+                    pairs: 1,
+                    options: &[],
+                }),
             },
             BenchScenario {
                 name: "amqp-perftest-8x8",
                 title: "PerfTest, 8 producers, 8 consumers, 8 queues",
                 load_words: "the same on 8 queues",
                 peer,
-                load: ScenarioLoad::Full(BenchLoad::PerfTest { pairs: 8 }),
+                load: ScenarioLoad::Full(BenchLoad::PerfTest {
+                    pairs: 8,
+                    options: &[],
+                }),
             },
             BenchScenario {
                 name: "amqp-ours-1x1",
@@ -245,7 +252,8 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
                 ),
             },
         ],
-        BenchSubject::Memory
+        BenchSubject::Cluster
+        | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
         | BenchSubject::Instructions => Vec::new(),

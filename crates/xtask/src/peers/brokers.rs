@@ -4,6 +4,9 @@
 //! ActiveMQ's KahaDB journal syncs before a send is answered, and RocketMQ uses `SYNC_FLUSH`.
 //! RabbitMQ's classic queues confirm without their own sync, which is an advantage for RabbitMQ.
 
+pub mod cluster;
+mod rabbitmq;
+
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
@@ -18,16 +21,6 @@ use super::{install, paths};
 
 /// How long a start may take.
 const READY_SECONDS_MAX: u64 = 90;
-
-const RABBITMQ_PLUGINS: [&str; 7] = [
-    "rabbitmq_consistent_hash_exchange",
-    "rabbitmq_event_exchange",
-    "rabbitmq_jms_topic_exchange",
-    "rabbitmq_management",
-    "rabbitmq_random_exchange",
-    "rabbitmq_recent_history_exchange",
-    "rabbitmq_sharding",
-];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ComparedBroker {
@@ -70,14 +63,14 @@ pub struct BrokerPorts {
 }
 
 impl BrokerPorts {
-    /// Eight consecutive free ports, below the range for outgoing connections.
+    /// Ten consecutive free ports, below the range for outgoing connections.
     fn free() -> BrokerPorts {
         static NEXT: AtomicU16 = AtomicU16::new(0);
-        let start = 24_000 + (std::process::id() % 500) as u16 * 8;
+        let start = 24_000 + (std::process::id() % 400) as u16 * 10;
         loop {
-            let base = start + NEXT.fetch_add(8, Ordering::Relaxed) % 4_000;
+            let base = start + NEXT.fetch_add(10, Ordering::Relaxed) % 4_000;
             let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-            if (base..base + 8).all(is_free) {
+            if (base..base + 10).all(is_free) {
                 return BrokerPorts { base };
             }
         }
@@ -120,12 +113,21 @@ impl BrokerPorts {
         self.base + 7
     }
 
+    /// Where the other nodes of a cluster of Troika connect.
+    fn links(self) -> u16 {
+        self.base + 8
+    }
+
     fn erlang(self) -> u16 {
         self.base + 1
     }
 
     fn epmd(self) -> u16 {
         self.base + 2
+    }
+
+    fn rabbitmq_name(self) -> String {
+        format!("bench{}@localhost", self.base)
     }
 }
 
@@ -136,12 +138,34 @@ pub struct RunningBroker {
     pub tree: ProcessTree,
     children: Vec<Child>,
     dir: PathBuf,
+    /// Of all nodes of its cluster; empty for a single broker.
+    nodes: Vec<BrokerPorts>,
 }
 
 impl RunningBroker {
     /// Starts a broker with an empty data directory. `troika` is the path of the release build.
     pub fn start(broker: ComparedBroker, troika: &Path) -> Result<RunningBroker, String> {
-        let ports = BrokerPorts::free();
+        let mut running = RunningBroker::new(broker, BrokerPorts::free())?;
+        let ports = running.ports;
+        match broker {
+            ComparedBroker::Troika => {
+                running.spawn_troika(troika)?;
+                running.wait_for(&[ports.amqp(), ports.openwire(), ports.remoting()])?;
+            }
+            ComparedBroker::RabbitMq => running.rabbitmq(&[])?,
+            ComparedBroker::RabbitMqWithPlugins => running.rabbitmq(&rabbitmq::PLUGINS)?,
+            ComparedBroker::ActiveMq => running.activemq("write")?,
+            ComparedBroker::ActiveMqShipped => running.activemq("shipped")?,
+            ComparedBroker::ActiveMqDistribution => running.activemq_distribution()?,
+            ComparedBroker::RocketMq => running.rocketmq()?,
+        }
+        let roots = running.children.iter().map(Child::id).collect();
+        running.tree = ProcessTree::new(roots, &running.dir);
+        Ok(running)
+    }
+
+    /// Makes its directory, and starts nothing.
+    fn new(broker: ComparedBroker, ports: BrokerPorts) -> Result<RunningBroker, String> {
         let runs = match broker {
             // RabbitMQ runs in its own root file system.
             ComparedBroker::RabbitMq | ComparedBroker::RabbitMqWithPlugins => {
@@ -155,28 +179,17 @@ impl RunningBroker {
         };
         let dir = runs.join(format!("{}-{}", std::process::id(), ports.base));
         fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-        let mut running = RunningBroker {
+        Ok(RunningBroker {
             broker,
             ports,
             tree: ProcessTree::new(Vec::new(), &dir),
             children: Vec::new(),
             dir,
-        };
-        match broker {
-            ComparedBroker::Troika => running.troika(troika)?,
-            ComparedBroker::RabbitMq => running.rabbitmq(&[])?,
-            ComparedBroker::RabbitMqWithPlugins => running.rabbitmq(&RABBITMQ_PLUGINS)?,
-            ComparedBroker::ActiveMq => running.activemq("write")?,
-            ComparedBroker::ActiveMqShipped => running.activemq("shipped")?,
-            ComparedBroker::ActiveMqDistribution => running.activemq_distribution()?,
-            ComparedBroker::RocketMq => running.rocketmq()?,
-        }
-        let roots = running.children.iter().map(Child::id).collect();
-        running.tree = ProcessTree::new(roots, &running.dir);
-        Ok(running)
+            nodes: Vec::new(),
+        })
     }
 
-    fn troika(&mut self, binary: &Path) -> Result<(), String> {
+    fn spawn_troika(&mut self, binary: &Path) -> Result<(), String> {
         let mut command = guarded(binary);
         command
             .arg("serve")
@@ -194,92 +207,14 @@ impl RunningBroker {
         ] {
             command.args([flag, &port.to_string()]);
         }
+        command.args(self.troika_cluster_flags());
         self.spawn(command, "troika")?;
         let text = format!(
             "#!/bin/sh\nexec '{}' rabbitmqctl --data-dir '{}' \"$@\"\n",
             binary.display(),
             self.dir.join("data").display()
         );
-        self.script("rabbitmqctl", &text)?;
-        self.wait_for(&[
-            self.ports.amqp(),
-            self.ports.openwire(),
-            self.ports.remoting(),
-        ])
-    }
-
-    fn rabbitmq(&mut self, plugins: &[&str]) -> Result<(), String> {
-        let plugins = format!("[{}].\n", plugins.join(","));
-        let management = self.ports.management();
-        let settings =
-            format!("management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {management}\n");
-        for (file, text) in [("plugins", plugins), ("rabbitmq.conf", settings)] {
-            fs::write(self.dir.join(file), text).map_err(|error| error.to_string())?;
-        }
-        let inside = self.rabbitmq_script()?;
-        let inside_of = |program: &[&str]| {
-            let mut command = guarded(&inside);
-            command.args(program);
-            command
-        };
-        let epmd_port = self.ports.epmd().to_string();
-        let epmd = [
-            "/usr/bin/epmd",
-            "-address",
-            "127.0.0.1",
-            "-port",
-            &epmd_port,
-        ];
-        self.spawn(inside_of(&epmd), "epmd")?;
-        self.wait_for(&[self.ports.epmd()])?;
-        let server = install::rabbitmq_program("rabbitmq-server");
-        self.spawn(inside_of(&[&server]), "rabbitmq")?;
-        let program = install::rabbitmq_program("rabbitmqctl");
-        let text = format!("#!/bin/sh\nexec '{}' {program} \"$@\"\n", inside.display());
-        self.script("rabbitmqctl", &text)?;
-        self.wait_for(&[self.ports.amqp()])
-    }
-
-    /// Writes a script that runs a program in RabbitMQ's root file system, with the environment of
-    /// this broker.
-    fn rabbitmq_script(&self) -> Result<PathBuf, String> {
-        let name = self.dir.file_name().unwrap_or_default().display();
-        let at = |file: &str| format!("/bench/{name}/{file}");
-        let environment = [
-            ("HOME", at("")),
-            ("LANG", "C.UTF-8".into()),
-            ("PATH", "/usr/sbin:/usr/bin:/sbin:/bin".into()),
-            (
-                "RABBITMQ_NODENAME",
-                format!("bench{}@localhost", self.ports.base),
-            ),
-            ("RABBITMQ_NODE_IP_ADDRESS", "127.0.0.1".into()),
-            ("RABBITMQ_NODE_PORT", self.ports.amqp().to_string()),
-            ("RABBITMQ_DIST_PORT", self.ports.erlang().to_string()),
-            ("RABBITMQ_MNESIA_BASE", at("data")),
-            ("RABBITMQ_LOG_BASE", at("log")),
-            ("RABBITMQ_ENABLED_PLUGINS_FILE", at("plugins")),
-            ("RABBITMQ_CONFIG_FILE", at("rabbitmq.conf")),
-            ("RABBITMQ_CONF_ENV_FILE", "/dev/null".into()),
-            ("RABBITMQ_PID_FILE", at("pid")),
-            ("ERL_EPMD_ADDRESS", "127.0.0.1".into()),
-            ("ERL_EPMD_PORT", self.ports.epmd().to_string()),
-            (
-                "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS",
-                "-kernel inet_dist_use_interface {127,0,0,1}".into(),
-            ),
-        ];
-        let environment = environment.map(|(name, value)| format!("{name}='{value}'"));
-        // The mounts are visible only to these processes, and end with the first of them.
-        let text = [
-            "#!/bin/sh",
-            &format!("exec env -i {} \\", environment.join(" ")),
-            "  unshare --mount --pid --fork --kill-child=KILL sh -c \\",
-            r#"  'mount --bind /proc "$0/proc" && mount --bind /dev "$0/dev" && exec chroot "$0" "$@"' \"#,
-            &format!("  '{}' \"$@\"\n", paths::rabbitmq_root().display()),
-        ]
-        .join("\n");
-        self.script("inside", &text)
+        self.script("rabbitmqctl", &text).map(drop)
     }
 
     /// An executable file that runs `rabbitmqctl` for this broker, which is RabbitMQ or Troika.
@@ -481,23 +416,26 @@ impl RunningBroker {
 
 impl Drop for RunningBroker {
     fn drop(&mut self) {
-        let processes = ProcessTree::processes(&ProcessTree::new(
-            self.children.iter().map(Child::id).collect(),
-            &self.dir,
-        ));
-        let ids: Vec<String> = processes.iter().map(u32::to_string).collect();
-        if !ids.is_empty() {
-            let _ = Command::new("kill")
-                .arg("-KILL")
-                .args(&ids)
-                .stderr(Stdio::null())
-                .status();
-        }
-        for child in &mut self.children {
-            let _ = child.wait();
-        }
+        kill(&mut self.children, &self.dir);
         let _ = fs::remove_dir_all(&self.dir);
     }
+}
+
+/// Sends SIGKILL to these processes and their descendants, and waits for them. Returns when it was sent.
+fn kill(children: &mut [Child], dir: &Path) -> Instant {
+    let processes = ProcessTree::new(children.iter().map(Child::id).collect(), dir).processes();
+    if !processes.is_empty() {
+        let _ = Command::new("kill")
+            .arg("-KILL")
+            .args(processes.iter().map(u32::to_string))
+            .stderr(Stdio::null())
+            .status();
+    }
+    let sent = Instant::now();
+    for child in children {
+        let _ = child.wait();
+    }
+    sent
 }
 
 /// The given binary, or a new release build.

@@ -1,0 +1,215 @@
+//! Three nodes of Troika or of RabbitMQ on this machine, each with its own directory and ports.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use super::{BrokerPorts, ComparedBroker, READY_SECONDS_MAX, RunningBroker, kill};
+use crate::peers::usage::ProcessTree;
+
+const NODES: usize = 3;
+const SECRET_FILE: &str = "cluster-secret";
+
+/// On drop, the processes are killed and their data deleted.
+pub struct RunningCluster {
+    /// The `tree` of each has the processes of all.
+    pub nodes: Vec<RunningBroker>,
+    troika: PathBuf,
+}
+
+impl RunningCluster {
+    /// Starts Troika or RabbitMQ with empty data directories, and waits until all nodes are members.
+    pub fn start(broker: ComparedBroker, troika: &Path) -> Result<RunningCluster, String> {
+        let all = [(); NODES].map(|()| BrokerPorts::free());
+        let secret = secret().map_err(|error| format!("/dev/urandom: {error}"))?;
+        let mut cluster = RunningCluster {
+            nodes: Vec::new(),
+            troika: troika.into(),
+        };
+        for ports in all {
+            let mut node = RunningBroker::new(broker, ports)?;
+            node.nodes = all.to_vec();
+            let written = if broker == ComparedBroker::Troika {
+                fs::write(node.dir.join(SECRET_FILE), &secret)
+            } else {
+                node.prepare_rabbitmq(&[])?;
+                node.write_cookie(&secret)
+            };
+            written.map_err(|error| format!("{}: {error}", node.dir.display()))?;
+            cluster.nodes.push(node);
+        }
+        cluster.start_nodes(&[0, 1, 2])?;
+        if broker != ComparedBroker::Troika {
+            let awaited = ["await_online_nodes", &NODES.to_string()];
+            output(Command::new(cluster.nodes[0].rabbitmqctl()).args(awaited))?;
+        }
+        Ok(cluster)
+    }
+
+    /// Starts these nodes at the same time, since each looks for the others.
+    pub fn start_nodes(&mut self, numbers: &[usize]) -> Result<(), String> {
+        let is_troika = self.is_troika();
+        for &number in numbers {
+            match is_troika {
+                true => self.nodes[number].spawn_troika(&self.troika)?,
+                false => self.nodes[number].spawn_rabbitmq()?,
+            }
+        }
+        for &number in numbers {
+            let node = &mut self.nodes[number];
+            // Of Troika, only the leader's message ports are open.
+            let port = match is_troika {
+                true => node.ports.management(),
+                false => node.ports.amqp(),
+            };
+            node.wait_for(&[port])?;
+        }
+        let children = self.nodes.iter().flat_map(|node| &node.children);
+        let tree = ProcessTree::new(children.map(Child::id).collect(), &self.nodes[0].dir);
+        for node in &mut self.nodes {
+            node.tree = tree.clone();
+        }
+        Ok(())
+    }
+
+    /// Sends SIGKILL to a node, and returns when it was sent. RabbitMQ's port mapper keeps running.
+    pub fn kill_node(&mut self, number: usize) -> Instant {
+        let node = &mut self.nodes[number];
+        kill(node.children.pop().as_mut_slice(), &node.dir)
+    }
+
+    /// The node that will lead a new queue if a client declares it there. RabbitMQ chooses the client's node.
+    pub fn first_leader(&self) -> Result<usize, String> {
+        match self.is_troika() {
+            true => self.leader(""),
+            false => Ok(0),
+        }
+    }
+
+    /// Waits until a queue has a running member on every node. Returns the node that leads it.
+    pub fn leader(&self, queue: &str) -> Result<usize, String> {
+        let deadline = Instant::now() + Duration::from_secs(READY_SECONDS_MAX);
+        loop {
+            let found = match self.is_troika() {
+                true => self.troika_leader(),
+                false => self.rabbitmq_leader(queue),
+            };
+            match found {
+                Err(_) if Instant::now() < deadline => thread::sleep(Duration::from_millis(100)),
+                found => return found,
+            }
+        }
+    }
+
+    fn is_troika(&self) -> bool {
+        self.nodes[0].broker == ComparedBroker::Troika
+    }
+
+    fn troika_leader(&self) -> Result<usize, String> {
+        let mut seen = String::new();
+        for (number, node) in self.nodes.iter().enumerate() {
+            let mut command = Command::new(&self.troika);
+            command.args(["cluster", "status", "--json", "--data-dir"]);
+            let status = json(command.arg(node.dir.join("data")))?;
+            if leads_all_voters(&status) {
+                return Ok(number);
+            }
+            seen += &format!("\n{status}");
+        }
+        Err(format!("no node of Troika leads {NODES} voters:{seen}"))
+    }
+
+    fn rabbitmq_leader(&self, queue: &str) -> Result<usize, String> {
+        let mut command = Command::new(self.nodes[0].rabbitmqctl());
+        command.args(["list_queues", "name", "leader", "online"]);
+        let queues = json(command.args(["--formatter", "json"]))?;
+        let leader = leader_of_all_members(&queues, queue);
+        let is_leader = |node: &RunningBroker| leader == Some(&node.ports.rabbitmq_name());
+        let number = self.nodes.iter().position(is_leader);
+        number.ok_or_else(|| format!("{queue} lacks a leader or a member: {queues}"))
+    }
+}
+
+impl RunningBroker {
+    /// None for a single broker.
+    pub(super) fn troika_cluster_flags(&self) -> Vec<String> {
+        if self.nodes.is_empty() {
+            return Vec::new();
+        }
+        let name = |ports: &BrokerPorts| format!("127.0.0.1:{}", ports.links());
+        let names: Vec<String> = self.nodes.iter().map(name).collect();
+        vec![
+            format!("--cluster-nodes={}", names.join(",")),
+            format!("--cluster-advertise={}", name(&self.ports)),
+            format!("--cluster-listen={}", name(&self.ports)),
+            format!("--cluster-secret-file={SECRET_FILE}"),
+        ]
+    }
+}
+
+/// Of `troika cluster status --json`.
+fn leads_all_voters(status: &Value) -> bool {
+    let members = status["members"].as_array().into_iter().flatten();
+    let voters = members.filter(|row| row["is_voter"] == true && row["is_connected"] == true);
+    status["role"] == "leader" && status["progress"].is_null() && voters.count() == NODES
+}
+
+/// Of `rabbitmqctl list_queues`.
+fn leader_of_all_members<'q>(queues: &'q Value, queue: &str) -> Option<&'q str> {
+    let row = queues.as_array()?.iter().find(|row| row["name"] == queue)?;
+    let is_whole = row["online"].as_array()?.len() == NODES;
+    row["leader"].as_str().filter(|_| is_whole)
+}
+
+fn secret() -> io::Result<String> {
+    let mut bytes = [0; 16];
+    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
+}
+
+fn output(command: &mut Command) -> Result<Vec<u8>, String> {
+    match command.output() {
+        Ok(output) if output.status.success() => Ok(output.stdout),
+        Ok(output) => {
+            let complained = String::from_utf8_lossy(&output.stderr);
+            Err(format!("{command:?}: {}: {complained}", output.status))
+        }
+        Err(error) => Err(format!("{command:?}: {error}")),
+    }
+}
+
+fn json(command: &mut Command) -> Result<Value, String> {
+    serde_json::from_slice(&output(command)?).map_err(|error| format!("{command:?}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_leader_counts_only_with_all_members() {
+        let queues = json!([
+            {"name": "short", "leader": "a", "online": ["a", "b"]},
+            {"name": "whole", "leader": "b", "online": ["a", "b", "c"]},
+            {"name": "classic", "leader": "", "online": ""},
+        ]);
+        assert_eq!(leader_of_all_members(&queues, "whole"), Some("b"));
+        for queue in ["short", "classic", "absent"] {
+            assert_eq!(leader_of_all_members(&queues, queue), None, "{queue}");
+        }
+        let status = |role: &str, is_voter: bool| {
+            let row = |is_voter: bool| json!({"is_voter": is_voter, "is_connected": true});
+            json!({"role": role, "members": [row(true), row(true), row(is_voter)]})
+        };
+        assert!(leads_all_voters(&status("leader", true)));
+        assert!(!leads_all_voters(&status("leader", false)));
+        assert!(!leads_all_voters(&status("follower", true)));
+    }
+}
