@@ -7,6 +7,7 @@ use cluster::ReplicaError;
 use store::{LoadError, NodeId, SimDisk, StoreError, StoreOptions, StoreWaker};
 
 use crate::clock::Clock;
+use crate::member::EngineMember;
 use crate::{BrokerEngine, EngineError, EngineSettings, offline};
 
 /// Nothing is written to them.
@@ -40,6 +41,20 @@ impl EngineError {
 }
 
 impl BrokerEngine {
+    /// Compaction is all that reads the old segments of a follower. If it finds damage, a member fails, and so joins
+    /// anew. While the cluster needs that member it goes on, and a later compaction finds the damage again.
+    pub(crate) fn compaction_failed(&mut self, error: StoreError) -> Result<(), EngineError> {
+        if error.is_corrupt() && self.member.as_deref().is_some_and(EngineMember::is_spare) {
+            return Err(error.into());
+        }
+        tracing::warn!("segments not compacted: {error}");
+        match error.is_full() {
+            true => self.compaction.ran_out_of_space(&self.records.store),
+            false => self.compaction.failed(&self.records.store),
+        }
+        Ok(())
+    }
+
     /// An engine in memory that waits for a cluster. It stands in for that of a damaged member, so that
     /// the server answers probes and operators during the copy.
     pub fn empty(

@@ -366,11 +366,7 @@ impl Engine for BrokerEngine {
                     must_advance = true;
                 }
                 Completion::CompactionFailed(error) => {
-                    tracing::warn!("segments not compacted: {error}");
-                    match error.is_full() {
-                        true => self.compaction.ran_out_of_space(&self.records.store),
-                        false => self.compaction.failed(&self.records.store),
-                    }
+                    self.compaction_failed(error)?;
                     must_advance = true;
                 }
                 Completion::DiskFull => {
