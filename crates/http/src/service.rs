@@ -74,6 +74,8 @@ const SPARE_THREADS: usize = 4;
 const THREADS_MAX: usize = BODIES_MAX + LOOKUPS_MAX + SCRAPES_MAX + NEW_LOGINS_MAX + SPARE_THREADS;
 /// Delay before accepting again after the system refused a connection.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+/// While this node does not lead. A new leader's totals are empty until its first sample.
+const LEAD_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What the management port serves to browsers.
 pub struct WebPages {
@@ -158,13 +160,10 @@ async fn sample(node: Arc<ApiNode>) {
     loop {
         ticks.tick().await;
         let node = Arc::clone(&node);
-        // Fails while this server does not lead.
-        let _ = spawn_blocking(move || {
-            let sampled = node.statistics.sample(&node);
-            node.events.notify();
-            sampled
-        })
-        .await;
+        let sample = move || node.statistics.sample(&node).map(|()| node.events.notify());
+        if let Ok(Err(_)) = spawn_blocking(sample).await {
+            ticks.reset_after(LEAD_CHECK_INTERVAL);
+        }
     }
 }
 

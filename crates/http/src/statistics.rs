@@ -2,7 +2,7 @@
 //!
 //! Queues, exchanges and totals are sampled every [`INTERVAL`], in the small queries that lists use.
 //! Connections and channels are sampled when they are shown; the first rate of one is its average
-//! since it was opened.
+//! since it was opened. Rates and samples belong to one lead, as the counters do.
 //!
 //! Memory is fixed: totals have 2,160 samples, and a queue about 200 bytes. All queues
 //! share the samples of [`QueueHistory`], all exchanges those of [`ExchangeHistory`].
@@ -16,7 +16,7 @@ mod samples;
 mod totals;
 
 use std::hash::Hash;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use api::rabbitmq::{
@@ -24,7 +24,7 @@ use api::rabbitmq::{
     RabbitNode, RabbitQueue, RateDetails,
 };
 use broker::counters::{ClientCounters, QueueReport};
-use broker::id::{AddressId, QueueId, SessionId};
+use broker::id::{AddressId, Millis, QueueId, SessionId};
 use control::kinds::is_exchange;
 use control::queries::{
     ConnectionDetails, CountAddresses, Overview, ReportQueues, SLICE_MAX, TakeOverview, TakeTime,
@@ -32,7 +32,7 @@ use control::queries::{
 use control::rabbitmq::objects::milliseconds;
 use control::rabbitmq::stats;
 use engine::clock::now_ms;
-use server::mailbox::LoopEnded;
+use server::mailbox::{LoopEnded, TakeTopology};
 
 use super::node::ApiNode;
 use super::reply::ApiError;
@@ -123,7 +123,9 @@ pub(super) struct Statistics {
     node: Mutex<RateTable<(), 5>>,
     totals: Mutex<TotalsHistory>,
     /// Those that existed at the first sample. The broker counts only deleted ones.
-    first_queues: OnceLock<u64>,
+    first_queues: Mutex<Option<u64>>,
+    /// Of the samples. `None` while this node does not lead.
+    lead: Mutex<Option<u64>>,
 }
 
 fn locked<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -133,8 +135,12 @@ fn locked<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Statistics {
     /// Takes one sample of everything.
     pub fn sample(&self, node: &ApiNode) -> Result<(), LoopEnded> {
-        let handle = &node.control.handle;
-        let topology = node.topology()?;
+        let handle = node.control.handle.within_lead();
+        if self.enter_lead(handle.as_ref().ok().and_then(|handle| handle.lead().ok())) {
+            node.control.pauses.forget_before(Millis(u64::MAX));
+        }
+        let handle = handle?;
+        let topology = handle.ask(TakeTopology)?;
         let (begun, mut sum) = (Instant::now(), [0; QUEUE_COUNTERS]);
         let (pauses, begun_at) = (&node.control.pauses, handle.ask(TakeTime)?);
         let queues: Vec<_> = topology
@@ -188,6 +194,17 @@ impl Statistics {
         Ok(())
     }
 
+    /// Forgets the samples of another lead. Returns whether the lead has changed.
+    fn enter_lead(&self, lead: Option<u64>) -> bool {
+        let has_changed = std::mem::replace(&mut *locked(&self.lead), lead) != lead;
+        if has_changed {
+            self.reset();
+            *locked(&self.capacities) = ConsumerCapacities::default();
+            *locked(&self.first_queues) = None;
+        }
+        has_changed
+    }
+
     fn sample_queue(&self, id: QueueId, report: &QueueReport, counters: [u64; QUEUE_COUNTERS]) {
         let before = locked(&self.queues).record(id, Instant::now(), counters);
         if let Some(before) = before {
@@ -201,9 +218,7 @@ impl Statistics {
     /// In the order of [`counters::churn`].
     pub fn churn_counters(&self, overview: &Overview, queues: u64) -> [u64; 7] {
         let churn = &overview.churn;
-        let first = *self
-            .first_queues
-            .get_or_init(|| queues + churn.queues_deleted);
+        let first = *locked(&self.first_queues).get_or_insert(queues + churn.queues_deleted);
         [
             overview.connections_opened,
             overview.connections_opened - overview.connections as u64,
@@ -370,5 +385,24 @@ impl Statistics {
             locked(&self.totals).replace(request, &mut totals, &mut messages)?;
         }
         Ok((totals, messages))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counters_that_begin_again_with_a_lead_give_no_negative_rate() {
+        for (next_lead, rate) in [(1, -10.0), (2, 0.0)] {
+            let (statistics, now) = (Statistics::default(), Instant::now());
+            let record = |lead, at, published| {
+                statistics.enter_lead(Some(lead));
+                locked(&statistics.queues).record(QueueId(1), at, [published; QUEUE_COUNTERS]);
+            };
+            record(1, now, 50);
+            record(next_lead, now + INTERVAL, 0);
+            assert_eq!(statistics.queue_rates(QueueId(1)).published, rate);
+        }
     }
 }

@@ -173,9 +173,14 @@ impl ControlHandle {
         }
     }
 
+    /// The number of the present lead. Counters begin again with each.
+    pub fn lead(&self) -> Result<u64, LoopEnded> {
+        self.role.lock().admit(self.claim)
+    }
+
     /// The same handle for the present lead alone: its queries fail once that has ended.
     pub fn within_lead(&self) -> Result<ControlHandle, LoopEnded> {
-        let lead = Some(self.role.lock().admit(self.claim)?);
+        let lead = Some(self.lead()?);
         Ok(ControlHandle {
             claim: LeadClaim { lead, ..self.claim },
             ..self.clone()
