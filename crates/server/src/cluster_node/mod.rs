@@ -58,6 +58,8 @@ pub(crate) struct NodeSurroundings<'a> {
 
 pub(crate) struct ClusterNode {
     name: String,
+    /// `cluster.nodes` has only its own name.
+    founds_alone: bool,
     election_timeout: Duration,
     disk: Arc<dyn Disk>,
     links: Option<Links>,
@@ -112,6 +114,7 @@ impl ClusterNode {
         let search = waits.then(|| BackgroundJob::start("joining", &around.waker, seek));
         Ok(ClusterNode {
             name: cluster.name(),
+            founds_alone: cluster.node_names() == [cluster.name()],
             election_timeout: cluster.election_timeout(),
             disk: around.disk,
             links,

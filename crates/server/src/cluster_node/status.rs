@@ -7,6 +7,9 @@ use engine::clock::since_boot;
 
 use super::ClusterNode;
 
+const FOUNDS_ALONE: &str = "cluster.nodes names only this node: if it loses its data, it founds a second cluster; \
+    list all members there, and restart it";
+
 impl ClusterNode {
     pub(super) fn status(&self, engine: &BrokerEngine) -> ClusterStatus {
         let progress = self.joiner.progress();
@@ -57,6 +60,9 @@ impl ClusterNode {
         if replica.publishers_blocked {
             let alarm = "publishers are blocked: the leader or too many voters have an alarm";
             status.alarms.push(alarm.into());
+        }
+        if self.founds_alone && replica.members.len() > 1 {
+            status.alarms.push(FOUNDS_ALONE.into());
         }
         let members = replica.members.iter();
         status.members = members.map(|member| self.row(member, replica)).collect();

@@ -24,6 +24,7 @@ mod local_client;
 mod log;
 mod losses;
 mod member_backup;
+mod member_list;
 mod memory;
 mod messages;
 mod metrics;
