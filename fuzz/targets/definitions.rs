@@ -1,7 +1,6 @@
 //! A document of definitions: the import ends without a panic, and what it has created survives a
 //! checkpoint and can be exported.
 
-use api::node::NodeIdentity;
 use broker::topology::Topology;
 use control::rabbitmq::definitions::export;
 use control::rabbitmq::definitions::import::Definitions;
@@ -35,8 +34,7 @@ pub fn import(document: &Value) -> Topology {
         node.limits,
     );
     let restored = restored.expect("what is accepted survives a restart");
-    let node = NodeIdentity::single();
-    let exported = |topology: &Topology| serde_json::json!(export::all(topology, &node, ""));
+    let exported = |topology: &Topology| serde_json::json!(export::all(topology, ""));
     assert_eq!(exported(&restored), exported(&topology.durable()));
     topology
 }

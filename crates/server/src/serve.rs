@@ -18,7 +18,7 @@ use crate::startup_lock::StartupLock;
 use crate::{report, service_manager};
 
 /// What outlasts an opening of the data directory.
-struct ServerProcess<'a> {
+struct ServingProcess<'a> {
     config: &'a ServerConfig,
     parts: ServerParts,
     log: Arc<ServerLog>,
@@ -36,7 +36,7 @@ pub fn serve(
     parts: ServerParts,
     log: Arc<ServerLog>,
 ) -> Result<(), ServerError> {
-    let mut process = ServerProcess {
+    let mut process = ServingProcess {
         config,
         parts,
         log,
@@ -63,7 +63,7 @@ pub fn serve(
     }
 }
 
-impl ServerProcess<'_> {
+impl ServingProcess<'_> {
     /// `None`: it has stopped.
     fn run(
         &mut self,

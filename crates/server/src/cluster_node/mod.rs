@@ -28,7 +28,7 @@ use store::{Disk, LogTime};
 use crate::background_job::BackgroundJob;
 use crate::error::ServerError;
 use crate::mailbox::{ControlHandle, NodeRole};
-use operator_requests::PendingRequest;
+use operator_requests::UnfinishedChange;
 use peer_requests::PeerRequests;
 
 /// The own clock is reported this often, and a node that waits updates its role.
@@ -71,7 +71,7 @@ pub(crate) struct ClusterNode {
     /// Why this node joins anew.
     damage: Option<String>,
     peer_requests: PeerRequests,
-    pending: Vec<PendingRequest>,
+    pending: Vec<UnfinishedChange>,
     reported: MemberReport,
     report_due: Duration,
     /// The data that this member replaced, if any, has not been deleted.

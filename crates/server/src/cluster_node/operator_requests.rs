@@ -14,7 +14,7 @@ const WAITED_TIMEOUTS_MAX: u32 = 10;
 /// However short the election timeout is: a change needs several syncs.
 const WAIT_MIN: Duration = Duration::from_secs(10);
 
-pub(super) struct PendingRequest {
+pub(super) struct UnfinishedChange {
     goal: RequestedGoal,
     reply: ClusterReply,
     /// By [`since_boot`].
@@ -70,11 +70,11 @@ impl ClusterNode {
             return reply.send(ClusterAnswer::Refused(refusal.to_string()));
         }
         let limit = since_boot() + WAIT_MIN.max(self.election_timeout * WAITED_TIMEOUTS_MAX);
-        self.pending.push(PendingRequest { goal, reply, limit });
+        self.pending.push(UnfinishedChange { goal, reply, limit });
     }
 }
 
-impl PendingRequest {
+impl UnfinishedChange {
     fn outcome(&self, replica: &Replica) -> Option<ClusterAnswer> {
         let is_late = since_boot() >= self.limit;
         let failure = match (&self.goal, replica.leader()) {
