@@ -253,7 +253,9 @@ fn pure_crates_stay_pure() {
         }
     }
     check(
-        &["amqp", "openwire", "remoting", "broker", "gateway"],
+        &[
+            "amqp", "openwire", "remoting", "broker", "gateway", "cluster",
+        ],
         CLOCKS_FILES_CHANCE,
     );
 }
@@ -262,7 +264,7 @@ fn pure_crates_stay_pure() {
 fn the_message_path_opens_no_socket() {
     check(
         &[
-            "amqp", "openwire", "remoting", "broker", "gateway", "store", "engine",
+            "amqp", "openwire", "remoting", "broker", "gateway", "store", "cluster", "engine",
         ],
         SOCKETS,
     );

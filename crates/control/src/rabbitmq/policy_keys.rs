@@ -20,9 +20,8 @@ pub(super) struct Key {
     pub without_effect: Option<&'static str>,
 }
 
-pub(super) const NO_MIRRORS: &str = "there are no mirrors, and every queue has one copy";
-const NO_REPLICAS: &str = "there are no replicas, and every queue has one copy";
-const ONE_NODE: &str = "there is one node";
+pub(super) const ONE_COPY_PER_NODE: &str = "every queue has one copy on each node";
+const ONE_LEADER: &str = "one node leads all queues, and each node has a copy";
 const ONE_LOG: &str = "all queues and streams keep their messages in one log";
 
 /// The keys of RabbitMQ's plugins for federation and sharding. They are refused, as in RabbitMQ without
@@ -83,7 +82,7 @@ pub(super) static KEYS: &[Key] = &[
         "consumer disconnected timeout",
     )
     .not_for(&[CLASSIC])
-    .without_effect(ONE_NODE),
+    .without_effect(ONE_LEADER),
     key("consumer-timeout", is_count, "consumer timeout"),
     key("dead-letter-exchange", is_text, "dead letter exchange name").not_for(&[STREAM]),
     key(
@@ -129,31 +128,31 @@ pub(super) static KEYS: &[Key] = &[
     )
     .for_operators()
     .not_for(&[QUORUM, STREAM])
-    .without_effect(NO_MIRRORS),
+    .without_effect(ONE_COPY_PER_NODE),
     key("ha-params", |_| true, "ha-params value")
         .for_operators()
         .not_for(&[QUORUM, STREAM])
-        .without_effect(NO_MIRRORS),
+        .without_effect(ONE_COPY_PER_NODE),
     key(
         "ha-promote-on-failure",
         is_promotion,
         "ha-promote-on-failure value",
     )
     .not_for(&[QUORUM, STREAM])
-    .without_effect(NO_MIRRORS),
+    .without_effect(ONE_COPY_PER_NODE),
     key(
         "ha-promote-on-shutdown",
         is_promotion,
         "ha-promote-on-shutdown value",
     )
     .not_for(&[QUORUM, STREAM])
-    .without_effect(NO_MIRRORS),
+    .without_effect(ONE_COPY_PER_NODE),
     key(
         "ha-sync-batch-size",
         is_positive,
         "ha-sync-batch-size value",
     )
-    .without_effect(NO_MIRRORS),
+    .without_effect(ONE_COPY_PER_NODE),
     key(
         "ha-sync-mode",
         |value| is_one_of(value, &["manual", "automatic"]),
@@ -161,10 +160,10 @@ pub(super) static KEYS: &[Key] = &[
     )
     .for_operators()
     .not_for(&[QUORUM, STREAM])
-    .without_effect(NO_MIRRORS),
+    .without_effect(ONE_COPY_PER_NODE),
     key("initial-cluster-size", is_count, "cluster size")
         .not_for(&[CLASSIC, QUORUM])
-        .without_effect(NO_REPLICAS),
+        .without_effect(ONE_COPY_PER_NODE),
     key("max-age", is_age, "max age").not_for(&[CLASSIC, QUORUM]),
     key("max-in-memory-bytes", is_count, "maximum memory in bytes")
         .for_operators()
@@ -203,7 +202,7 @@ pub(super) static KEYS: &[Key] = &[
         },
         "queue leader locator value",
     )
-    .without_effect(ONE_NODE),
+    .without_effect(ONE_LEADER),
     key(
         "queue-master-locator",
         |value| {
@@ -214,7 +213,7 @@ pub(super) static KEYS: &[Key] = &[
     )
     .for_operators()
     .not_for(&[QUORUM, STREAM])
-    .without_effect(ONE_NODE),
+    .without_effect(ONE_LEADER),
     key(
         "queue-mode",
         |value| is_one_of(value, &["default", "lazy"]),
@@ -249,7 +248,7 @@ pub(super) static KEYS: &[Key] = &[
     key("target-group-size", is_positive, "qq target count value")
         .for_operators()
         .not_for(&[CLASSIC, STREAM])
-        .without_effect(NO_REPLICAS),
+        .without_effect(ONE_COPY_PER_NODE),
     key(
         DEDUPLICATION,
         Value::is_boolean,

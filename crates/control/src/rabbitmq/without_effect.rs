@@ -8,7 +8,7 @@ use config::spelling::closest;
 use gateway::amqp::queue_argument_names;
 use serde_json::{Map, Value};
 
-use super::policy_keys::NO_MIRRORS;
+use super::policy_keys::ONE_COPY_PER_NODE;
 
 /// More names of an object are not compared with the known ones.
 const COMPARED_MAX: usize = 32;
@@ -32,11 +32,10 @@ pub fn of_queue(arguments: &Map<String, Value>) -> Vec<String> {
         &known,
     );
     let mirroring = names().filter(is_mirroring).take(COMPARED_MAX);
-    warnings.extend(mirroring.map(|name| warning("argument", name, NO_MIRRORS)));
+    warnings.extend(mirroring.map(|name| warning("argument", name, ONE_COPY_PER_NODE)));
     let copies = arguments.get(GROUP_SIZE).and_then(Value::as_u64);
     if copies.is_some_and(|copies| copies > 1) {
-        let why = "there is one node, and every queue has one copy";
-        warnings.push(warning("argument", GROUP_SIZE, why));
+        warnings.push(warning("argument", GROUP_SIZE, ONE_COPY_PER_NODE));
     }
     warnings
 }

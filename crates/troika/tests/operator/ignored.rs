@@ -16,7 +16,7 @@ const MISSPELT: &str = r#"{
     "permission": [],
     "users": [], "users": []
 }"#;
-const NO_MIRRORS: &str = "no effect of ha-mode: there are no mirrors, and every queue has one copy";
+const NO_MIRRORS: &str = "no effect of ha-mode: every queue has one copy on each node";
 
 fn warnings(reply: &Reply) -> Vec<&str> {
     let lines = reply.head.lines();

@@ -343,13 +343,13 @@ fn what_has_no_effect_is_not_as_defined() {
         ),
         (
             queue(json!({"arguments": {"x-ha-policy": "all"}})),
-            r#"no effect of argument "x-ha-policy": there are no mirrors, and every queue has one copy"#,
+            r#"no effect of argument "x-ha-policy": every queue has one copy on each node"#,
         ),
         (
             queue(
                 json!({"arguments": {"x-queue-type": "quorum", "x-quorum-initial-group-size": 3}}),
             ),
-            r#"no effect of argument "x-quorum-initial-group-size": there is one node, and every queue has one copy"#,
+            r#"no effect of argument "x-quorum-initial-group-size": every queue has one copy on each node"#,
         ),
         (
             json!({"users": [{"name": "u", "tags": "adminstrator, billing"}]}),
@@ -423,7 +423,7 @@ fn a_key_without_effect_does_not_lose_its_policy() {
         (
             "queue-master-locator",
             "min-masters",
-            "no effect of queue-master-locator: there is one node",
+            "no effect of queue-master-locator: one node leads all queues, and each node has a copy",
         ),
         (
             "federation-upstream-set",
