@@ -7,7 +7,7 @@
 //! whole nodes and their clients on a simulated disk.
 //!
 //! Invariant: the engine opens no socket and reads no configuration. It gets [`EngineSettings`] and
-//! a [`Disk`].
+//! a [`store::Disk`].
 //!
 //! Caveats:
 //! - While the disk is full the node refuses new messages. Messages that it accepted before,
@@ -435,7 +435,7 @@ impl Engine for BrokerEngine {
             "only handling a batch creates log entries"
         );
         if let Some(member) = &mut self.member {
-            member.stepped(self.node.applied());
+            member.stepped(self.node.applied(), &mut self.effects.events);
         }
         for load in std::mem::take(&mut self.effects.loads) {
             self.load(load);

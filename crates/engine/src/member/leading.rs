@@ -1,6 +1,7 @@
 //! A member that leads: the node decides, and the replica says what is committed.
 
 use broker::command_batch::CommandBatch;
+use broker::event::Event;
 use broker::id::{Index, Millis};
 use cluster::{ProposeError, Standing};
 use store::{AppendDurability, LogEntry, LogIndex, Store};
@@ -28,13 +29,34 @@ impl EngineMember {
         }
     }
 
-    /// Must be called after the node has advanced.
-    pub fn stepped(&mut self, applied: Index) {
+    /// Must be called after the node has advanced, with its events.
+    pub fn stepped(&mut self, applied: Index, events: &mut Vec<Event>) {
         self.has_work = false;
+        // A dropped command may have paused a consumer, or removed its messages.
+        if self.is_ending {
+            events.retain(is_about_decision);
+        }
         let applied = LogIndex::new(applied.0).min(self.replica.durable());
         if applied > self.replica.applied_stamp().index {
             self.replica.applied(applied);
         }
+    }
+}
+
+/// Whether the event reports an earlier decision, as opposed to what a consumer or reader gets.
+fn is_about_decision(event: &Event) -> bool {
+    match event {
+        Event::Done { .. }
+        | Event::Stored { .. }
+        | Event::Unroutable { .. }
+        | Event::Changed(_) => true,
+        Event::Deliver(_)
+        | Event::Got { .. }
+        | Event::Ready { .. }
+        | Event::BrowseEnded { .. }
+        | Event::Cancelled { .. }
+        | Event::TimedOut { .. }
+        | Event::Read { .. } => false,
     }
 }
 

@@ -14,8 +14,8 @@
 //! - The node and the replica agree on the next index whenever the node decides.
 //! - A member never syncs on the caller's thread.
 //!
-//! Caveat: during a handover the leader still confirms and delivers, but it drops new commands. For their
-//! clients that is the beginning of a crash, so the lead then ends even if the handover fails.
+//! Caveat: during a handover the leader still confirms, but it drops new commands. For their clients that is
+//! the beginning of a crash: the lead then delivers nothing more, and ends even if the handover fails.
 
 mod following;
 mod leading;

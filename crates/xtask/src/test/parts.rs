@@ -82,10 +82,11 @@ pub fn run_part(name: &str, troika: &str) -> Result<(), String> {
     (part.check)(Path::new(troika))
 }
 
-/// Randomized simulations: of a whole node on a simulated disk, of clients at its front ends, and of
-/// the members of a cluster.
-const SIMULATIONS: [&str; 3] = [
+/// Randomized simulations: of a whole node on a simulated disk, of clients at its front ends, of the members
+/// of a cluster, and of all that together.
+const SIMULATIONS: [&str; 4] = [
     "simulation::random::membership_changes_are_safe_during_random_faults",
+    "testing::simulation::cluster::tests::random_scenarios",
     "testing::simulation::random_scenarios",
     "testing::simulation::frontends::random_scenarios",
 ];

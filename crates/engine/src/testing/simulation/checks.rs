@@ -6,6 +6,7 @@ use broker::id::{ConsumerId, Millis, Token};
 use broker::refusal::Refusal;
 use gateway::internal_event::InternalEvent;
 
+use super::declarations::KEEPING_CONSUMER;
 use super::deliveries::{EXPIRY_SLACK_MS, SimDelivery};
 use super::failure::{SimFailure, SimResult, ensure};
 use super::judge::{ExpectedState, HolderId};
@@ -74,7 +75,7 @@ impl SimScenario {
                 Ok(())
             }
             Event::Ready { consumer, .. } | Event::BrowseEnded { consumer, .. } => {
-                let known = self.consumers.contains_key(&consumer);
+                let known = self.consumers.contains_key(&consumer) || consumer == KEEPING_CONSUMER;
                 ensure(known, || format!("{consumer:?} is told and not there"))
             }
             Event::Changed(_) => Ok(()),

@@ -98,7 +98,8 @@ impl SimScenario {
         ensure(copy.persistent == record.envelope.persistent, || {
             words("changed its mind")
         })?;
-        let is_late = |at: Millis| now >= at.plus(EXPIRY_SLACK_MS);
+        // Slow reads may have taken time since.
+        let is_late = |at: Millis| self.node.events_since >= at.plus(EXPIRY_SLACK_MS);
         ensure(!copy.expires.is_some_and(is_late), || words("has expired"))?;
         if mode == AckMode::Browse {
             return self.queues.browsed(key, delivery.position.0);

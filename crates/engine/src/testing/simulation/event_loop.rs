@@ -76,10 +76,17 @@ impl SimEngine {
     /// Must be called after a member was driven.
     pub fn plant_bug(&mut self) {
         let is_leader = self.role() == EngineRole::Leads;
-        let BrokerEngine { node, records, .. } = &mut self.engine;
+        let BrokerEngine {
+            node,
+            records,
+            member,
+            ..
+        } = &mut self.engine;
         let synced = records.store.synced_index(SHARD);
-        if self.bug == InjectedBug::CommitsAlone && is_leader {
-            node.synced(Index(synced.number()));
+        let synced = Index(synced.number());
+        if self.bug == InjectedBug::CommitsAlone && is_leader && synced > node.last_synced() {
+            node.synced(synced);
+            member.as_mut().expect("it leads").has_work = true;
         }
         if self.bug == InjectedBug::AppliesUncommitted && !is_leader {
             let next = |node: &Node| LogIndex::new(node.applied().next().0);

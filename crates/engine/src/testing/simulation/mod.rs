@@ -35,6 +35,7 @@ mod checks;
 mod clients;
 mod cluster;
 mod counters;
+mod declarations;
 mod deliveries;
 pub(crate) mod event_loop;
 mod failure;

@@ -4,19 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker::command_batch::{AckMode, Command, DeleteCondition};
 use broker::event::CommandAnswer;
-use broker::id::{
-    ConsumerId, Durability, Millis, NamespaceId, Position, QueueId, SessionId, Token,
-};
+use broker::id::{ConsumerId, Durability, Millis, Position, QueueId, SessionId, Token};
 use broker::refusal::Refusal;
-use broker::topology::{NamespaceSpec, TopologyChange};
 use gateway::frontends::Frontends;
 
 use super::counters::SimCounters;
 use super::failure::{SimFailure, SimResult, ensure};
-use super::judge::{HolderId, OffsetCommit, PRIORITY_MAX, QueueJudge, ReceivedMessage, SenderId};
+use super::judge::{HolderId, OffsetCommit, QueueJudge, ReceivedMessage, SenderId};
 use super::node::{InjectedBug, SimNode, SimSetup};
 use super::partitions::SimPartitions;
-use super::queues::{PRIORITIZED, QUEUES, SimQueue, SimQueueIds, deduplication};
+use super::queues::{PRIORITIZED, QUEUES, SimQueue, SimQueueIds};
 
 const STEPS: u64 = 150;
 /// A step of three members costs more.
@@ -364,58 +361,6 @@ impl SimScenario {
             }
         }
         answer.ok_or_else(|| SimFailure::Violation("a question has no answer".into()))
-    }
-
-    /// Declares the missing queues.
-    pub fn declare_queues(&mut self) -> SimResult {
-        if self.ids.id(SimQueue::Strict).is_none() {
-            let spec = NamespaceSpec::new("other");
-            let answer = self.request(|token| {
-                Command::change(
-                    token,
-                    NamespaceId::DEFAULT,
-                    TopologyChange::SetNamespace(spec),
-                )
-            })?;
-            ensure(answer.is_ok(), || format!("other namespace: {answer:?}"))?;
-        }
-        for queue in QUEUES {
-            let namespace = queue.namespace();
-            let topology = self.node.engine().topology();
-            let there = topology
-                .scope(namespace)
-                .queue(queue.name())
-                .map(|queue| queue.id);
-            let id = match there {
-                Some(id) => id,
-                None => {
-                    let mut spec = queue.spec();
-                    // A cluster would log it without an owner.
-                    if self.node.is_cluster() && !SimScenario::is_durable(queue) {
-                        spec.owner = Some(SessionId(0));
-                    }
-                    let is_prioritized = self.queues.prioritized.contains(&queue);
-                    spec.options.priority_max = is_prioritized.then_some(PRIORITY_MAX);
-                    let is_unique = self.deduplicates
-                        && queue == SimQueue::Plain
-                        && self.node.bug != InjectedBug::StoredDuplicates;
-                    spec.options.deduplication = is_unique.then(deduplication);
-                    let change = TopologyChange::DeclareQueue(spec);
-                    let answer = self.request(|token| Command::change(token, namespace, change))?;
-                    ensure(answer.is_ok(), || format!("{queue:?}: {answer:?}"))?;
-                    let topology = self.node.engine().topology();
-                    topology
-                        .scope(namespace)
-                        .queue(queue.name())
-                        .expect("just declared")
-                        .id
-                }
-            };
-            self.ids.set(queue, Some(id));
-        }
-        self.declare_later()?;
-        self.declare_stream()?;
-        self.declare_partitions()
     }
 
     /// Whether messages of this queue may be lost at any time.

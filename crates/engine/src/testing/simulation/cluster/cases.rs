@@ -272,6 +272,131 @@ fn a_follower_writes_pages_and_frees_its_log() {
     );
 }
 
+/// Removes all messages.
+fn purge(cluster: &mut SimCluster) {
+    run(cluster).unwrap();
+    let queue = queue(&cluster.event_loop().engine);
+    let token = Token(2);
+    let purge = Command::Purge { token, queue };
+    cluster.event_loop().commands.push(SESSION, purge);
+    run(cluster).unwrap();
+    pass_second(cluster);
+}
+
+/// After that, checkpoints may be due.
+fn pass_second(cluster: &mut SimCluster) {
+    cluster.now = cluster.now.plus(1_000);
+    let now = cluster.now;
+    cluster.event_loop().engine.checkpoint_if_due(now);
+}
+
+#[test]
+fn a_follower_below_the_floor_joins_anew() {
+    let mut cluster = cluster_on(SimDisk::new());
+    let (leader, follower) = (cluster.serving, (cluster.serving + 1) % MEMBERS);
+    let number = cluster.machines[follower].replica().unwrap().number();
+    let last = cluster.event_loop().engine.log_progress().written;
+    cluster.kill(follower, CrashLoss::Nothing);
+    cluster.machines[follower].down_until = Duration::MAX;
+    let floor = |it: &SimCluster| {
+        it.machines[leader]
+            .engine()
+            .unwrap()
+            .records
+            .store
+            .floor(SHARD)
+    };
+    for round in 0.. {
+        if floor(&cluster).number() > last.0 + 1 {
+            break;
+        }
+        assert!(round < 200, "the floor never rises");
+        publish(&mut cluster, 200);
+        purge(&mut cluster);
+    }
+    publish(&mut cluster, 7);
+    assert_eq!(run(&mut cluster).unwrap(), 7);
+    cluster.heal();
+    cluster.await_agreement().unwrap();
+    let machine = &cluster.machines[follower];
+    assert!(machine.replica().unwrap().number() > number);
+    assert_eq!(messages(machine.engine().unwrap()), 7);
+}
+
+#[test]
+fn with_all_disks_full_there_is_a_leader_and_removing_messages_frees_them() {
+    let mut cluster = cluster_on(SimDisk::new());
+    // The page file grows by more than these small spare segments can free, so it must exist before.
+    publish(&mut cluster, 1_200);
+    run(&mut cluster).unwrap();
+    cluster.await_agreement().unwrap();
+    cluster.await_lead().unwrap();
+    for machine in &mut cluster.machines {
+        let engine = machine.engine_mut().unwrap();
+        if engine.can_close() {
+            engine.checkpoint(START);
+        }
+        engine.records.store.step();
+        let room = 256 << 10;
+        machine
+            .disk
+            .set_capacity(Some(machine.disk.used_bytes() + room));
+    }
+    let is_blocked = |it: &mut SimCluster| {
+        let engine = &it.event_loop().engine;
+        engine.disk_full() || engine.replica().unwrap().publishers_blocked()
+    };
+    let pass_turn = |it: &mut SimCluster| match it.turn(Alarms::NONE) {
+        // A full leader hands over.
+        Err(SimFailure::LeadEnded) => it.await_lead().unwrap(),
+        other => drop(other.unwrap()),
+    };
+    for round in 0.. {
+        if is_blocked(&mut cluster) {
+            break;
+        }
+        assert!(round < 5_000, "publishers are never blocked");
+        publish(&mut cluster, 20);
+        pass_turn(&mut cluster);
+    }
+    cluster.kill(cluster.serving, CrashLoss::Nothing);
+    cluster.await_lead().unwrap();
+    assert!(messages(&cluster.event_loop().engine) > 0);
+    for round in 0.. {
+        let mut engines = cluster.machines.iter().map(|machine| machine.engine());
+        if engines.all(|it| it.is_some_and(|it| !it.disk_full() && messages(it) == 0)) {
+            break;
+        }
+        assert!(round < 500, "a disk stays full: {}", cluster.describe());
+        let (token, queue) = (Token(2), queue(&cluster.event_loop().engine));
+        if messages(&cluster.event_loop().engine) > 0 && round % 20 == 0 {
+            let purge = Command::Purge { token, queue };
+            cluster.event_loop().commands.push(SESSION, purge);
+        }
+        pass_turn(&mut cluster);
+        pass_second(&mut cluster);
+    }
+}
+
+#[test]
+fn a_handover_confirms_what_is_decided_and_drops_what_comes_later() {
+    let mut cluster = cluster_on(SimDisk::new());
+    cluster.await_agreement().unwrap();
+    cluster.await_lead().unwrap();
+    let leader = cluster.serving;
+    publish(&mut cluster, 3);
+    cluster.turn(Alarms::NONE).unwrap();
+    let engine = &mut cluster.event_loop().engine;
+    engine.with_replica(|replica, _| replica.hand_over(None).unwrap());
+    cluster.troubled = cluster.time;
+    publish(&mut cluster, 2);
+    assert!(matches!(run(&mut cluster), Err(SimFailure::LeadEnded)));
+    assert_eq!(take_confirms(&mut cluster), 3);
+    cluster.await_lead().unwrap();
+    assert_ne!(cluster.serving, leader);
+    assert_eq!(messages(&cluster.event_loop().engine), 3);
+}
+
 #[test]
 fn a_follower_whose_compaction_finds_damage_fails_unless_it_is_needed() {
     let mut cluster = cluster_on(SimDisk::new());

@@ -24,6 +24,8 @@ pub(super) struct ClusterChecks {
     /// The index at which each machine was last compared.
     compared: [Index; MEMBERS],
     pub comparisons: u64,
+    /// Leaves a planted bug to the judge of the clients.
+    pub ignores_digests: bool,
 }
 
 impl ClusterChecks {
@@ -52,7 +54,7 @@ impl ClusterChecks {
             return Ok(());
         };
         self.comparisons += 1;
-        ensure(first == digest, || {
+        ensure(first == digest || self.ignores_digests, || {
             format!("the state of machine {at} differs at index {index}")
         })
     }

@@ -15,7 +15,7 @@ impl SimCluster {
         let other = (at + 1 + self.rng.below(MEMBERS as u64 - 1) as usize) % MEMBERS;
         let until = self.some_time_later();
         let is_follower = at != self.serving && self.machines[at].process.is_some();
-        let what = match self.rng.below(16) {
+        let what = match self.rng.below(20) {
             0 | 1 => {
                 self.network.0[at][other].cut_until = until;
                 "cut of one way"
@@ -24,9 +24,15 @@ impl SimCluster {
                 self.cut(at, other, until);
                 "cut of both ways"
             }
-            3 | 4 => {
-                self.isolate(at, until);
+            3 => {
+                // Long enough to fall below the floor.
+                let longer = T * 12 * self.rng.below(2) as u32;
+                self.isolate(at, until + longer);
                 "isolated member"
+            }
+            4 | 15..19 => {
+                self.isolate(self.serving, until);
+                "isolated leader"
             }
             5 => {
                 self.network.0[at][other].slow_until = until;
@@ -57,7 +63,7 @@ impl SimCluster {
                 self.fill_disk(at);
                 "full follower"
             }
-            12..15 if is_follower && self.can_lose_disk(at) => {
+            12..=14 if is_follower && self.can_lose_disk(at) => {
                 self.wipe(at);
                 "wiped follower"
             }

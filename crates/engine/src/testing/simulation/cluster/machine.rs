@@ -50,7 +50,7 @@ pub(crate) struct SimMachine {
 impl SimMachine {
     pub fn new(name: String, identity: u64, rng: &mut Rng) -> SimMachine {
         let replica = ReplicaSettings {
-            whole_bytes_max: 32 << (10 + 2 * rng.below(3)),
+            whole_bytes_max: 8 << (10 + 2 * rng.below(4)),
             in_flight_bytes_max: 4 << (10 + 2 * rng.below(4)),
             ..ReplicaSettings::new(SHARD, T, 0)
         };
@@ -123,6 +123,7 @@ impl SimMachine {
         let mut engine =
             BrokerEngine::recover_checked(&self.settings, checked, None, self.boot(time))?;
         engine.records.volatile = small_volatile_records(&self.disk, rng.next_u64(), rng);
+        engine.node.set_cached_pages_max(1);
         let engine = SimEngine {
             engine,
             bug,

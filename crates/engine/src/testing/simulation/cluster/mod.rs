@@ -98,6 +98,7 @@ impl SimCluster {
             bug,
             new_frontends,
         };
+        cluster.checks.ignores_digests = bug == InjectedBug::CommitsAlone;
         cluster.machines[0].disk = disk;
         cluster.found()?;
         cluster.await_agreement()?;
@@ -111,14 +112,17 @@ impl SimCluster {
         process.expect("it lives, but between a crash and a start")
     }
 
-    /// Lets a tick pass, then runs a turn of the clients' lead if it has a lease. `false`: there was nothing
+    /// Lets a tick pass, or more until the clients' lead has a lease, and runs a turn of it. `false`: there was nothing
     /// to do, and nothing waits for its commit.
     pub fn turn(&mut self, alarms: Alarms) -> SimResult<bool> {
         self.tick()?;
         let at = self.serving;
-        if self.machines[at].running(self.time).is_none() || !self.machines[at].may_serve(self.time)
-        {
-            return Ok(true);
+        let is_paused = |it: &SimCluster| it.machines[at].running(it.time).is_none();
+        while is_paused(self) || !self.machines[at].may_serve(self.time) {
+            self.tick()?;
+            ensure(self.time < self.troubled + RECOVERY_MAX, || {
+                format!("a lead has no lease: {}", self.describe())
+            })?;
         }
         let has_worked = self.serve(at, alarms)?;
         let engine = &self.event_loop().engine;

@@ -1,8 +1,39 @@
-//! Random scenarios on three members.
+//! Random scenarios on three members, and the bugs that they must detect.
+
+use std::ops::Range;
 
 use super::super::counters::SimCounters;
-use super::super::frontends;
 use super::super::node::{InjectedBug, SimSetup};
+use super::super::{frontends, run_all};
+
+/// Scenarios of a default run.
+const SEEDS: Range<u64> = 0..8;
+/// Seeds that found a bug.
+const REGRESSION_SEEDS: [u64; 0] = [];
+
+/// Events that a default run must contain.
+const EXPECTED: [&str; 20] = [
+    "AMQP confirm",
+    "OpenWire commit",
+    "RocketMQ read",
+    "broken link",
+    "change of the lead",
+    "confirmed",
+    "crash of a follower",
+    "cut of both ways",
+    "cut of one way",
+    "equal digests",
+    "isolated leader",
+    "lead ended with uncommitted entries",
+    "lead lost",
+    "orderly stop",
+    "pause",
+    "power failure of all",
+    "slow link",
+    "stalled disk",
+    "wiped follower",
+    "wiped leader",
+];
 
 /// Even seeds have the clients of the three protocols, odd ones those of the node.
 fn run(seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
@@ -14,8 +45,38 @@ fn run(seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
 }
 
 #[test]
+fn random_scenarios() {
+    let test = "simulation::cluster";
+    run_all(SEEDS, &REGRESSION_SEEDS, &EXPECTED, test, |seed| {
+        run(seed, InjectedBug::NoBug)
+    });
+}
+
+#[test]
 fn a_seed_is_deterministic() {
     for seed in 0..2 {
         assert_eq!(run(seed, InjectedBug::NoBug), run(seed, InjectedBug::NoBug));
     }
+}
+
+/// Whether some seed ends with a violation that has one of these texts. A planted bug also trips assertions
+/// of the product: those do not count.
+fn is_detected(bug: InjectedBug, texts: &[&str]) -> bool {
+    (0..64).any(|seed| {
+        let violation = std::panic::catch_unwind(|| run(seed, bug).err());
+        let violation = violation.unwrap_or_default().unwrap_or_default();
+        texts.iter().any(|text| violation.contains(text))
+    })
+}
+
+#[test]
+fn a_follower_that_applies_uncommitted_entries_is_detected() {
+    let texts = ["differs at index"];
+    assert!(is_detected(InjectedBug::AppliesUncommitted, &texts));
+}
+
+#[test]
+fn a_leader_that_commits_on_its_own_sync_is_detected() {
+    let texts = ["is lost", "gone for good", "without a mark"];
+    assert!(is_detected(InjectedBug::CommitsAlone, &texts));
 }

@@ -81,7 +81,7 @@ impl<Q: Copy + Ord + Debug> QueueJudge<Q> {
 
     /// Whether the judge can identify the message in the dead-letter queue.
     pub fn can_dead_letter(&self, key: (Q, u64), dead_letters: Q) -> bool {
-        self.copies[&key].persistent && !self.copies.contains_key(&(dead_letters, key.1))
+        !self.copies[&key].is_sent_transient && !self.copies.contains_key(&(dead_letters, key.1))
     }
 
     /// Whether the group is a transaction whose commit may still be refused. A dead letter that its

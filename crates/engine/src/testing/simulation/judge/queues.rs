@@ -30,6 +30,8 @@ pub(in super::super) struct ExpectedCopy {
     pub state: ExpectedState,
     /// It is durable before it is confirmed or delivered.
     pub persistent: bool,
+    /// Its sender has not asked for that.
+    pub is_sent_transient: bool,
     /// It must stay in the queue until it is settled.
     pub confirmed: bool,
     /// It must also survive every crash, if it is confirmed.
@@ -152,6 +154,7 @@ impl<Q: Copy + Ord + Debug> QueueJudge<Q> {
             sender,
             state: ExpectedState::Live,
             persistent: persistent || self.committed.contains(&key.0),
+            is_sent_transient: !persistent,
             confirmed: false,
             durable: false,
             holder: None,
