@@ -56,8 +56,10 @@ impl ClusterNode {
             let count = replica.voters_awaited;
             status.progress = Some(format!("the new cluster serves when it has {count} voters"));
         }
-        status.publishers_blocked = replica.publishers_blocked;
-        if replica.publishers_blocked {
+        // Without a majority the cause is no alarm.
+        status.publishers_blocked =
+            replica.publishers_blocked && replica.failures_tolerated.is_some();
+        if status.publishers_blocked {
             let alarm = "publishers are blocked: the leader or too many voters have an alarm";
             status.alarms.push(alarm.into());
         }

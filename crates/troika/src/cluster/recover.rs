@@ -97,7 +97,7 @@ fn describe(name: &str, point: &RecoveryPoint) {
         UNIX_EPOCH + Duration::from_millis(point.time_ms.min(TIME_MS_MAX)),
     );
     say!(
-        "The log of {name} ends in term {} at index {}, written at {time}.",
+        "The log of {name} ends in term {} at index {}, dated {time}.",
         point.term,
         point.index
     );
