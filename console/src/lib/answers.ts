@@ -20,10 +20,14 @@ export interface AuditRow {
   messages?: number;
   /** The object. */
   name: string;
+  /** In a cluster, the node that has written the line. */
+  node?: string;
   /** Why the change was refused. */
   refused?: string;
   /** The object exists only as long as a client uses it. */
   temporary?: boolean;
+  /** The term of that node. */
+  term?: number;
   /** In the format of RFC 3339. */
   time: string;
   user?: string;

@@ -20,6 +20,7 @@ mod mistake;
 pub mod networks;
 pub mod password;
 mod renamed;
+mod shared;
 mod sources;
 pub mod spelling;
 pub mod text_file;

@@ -158,6 +158,15 @@ pub fn hash(password: &[u8]) -> Result<String, getrandom::Error> {
     Ok(hash.expect("all parameters are valid").to_string())
 }
 
+/// Hashes a text with passwords in it slowly. The same salt gives the same hash.
+pub fn salted_hash(text: &[u8], salt: u128) -> String {
+    let mut hash = [0; 32];
+    let _alone = hash_alone();
+    let hashed = argon2().hash_password_into(text, &salt.to_be_bytes(), &mut hash);
+    hashed.expect("all parameters are valid");
+    BASE64.encode(hash)
+}
+
 /// Hashes a password as RabbitMQ does.
 pub fn fast_hash(password: &[u8]) -> Result<String, getrandom::Error> {
     let mut salt = vec![0; SALT_BYTES];

@@ -4,7 +4,8 @@ use api::answer::{SettingRow, SettingSource};
 use api::request::ListRequest;
 use config::{ConfigOrigin, EffectiveSetting, ListenerName, ServerConfig};
 use server::alarm::AlarmLimits;
-use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
+use server::mailbox::{ControlHandle, InAnyRole, LoopEnded, LoopQuery, LoopView, TakeTopology};
+use server::shared_settings::SharedValues;
 use server::tls::certificates;
 use server::users;
 
@@ -34,7 +35,8 @@ pub(super) fn list(
     })
 }
 
-/// A row for each key, with what the server has chosen for those that are not set.
+/// A row for each key, with what the server has chosen for those that are not set. A node of a cluster shows
+/// the shared settings that are in effect.
 fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
     let (mut config, limits) = handle.ask(TakeSettings)?;
     let configured_disk = config.limits.disk_free_bytes;
@@ -44,6 +46,16 @@ fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
     config.listeners.remoting_vip = config.listeners.port(ListenerName::RemotingVip);
     config.access.anonymous_networks = Some(users::anonymous(&config).networks);
     let mut rows: Vec<_> = config.effective_settings().into_iter().map(row).collect();
+    if let Some(shared) = SharedValues::in_effect(&handle.ask(InAnyRole(TakeTopology))?) {
+        let in_effect = shared.replace_in(&config).effective_settings();
+        for (row, setting) in rows.iter_mut().zip(in_effect) {
+            if row.value != setting.value {
+                row.value = setting.value;
+                row.source = SettingSource::File;
+                row.place = Some(format!("shared by the cluster, from {}", shared.node));
+            }
+        }
+    }
     for row in &mut rows {
         let is_changed = match &*row.key {
             "limits.disk_free_bytes" => configured_disk != limits.disk_free_bytes,

@@ -246,6 +246,11 @@ impl BrokerEngine {
         self.records.store.disk_full()
     }
 
+    /// Replaces the retention of the settings.
+    pub fn set_retention(&mut self, retention: broker::node::Retention) {
+        self.node.set_retention(retention);
+    }
+
     /// Runs large jobs in one piece from now on: before a stop there are no other clients to stall.
     pub fn disable_slicing(&mut self) {
         self.node.set_slice_limits(usize::MAX, usize::MAX);

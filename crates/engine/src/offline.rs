@@ -117,6 +117,14 @@ impl OfflineDataDir {
         Ok(is_member.then(|| restored.node.applied()))
     }
 
+    /// The names after the whole log, committed or not. The directory must have the present format.
+    pub fn topology(mut self) -> Result<Topology, EngineError> {
+        match self.take_refusal() {
+            Some(refusal) => Err(refusal),
+            None => Ok(restore::inspected(&self.survey)?.node.topology().clone()),
+        }
+    }
+
     /// Whether the directory has an earlier format, which the next start replaces.
     pub fn needs_upgrade(&self) -> bool {
         let state = self.survey.checkpoint().map(|checkpoint| checkpoint.state);

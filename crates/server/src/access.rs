@@ -18,7 +18,7 @@ use gateway::frontend::{Peer, Protocol};
 use crate::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
 use crate::password_checker::PasswordChecker;
 use crate::pending_logins::{PendingLogin, PendingLogins};
-use crate::remote_logins::RemoteLogins;
+use crate::remote_logins::{NamedUsers, RemoteLogins};
 use crate::throttle::SourceThrottle;
 
 /// User name of a client without credentials.
@@ -107,6 +107,11 @@ impl AccessRules {
 
     pub fn set_anonymous(&mut self, anonymous: Anonymous) {
         self.anonymous = anonymous;
+    }
+
+    /// Also for the HTTP API, which shares them.
+    pub(crate) fn set_named_users(&self, named: NamedUsers) {
+        self.remote.configure(named);
     }
 
     /// The rules without any configuration.

@@ -10,10 +10,12 @@
 //! their own. Refused changes have one, too. Failed logins are only in the server's log.
 //!
 //! Caveat: a line is written when a change is decided; if the server is killed before the change
-//! is durable, the client is not answered, and the change is lost.
+//! is durable, the client is not answered, and the change is lost. In a cluster, the line at the end of a lead says
+//! which changes may not be committed (`member`).
 
 pub mod description;
 mod file;
+mod member;
 mod recent;
 mod refused_changes;
 mod saved;
@@ -29,6 +31,7 @@ use api::json::to_json;
 use broker::event::{OrphanedMessages, ReportedAction, ReportedChange};
 use broker::id::SessionId;
 use broker::topology::{Topology, TopologyChange};
+use engine::progress::LogProgress;
 use gateway::frontend::Protocol;
 use serde_json::Value;
 use terminal::say::printable_json;
@@ -39,6 +42,7 @@ use crate::mailbox::ControlAuthor;
 use crate::mailbox::session::WORDS;
 use description::{DELETE_ADDRESS, describe, has_generated_name, is_global, named};
 use file::AuditFile;
+use member::AuditedMember;
 pub use recent::RecentChanges;
 pub(crate) use refused_changes::RefusedChanges;
 use saved::ChangeSaver;
@@ -136,6 +140,8 @@ pub struct AuditLog {
     refusals: VecDeque<RecentRefusal>,
     file: Option<AuditFile>,
     saver: ChangeSaver,
+    /// `None` on a single node.
+    member: Option<AuditedMember>,
 }
 
 /// Whose change was refused, and when.
@@ -179,7 +185,44 @@ impl AuditLog {
             closed: VecDeque::new(),
             refusals: VecDeque::new(),
             file,
+            member: None,
         })
+    }
+
+    /// All further lines name this node of a cluster, and its term.
+    pub(crate) fn name_node(&mut self, node: String) {
+        self.member = Some(AuditedMember::new(node));
+    }
+
+    /// The term of a lead stays until its end.
+    pub(crate) fn set_term(&mut self, term: u64) {
+        if let Some(member) = self.member.as_mut().filter(|member| !member.leads) {
+            member.term = term;
+        }
+    }
+
+    pub(crate) fn begin_lead(&mut self, term: u64) {
+        if let Some(member) = &mut self.member {
+            (member.term, member.leads) = (term, true);
+        }
+    }
+
+    /// Must be called at the end of each turn of a member's lead.
+    pub(crate) fn progressed(&mut self, log: &LogProgress) {
+        if let Some(member) = &mut self.member {
+            member.progressed(log.written, log.applied);
+        }
+    }
+
+    /// Writes which of the last changes may not be committed.
+    pub(crate) fn end_lead(&mut self) {
+        if let Some(member) = self.member.as_mut().filter(|member| member.leads) {
+            let ended = AuditedAction {
+                value: member.end_lead(),
+                ..named("end lead", &member.node)
+            };
+            self.write(ended, ChangeOrigin::Broker);
+        }
     }
 
     /// Must be called for each closed connection.
@@ -286,6 +329,12 @@ impl AuditLog {
             done.value = "too large for this log".into();
         }
         let mut line = line(&done, &by);
+        if let Some(member) = &mut self.member {
+            (line.node, line.term) = (Some(member.node.clone()), Some(member.term));
+            if member.leads && done.refused.is_none() {
+                member.decided(&line.time);
+            }
+        }
         if let Some(file) = &mut self.file {
             file.add(&line);
         }
@@ -315,6 +364,12 @@ impl AuditLog {
     }
 }
 
+impl Drop for AuditLog {
+    fn drop(&mut self) {
+        self.end_lead();
+    }
+}
+
 /// Cuts a text that a client can make as long as it likes.
 pub fn shorten(text: &mut String) {
     if let Some((end, _)) = text.char_indices().nth(TEXT_CHARS_MAX) {
@@ -337,6 +392,8 @@ fn line(done: &AuditedAction, (way, user, address): &AuditAuthor) -> AuditRow {
         refused: done.refused.clone(),
         temporary: done.is_temporary.then_some(true),
         lost: None,
+        node: None,
+        term: None,
     }
 }
 

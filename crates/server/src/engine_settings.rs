@@ -40,7 +40,7 @@ fn topology_limits(config: &AmqpConfig) -> TopologyLimits {
     }
 }
 
-fn retention(config: &RetentionConfig) -> Retention {
+pub(crate) fn retention(config: &RetentionConfig) -> Retention {
     let limited = |limit: u64| (limit > 0).then_some(limit);
     Retention {
         age_ms: limited(config.hours).map(|hours| hours.saturating_mul(3_600_000)),

@@ -53,7 +53,9 @@ pub enum ServerError {
     Tls(#[from] TlsFileError),
     #[error("definitions.file: cannot import {}: {reason}", path.display())]
     Definitions { path: PathBuf, reason: String },
-    #[error("a default could not be set up: {0}")]
+    #[error("the shared settings in the log cannot be read: {0}")]
+    SharedSettings(serde_json::Error),
+    #[error("a user or virtual host of the configuration cannot be set up: {0}")]
     Refused(Refusal),
     #[error("the system gives no random bytes: {0}")]
     Entropy(#[from] getrandom::Error),

@@ -1,7 +1,7 @@
 //! Creates the three front ends.
 
 use api::node::NodeIdentity;
-use config::{AmqpConfig, ServerConfig};
+use config::{AmqpConfig, RetentionConfig, ServerConfig};
 use gateway::amqp::{AmqpFrontend, AmqpSettings};
 use gateway::frontend::Frontend;
 use gateway::openwire::OpenwireFrontend;
@@ -50,9 +50,14 @@ pub(crate) fn rocketmq_settings(config: &ServerConfig) -> gateway::rocketmq::Roc
         advertised_ip: config.broker.advertised_host,
         has_ipv4_loopback: config.listeners.has_ipv4_loopback(),
         broker_port: config.listeners.remoting,
-        retention_hours: (config.retention.hours > 0).then_some(config.retention.hours),
+        retention_hours: retention_hours(&config.retention),
         ..gateway::rocketmq::RocketmqSettings::default()
     }
+}
+
+/// What RocketMQ's tools are told. `None`: no limit.
+pub(crate) fn retention_hours(config: &RetentionConfig) -> Option<u64> {
+    (config.hours > 0).then_some(config.hours)
 }
 
 /// Creates the front ends, in the order of [`Protocol`](gateway::frontend::Protocol). `identity` is

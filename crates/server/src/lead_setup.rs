@@ -1,4 +1,5 @@
-//! What a lead does before it serves: it makes the topology match the configuration.
+//! What a lead does before it serves: it makes the topology match the configuration. That is for a single
+//! node; a member of a cluster follows the rules of [`shared_settings`](crate::shared_settings).
 //!
 //! This runs beside the reactor, because passwords are hashed slowly and a definitions file can be large. It
 //! gives commands as an operator does, and fails when its lead ends.
@@ -11,7 +12,7 @@ use config::ServerConfig;
 use crate::apply_changes::ApplyChanges;
 use crate::error::ServerError;
 use crate::mailbox::ControlHandle;
-use crate::node_config::configured_changes;
+use crate::node_config::{configured_changes, in_default};
 use crate::vhosts;
 
 /// Imports the definitions file of the configuration. Returns the virtual hosts whose tracing is to be
@@ -22,13 +23,14 @@ pub type LoadDefinitions = fn(
 ) -> Result<Vec<(String, bool)>, ServerError>;
 
 /// What the front ends of the lead begin with.
+#[derive(Default)]
 pub(crate) struct PreparedLead {
     /// The virtual hosts whose tracing is to be started or stopped.
     pub traced: Vec<(String, bool)>,
 }
 
 /// Changes the topology within one lead.
-struct LeadChanges<'h>(&'h ControlHandle);
+pub(crate) struct LeadChanges<'h>(pub &'h ControlHandle);
 
 /// Applies the virtual hosts, names, users and definitions of the configuration.
 pub(crate) fn prepare(
@@ -37,8 +39,13 @@ pub(crate) fn prepare(
     load_definitions: LoadDefinitions,
 ) -> Result<PreparedLead, ServerError> {
     let mut lead = LeadChanges(handle);
-    let vhosts = vhosts::changes(&lead.take_topology()?, config).into_iter();
-    lead.apply_all(vhosts.map(|vhost| (NamespaceId::DEFAULT, vhost)).collect())?;
+    let topology = lead.take_topology()?;
+    let mut changes = vhosts::changes(&topology, config);
+    // The backup of a cluster has them.
+    if topology.shared_settings().is_some() {
+        changes.push(TopologyChange::SetSharedSettings("".into()));
+    }
+    lead.apply_all(in_default(changes))?;
     let configured = configured_changes(&lead.take_topology()?, config)?;
     lead.apply_all(configured)?;
     let traced = load_definitions(config, &mut lead)?;
@@ -49,7 +56,7 @@ pub(crate) fn prepare(
 }
 
 impl LeadChanges<'_> {
-    fn apply_all(
+    pub fn apply_all(
         &mut self,
         changes: Vec<(NamespaceId, TopologyChange)>,
     ) -> Result<(), ServerError> {

@@ -56,6 +56,7 @@ mod report;
 mod serve;
 pub mod server_log;
 mod service_manager;
+pub mod shared_settings;
 mod signals;
 mod start;
 mod startup_lock;

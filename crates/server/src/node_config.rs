@@ -18,19 +18,49 @@ pub(crate) fn configured_changes(
     topology: &Topology,
     config: &ServerConfig,
 ) -> Result<Vec<(NamespaceId, TopologyChange)>, ServerError> {
-    let reserved = gateway::rocketmq::configured_topics(&rocketmq_settings(config));
-    let rocketmq = vhosts::find(topology, &config.listeners.remoting_vhost);
-    let mut changes = Vec::new();
-    for namespace in topology.namespaces() {
-        let reserved = match namespace.id == rocketmq {
-            true => reserved.clone(),
-            false => Vec::new(),
-        };
-        changes.push((namespace.id, TopologyChange::Reserve(reserved)));
-    }
-    let users = users::changes(topology, config)?.into_iter();
-    changes.extend(users.map(|change| (NamespaceId::DEFAULT, change)));
+    let mut changes = reservations(topology, config);
+    changes.extend(in_default(users::changes(topology, config)?));
     Ok(changes)
+}
+
+/// Reserves the broker's topics in the virtual host of RocketMQ's listener, and in no other.
+pub(crate) fn reservations(
+    topology: &Topology,
+    config: &ServerConfig,
+) -> Vec<(NamespaceId, TopologyChange)> {
+    let rocketmq = vhosts::find(topology, &config.listeners.remoting_vhost);
+    let ids = topology.namespaces().map(|namespace| namespace.id);
+    let reserve = |id| match id == rocketmq {
+        true => (id, reserved_topics(config)),
+        false => (id, TopologyChange::Reserve(Vec::new())),
+    };
+    ids.map(reserve).collect()
+}
+
+pub(crate) fn reserved_topics(config: &ServerConfig) -> TopologyChange {
+    TopologyChange::Reserve(gateway::rocketmq::configured_topics(&rocketmq_settings(
+        config,
+    )))
+}
+
+/// For changes of users and virtual hosts, which belong to no namespace.
+pub(crate) fn in_default(changes: Vec<TopologyChange>) -> Vec<(NamespaceId, TopologyChange)> {
+    let changes = changes.into_iter();
+    changes
+        .map(|change| (NamespaceId::DEFAULT, change))
+        .collect()
+}
+
+/// Makes such changes in a topology that no node uses. Fails if one is refused.
+pub(crate) fn try_out(
+    topology: &mut Topology,
+    changes: Vec<TopologyChange>,
+) -> Result<(), ServerError> {
+    let Ok(results) = ApplyChanges::apply(topology, in_default(changes));
+    results
+        .into_iter()
+        .collect::<Result<(), _>>()
+        .map_err(ServerError::Refused)
 }
 
 /// Refuses a configuration that would fail with this stored topology, before the data directory is
@@ -40,22 +70,12 @@ pub(crate) fn rehearse(
     config: &ServerConfig,
     check_definitions: CheckDefinitions,
 ) -> Result<(), ServerError> {
-    let apply = |topology: &mut Topology, changes: Vec<TopologyChange>| {
-        let changes = changes
-            .into_iter()
-            .map(|change| (NamespaceId::DEFAULT, change));
-        let Ok(results) = ApplyChanges::apply(topology, changes.collect());
-        results
-            .into_iter()
-            .collect::<Result<(), _>>()
-            .map_err(ServerError::Refused)
-    };
     let mut topology = stored.clone();
-    apply(&mut topology, vhosts::changes(stored, config))?;
+    try_out(&mut topology, vhosts::changes(stored, config))?;
     if check_users(config, || false).is_ok() {
         return check_definitions(config, None);
     }
-    apply(&mut topology, users::changes(stored, config)?)?;
+    try_out(&mut topology, users::changes(stored, config)?)?;
     check_definitions(config, Some(&mut topology))?;
     check_users(config, || admit_any(config, topology.users()))
 }

@@ -25,12 +25,24 @@ use crate::tls::ServerTls;
 pub struct ServerParts {
     pub create_frontends: CreateFrontends,
     pub check_definitions: CheckDefinitions,
+    pub read_definitions: ReadDefinitions,
     pub load_definitions: LoadDefinitions,
     pub start_services: StartServices,
 }
 
 /// Fails if the definitions file of the configuration cannot be imported. Adds its users to a topology.
 pub type CheckDefinitions = fn(&ServerConfig, Option<&mut Topology>) -> Result<(), ServerError>;
+
+/// Fails if the definitions file of the configuration cannot be imported. Adds all its objects to a topology, and
+/// changes no file. `None`: there is no such file.
+pub type ReadDefinitions =
+    fn(&ServerConfig, Option<&mut Topology>) -> Result<Option<DefinitionsFile>, ServerError>;
+
+pub struct DefinitionsFile {
+    pub sha256: String,
+    /// It is the last one that a single node has imported into the data directory.
+    pub was_imported: bool,
+}
 
 /// Starts the services for operators. They stop when the result is dropped.
 pub type StartServices = fn(ServiceContext<'_>) -> Result<Box<dyn Any>, ServerError>;
@@ -67,6 +79,7 @@ impl ServerParts {
         ServerParts {
             create_frontends: Rc::new(frontends),
             check_definitions: |_, _| Ok(()),
+            read_definitions: |_, _| Ok(None),
             load_definitions: |_, _| Ok(Vec::new()),
             start_services: |_| Ok(Box::new(())),
         }

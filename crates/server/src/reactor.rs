@@ -31,6 +31,7 @@ mod local_clients;
 mod member;
 mod ports;
 mod proxied;
+mod shared_settings;
 mod sockets;
 mod stopping;
 
@@ -107,6 +108,8 @@ pub(crate) struct Reactor {
     closures: PortClosures,
     lead: LeadSettings,
     phase: LeadPhase,
+    /// This lead is being ended, so that the next one has other front ends.
+    is_renewing_lead: bool,
     /// `None` on a single node.
     cluster: Option<ClusterNode>,
     waker: Arc<Waker>,
@@ -177,6 +180,7 @@ impl Reactor {
                 ..PortClosures::default()
             },
             phase: LeadPhase::Absent,
+            is_renewing_lead: false,
             cluster,
             waker,
             accept_retry: None,
@@ -205,6 +209,11 @@ impl Reactor {
 
     pub fn topology(&self) -> &broker::topology::Topology {
         self.event_loop.engine.topology()
+    }
+
+    /// With what was reloaded.
+    pub fn config(&self) -> &config::ServerConfig {
+        &self.lead.config
     }
 
     /// Runs turns until the stop flag is set, or the data directory must be opened again.
@@ -237,6 +246,7 @@ impl Reactor {
             &mut self.audit,
         );
         self.answer_cluster_requests();
+        self.keep_shared_settings()?;
         self.open_or_close_ports()?;
         self.mailbox.reply();
         self.add_local_clients();
@@ -297,6 +307,7 @@ impl Reactor {
         self.poll_late_arrivals(&mut work)?;
         work.messages += self.event_loop.commit()?.unwrap_or(0);
         self.record_changes();
+        self.note_committed_changes();
         self.send_to_peers()?;
         self.report_drops();
         self.report_exhaustions();

@@ -9,6 +9,7 @@
 //! its file says of the shared ones.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
@@ -24,7 +25,7 @@ use crate::mailbox::{
     ClusterAnswer, ClusterRequest, ControlHandle, InAnyRole, LoopEnded, LoopQuery, LoopView,
     TakeTopology,
 };
-use crate::remote_logins::{RemoteLogins, admit_any};
+use crate::remote_logins::{NamedUsers, RemoteLogins, admit_any};
 use crate::server_log::ServerLog;
 use crate::startup_lock::check_users;
 use crate::tls::ServerTls;
@@ -43,6 +44,8 @@ struct Reloader {
     handle: ControlHandle,
     log: Arc<ServerLog>,
     remote: Arc<RemoteLogins>,
+    /// The flag that SIGHUP sets.
+    is_wanted: Arc<AtomicBool>,
 }
 
 /// Starts the thread. It ends when the sender is dropped.
@@ -52,6 +55,7 @@ pub(crate) fn start(
     handle: ControlHandle,
     log: Arc<ServerLog>,
     remote: Arc<RemoteLogins>,
+    is_wanted: Arc<AtomicBool>,
 ) -> Sender<Reload> {
     let (sender, requests) = mpsc::channel();
     let reloader = Reloader {
@@ -60,6 +64,7 @@ pub(crate) fn start(
         handle,
         log,
         remote,
+        is_wanted,
     };
     let thread = thread::Builder::new().name("reload".into());
     if let Err(error) = thread.spawn(move || reloader.run(&requests)) {
@@ -85,6 +90,10 @@ impl Reloader {
                     self.tls.reload();
                     match self.reload() {
                         Ok(()) => {}
+                        // If the server opens its directory again, the next thread reloads.
+                        Err(_) if self.config.cluster.is_some() => {
+                            return self.is_wanted.store(true, Ordering::Release);
+                        }
                         Err(LoopEnded::Stopping) => return,
                         Err(error @ (LoopEnded::NotLeading(_) | LoopEnded::LeadEnded { .. })) => {
                             tracing::error!("the configuration is not loaded completely: {error}");
@@ -137,7 +146,7 @@ impl Reloader {
         }
         self.change_topology(&config)?;
         self.handle.ask(UseConfig(config.clone()))?;
-        self.remote.configure(&config);
+        self.remote.configure(NamedUsers::of(&config));
         self.log.set_level(&config.log.level);
         self.config = config;
         tracing::info!("configuration loaded");
@@ -147,19 +156,7 @@ impl Reloader {
     fn reload_in_cluster(&mut self, new: ServerConfig) -> Result<(), LoopEnded> {
         let config = self.config.with_changeable(&new);
         // The cluster decides when shared settings take effect.
-        let mut shared = config.clone();
-        shared.retention = new.retention.clone();
-        shared.broker.name.clone_from(&new.broker.name);
-        shared.broker.cluster.clone_from(&new.broker.cluster);
-        shared
-            .listeners
-            .openwire_vhost
-            .clone_from(&new.listeners.openwire_vhost);
-        shared
-            .listeners
-            .remoting_vhost
-            .clone_from(&new.listeners.remoting_vhost);
-        shared.definitions = new.definitions.clone();
+        let shared = config.with_shared(&new);
         let pinned = shared.differing_sections(&new);
         if !pinned.is_empty() {
             tracing::warn!("changes in {} need a restart", pinned.join(", "));

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use broker::topology::{Topology, UserSpec};
 use config::{PasswordConfig, SecretKey, ServerConfig, password};
+use serde::{Deserialize, Serialize};
 
 use crate::users::{DEFAULT_USERS, has_default_secret};
 
@@ -24,8 +25,8 @@ pub struct RemoteLogins {
 }
 
 /// The users that the configuration names.
-#[derive(Default)]
-struct NamedUsers {
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct NamedUsers {
     loopback: Vec<String>,
     remote: Vec<String>,
     /// Those in `[[users]]` with their default password.
@@ -34,15 +35,9 @@ struct NamedUsers {
     with_default_secret: Vec<String>,
 }
 
-impl RemoteLogins {
-    pub fn new(config: &ServerConfig) -> RemoteLogins {
-        let logins = RemoteLogins::default();
-        logins.configure(config);
-        logins
-    }
-
+impl NamedUsers {
     /// May compute a slow hash.
-    pub(crate) fn configure(&self, config: &ServerConfig) {
+    pub fn of(config: &ServerConfig) -> NamedUsers {
         let defaults = config.users.iter().filter(|user| {
             DEFAULT_USERS.contains(&&*user.name)
                 && !user.loopback_only
@@ -58,12 +53,30 @@ impl RemoteLogins {
             let is_name = |SecretKey(key): &SecretKey| *key == user.name;
             user.secret_key.as_ref().is_some_and(is_name)
         });
-        let named = NamedUsers {
+        NamedUsers {
             with_default_secret: signing.map(|user| user.name.clone()).collect(),
             loopback: config.access.loopback_users.clone(),
             remote: config.access.remote_users.clone(),
             with_default_password: defaults.map(|user| user.name.clone()).collect(),
-        };
+        }
+    }
+}
+
+impl From<NamedUsers> for RemoteLogins {
+    fn from(named: NamedUsers) -> RemoteLogins {
+        RemoteLogins {
+            named: RwLock::new(named),
+            checked: Mutex::default(),
+        }
+    }
+}
+
+impl RemoteLogins {
+    pub fn new(config: &ServerConfig) -> RemoteLogins {
+        NamedUsers::of(config).into()
+    }
+
+    pub(crate) fn configure(&self, named: NamedUsers) {
         *self.named.write().unwrap_or_else(PoisonError::into_inner) = named;
     }
 

@@ -18,8 +18,9 @@ use crate::startup_lock::StartupLock;
 use crate::{report, service_manager};
 
 /// What outlasts an opening of the data directory.
-struct ServingProcess<'a> {
-    config: &'a ServerConfig,
+struct ServingProcess {
+    /// With what SIGHUP has changed.
+    config: ServerConfig,
     parts: ServerParts,
     log: Arc<ServerLog>,
     signals: Signals,
@@ -37,7 +38,7 @@ pub fn serve(
     log: Arc<ServerLog>,
 ) -> Result<(), ServerError> {
     let mut process = ServingProcess {
-        config,
+        config: config.clone(),
         parts,
         log,
         signals: Signals::install().map_err(ServerError::Signals)?,
@@ -63,7 +64,7 @@ pub fn serve(
     }
 }
 
-impl ServingProcess<'_> {
+impl ServingProcess {
     /// `None`: it has stopped.
     fn run(
         &mut self,
@@ -77,7 +78,7 @@ impl ServingProcess<'_> {
             ..ReactorRequests::default()
         });
         let (parts, log) = (self.parts.clone(), Arc::clone(&self.log));
-        let open = || Server::open_claimed(lock, self.config, parts, requests, log, damage);
+        let open = || Server::open_claimed(lock, &self.config, parts, requests, log, damage);
         let mut server = signals.run_interruptible(open)?;
         let _readable = signals
             .register(&server.registry)
@@ -86,11 +87,13 @@ impl ServingProcess<'_> {
             output::tell(&server.ready_line());
             service_manager::notify("READY=1\nSTATUS=ready");
         }
-        match server.reactor.run() {
+        let outcome = server.reactor.run();
+        self.config = server.reactor.config().clone();
+        match outcome {
             Ok(None) => {}
             // A directory that is about to be founded or replaced needs no checkpoint.
             Ok(Some(reopening)) => return Ok(Some(reopening)),
-            Err(error) => return Ok(Some(Reopening::JoinAnew(error.into_damage(self.config)?))),
+            Err(error) => return Ok(Some(Reopening::JoinAnew(error.into_damage(&self.config)?))),
         }
         let begun = Instant::now();
         report::stopping(signals);

@@ -116,7 +116,10 @@ impl Server {
         let tls = ServerTls::open(&config.tls)?;
         let changes = Arc::<RecentChanges>::default();
         let audit_file = config.log.audit_file.as_deref();
-        let audit = AuditLog::open(&config.data_dir.0, audit_file, Arc::clone(&changes))?;
+        let mut audit = AuditLog::open(&config.data_dir.0, audit_file, Arc::clone(&changes))?;
+        if let Some(cluster) = &config.cluster {
+            audit.name_node(cluster.name());
+        }
         let poll = Poll::new().map_err(ServerError::Poll)?;
         let registry = poll.registry().try_clone().map_err(ServerError::Poll)?;
         let waker = waker(&poll).map_err(ServerError::Poll)?;
@@ -138,6 +141,7 @@ impl Server {
             let around = NodeSurroundings {
                 config,
                 cluster,
+                parts: &parts,
                 disk: unlocked,
                 handle: control.clone(),
                 registry: &registry,
@@ -148,7 +152,9 @@ impl Server {
         });
         let cluster = cluster.transpose()?;
         let anonymous = users::anonymous(config);
-        report::anonymous(&anonymous.networks);
+        if cluster.is_none() {
+            report::anonymous(&anonymous.networks);
+        }
         let connections = ConnectionTable::new(config.limits.clone());
         let passwords = Arc::new(PasswordChecker::new()?);
         let pending = PendingLogins::start(Arc::clone(&passwords), control.clone());
@@ -182,6 +188,7 @@ impl Server {
             control.clone(),
             Arc::clone(&log),
             Arc::clone(&remote_logins),
+            Arc::clone(&requests.reload),
         );
         let mut reactor = Reactor::new(
             poll,

@@ -48,8 +48,10 @@ fn spec(vhost: &VhostConfig, known: Option<&NamespaceSpec>) -> NamespaceSpec {
     }
 }
 
-/// The virtual host of a listener.
+/// The virtual host of a listener. If a member could not create it again, the listener's clients are refused as
+/// after its deletion.
 pub fn find(topology: &Topology, name: &str) -> NamespaceId {
+    const MISSING: NamespaceId = NamespaceId(1 << 40);
     let namespace = topology.namespace(name);
-    namespace.expect("created at the start of the lead").id
+    namespace.map_or(MISSING, |namespace| namespace.id)
 }

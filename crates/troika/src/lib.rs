@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::rc::Rc;
 
-use control::rabbitmq::definitions::load::{check, load};
+use control::rabbitmq::definitions::load::{check, load, read};
 use control::service::{ControlService, ControlState};
 use http::service::{HttpService, WebPages};
 use server::error::ServerError;
@@ -15,6 +15,7 @@ pub fn server_parts() -> ServerParts {
     ServerParts {
         create_frontends: Rc::new(frontends),
         check_definitions: check,
+        read_definitions: read,
         load_definitions: load,
         start_services,
     }

@@ -187,6 +187,12 @@ pub struct AuditRow {
     /// Lines before this one that are missing in the file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost: Option<u64>,
+    /// In a cluster, the node that has written the line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The term of that node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub term: Option<u64>,
 }
 
 /// A file to copy for a backup.

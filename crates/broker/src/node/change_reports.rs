@@ -52,6 +52,7 @@ impl Node {
             | TopologyChange::DeletePermission { .. }
             | TopologyChange::SetTopicPermission(_)
             | TopologyChange::DeleteTopicPermissions { .. }
+            | TopologyChange::SetSharedSettings(_)
             | TopologyChange::Reserve(_)
             | TopologyChange::EndSession { .. } => false,
         }

@@ -377,6 +377,7 @@ impl ShardState {
             | TopologyFact::PermissionRemoved { .. }
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
+            | TopologyFact::SharedSettingsSet(_)
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => {}
         }

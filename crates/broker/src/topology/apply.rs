@@ -102,6 +102,7 @@ impl Topology {
             | TopologyFact::UserSet(_)
             | TopologyFact::UserRemoved { .. }
             | TopologyFact::NamespaceClosed { .. }
+            | TopologyFact::SharedSettingsSet(_)
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => Ok(()),
             TopologyFact::PolicySet(spec) => self.check_namespace(spec.namespace),
@@ -196,6 +197,9 @@ impl Topology {
             }
             TopologyFact::ParameterRemoved { name } => {
                 self.parameters.remove_mut(name);
+            }
+            TopologyFact::SharedSettingsSet(text) => {
+                self.shared_settings = (!text.is_empty()).then(|| Arc::clone(text));
             }
         }
     }

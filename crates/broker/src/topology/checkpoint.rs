@@ -210,6 +210,7 @@ impl Topology {
                 name: Arc::clone(name),
                 value: Arc::clone(value),
             });
+        let shared_settings = self.shared_settings.clone();
         groups
             .chain(users)
             .chain(no_users_left)
@@ -217,6 +218,7 @@ impl Topology {
             .chain(permissions)
             .chain(topic_permissions)
             .chain(parameters)
+            .chain(shared_settings.map(TopologyFact::SharedSettingsSet))
             .chain(closed)
             .for_each(|fact| visit(DurablePart::Other(&fact)));
     }

@@ -39,6 +39,7 @@ impl TopologyFact {
             | TopologyFact::PermissionRemoved { .. }
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
+            | TopologyFact::SharedSettingsSet(_)
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => Durability::Durable,
         }
@@ -157,6 +158,10 @@ impl TopologyFact {
                 out.put_u8(41);
                 out.put_str(name);
             }
+            TopologyFact::SharedSettingsSet(text) => {
+                out.put_u8(50);
+                out.put_str(text);
+            }
         }
     }
 
@@ -262,6 +267,7 @@ fn fact(reader: &mut ByteReader<'_>) -> Result<TopologyFact, Undecodable> {
         41 => TopologyFact::ParameterRemoved {
             name: text(reader)?,
         },
+        50 => TopologyFact::SharedSettingsSet(text(reader)?),
         _ => return Err(Undecodable("topology fact")),
     })
 }

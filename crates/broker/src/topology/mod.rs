@@ -196,6 +196,7 @@ pub struct Topology {
     /// There has been a user at some time.
     has_had_users: bool,
     parameters: RedBlackTreeMapSync<Arc<str>, Arc<str>>,
+    shared_settings: Option<Arc<str>>,
     /// The policies of the open namespaces.
     policy_count: usize,
     /// Permissions and topic permissions.
@@ -256,6 +257,7 @@ impl Topology {
             unrestricted_users: RedBlackTreeMapSync::new_sync(),
             has_had_users: false,
             parameters: RedBlackTreeMapSync::new_sync(),
+            shared_settings: None,
             policy_count: 0,
             permission_count: 0,
             grants: RedBlackTreeMapSync::new_sync(),

@@ -1,5 +1,5 @@
 //! Parameters: named values of operators and front ends, for all namespaces. The core stores them and
-//! does not interpret them.
+//! does not interpret them, nor the shared settings of a cluster.
 
 use std::sync::Arc;
 
@@ -16,6 +16,11 @@ impl Topology {
     /// Names and values, sorted by name.
     pub fn parameters(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<str>)> {
         self.parameters.iter()
+    }
+
+    /// The settings that the members of a cluster share, as the server has encoded them.
+    pub fn shared_settings(&self) -> Option<&Arc<str>> {
+        self.shared_settings.as_ref()
     }
 }
 
@@ -45,6 +50,14 @@ impl Topology {
             value: Arc::clone(value),
         };
         Ok(TopologyPlan::one(fact, answer))
+    }
+
+    pub(super) fn plan_set_shared_settings(&self, text: &Arc<str>) -> TopologyPlan {
+        let answer = TopologyAnswer::SharedSettingsSet;
+        match self.shared_settings.as_deref().unwrap_or_default() == &**text {
+            true => TopologyPlan::nothing(answer),
+            false => TopologyPlan::one(TopologyFact::SharedSettingsSet(Arc::clone(text)), answer),
+        }
     }
 
     pub(super) fn plan_delete_parameter(&self, name: &Arc<str>) -> TopologyPlan {

@@ -67,6 +67,7 @@ pub enum TopologyAnswer {
     ParameterSet {
         created: bool,
     },
+    SharedSettingsSet,
     PoliciesApplied {
         /// 1 for each object that was looked at, and more for the steps of patterns.
         cost: usize,
@@ -150,6 +151,9 @@ impl TopologyScope<'_> {
             }
             TopologyChange::DeleteParameter { name } => {
                 Ok(self.topology.plan_delete_parameter(name))
+            }
+            TopologyChange::SetSharedSettings(text) => {
+                Ok(self.topology.plan_set_shared_settings(text))
             }
             TopologyChange::SetPermission(spec) => self.plan_set_permission(spec),
             TopologyChange::DeletePermission { user } => self.plan_delete_permission(user),

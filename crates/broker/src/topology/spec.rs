@@ -392,6 +392,8 @@ pub enum TopologyChange {
     DeleteParameter {
         name: Arc<str>,
     },
+    /// Replaces [`Topology::shared_settings`](super::Topology::shared_settings). An empty text removes them.
+    SetSharedSettings(Arc<str>),
     /// Sets the permissions of a user in the namespace.
     SetPermission(PermissionSpec),
     /// Closes the namespace to a user.
@@ -524,6 +526,8 @@ pub enum TopologyFact {
     ParameterRemoved {
         name: Arc<str>,
     },
+    /// Only the log of a cluster has it. An empty text removes the settings.
+    SharedSettingsSet(Arc<str>),
 }
 
 impl TopologyFact {

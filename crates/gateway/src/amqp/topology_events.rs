@@ -160,6 +160,7 @@ pub(super) fn of(
         }
         TopologyFact::GroupSet { .. }
         | TopologyFact::GroupRemoved { .. }
+        | TopologyFact::SharedSettingsSet(_)
         | TopologyFact::NamespaceRemoved { .. } => Vec::new(),
     }
 }

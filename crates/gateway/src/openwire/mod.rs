@@ -286,6 +286,7 @@ impl Frontend for OpenwireFrontend {
             | TopologyFact::PermissionRemoved { .. }
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
+            | TopologyFact::SharedSettingsSet(_)
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => {}
         }

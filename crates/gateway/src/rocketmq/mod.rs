@@ -319,6 +319,7 @@ impl Frontend for RocketmqFrontend {
             | TopologyFact::PermissionRemoved { .. }
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
+            | TopologyFact::SharedSettingsSet(_)
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => {}
         }

@@ -1,5 +1,7 @@
 //! What the RocketMQ front end does for operators.
 
+use std::sync::Arc;
+
 use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, SessionId};
 use remoting::header::offset::ResetClientOffset;
@@ -11,6 +13,10 @@ use crate::operated::{MovedOffsets, OperatedFrontend};
 use crate::report::{ConnectionReport, GroupReport, TrafficReport};
 
 impl OperatedFrontend for RocketmqFrontend {
+    fn set_retention_hours(&mut self, hours: Option<u64>) {
+        Arc::make_mut(&mut self.shared.settings).retention_hours = hours;
+    }
+
     fn counters(&self) -> ClientCounters {
         self.shared.traffic.clients()
     }

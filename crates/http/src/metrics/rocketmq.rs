@@ -15,6 +15,7 @@ use control::queries::FindNamespace;
 use gateway::frontend::Protocol;
 use gateway::rocketmq::{DEAD_PREFIX, RETRY_PREFIX};
 use server::mailbox::LoopEnded;
+use server::shared_settings::SharedValues;
 
 use super::reading::Scrape;
 use super::text::{MetricKind, MetricsText, ScrapeResult};
@@ -62,7 +63,12 @@ pub(super) fn write(
     let topics = read_topics(scrape, rates, &mut ends)?;
     let groups = read_groups(scrape, rates, &ends)?;
     let broker = &scrape.node.broker;
-    let place = [("cluster", &*broker.cluster), ("broker", &*broker.name)];
+    let shared = SharedValues::in_effect(&scrape.topology);
+    let (cluster, name) = match &shared {
+        Some(shared) => (&shared.cluster_name, &shared.broker_name),
+        None => (&broker.cluster, &broker.name),
+    };
+    let place = [("cluster", &**cluster), ("broker", &**name)];
     write_broker(place, scrape, rates, out)?;
     write_topics(place, &topics, out)?;
     write_groups(place, &groups, out)

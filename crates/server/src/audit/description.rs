@@ -89,6 +89,7 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
             named("delete topic permission", user)
         }
         TopologyChange::Reserve(_)
+        | TopologyChange::SetSharedSettings(_)
         | TopologyChange::EmptyNamespace { .. }
         | TopologyChange::ApplyPolicies { .. }
         | TopologyChange::EndSession { .. } => return None,

@@ -28,6 +28,8 @@ use store::{Disk, LogTime};
 use crate::background_job::BackgroundJob;
 use crate::error::ServerError;
 use crate::mailbox::{ControlHandle, NodeRole};
+use crate::parts::ServerParts;
+use crate::shared_settings::{DefinitionsAccess, SettingsKeeper};
 use operator_requests::UnfinishedChange;
 use peer_requests::PeerRequests;
 
@@ -48,6 +50,7 @@ pub(crate) enum Reopening {
 pub(crate) struct NodeSurroundings<'a> {
     pub config: &'a ServerConfig,
     pub cluster: &'a ClusterConfig,
+    pub parts: &'a ServerParts,
     /// The data directory, without its lock.
     pub disk: Arc<dyn Disk>,
     pub handle: ControlHandle,
@@ -57,6 +60,7 @@ pub(crate) struct NodeSurroundings<'a> {
 }
 
 pub(crate) struct ClusterNode {
+    pub settings: SettingsKeeper,
     name: String,
     /// `cluster.nodes` has only its own name.
     founds_alone: bool,
@@ -103,7 +107,10 @@ impl ClusterNode {
             copy_bytes_per_second: cluster.copy_bytes_per_second,
         }));
         let waits = engine.role() == EngineRole::Waits;
-        let has_data = waits && own_data::exists(engine.node(), config);
+        let has_data =
+            waits && own_data::exists(engine.node(), config, around.parts.read_definitions);
+        let (handle, waker) = (around.handle.clone(), Arc::clone(&around.waker));
+        let settings = SettingsKeeper::new(DefinitionsAccess::of(around.parts), handle, waker);
         let peer_requests = PeerRequests::new(Arc::clone(&joiner), around.handle, has_data);
         let (seeker, node) = (Arc::clone(&joiner), peer_requests.node());
         let is_damaged = damage.is_some();
@@ -113,6 +120,7 @@ impl ClusterNode {
         };
         let search = waits.then(|| BackgroundJob::start("joining", &around.waker, seek));
         Ok(ClusterNode {
+            settings,
             name: cluster.name(),
             founds_alone: cluster.node_names() == [cluster.name()],
             election_timeout: cluster.election_timeout(),
@@ -217,6 +225,7 @@ impl ClusterNode {
             return;
         }
         (report.has_alarm, report.is_disk_short, report.is_suspended) = state;
+        report.settings = self.settings.report();
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
         report.wall_clock = LogTime(since_1970.map_or(0, |time| time.as_millis() as u64));
         engine.with_replica(|replica, _| replica.set_report(report.clone(), boot));

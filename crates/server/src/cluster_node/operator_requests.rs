@@ -8,6 +8,7 @@ use engine::clock::since_boot;
 
 use super::ClusterNode;
 use crate::mailbox::{ClusterAnswer, ClusterReply, ClusterRequest};
+use crate::shared_settings::FileRequest;
 
 /// A change that is not done after so many election timeouts is reported as unfinished.
 const WAITED_TIMEOUTS_MAX: u32 = 10;
@@ -42,10 +43,9 @@ impl ClusterNode {
                     self.begin(RequestedGoal::Forgotten(name), reply, engine);
                 }
                 ClusterRequest::Lead(name) => self.begin(RequestedGoal::Leads(name), reply, engine),
-                ClusterRequest::ApplyConfig | ClusterRequest::Reloaded(_) => {
-                    let why =
-                        "the nodes of a cluster take changed settings when they begin to lead";
-                    reply.send(ClusterAnswer::Refused(why.into()));
+                ClusterRequest::ApplyConfig => self.settings.request(FileRequest::Apply, reply),
+                ClusterRequest::Reloaded(file) => {
+                    self.settings.request(FileRequest::Reloaded(file), reply)
                 }
             }
         }

@@ -1,18 +1,79 @@
-//! Whether a node that is in no cluster has data: anything that its own configuration did not create. Such a node
-//! founds the cluster, and never replaces its directory with a copy.
+//! Whether a node that is in no cluster has data: anything that its own configuration and definitions file did not
+//! create. Such a node founds the cluster, and never replaces its directory with a copy.
 
 use broker::node::Node;
-use broker::topology::{Topology, UserOrigin, UserSpec};
+use broker::topology::{Topology, TopologyChange, UserOrigin, UserSpec};
 use config::ServerConfig;
+use gateway::rocketmq::is_internal_group;
 
+use crate::node_config::try_out;
+use crate::parts::ReadDefinitions;
 use crate::users::is_built_in;
+use crate::vhosts;
 
-pub(super) fn exists(node: &Node, config: &ServerConfig) -> bool {
-    let contents = node.stored_contents();
+pub(super) fn exists(node: &Node, config: &ServerConfig, definitions: ReadDefinitions) -> bool {
+    let (contents, topology) = (node.stored_contents(), node.topology());
     let mut partitions = contents.partitions.iter();
     contents.kept > 0
         || partitions.any(|(_, stored)| stored.next.0 > 0)
-        || has_objects(node.topology(), config)
+        || (has_objects(topology, config) && !is_all_defined(topology, config, definitions))
+}
+
+/// Whether the definitions file explains all objects that the configuration does not: an import changes none, and
+/// gives a new node as many.
+fn is_all_defined(stored: &Topology, config: &ServerConfig, definitions: ReadDefinitions) -> bool {
+    let import = |mut topology: Topology| {
+        definitions(config, Some(&mut topology)).ok()??;
+        Some(topology.durable())
+    };
+    let mut new = Node::new(engine::node_config()).topology().clone();
+    let users = stored
+        .users()
+        .filter(|user| is_configured_user(user, config));
+    let mut configured = vhosts::changes(&new, config);
+    configured.extend(users.map(|user| TopologyChange::SetUser(UserSpec::clone(user))));
+    let encoded = |topology: &Topology| {
+        let mut bytes = Vec::new();
+        topology.encode_canonical(&mut bytes);
+        bytes
+    };
+    try_out(&mut new, configured).is_ok()
+        && import(stored.clone()).is_some_and(|again| encoded(&again) == encoded(stored))
+        && import(new).is_some_and(|new| object_counts(&new) == object_counts(stored))
+}
+
+fn object_counts(topology: &Topology) -> [usize; 10] {
+    let scopes = || {
+        topology
+            .namespaces()
+            .map(|namespace| topology.scope(namespace.id))
+    };
+    let addresses = topology.all_addresses();
+    [
+        topology.namespace_count(),
+        addresses
+            .filter(|it| !it.id.is_predeclared() && !it.spec.reserved)
+            .count(),
+        topology.queue_count(),
+        topology.binding_count(),
+        group_count(topology),
+        topology.user_count(),
+        topology.parameters().count(),
+        scopes().map(|scope| scope.policies().count()).sum(),
+        scopes().map(|scope| scope.permissions().count()).sum(),
+        scopes()
+            .map(|scope| scope.topic_permissions().count())
+            .sum(),
+    ]
+}
+
+/// Without the group that the RocketMQ front end creates at the first start.
+fn group_count(topology: &Topology) -> usize {
+    let namespaces = topology.namespaces();
+    let groups = namespaces.flat_map(|namespace| topology.scope(namespace.id).groups());
+    groups
+        .filter(|group| !is_internal_group(&group.spec.name))
+        .count()
 }
 
 fn has_objects(topology: &Topology, config: &ServerConfig) -> bool {
@@ -26,7 +87,7 @@ fn has_objects(topology: &Topology, config: &ServerConfig) -> bool {
         .contains(&name)
             || config.vhosts.iter().any(|vhost| vhost.name == name)
     };
-    topology.queue_count() + topology.group_count() + topology.binding_count() > 0
+    topology.queue_count() + group_count(topology) + topology.binding_count() > 0
         || topology.parameters().next().is_some()
         || !topology
             .users()
@@ -53,19 +114,55 @@ mod tests {
     use std::path::Path;
 
     use broker::id::NamespaceId;
-    use broker::topology::{NamespaceSpec, TopologyChange};
+    use broker::topology::NamespaceSpec;
 
     use super::*;
     use crate::apply_changes::ApplyChanges;
     use crate::node_config::configured_changes;
-    use crate::vhosts;
+    use crate::parts::DefinitionsFile;
+
+    #[test]
+    fn what_the_definitions_file_created_is_no_data() {
+        fn parameter(name: &str, value: &str) -> TopologyChange {
+            let (name, value) = (name.into(), value.into());
+            TopologyChange::SetParameter { name, value }
+        }
+        let definitions: ReadDefinitions = |_, topology| {
+            try_out(topology.unwrap(), vec![parameter("defined", "1")])?;
+            let (sha256, was_imported) = (String::new(), true);
+            Ok(Some(DefinitionsFile {
+                sha256,
+                was_imported,
+            }))
+        };
+        let config = ServerConfig::default();
+        let mut stored = Node::new(engine::node_config()).topology().clone();
+        let changes = configured_changes(&stored, &config).unwrap();
+        let Ok(_) = ApplyChanges::apply(&mut stored, changes);
+        definitions(&config, Some(&mut stored)).unwrap();
+        assert!(has_objects(&stored, &config) && is_all_defined(&stored, &config, definitions));
+        assert!(!is_all_defined(&stored, &config, |_, _| Ok(None)));
+        for change in [
+            parameter("defined", "2"),
+            parameter("other", "1"),
+            TopologyChange::SetUser(UserSpec::created("ada")),
+            TopologyChange::SetNamespace(NamespaceSpec::new("other")),
+        ] {
+            let mut changed = stored.clone();
+            try_out(&mut changed, vec![change.clone()]).unwrap();
+            assert!(
+                !is_all_defined(&changed, &config, definitions),
+                "{change:?}"
+            );
+        }
+    }
 
     #[test]
     fn only_what_the_configuration_did_not_create_is_data() {
         let text = "[[vhosts]]\nname = \"shop\"\n";
         let config = ServerConfig::parse(Path::new("troika.toml"), text, [], []).unwrap();
         let node = Node::new(engine::node_config());
-        assert!(!exists(&node, &config));
+        assert!(!exists(&node, &config, |_, _| Ok(None)));
         let mut configured = node.topology().clone();
         let in_default = |change| (NamespaceId::DEFAULT, change);
         let vhosts = vhosts::changes(&configured, &config).into_iter();

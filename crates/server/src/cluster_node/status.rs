@@ -34,6 +34,14 @@ impl ClusterNode {
             .extend(progress.is_alarm.then_some(progress.text));
         if let Some(replica) = engine.replica() {
             self.add_replica(&mut status, &replica.status(since_boot()));
+            status.alarms.extend(self.settings.alarms(replica));
+            for (member, report) in replica.reports() {
+                let mut rows = status.members.iter_mut();
+                if let Some(row) = rows.find(|row| row.number == member.number.0) {
+                    row.file_differs =
+                        report.and_then(|it| self.settings.file_differs(&member.name, it, replica));
+                }
+            }
         }
         status
     }

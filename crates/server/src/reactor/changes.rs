@@ -6,6 +6,13 @@ use super::Reactor;
 use crate::audit::{AuditedAction, ChangeOrigin};
 
 impl Reactor {
+    pub(super) fn note_committed_changes(&mut self) {
+        if self.cluster.is_some() {
+            self.audit
+                .progressed(&self.event_loop.engine.log_progress());
+        }
+    }
+
     pub(super) fn record_changes(&mut self) {
         let changes = self.event_loop.engine.take_changes();
         let mut orphaned = self.event_loop.engine.take_orphaned();

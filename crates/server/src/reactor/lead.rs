@@ -65,8 +65,15 @@ impl Reactor {
         self.event_loop.begin_lead(Frontends::default());
         self.mailbox.set_role(NodeRole::Prepares);
         let handle = self.lead.handle.for_server().within_lead()?;
+        self.use_shared_settings()?;
+        self.is_renewing_lead = false;
         let (config, load) = (self.lead.config.clone(), self.lead.load_definitions);
-        let prepare = move || lead_setup::prepare(&handle, &config, load);
+        let member = self.cluster.as_ref().zip(self.event_loop.engine.replica());
+        let file = member.map(|(cluster, replica)| cluster.settings.own_file(&config, replica));
+        let prepare = move || match file {
+            Some(file) => file.prepare_lead(&handle),
+            None => lead_setup::prepare(&handle, &config, load),
+        };
         let job = BackgroundJob::start("lead", &self.waker, prepare);
         self.phase = LeadPhase::Preparing(job.map_err(ServerError::Thread)?);
         Ok(())
@@ -85,6 +92,7 @@ impl Reactor {
             }
             LeadPhase::Preparing(job) => {
                 if let Some(prepared) = job.take_result() {
+                    self.use_shared_settings()?;
                     self.begin_serving(prepared?);
                 }
             }
@@ -98,14 +106,7 @@ impl Reactor {
         let frontends = self.create_frontends();
         self.event_loop.begin_lead(frontends);
         self.event_loop.commands = commands;
-        for (vhost, is_on) in prepared.traced {
-            let Some(id) = self.topology().namespace(&vhost).map(|found| found.id) else {
-                continue;
-            };
-            for frontend in self.event_loop.frontends.each() {
-                frontend.set_tracing(id, is_on);
-            }
-        }
+        self.set_tracing(prepared.traced);
         self.phase = LeadPhase::Serving;
         if self.cluster.is_none() {
             self.closures.is_without_lead = false;
@@ -113,13 +114,27 @@ impl Reactor {
         }
     }
 
-    fn create_frontends(&self) -> Frontends {
+    pub(super) fn set_tracing(&mut self, traced: Vec<(String, bool)>) {
+        for (vhost, is_on) in traced {
+            let Some(id) = self.topology().namespace(&vhost).map(|found| found.id) else {
+                continue;
+            };
+            for frontend in self.event_loop.frontends.each() {
+                frontend.set_tracing(id, is_on);
+            }
+        }
+    }
+
+    fn create_frontends(&mut self) -> Frontends {
         let LeadSettings {
             create_frontends,
             config,
             node,
             ..
         } = &self.lead;
+        let cluster = self.cluster.as_mut();
+        let in_effect = cluster.map(|cluster| cluster.settings.begin_serving(config));
+        let config = in_effect.as_ref().unwrap_or(config);
         let identity = self.event_loop.engine.identity();
         let mut frontends = Frontends::from(create_frontends(config, node, identity));
         for (protocol, vhost) in [

@@ -44,15 +44,20 @@ impl Reactor {
         let replica = engine.replica();
         let lease_end = replica.and_then(|replica| replica.lease_end());
         self.event_loop.connections.lease_end = Some(lease_end.unwrap_or(Duration::ZERO));
+        let term = replica.map_or(0, |replica| replica.term().0);
         match change {
             None => {}
             Some(LeadChange::Begun) => {
-                let term = replica.map_or(0, |replica| replica.term().0);
+                self.audit.begin_lead(term);
                 tracing::info!(term, "this node leads the cluster");
                 self.begin_lead()?;
             }
-            Some(LeadChange::Ceased) => self.cease_lead(),
+            Some(LeadChange::Ceased) => {
+                self.audit.end_lead();
+                self.cease_lead();
+            }
         }
+        self.audit.set_term(term);
         Ok(())
     }
 

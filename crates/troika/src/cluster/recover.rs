@@ -9,6 +9,7 @@ use config::ServerConfig;
 use joining::{JoinError, JoinSettings, RecoveryPoint};
 use links::LinkSecret;
 use serde_json::json;
+use server::shared_settings::changed_by_founding;
 use store::FileDisk;
 use terminal::say::{say, say_plainly};
 
@@ -48,8 +49,10 @@ pub(super) fn force_recover(options: &ForceRecoverOptions) -> Result<(), String>
     let settings = join_settings(&config)?;
     let failed = |error: JoinError| error.within(&settings.data_dir).to_string();
     let mut point = joining::recovery_point(&settings).map_err(failed)?;
+    // A recovery must not depend on this comparison.
+    let changed = changed_by_founding(&config, &troika::server_parts()).unwrap_or_default();
     if !options.json {
-        describe(&settings.name, &point);
+        describe(&settings.name, &point, changed.as_deref());
     }
     if !options.dry_run {
         if !options.yes && !confirm()? {
@@ -66,6 +69,7 @@ pub(super) fn force_recover(options: &ForceRecoverOptions) -> Result<(), String>
         let (name, is_recovered) = (&settings.name, !options.dry_run);
         let answer = json!({
             "name": name, "term": term, "index": index, "time_ms": time_ms, "is_recovered": is_recovered,
+            "changes": changed,
         });
         say_plainly(&format!("{answer:#}"));
     } else if !options.dry_run {
@@ -90,7 +94,7 @@ fn join_settings(config: &ServerConfig) -> Result<JoinSettings, String> {
     })
 }
 
-fn describe(name: &str, point: &RecoveryPoint) {
+fn describe(name: &str, point: &RecoveryPoint, changed: Option<&[&str]>) {
     // The formatter ends with the year 9999.
     const TIME_MS_MAX: u64 = 253_402_300_799_000;
     let time = humantime::format_rfc3339_seconds(
@@ -105,9 +109,14 @@ fn describe(name: &str, point: &RecoveryPoint) {
     say!(
         "- Confirmed messages that only other nodes have are lost. The highest term, then index, loses the least."
     );
-    say!(
-        "- The shared settings of this node's configuration, such as [[users]], replace those in effect."
-    );
+    match changed {
+        None => say!("- The shared settings of this node's configuration replace those in effect."),
+        Some([]) => say!("- This node's configuration has the shared settings that are in effect."),
+        Some(parts) => say!(
+            "- This node's configuration has other {} than are in effect, and they will be applied.",
+            parts.join(" and ")
+        ),
+    }
     say!(
         "- The other nodes must stay stopped until they are emptied. Two of them would serve as the old cluster."
     );

@@ -39,6 +39,7 @@ mod requesters;
 mod routes;
 mod server;
 mod shared_resources;
+mod shared_settings;
 mod standby;
 mod start;
 mod surface;

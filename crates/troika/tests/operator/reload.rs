@@ -21,7 +21,7 @@ pub fn configure(dir: &Path, text: &str) {
     fs::write(dir.join("troika.toml"), text).unwrap();
 }
 
-fn hang_up(server: &OperatorServer) {
+pub fn hang_up(server: &OperatorServer) {
     let id = server.process.id().to_string();
     let sent = Command::new("kill").args(["-HUP", &id]).status();
     assert!(sent.unwrap().success());

@@ -335,6 +335,7 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             TopologyFact::ParameterRemoved { name: "p".into() },
             "0129 0170",
         ),
+        (TopologyFact::SharedSettingsSet("s".into()), "0132 0173"),
         (
             TopologyFact::NamespaceSet {
                 id: NamespaceId(2),

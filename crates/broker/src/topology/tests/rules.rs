@@ -276,6 +276,28 @@ fn parameters_are_replaced_and_deleted() {
 }
 
 #[test]
+fn shared_settings_are_stored_and_are_no_parameter() {
+    let encoded = |topology: &Topology| {
+        let (mut checkpoint, mut canonical) = (Vec::new(), Vec::new());
+        topology.encode_checkpoint(&mut checkpoint);
+        topology.encode_canonical(&mut canonical);
+        (checkpoint, canonical)
+    };
+    let set = |text: &str| [TopologyChange::SetSharedSettings(text.into())];
+    let mut topology = fresh();
+    let (before, version) = (encoded(&topology), topology.version());
+    make(&mut topology, &set(""));
+    assert_eq!(topology.version(), version, "a single node logs nothing");
+    make(&mut topology, &set("s"));
+    assert_eq!(topology.durable().shared_settings(), Some(&"s".into()));
+    assert_eq!(topology.parameters().count(), 0);
+    let after = encoded(&topology);
+    assert!(after.0 != before.0 && after.1 != before.1);
+    make(&mut topology, &set(""));
+    assert_eq!(encoded(&topology), before);
+}
+
+#[test]
 fn a_topology_remembers_that_it_had_users() {
     let mut topology = fresh();
     assert!(!topology.durable().has_had_users());

@@ -2,7 +2,7 @@
 //!
 //! As in RabbitMQ, this happens at each start by default: files contain volatile queues and exchanges,
 //! which do not survive a restart. It also ends changes that were made meanwhile, so the log names
-//! them.
+//! them. A cluster imports a file once, and keeps its hash in the log.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,6 +14,7 @@ use config::{ServerConfig, text_file};
 use serde_json::{Map, Value};
 use server::apply_changes::ApplyChanges;
 use server::error::ServerError;
+use server::parts::DefinitionsFile;
 use sha2::{Digest, Sha256};
 
 use super::import::Definitions;
@@ -40,9 +41,10 @@ pub fn load(
         reason,
     };
     let mut repeated = Vec::new();
-    let (document, hash) = read(path, &mut repeated).map_err(unusable)?;
+    let (document, hash) = read_document(path, &mut repeated).map_err(unusable)?;
     let hash_path = config.data_dir.0.join(HASH_FILE);
-    let is_unchanged = is_stored(&hash_path, &hash);
+    let is_single = config.cluster.is_none();
+    let is_unchanged = is_single && is_stored(&hash_path, &hash);
     if config.definitions.skip_if_unchanged && is_unchanged {
         tracing::info!("{} was imported before", path.display());
         return Ok(Vec::new());
@@ -62,7 +64,7 @@ pub fn load(
         );
     }
     // Without the file, the definitions are imported again, which changes nothing.
-    if let Err(error) = fs::write(&hash_path, hash) {
+    if is_single && let Err(error) = fs::write(&hash_path, hash) {
         tracing::warn!("cannot write {}: {error}", hash_path.display());
     }
     Ok(definitions.traced())
@@ -77,7 +79,7 @@ pub fn check(config: &ServerConfig, users: Option<&mut Topology>) -> Result<(), 
         path: path.clone(),
         reason,
     };
-    let (mut document, hash) = read(path, &mut Vec::new()).map_err(unusable)?;
+    let (mut document, hash) = read_document(path, &mut Vec::new()).map_err(unusable)?;
     if config.definitions.skip_if_unchanged && is_stored(&config.data_dir.0.join(HASH_FILE), &hash)
     {
         return Ok(());
@@ -92,9 +94,32 @@ pub fn check(config: &ServerConfig, users: Option<&mut Topology>) -> Result<(), 
     Ok(())
 }
 
+/// Fails if [`load`] would, and changes no file. `objects` gets all that it would import.
+pub fn read(
+    config: &ServerConfig,
+    objects: Option<&mut Topology>,
+) -> Result<Option<DefinitionsFile>, ServerError> {
+    let Some(path) = &config.definitions.file else {
+        return Ok(None);
+    };
+    let unusable = |reason: String| ServerError::Definitions {
+        path: path.clone(),
+        reason,
+    };
+    let (document, sha256) = read_document(path, &mut Vec::new()).map_err(unusable)?;
+    let definitions = Definitions::new(&document, None).map_err(unusable)?;
+    if let Some(topology) = objects {
+        let Ok(_) = definitions.import(topology);
+    }
+    Ok(Some(DefinitionsFile {
+        was_imported: is_stored(&config.data_dir.0.join(HASH_FILE), &sha256),
+        sha256,
+    }))
+}
+
 /// Reads a file, or joins those of a folder in the order of their names. Returns their hash, too.
 /// `repeated` gets a warning for each file that repeats a key.
-fn read(path: &Path, repeated: &mut Vec<String>) -> Result<(Value, String), String> {
+fn read_document(path: &Path, repeated: &mut Vec<String>) -> Result<(Value, String), String> {
     let mut hash = Sha256::new();
     let mut read_file = |file: &Path| -> io::Result<Value> {
         let bytes = fs::read(file)?;

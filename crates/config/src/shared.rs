@@ -1,0 +1,180 @@
+//! The settings that the members of a cluster share: `[[users]]`, `[[vhosts]]`, `[access]`, `[retention]`,
+//! `broker.name`, `broker.cluster` and the virtual hosts of the listeners.
+
+use serde_json::{Value, json};
+
+use super::{
+    AccessConfig, DefaultQueueType, PasswordConfig, RetentionConfig, ServerConfig, UserConfig,
+    VhostConfig, password,
+};
+
+/// Whether the members of a cluster share the value of this key.
+fn is_shared_key(key: &str) -> bool {
+    const KEYS: [&str; 4] = [
+        "broker.name",
+        "broker.cluster",
+        "listeners.openwire_vhost",
+        "listeners.remoting_vhost",
+    ];
+    key.starts_with("access.") || key.starts_with("retention.") || KEYS.contains(&key)
+}
+
+impl ServerConfig {
+    /// This configuration with the shared settings and the definitions file of a new one.
+    pub fn with_shared(&self, new: &ServerConfig) -> ServerConfig {
+        let is_taken = |key: &str| is_shared_key(key) || key.starts_with("definitions.");
+        let mut config = self.clone();
+        config.file_keys.retain(|key| !is_taken(key));
+        let taken = new.file_keys.iter().filter(|key| is_taken(key));
+        config.file_keys.extend(taken);
+        config.users = new.users.clone();
+        config.vhosts = new.vhosts.clone();
+        config.access = new.access.clone();
+        config.retention = new.retention.clone();
+        config.broker.name = new.broker.name.clone();
+        config.broker.cluster = new.broker.cluster.clone();
+        config.listeners.openwire_vhost = new.listeners.openwire_vhost.clone();
+        config.listeners.remoting_vhost = new.listeners.remoting_vhost.clone();
+        config.definitions = new.definitions.clone();
+        config
+    }
+
+    /// A slow hash of the shared settings, salted with the id of the cluster.
+    pub fn shared_hash(&self, cluster: u128) -> String {
+        password::salted_hash(self.shared_text().as_bytes(), cluster)
+    }
+
+    /// The order of users and of virtual hosts does not matter. A new setting must not change the text while it
+    /// has its default: else an upgrade would look like a changed file on every node.
+    fn shared_text(&self) -> String {
+        let mut users: Vec<_> = self.users.iter().collect();
+        users.sort_by_key(|user| &user.name);
+        let mut vhosts: Vec<_> = self.vhosts.iter().collect();
+        vhosts.sort_by_key(|vhost| &vhost.name);
+        let AccessConfig {
+            anonymous_networks,
+            default_users,
+            loopback_users,
+            remote_users,
+        } = &self.access;
+        let networks = anonymous_networks.as_ref().map(|networks| {
+            let texts = networks.iter().map(ToString::to_string);
+            texts.collect::<Value>()
+        });
+        let RetentionConfig {
+            hours,
+            partition_bytes,
+        } = &self.retention;
+        let values = json!([
+            users.into_iter().map(user_values).collect::<Value>(),
+            vhosts.into_iter().map(vhost_values).collect::<Value>(),
+            [networks, default_users, loopback_users, remote_users],
+            [hours, partition_bytes],
+            [self.broker.name, self.broker.cluster],
+            [self.listeners.openwire_vhost, self.listeners.remoting_vhost],
+        ]);
+        values.to_string()
+    }
+}
+
+fn user_values(user: &UserConfig) -> Value {
+    let UserConfig {
+        name,
+        password,
+        secret_key,
+        tags,
+        loopback_only,
+    } = user;
+    let password = password.as_ref().map(|password| match password {
+        PasswordConfig::Clear(text) => json!(["clear", text]),
+        PasswordConfig::Hash(text) => json!(["hash", text]),
+    });
+    json!([name, password, secret_key, tags, loopback_only])
+}
+
+fn vhost_values(vhost: &VhostConfig) -> Value {
+    let VhostConfig {
+        name,
+        description,
+        tags,
+        protected,
+        max_connections,
+        max_queues,
+        default_queue_type,
+    } = vhost;
+    let queue_type = match default_queue_type {
+        DefaultQueueType::Classic => "classic",
+        DefaultQueueType::Quorum => "quorum",
+        DefaultQueueType::Stream => "stream",
+    };
+    json!([
+        name,
+        description,
+        tags,
+        protected,
+        max_connections,
+        max_queues,
+        queue_type
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    use super::*;
+
+    const ANN: &str = "[[users]]\nname = \"ann\"\npassword = \"one\"\n";
+    const BOB: &str = "[[users]]\nname = \"bob\"\nsecret_key = \"two\"\n";
+    const SHOP: &str = "[[vhosts]]\nname = \"shop\"\n";
+
+    fn parse(text: &str) -> ServerConfig {
+        ServerConfig::parse(Path::new("troika.toml"), text, [], []).unwrap()
+    }
+
+    #[test]
+    fn each_shared_setting_counts_and_no_other() {
+        let mut texts = BTreeSet::new();
+        for text in [
+            "",
+            ANN,
+            &ANN.replace("one", "two"),
+            SHOP,
+            &format!("{SHOP}max_queues = 3"),
+            "access.anonymous_networks = []",
+            "access.default_users = false",
+            "access.loopback_users = \"ann\"",
+            "access.remote_users = \"ann\"",
+            "retention.hours = 1",
+            "retention.partition_bytes = 1",
+            "broker.name = \"x\"",
+            "broker.cluster = \"x\"",
+            "listeners.openwire_vhost = \"x\"",
+            "listeners.remoting_vhost = \"x\"",
+        ] {
+            let config = parse(text);
+            assert!(texts.insert(config.shared_text()), "{text}");
+            assert_eq!(parse("").with_shared(&config), config, "{text}");
+        }
+        let own = parse(
+            "broker.advertised_host = \"10.0.0.1\"\nlisteners.amqp = 1\nlog.level = \"warn\"",
+        );
+        assert_eq!(own.shared_text(), parse("").shared_text());
+        assert_eq!(parse("").with_shared(&own), parse(""));
+    }
+
+    #[test]
+    fn the_hash_depends_on_values_and_cluster_alone() {
+        let config = parse(&format!("{BOB}{SHOP}{ANN}"));
+        let pinned = concat!(
+            r#"[[["ann",["clear","one"],null,[],false],["bob",null,"two",[],false]],"#,
+            r#"[["shop","",[],false,null,null,"classic"]],[null,true,[],[]],[72,0],"#,
+            r#"["broker-a","DefaultCluster"],["/","/"]]"#
+        );
+        assert_eq!(config.shared_text(), pinned);
+        let hash = config.shared_hash(1);
+        assert_eq!(hash, parse(&format!("{ANN}{BOB}{SHOP}")).shared_hash(1));
+        assert_ne!(hash, config.shared_hash(2));
+    }
+}

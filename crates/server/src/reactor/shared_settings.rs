@@ -1,0 +1,76 @@
+//! Makes a node of a cluster use the shared settings that are in effect, in every role.
+
+use engine::clock::since_boot;
+
+use super::Reactor;
+use super::lead::LeadPhase;
+use crate::engine_settings::retention;
+use crate::error::ServerError;
+use crate::frontends::retention_hours;
+use crate::report;
+
+impl Reactor {
+    /// Must also be called before a lead decides anything: the node trims by its retention.
+    pub(super) fn use_shared_settings(&mut self) -> Result<(), ServerError> {
+        let Some(cluster) = &mut self.cluster else {
+            return Ok(());
+        };
+        let event_loop = &mut self.event_loop;
+        let Some(values) = cluster.settings.follow(event_loop.engine.topology())? else {
+            return Ok(());
+        };
+        report::anonymous(&values.anonymous().networks);
+        event_loop.access.set_anonymous(values.anonymous());
+        event_loop
+            .access
+            .set_named_users(values.named_users.clone());
+        event_loop
+            .engine
+            .set_retention(retention(&values.retention));
+        for frontend in event_loop.frontends.each() {
+            frontend.set_retention_hours(retention_hours(&values.retention));
+        }
+        Ok(())
+    }
+
+    /// Once per turn.
+    pub(super) fn keep_shared_settings(&mut self) -> Result<(), ServerError> {
+        self.use_shared_settings()?;
+        let Some(cluster) = &mut self.cluster else {
+            return Ok(());
+        };
+        let applied = cluster.settings.finish_job(&mut self.lead.config);
+        let serves = matches!(self.phase, LeadPhase::Serving);
+        if serves && cluster.settings.has_outdated_frontends() {
+            self.renew_lead();
+            return Ok(());
+        }
+        let replica = self.event_loop.engine.replica();
+        cluster
+            .settings
+            .start_job(&self.lead.config, replica, serves, since_boot());
+        if let Some(applied) = applied {
+            self.set_tracing(applied.traced);
+        }
+        Ok(())
+    }
+
+    /// Hands the lead over. If that is impossible or has failed, this node steps down.
+    fn renew_lead(&mut self) {
+        let is_first = !std::mem::replace(&mut self.is_renewing_lead, true);
+        if is_first {
+            tracing::info!(
+                "the names of the broker or of its listeners' virtual hosts have changed: a new lead begins"
+            );
+        }
+        self.event_loop.engine.with_replica(|replica, _| {
+            if is_first && !replica.is_handing_over() {
+                // Without a successor there is no handover.
+                let _ = replica.hand_over(None);
+            }
+            if !replica.is_handing_over() {
+                replica.lead_ended();
+            }
+        });
+    }
+}

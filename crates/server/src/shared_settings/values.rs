@@ -1,0 +1,111 @@
+//! The shared settings that are not objects of the topology.
+
+use broker::topology::Topology;
+use config::{AccessConfig, RetentionConfig, ServerConfig};
+use serde::{Deserialize, Serialize};
+
+use super::record::SettingsRecord;
+use crate::access::Anonymous;
+use crate::remote_logins::NamedUsers;
+use crate::users;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SharedValues {
+    /// The node from whose file they are.
+    pub node: String,
+    /// `anonymous_networks` is always set.
+    access: AccessConfig,
+    has_default_users: bool,
+    pub(crate) named_users: NamedUsers,
+    pub(crate) retention: RetentionConfig,
+    pub broker_name: String,
+    pub cluster_name: String,
+    openwire_vhost: String,
+    remoting_vhost: String,
+}
+
+impl SharedValues {
+    /// `None` on a single node, and before the founding.
+    pub fn in_effect(topology: &Topology) -> Option<SharedValues> {
+        // A node that cannot read them stops.
+        Some(SettingsRecord::of(topology).ok()??.values)
+    }
+
+    /// May compute a slow hash.
+    pub(super) fn of_file(config: &ServerConfig, node: String) -> SharedValues {
+        let anonymous = users::anonymous(config);
+        SharedValues {
+            node,
+            access: AccessConfig {
+                anonymous_networks: Some(anonymous.networks),
+                ..config.access.clone()
+            },
+            has_default_users: anonymous.has_default_users,
+            named_users: NamedUsers::of(config),
+            retention: config.retention.clone(),
+            broker_name: config.broker.name.clone(),
+            cluster_name: config.broker.cluster.clone(),
+            openwire_vhost: config.listeners.openwire_vhost.clone(),
+            remoting_vhost: config.listeners.remoting_vhost.clone(),
+        }
+    }
+
+    /// The configuration with these values. It lists no users and no virtual hosts: the topology has them.
+    pub fn replace_in(&self, config: &ServerConfig) -> ServerConfig {
+        let mut config = config.clone();
+        config.users.clear();
+        config.vhosts.clear();
+        config.access = self.access.clone();
+        config.retention = self.retention.clone();
+        config.broker.name = self.broker_name.clone();
+        config.broker.cluster = self.cluster_name.clone();
+        config.listeners.openwire_vhost = self.openwire_vhost.clone();
+        config.listeners.remoting_vhost = self.remoting_vhost.clone();
+        config
+    }
+
+    pub(crate) fn anonymous(&self) -> Anonymous {
+        Anonymous {
+            networks: self.access.anonymous_networks.clone().unwrap_or_default(),
+            has_default_users: self.has_default_users,
+        }
+    }
+
+    /// What front ends keep for a whole lead.
+    pub(super) fn frontend_names(&self) -> [&str; 4] {
+        [
+            &self.broker_name,
+            &self.cluster_name,
+            &self.openwire_vhost,
+            &self.remoting_vhost,
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn stored_values_replace_those_of_any_file_and_have_no_password() {
+        let parse =
+            |text: &str| ServerConfig::parse(Path::new("troika.toml"), text, [], []).unwrap();
+        let chosen = parse(
+            "access.loopback_users = \"ann\"\nretention.hours = 5\nbroker.name = \"west\"\n\
+             broker.cluster = \"prod\"\nlisteners.openwire_vhost = \"jms\"\nlisteners.remoting_vhost = \"rmq\"\n\
+             [[users]]\nname = \"ann\"\npassword = \"sesame\"\nsecret_key = \"sesame\"\n",
+        );
+        for (file, other) in [(&chosen, &parse("")), (&parse(""), &chosen)] {
+            let text = serde_json::to_string(&SharedValues::of_file(file, "a".into())).unwrap();
+            assert!(!text.contains("sesame"), "{text}");
+            let values: SharedValues = serde_json::from_str(&text).unwrap();
+            assert_eq!(values.anonymous(), users::anonymous(file));
+            let mut expected = file.clone();
+            expected.access.anonymous_networks = Some(users::anonymous(file).networks);
+            expected.users.clear();
+            assert_eq!(values.replace_in(other), expected);
+        }
+    }
+}
