@@ -23,7 +23,7 @@ use crate::{
 
 impl BrokerEngine {
     /// Recovers the data directory, and upgrades one of an earlier format. A directory that is refused
-    /// stays as it is. The store's threads call `wake` when [`BrokerEngine::complete`]
+    /// stays as it is. The store's threads call `wake` when `Engine::complete`
     /// has something to do.
     pub fn open(
         settings: &EngineSettings,
