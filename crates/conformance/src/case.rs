@@ -1,5 +1,6 @@
 //! One test: what it runs, on which server, and where its clients are.
 
+use crate::cluster::ClusterCase;
 use crate::full;
 use crate::guides;
 use crate::never_lose::BrokerLoad;
@@ -56,6 +57,8 @@ pub enum CaseKind {
     NeverLose(BrokerLoad),
     /// Rounds in which a resource becomes full under load.
     Full(ScarceResource),
+    /// Three servers, which it starts itself.
+    Cluster(&'static ClusterCase),
 }
 
 /// The resource that becomes full.
@@ -127,7 +130,8 @@ impl Case {
             | CaseKind::Guide(_)
             | CaseKind::Hostile
             | CaseKind::NeverLose(_)
-            | CaseKind::Full(_) => None,
+            | CaseKind::Full(_)
+            | CaseKind::Cluster(_) => None,
         }
     }
 
@@ -143,6 +147,7 @@ impl Case {
             CaseKind::Hostile => [system::PYTHON, system::IP].map(ScenarioNeed::Tool).into(),
             CaseKind::NeverLose(load) => load.prerequisites(),
             CaseKind::Full(scarce) => full::prerequisites(*scarce),
+            CaseKind::Cluster(scenario) => scenario.prerequisites(),
         };
         all.extend(self.needs);
         if self.client_location != ClientLocation::Local {
@@ -153,8 +158,10 @@ impl Case {
 
     /// Whether the case can run against a peer.
     pub fn suits_peers(&self) -> bool {
-        !matches!(self.kind, CaseKind::Guide(_) | CaseKind::Hostile)
-            && self.environment.is_empty()
+        !matches!(
+            self.kind,
+            CaseKind::Guide(_) | CaseKind::Hostile | CaseKind::Cluster(_)
+        ) && self.environment.is_empty()
             && self.setup == ServerSetup::Ordinary
             && self.client_location == ClientLocation::Local
     }

@@ -1,10 +1,11 @@
-//! Checks the records that the load programs of the kill rounds have written.
+//! Checks the records that the load programs of the kill rounds and of a cluster have written.
 //!
 //! Each role appends lines to its own file, without a buffer in the program. Ids increase by one
 //! per publisher and are never sent twice, so every duplicate comes from the server.
 //!
 //! | line | role | meaning |
 //! |---|---|---|
+//! | `s ID` | publisher of a cluster | a new connection starts with this id |
 //! | `c ID` | publisher | confirmed |
 //! | `n ID` | publisher | refused |
 //! | `c ID PARTITION OFFSET` | RocketMQ producer | stored at this offset, by the server's answer |
@@ -15,10 +16,17 @@
 //! | `d ID REDELIVERED` | consumer | delivered; 1 if marked redelivered |
 //! | `a ID` | consumer | its settlement was answered |
 //! | `d ID PARTITION OFFSET` | RocketMQ consumer | read at this offset |
+//! | `u PARTITION NEXT` | RocketMQ consumer of a cluster | about to commit this offset |
 //! | `o PARTITION NEXT` | RocketMQ consumer | the commit of this offset was answered |
+//!
+//! A request that was never answered may take effect or not. In a cluster it may also take effect late: its
+//! connection can outlive the client's patience, for example in a proxy.
 //!
 //! Caveat: one publisher and one consumer per queue; more would need the publisher's name in the
 //! ids.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -43,6 +51,43 @@ pub enum DeliveryOrder {
     ByPriority,
     /// Dead letters and delayed messages can overtake each other after a crash.
     Any,
+    /// The first delivery of each message, across all sessions of an exclusive consumer.
+    FirstAsSent,
+}
+
+/// The order that a publisher can rely on.
+struct SendOrder {
+    confirmed: HashSet<u64>,
+    /// The first id of each connection.
+    connections: BTreeSet<u64>,
+}
+
+impl SendOrder {
+    fn read(published: &str) -> SendOrder {
+        let (mut confirmed, mut connections) = (HashSet::new(), BTreeSet::new());
+        let mut committing = 0..0;
+        for (kind, numbers) in words(published) {
+            match (kind, numbers.as_slice()) {
+                ('s', &[id]) => connections.extend([id]),
+                ('c', &[id, ..]) => confirmed.extend([id]),
+                ('t', &[_, first, count]) => committing = first..first + count,
+                ('C', _) => confirmed.extend(committing.clone()),
+                _ => {}
+            }
+        }
+        SendOrder {
+            confirmed,
+            connections,
+        }
+    }
+
+    /// Whether a message may come after these. Only later connections overtake, and only unconfirmed messages.
+    fn allows(&self, id: u64, before: &BTreeSet<u64>) -> bool {
+        before.range(id + 1..).next().is_none_or(|later| {
+            !self.confirmed.contains(&id)
+                && self.connections.range(id + 1..=*later).next().is_some()
+        })
+    }
 }
 
 /// A summary, or the violations.
@@ -80,7 +125,7 @@ pub fn queue(name: &str, published: &str, consumed: &str, order: DeliveryOrder) 
     };
     let (confirmed, refused) = (answered('c'), answered('n'));
     let mut violations = Vec::new();
-    let deliveries = deliveries(name, consumed, order, &mut violations);
+    let deliveries = deliveries(name, published, consumed, order, &mut violations);
     for id in refused.iter().filter(|id| deliveries.seen.contains(id)) {
         violations.push(format!("{name}: {id} was refused and came"));
     }
@@ -103,7 +148,7 @@ pub fn queue(name: &str, published: &str, consumed: &str, order: DeliveryOrder) 
 }
 
 struct ConsumedMessages {
-    seen: HashSet<u64>,
+    seen: BTreeSet<u64>,
     settled: HashSet<u64>,
     redelivered: usize,
 }
@@ -112,17 +157,19 @@ struct ConsumedMessages {
 /// earlier delivery, nothing after its settlement.
 fn deliveries(
     name: &str,
+    published: &str,
     consumed: &str,
     order: DeliveryOrder,
     violations: &mut Vec<String>,
 ) -> ConsumedMessages {
+    let sent = SendOrder::read(published);
     let every: BTreeSet<u64> = words(consumed)
         .filter(|(kind, numbers)| *kind == 'd' && numbers.len() == 2)
         .map(|(_, numbers)| numbers[0])
         .collect();
     let rank: HashMap<u64, usize> = every.iter().enumerate().map(|(at, id)| (*id, at)).collect();
     let mut all = ConsumedMessages {
-        seen: HashSet::new(),
+        seen: BTreeSet::new(),
         settled: HashSet::new(),
         redelivered: 0,
     };
@@ -133,12 +180,19 @@ fn deliveries(
         match (kind, numbers.as_slice()) {
             ('s', []) => last_of_session.clear(),
             ('d', &[id, redelivered]) => {
-                let priority = match order {
-                    DeliveryOrder::AsSent | DeliveryOrder::Any => 0,
-                    DeliveryOrder::ByPriority => id % PRIORITIES,
+                let mut ascends = |priority| {
+                    let last = last_of_session.insert(priority, id);
+                    last.is_none_or(|last| last < id)
                 };
-                let last = last_of_session.insert(priority, id);
-                if order != DeliveryOrder::Any && last.is_some_and(|last| id <= last) {
+                let is_in_order = match order {
+                    DeliveryOrder::AsSent => ascends(0),
+                    DeliveryOrder::ByPriority => ascends(id % PRIORITIES),
+                    DeliveryOrder::Any => true,
+                    DeliveryOrder::FirstAsSent => {
+                        all.seen.contains(&id) || sent.allows(id, &all.seen)
+                    }
+                };
+                if !is_in_order {
                     violations.push(format!("{name}: {id} came out of order"));
                 }
                 if all.settled.contains(&id) {
@@ -173,14 +227,15 @@ fn deliveries(
 
 /// Checks a queue of transactions: confirmed commits are complete, unconfirmed ones complete or
 /// absent, rolled-back ones absent.
-pub fn transactions(name: &str, sent: &str, consumed: &str) -> CheckResult {
+pub fn transactions(name: &str, sent: &str, consumed: &str, order: DeliveryOrder) -> CheckResult {
     let mut violations = Vec::new();
-    let deliveries = deliveries(name, consumed, DeliveryOrder::AsSent, &mut violations);
+    let deliveries = deliveries(name, sent, consumed, order, &mut violations);
     let mut begun: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     let mut rolled_back = 0;
     let mut answered = BTreeSet::new();
     for (kind, numbers) in words(sent) {
         match (kind, numbers.as_slice()) {
+            ('s', [_]) => {}
             ('t', &[tx, first, count]) => {
                 begun.insert(tx, (first, count));
             }
@@ -228,7 +283,9 @@ pub fn partitions(name: &str, published: &str, consumed: &str, drained: &str) ->
     let mut violations = Vec::new();
     let mut stored: HashMap<(u64, u64), u64> = HashMap::new();
     let mut next: HashMap<u64, u64> = HashMap::new();
-    let mut last_id: HashMap<u64, u64> = HashMap::new();
+    let sent = SendOrder::read(published);
+    let mut ids = HashSet::new();
+    let mut ids_by_partition: HashMap<u64, BTreeSet<u64>> = HashMap::new();
     for (kind, numbers) in words(drained) {
         let ('d', &[id, partition, offset]) = (kind, numbers.as_slice()) else {
             continue;
@@ -240,14 +297,15 @@ pub fn partitions(name: &str, published: &str, consumed: &str, drained: &str) ->
             ));
         }
         *expected = offset + 1;
-        if last_id.insert(partition, id).is_some_and(|last| last >= id) {
+        let before = ids_by_partition.entry(partition).or_default();
+        if !ids.insert(id) || !sent.allows(id, before) {
             violations.push(format!(
                 "{name}: {id} is out of order or doubled in partition {partition}"
             ));
         }
+        before.insert(id);
         stored.insert((partition, offset), id);
     }
-    let ids: HashSet<u64> = stored.values().copied().collect();
     let mut confirmed = 0;
     for (kind, numbers) in words(published) {
         match (kind, numbers.as_slice()) {
@@ -268,32 +326,8 @@ pub fn partitions(name: &str, published: &str, consumed: &str, drained: &str) ->
         }
         confirmed += u64::from(kind == 'c');
     }
-    let mut answered: HashMap<u64, u64> = HashMap::new();
-    let mut read = 0;
-    for (kind, numbers) in words(consumed) {
-        match (kind, numbers.as_slice()) {
-            ('s', []) => {}
-            ('d', &[id, partition, offset]) => {
-                read += 1;
-                if answered.get(&partition).is_some_and(|next| offset < *next) {
-                    violations.push(format!(
-                        "{name}: {partition}:{offset} came again below the answered offset"
-                    ));
-                }
-                if stored
-                    .get(&(partition, offset))
-                    .is_some_and(|found| *found != id)
-                {
-                    violations.push(format!("{name}: {partition}:{offset} changed its message"));
-                }
-            }
-            ('o', &[partition, offset]) => {
-                answered.insert(partition, offset);
-            }
-            other => violations.push(format!("{name}: unreadable record {other:?}")),
-        }
-    }
-    if confirmed == 0 || answered.is_empty() {
+    let (read, commits) = reads(name, consumed, &stored, &mut violations);
+    if confirmed == 0 || commits == 0 {
         violations.push(format!(
             "{name}: nothing confirmed or no offset answered, so nothing was proven"
         ));
@@ -304,126 +338,66 @@ pub fn partitions(name: &str, published: &str, consumed: &str, drained: &str) ->
     )
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn violation(verdict: CheckResult) -> String {
-        verdict.expect_err("a violation").join("; ")
-    }
-
-    #[test]
-    fn a_correct_queue_passes() {
-        let consumed = "s\nd 1 0\nd 2 0\na 1\ns\nd 2 1\nd 4 1\na 2\na 4";
-        let summary = queue(
-            "q",
-            "c 1\nn 3\nc 2\nc 4\nc",
-            consumed,
-            DeliveryOrder::AsSent,
-        );
-        let expected = "q: 3 confirmed, 1 refused, 3 settled, 2 redelivered";
-        assert_eq!(summary.as_deref(), Ok(expected));
-    }
-
-    #[test]
-    fn each_queue_violation_is_found() {
-        for (published, consumed, expected) in [
-            ("c 1\nc 2", "s\nd 1 0", "2 was confirmed and is lost"),
-            ("c 1", "s\nd 2 0\nd 1 0", "1 came out of order"),
-            ("c 1\nn 2", "s\nd 1 0\nd 2 0", "2 was refused and came"),
-            (
-                "c 1",
-                "s\nd 1 0\na 1\ns\nd 1 1",
-                "1 came after its settlement was answered",
-            ),
-            (
-                "c 1",
-                "s\nd 1 0\ns\nd 1 0",
-                "1 came twice and was not marked",
-            ),
-            ("", "s", "nothing was proven"),
-        ] {
-            let found = violation(queue("q", published, consumed, DeliveryOrder::AsSent));
-            assert!(found.contains(expected), "{found} lacks {expected}");
-        }
-        let far: String = (0..6000)
-            .map(|id| format!("d {id} {}\n", u8::from(id == 5999)))
-            .collect();
-        let near = format!("s\nd 0 0\ns\n{far}");
-        let check = |published, consumed| queue("q", published, consumed, DeliveryOrder::AsSent);
-        assert!(check("c 1", &far).is_ok(), "each was delivered before");
-        let beyond = near.replace("d 1 0\n", "").replacen(
-            "s\nd 0 0\ns\nd 0 0\n",
-            "s\nd 5999 1\ns\nd 0 0\n",
-            1,
-        );
-        assert!(violation(check("c 2", &beyond)).contains("far beyond what was delivered"));
-    }
-
-    #[test]
-    fn each_priority_has_its_own_order() {
-        let consumed = "s\nd 9 0\nd 19 0\nd 1 0\nd 11 0";
-        let check = |consumed, order| queue("q", "c 1", consumed, order).is_ok();
-        for (order, is_correct) in [
-            (DeliveryOrder::AsSent, false),
-            (DeliveryOrder::ByPriority, true),
-            (DeliveryOrder::Any, true),
-        ] {
-            assert_eq!(check(consumed, order), is_correct, "{order:?}");
-        }
-        let wrong = "s\nd 9 0\nd 11 0\nd 1 0";
-        assert!(!check(wrong, DeliveryOrder::ByPriority));
-    }
-
-    #[test]
-    fn each_transaction_violation_is_found() {
-        let sent = "t 1 1 2\nC 1\nr 2 3 2\nt 3 5 2";
-        assert!(transactions("q", sent, "s\nd 1 0\nd 2 0").is_ok());
-        assert!(transactions("q", sent, "s\nd 1 0\nd 2 0\nd 5 0\nd 6 0").is_ok());
-        for (consumed, expected) in [
-            ("s\nd 1 0", "committed transaction 1 only 1 of 2"),
-            (
-                "s\nd 1 0\nd 2 0\nd 4 0",
-                "rolled back transaction 2 is visible",
-            ),
-            ("s\nd 1 0\nd 2 0\nd 6 0", "unanswered transaction 3 is torn"),
-        ] {
-            let found = violation(transactions("q", sent, consumed));
-            assert!(found.contains(expected), "{found} lacks {expected}");
+/// Checks what a consumer read from the `stored` messages. Returns the number of messages, and of answered commits.
+fn reads(
+    name: &str,
+    consumed: &str,
+    stored: &HashMap<(u64, u64), u64>,
+    violations: &mut Vec<String>,
+) -> (u64, u64) {
+    let mut answered: HashMap<u64, u64> = HashMap::new();
+    let mut unanswered = HashSet::new();
+    let mut unread: HashMap<u64, u64> = HashMap::new();
+    let (mut read, mut commits) = (0, 0);
+    for (kind, numbers) in words(consumed) {
+        match (kind, numbers.as_slice()) {
+            ('s', []) => {}
+            ('d', &[id, partition, offset]) => {
+                read += 1;
+                let mut breach =
+                    |text| violations.push(format!("{name}: {partition}:{offset} {text}"));
+                if answered.get(&partition).is_some_and(|next| offset < *next) {
+                    match unanswered.remove(&(partition, offset)) {
+                        true => answered.extend([(partition, offset)]),
+                        false => breach("came again below the answered offset"),
+                    }
+                }
+                let first_unread = unread.entry(partition).or_default();
+                if offset > *first_unread {
+                    breach("came, but the message before it was skipped");
+                }
+                *first_unread = (offset + 1).max(*first_unread);
+                match stored.get(&(partition, offset)) {
+                    Some(found) if *found == id => {}
+                    Some(_) => breach("changed its message"),
+                    None => breach("was read and is lost"),
+                }
+            }
+            ('u', &[partition, offset]) => unanswered.extend([(partition, offset)]),
+            ('o', &[partition, offset]) => {
+                commits += 1;
+                unanswered.remove(&(partition, offset));
+                answered.insert(partition, offset);
+            }
+            other => violations.push(format!("{name}: unreadable record {other:?}")),
         }
     }
+    (read, commits)
+}
 
-    #[test]
-    fn each_partition_violation_is_found() {
-        let published = "c 1 0 0\nc 2 1 0\nc 3 0 1";
-        let consumed = "s\nd 1 0 0\no 0 1\ns\nd 3 0 1";
-        let drained = "d 1 0 0\nd 3 0 1\nd 2 1 0";
-        assert!(partitions("t", published, consumed, drained).is_ok());
-        assert!(partitions("t", "c 3", consumed, drained).is_ok());
-        let lost = partitions("t", "c 3\nc 4", consumed, drained);
-        assert!(violation(lost).contains("4 was confirmed and is lost"));
-        for (consumed, drained, expected) in [
-            (consumed, "d 1 0 0\nd 2 1 0", "3, confirmed at 0:1, is lost"),
-            (
-                consumed,
-                "d 1 0 0\nd 3 0 2\nd 2 1 0",
-                "partition 0 has 2 where 1 is due",
-            ),
-            (
-                consumed,
-                "d 9 0 0\nd 3 0 1\nd 2 1 0",
-                "out of order or doubled",
-            ),
-            (
-                "s\nd 1 0 0\no 0 1\ns\nd 1 0 0",
-                drained,
-                "came again below the answered offset",
-            ),
-            ("s\nd 7 0 0\no 0 1", drained, "changed its message"),
-            ("s", drained, "nothing was proven"),
-        ] {
-            let found = violation(partitions("t", published, consumed, drained));
-            assert!(found.contains(expected), "{found} lacks {expected}");
+/// The summaries, each on a new line, or all violations.
+pub fn summarize(verdicts: Vec<CheckResult>) -> Result<String, String> {
+    let mut summary = String::new();
+    let mut breaches = String::new();
+    for verdict in verdicts {
+        match verdict {
+            Ok(text) => summary.push_str(&format!("\n    {text}")),
+            Err(lines) => breaches.push_str(&format!("{}\n", lines.join("\n"))),
         }
+    }
+    if breaches.is_empty() {
+        Ok(summary)
+    } else {
+        Err(breaches)
     }
 }

@@ -23,11 +23,14 @@
 //! `troika-forgetful`, of crate `forgetful`, is the same server on a disk where a kill loses the same
 //! data as a power failure.
 //!
+//! The scenarios of [`cluster`] have three servers on a network of their own.
+//!
 //! With `--peer`, the same scenarios run against a running original broker, which shows that they
 //! are correct. Caveat: the caller must provide the command that restarts a peer.
 
 pub mod cache;
 pub mod case;
+pub mod cluster;
 pub mod delivery_check;
 pub mod full;
 pub mod guides;

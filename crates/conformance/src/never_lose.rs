@@ -7,13 +7,13 @@
 use std::fs;
 use std::path::Path;
 use std::thread;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use crate::case::ProgramLanguage;
 use crate::delivery_check::{self, CheckResult, DeliveryOrder};
 use crate::program::{ProgramLaunch, RunningProgram};
 use crate::progress::{LoadRecords, wait_until};
-use crate::random::SplitMix;
+use crate::random::{self, SplitMix};
 use crate::server::ServerUnderTest;
 use crate::toolchain::ScenarioNeed;
 
@@ -39,9 +39,7 @@ pub fn run(
     rounds: u32,
     names: &str,
 ) -> Result<String, String> {
-    let seed = SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .map_or(0, |since| since.as_nanos() as u64);
+    let seed = random::new_seed();
     let mut random = SplitMix::new(seed);
     let records = load.records(dir)?;
     let mut running = load.start(server, dir, names, &["mode=load"])?;
@@ -176,7 +174,12 @@ impl BrokerLoad {
         };
         let transactions = |name: &str| -> Result<CheckResult, String> {
             let (published, consumed) = (read(name, "published")?, read(name, "consumed")?);
-            Ok(delivery_check::transactions(name, &published, &consumed))
+            Ok(delivery_check::transactions(
+                name,
+                &published,
+                &consumed,
+                DeliveryOrder::AsSent,
+            ))
         };
         let partitions = |name: &str| -> Result<CheckResult, String> {
             let (published, consumed) = (read(name, "published")?, read(name, "consumed")?);
@@ -200,22 +203,6 @@ impl BrokerLoad {
                 partitions("stream")?,
             ],
         };
-        summarize(verdicts)
-    }
-}
-
-fn summarize(verdicts: Vec<CheckResult>) -> Result<String, String> {
-    let mut summary = String::new();
-    let mut breaches = String::new();
-    for verdict in verdicts {
-        match verdict {
-            Ok(text) => summary.push_str(&format!("\n    {text}")),
-            Err(lines) => breaches.push_str(&format!("{}\n", lines.join("\n"))),
-        }
-    }
-    if breaches.is_empty() {
-        Ok(summary)
-    } else {
-        Err(breaches)
+        delivery_check::summarize(verdicts)
     }
 }

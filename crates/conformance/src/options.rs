@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::server::{PeerBroker, ServerPorts};
-use crate::{hostile, stall};
+use crate::{hostile, random, stall};
 
 /// What to run, and against which server.
 pub struct ConformanceOptions {
@@ -21,6 +21,10 @@ pub struct ConformanceOptions {
     pub rounds_forgetful: u32,
     /// Rounds in which the disk or the memory becomes full.
     pub rounds_full: u32,
+    /// Random faults in a cluster, after each fault has occurred once.
+    pub rounds_cluster: u32,
+    /// Chooses those faults; default: the time.
+    pub seed: u64,
     /// The options of the hostile clients.
     pub hostile: &'static [&'static str],
     /// Only print the list of scenarios.
@@ -44,6 +48,7 @@ const ROUNDS_FULL: u32 = 1;
 /// Rounds of each kind with `--long`.
 const ROUNDS_LONG: u32 = 100;
 const ROUNDS_FULL_LONG: u32 = 10;
+const ROUNDS_CLUSTER_LONG: u32 = 200;
 
 pub const USAGE: &str =
     "usage: conformance [--troika PATH] [--filter TEXT] [--jobs N] [--long] [--rounds N] [--list]
@@ -60,6 +65,8 @@ impl ConformanceOptions {
             rounds: ROUNDS,
             rounds_forgetful: ROUNDS_FORGETFUL,
             rounds_full: ROUNDS_FULL,
+            rounds_cluster: 0,
+            seed: variable("TROIKA_CLUSTER_SEED")?.unwrap_or_else(random::new_seed),
             hostile: hostile::SHORT,
             list: false,
             servers: false,
@@ -77,11 +84,13 @@ impl ConformanceOptions {
                     options.rounds = number(&word, &value()?)?;
                     options.rounds_forgetful = options.rounds;
                     options.rounds_full = options.rounds;
+                    options.rounds_cluster = options.rounds;
                 }
                 "--long" => {
                     options.rounds = ROUNDS_LONG;
                     options.rounds_forgetful = ROUNDS_LONG;
                     options.rounds_full = ROUNDS_FULL_LONG;
+                    options.rounds_cluster = ROUNDS_CLUSTER_LONG;
                     options.hostile = hostile::LONG;
                 }
                 "--list" => options.list = true,
@@ -92,11 +101,19 @@ impl ConformanceOptions {
                 other => return Err(format!("unknown argument \"{other}\"\n{USAGE}")),
             }
         }
+        if let Some(rounds) = variable("TROIKA_CLUSTER_ROUNDS")? {
+            options.rounds_cluster = rounds;
+        }
         if let (Some(peer), Some(command)) = (&mut options.peer, restart) {
             peer.restart = Some(command);
         }
         Ok(options)
     }
+}
+
+fn variable<N: std::str::FromStr>(name: &str) -> Result<Option<N>, String> {
+    let text = std::env::var(name).ok();
+    text.map(|text| number(name, &text)).transpose()
 }
 
 fn number<N: std::str::FromStr>(word: &str, text: &str) -> Result<N, String> {

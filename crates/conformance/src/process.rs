@@ -119,6 +119,23 @@ fn statistics(id: u64) -> Vec<u64> {
     fields.map(|field| field.parse().unwrap_or(0)).collect()
 }
 
+/// The command that runs a program through a launcher, such as `nice -n 5`.
+pub fn through(launcher: &[&str], program: &Command) -> Command {
+    let mut command = Command::new(launcher[0]);
+    command.args(&launcher[1..]).arg(program.get_program());
+    command.args(program.get_args());
+    for (key, value) in program.get_envs() {
+        match value {
+            Some(value) => command.env(key, value),
+            None => command.env_remove(key),
+        };
+    }
+    if let Some(dir) = program.get_current_dir() {
+        command.current_dir(dir);
+    }
+    command
+}
+
 /// Runs a short command. Returns its standard output, or its standard error if it fails.
 pub fn output(command: &mut Command) -> Result<String, String> {
     command.stdin(Stdio::null());

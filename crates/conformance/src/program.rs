@@ -78,43 +78,49 @@ pub enum ProgramEvent {
     Ended { passed: bool },
 }
 
-impl ProgramLaunch<'_> {
-    fn command(&self) -> Result<Command, String> {
-        let script = |folder: &str, ending: &str| {
-            let file = format!("{}.{ending}", self.program);
-            paths::crate_dir().join(folder).join(file)
-        };
-        let mut command;
-        match self.language {
-            ProgramLanguage::Python => {
-                command = toolchain::python(&ScenarioNeed::PythonPackages.installed()?)?;
-                command.args(["-u", "-W", "error", "-W", KNOWN_WARNING]);
-                command.arg(script("python", "py"));
-            }
-            ProgramLanguage::Node => {
-                let packages = ScenarioNeed::NodePackages.installed()?;
-                command = Command::new("node");
-                command.env("NODE_PATH", packages.join("node_modules"));
-                command.arg(script("node", "js"));
-            }
-            ProgramLanguage::Go => {
-                command = Command::new(ScenarioNeed::GoPrograms.installed()?.join(self.program));
-            }
-            ProgramLanguage::Ruby => {
-                command = Command::new("ruby");
-                command.arg(script("ruby", "rb"));
-            }
-            ProgramLanguage::Php => {
-                command = Command::new("php");
-                command.arg(script("php", "php"));
-            }
-            ProgramLanguage::Java => command = jvm::command(self.program, self.set, self.dir)?,
+/// The command for a program, without arguments. The parameters are those of [`ProgramLaunch`].
+pub fn command(
+    language: ProgramLanguage,
+    program: &str,
+    set: &'static str,
+    dir: &Path,
+) -> Result<Command, String> {
+    let script = |folder: &str, ending: &str| {
+        let file = format!("{}.{ending}", program);
+        paths::crate_dir().join(folder).join(file)
+    };
+    let mut command;
+    match language {
+        ProgramLanguage::Python => {
+            command = toolchain::python(&ScenarioNeed::PythonPackages.installed()?)?;
+            command.args(["-u", "-W", "error", "-W", KNOWN_WARNING]);
+            command.arg(script("python", "py"));
         }
-        Ok(command)
+        ProgramLanguage::Node => {
+            let packages = ScenarioNeed::NodePackages.installed()?;
+            command = Command::new("node");
+            command.env("NODE_PATH", packages.join("node_modules"));
+            command.arg(script("node", "js"));
+        }
+        ProgramLanguage::Go => {
+            command = Command::new(ScenarioNeed::GoPrograms.installed()?.join(program));
+        }
+        ProgramLanguage::Ruby => {
+            command = Command::new("ruby");
+            command.arg(script("ruby", "rb"));
+        }
+        ProgramLanguage::Php => {
+            command = Command::new("php");
+            command.arg(script("php", "php"));
+        }
+        ProgramLanguage::Java => command = jvm::command(program, set, dir)?,
     }
+    Ok(command)
+}
 
+impl ProgramLaunch<'_> {
     pub fn start(&self) -> Result<RunningProgram, String> {
-        let mut command = self.command()?;
+        let mut command = command(self.language, self.program, self.set, self.dir)?;
         if let Some(network) = self.network {
             command = network.at_client(command);
             command.arg(format!("host={}", network::SERVER));
@@ -141,7 +147,7 @@ impl ProgramLaunch<'_> {
     }
 }
 
-fn ends_a_step(line: &str) -> bool {
+pub fn ends_a_step(line: &str) -> bool {
     line.split(' ')
         .next()
         .is_some_and(|word| STEPS.contains(&word))
@@ -225,6 +231,10 @@ impl RunningProgram {
         if let Some(stdin) = &mut self.process.child.stdin {
             let _ = writeln!(stdin, "{line}").and_then(|()| stdin.flush());
         }
+    }
+
+    pub fn id(&self) -> u32 {
+        self.process.child.id()
     }
 
     pub fn is_running(&mut self) -> bool {

@@ -1,4 +1,11 @@
-//! Random kill times. The seed is printed, so that a failed run can be repeated.
+//! Random kill times and faults. The seed is printed, so that a failed run can be repeated.
+
+use std::time::SystemTime;
+
+pub fn new_seed() -> u64 {
+    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    since.map_or(0, |since| since.as_nanos() as u64)
+}
 
 /// SplitMix64.
 pub struct SplitMix(u64);

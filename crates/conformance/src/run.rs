@@ -232,6 +232,9 @@ fn one(
     if let CaseKind::Hostile = case.kind {
         return hostile::run(binary, dir, options.hostile);
     }
+    if let CaseKind::Cluster(scenario) = case.kind {
+        return scenario.run(binary, dir, options);
+    }
     let mut server = match &options.peer {
         Some(peer) => ServerUnderTest::Peer(peer.clone()),
         None => troika(binary, dir, case)?,
@@ -241,7 +244,9 @@ fn one(
         (CaseKind::Program(_), _) => {
             program(&names, &mut server, dir, case).map(|()| String::new())
         }
-        (CaseKind::Guide(_) | CaseKind::Hostile, _) => unreachable!("they start their own servers"),
+        (CaseKind::Guide(_) | CaseKind::Hostile | CaseKind::Cluster(_), _) => {
+            unreachable!("they start their own servers")
+        }
         (CaseKind::Suite(suite), _) => {
             let authorities = Authorities::create(binary, dir)?;
             suite.run(server.network(), &authorities)

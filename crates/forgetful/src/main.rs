@@ -5,6 +5,7 @@
 
 mod disk;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,15 +43,19 @@ fn serve() -> Result<(), String> {
     if words.next().as_deref() != Some("serve") {
         return Err("usage: troika-forgetful serve --data-dir DIR [--amqp-port PORT] …".into());
     }
-    let mut overrides = Vec::new();
+    let (mut file, mut overrides) = (None, Vec::new());
     while let Some(flag) = words.next() {
+        let text = words
+            .next()
+            .ok_or_else(|| format!("{flag} needs a value"))?;
+        if flag == "--config" {
+            file = Some(PathBuf::from(text));
+            continue;
+        }
         let (_, key) = FLAGS
             .iter()
             .find(|(name, _)| *name == flag)
             .ok_or_else(|| format!("unknown argument \"{flag}\""))?;
-        let text = words
-            .next()
-            .ok_or_else(|| format!("{flag} needs a value"))?;
         let value = match text.parse() {
             Ok(number) => Value::Integer(number),
             Err(_) => Value::String(text),
@@ -58,8 +63,8 @@ fn serve() -> Result<(), String> {
         overrides.push(ConfigOverride { key, value });
     }
     let variables = std::env::vars();
-    let config =
-        ServerConfig::load(None, variables, overrides).map_err(|error| error.to_string())?;
+    let config = ServerConfig::load(file.as_deref(), variables, overrides)
+        .map_err(|error| error.to_string())?;
     let limits = ForgetfulLimits {
         bytes: number("FORGETFUL_BYTES")?,
         sync_time: Duration::from_millis(number("FORGETFUL_SYNC_MS")?.unwrap_or(0)),
@@ -67,6 +72,7 @@ fn serve() -> Result<(), String> {
     };
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
+        .with_ansi(false)
         .init();
     let disk = Arc::new(ForgetfulDisk::new(config.data_dir.0.as_path(), limits));
     server::serve(disk, &config, troika::server_parts(), Arc::default())

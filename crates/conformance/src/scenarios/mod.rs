@@ -9,6 +9,7 @@ use crate::case::{
     Case, CaseKind, ClientLocation, Program, ProgramLanguage, ScarceResource, ServerSetup, java,
     plain, with_argument,
 };
+use crate::cluster;
 use crate::never_lose::BrokerLoad;
 use crate::suites::{self, PackageSuite};
 use crate::toolchain::{ScenarioNeed, system};
@@ -185,6 +186,7 @@ const SLOW_DISK: &[(&str, &str)] = &[("FORGETFUL_SYNC_MS", "500")];
 
 /// The beginnings of the names of the longest cases, from a minute down to ten seconds.
 const LONGEST: &[&str] = &[
+    "cluster faults",
     "console",
     "guides",
     "ansible",
@@ -197,6 +199,7 @@ const LONGEST: &[&str] = &[
     "differential amqp quorum_queues",
     "rocketmq.",
     "remote access",
+    "cluster",
     "hostile",
     "prometheus",
     "amqp_tls",
@@ -347,6 +350,13 @@ fn by_subject() -> Vec<Case> {
         ..plain(ProgramLanguage::Python, "ansible_collection")
     });
     cases.push(Case::new("hostile clients", CaseKind::Hostile));
+    cases.extend(cluster::scenarios().map(|scenario| Case {
+        setup: scenario.setup,
+        ..Case::new(
+            format!("cluster {}", scenario.name),
+            CaseKind::Cluster(scenario),
+        )
+    }));
     cases.extend(encrypted());
     access::access(&mut cases);
     cross_protocol::declared_queues(&mut cases);

@@ -33,7 +33,13 @@ fn every_program_on_disk_is_run() {
         "boot.Queues".into(),
         "boot.Listeners".into(),
         "hog".into(),
+        "cluster.Load".into(),
     ]);
+    run.extend(
+        cluster::ALL_CLIENTS
+            .iter()
+            .map(|client| client.program.to_string()),
+    );
     let mut found = BTreeSet::new();
     for case in cases() {
         if let CaseKind::Program(programs) = case.kind {

@@ -38,6 +38,12 @@ files.extractall('.', [n for n in files.namelist() if n.startswith('ansible_coll
 os.remove(wheel)";
 
 const PROMETHEUS: &str = "unpack prometheus";
+/// With the libraries that a small system lacks. `libraries` is their directory, whatever the processor.
+const HAPROXY: &str = r#"needed=$(apt-cache depends --recurse --important haproxy)
+unpack haproxy $(echo "$needed" | grep -E '^lib(lua|opentracing|jemalloc|pcre2)')
+ln -s usr/lib/*-linux-* libraries"#;
+const FAKETIME: &str = "unpack libfaketime
+ln -s usr/lib/*/faketime/libfaketimeMT.so.1 libfaketime.so";
 /// Erlang's launchers have the path of its files. They take it from a variable instead.
 const RABBITMQ: &str = r#"needed=$(apt-cache depends --recurse --important rabbitmq-server)
 unpack rabbitmq-server $(echo "$needed" | grep ^erlang-)
@@ -72,6 +78,10 @@ pub enum ScenarioNeed {
     Prometheus,
     /// The files of Debian's package `rabbitmq-server`, and of its Erlang.
     Rabbitmq,
+    /// The files of Debian's package `haproxy`.
+    Haproxy,
+    /// A directory with `libfaketime.so`, which moves the clock of a process.
+    Faketime,
 }
 
 type Installation = Arc<OnceLock<Result<PathBuf, String>>>;
@@ -94,7 +104,10 @@ impl ScenarioNeed {
             ScenarioNeed::NodePackages => vec![system::NODE, system::NPM],
             ScenarioNeed::GoPrograms => vec![system::GO],
             ScenarioNeed::Jars(_) | ScenarioNeed::JavaClasses => vec![system::JAVA, system::MAVEN],
-            ScenarioNeed::Prometheus | ScenarioNeed::Rabbitmq => Vec::new(),
+            ScenarioNeed::Prometheus
+            | ScenarioNeed::Rabbitmq
+            | ScenarioNeed::Haproxy
+            | ScenarioNeed::Faketime => Vec::new(),
         }
     }
 
@@ -111,6 +124,8 @@ impl ScenarioNeed {
             ScenarioNeed::JavaClasses => java_classes(&ours.join("java/src")),
             ScenarioNeed::Prometheus => debian_packages("prometheus", PROMETHEUS),
             ScenarioNeed::Rabbitmq => debian_packages("rabbitmq", RABBITMQ),
+            ScenarioNeed::Haproxy => debian_packages("haproxy", HAPROXY),
+            ScenarioNeed::Faketime => debian_packages("faketime", FAKETIME),
         }
     }
 }

@@ -1,0 +1,324 @@
+//! The machine of one node: its configuration, its server, its disk and its clock.
+//!
+//! The disk is a small file system in memory. It is mounted in a namespace of the machine, so it is gone when the
+//! harness ends in any way. The clock is that of `libfaketime`, which moves only the wall clock.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use super::at_path;
+use crate::network::BridgedNetwork;
+use crate::process::{self, ChildProcess};
+use crate::program::{self, RunningProgram};
+use crate::server;
+use crate::stall::{STALL_LIMIT, StallClock};
+use crate::toolchain::ScenarioNeed;
+
+pub const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub const SECRET: &str = "the same text on all nodes";
+
+/// Its log has segments of 2 MB, so checkpoints and compaction occur in a short test.
+const DISK_MEGABYTES: u32 = 120;
+
+/// Mounts the disk, and keeps the namespaces until its input ends. `libfaketime` leaves files in `/dev/shm`.
+const HOLDER: &str =
+    r#"mount -t tmpfs -o "size=$1m" disk "$0"; mount -t tmpfs shm /dev/shm; echo READY; exec cat"#;
+
+const CONFIGURATION: &str = r#"
+[listeners]
+bind = "0.0.0.0"
+
+[access]
+anonymous_networks = ["10.77.0.0/24"]
+
+[limits]
+disk_free_bytes = 4000000
+
+[[users]]
+name = "ann"
+password = "sesame"
+tags = ["administrator"]
+"#;
+
+/// What a kill takes from a server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ServerProgram {
+    /// `troika`: nothing that it has written.
+    Ordinary,
+    /// `troika-forgetful`: all that it has not synced, as in a power failure.
+    Forgetful,
+}
+
+pub struct NodeMachine {
+    /// Its name in the cluster.
+    pub name: String,
+    pub address: String,
+    /// Of the last start.
+    pub program: ServerProgram,
+    binary: PathBuf,
+    dir: PathBuf,
+    server: Option<ChildProcess>,
+    is_paused: bool,
+    holder: RunningProgram,
+}
+
+impl NodeMachine {
+    pub fn new(
+        binary: &Path,
+        dir: &Path,
+        network: &BridgedNetwork,
+        number: usize,
+    ) -> Result<NodeMachine, String> {
+        let address = BridgedNetwork::address(number);
+        let dir = dir.join(&address);
+        fs::create_dir_all(dir.join("disk")).map_err(at_path(&dir))?;
+        let dir = dir.canonicalize().map_err(at_path(&dir))?;
+        let mut holder = Command::new("unshare");
+        holder.args(["--mount", "sh", "-ec", HOLDER]);
+        holder.arg(dir.join("disk")).arg(DISK_MEGABYTES.to_string());
+        let mut holder = RunningProgram::start(network.at(number, holder), program::ends_a_step)?;
+        holder.until_ready()?;
+        let machine = NodeMachine {
+            name: format!("{address}:25672"),
+            address,
+            program: ServerProgram::Ordinary,
+            binary: binary.canonicalize().map_err(at_path(binary))?,
+            dir,
+            server: None,
+            is_paused: false,
+            holder,
+        };
+        machine.move_clock(0)?;
+        machine.set_secret(SECRET)?;
+        Ok(machine)
+    }
+
+    /// Writes the configuration, for the next start. Without `nodes` it is that of a single node.
+    pub fn configure(&self, nodes: &[&str], more: &str) -> Result<(), String> {
+        let dir = self.dir.display();
+        let mut text = format!("data_dir = \"{dir}/disk/data\"\n{CONFIGURATION}{more}");
+        if !nodes.is_empty() {
+            let (name, timeout) = (&self.name, ELECTION_TIMEOUT.as_millis());
+            text += &format!("\n[cluster]\nnodes = {nodes:?}\nadvertise = \"{name}\"\n");
+            text += &format!("secret_file = \"{dir}/secret\"\nelection_timeout_ms = {timeout}\n");
+        }
+        self.write("troika.toml", &text)
+    }
+
+    pub fn set_secret(&self, secret: &str) -> Result<(), String> {
+        self.write("secret", secret)
+    }
+
+    /// Sets the offset from the true time. A running server sees it within two seconds.
+    pub fn move_clock(&self, days: i32) -> Result<(), String> {
+        self.write("clock", &format!("{days:+}d\n"))
+    }
+
+    /// Replaces a file at once.
+    fn write(&self, name: &str, text: &str) -> Result<(), String> {
+        let (draft, path) = (self.dir.join("draft"), self.dir.join(name));
+        let written = fs::write(&draft, text).and_then(|()| fs::rename(&draft, &path));
+        written.map_err(at_path(&path))
+    }
+
+    /// Does not wait for anything.
+    pub fn start(&mut self, program: ServerProgram) -> Result<(), String> {
+        let library = ScenarioNeed::Faketime.installed()?.join("libfaketime.so");
+        // The library names its files by the process id, which a later server can have again.
+        let shared = format!("/proc/{}/root/dev/shm", self.holder.id());
+        for file in fs::read_dir(shared).into_iter().flatten().flatten() {
+            if file.file_name().to_string_lossy().contains("faketime") {
+                fs::remove_file(file.path()).map_err(at_path(&file.path()))?;
+            }
+        }
+        // `env` keeps the library out of the launchers.
+        let mut command = Command::new("env");
+        command.arg(format!("LD_PRELOAD={}", library.display()));
+        command.arg(match program {
+            ServerProgram::Ordinary => self.binary.clone(),
+            ServerProgram::Forgetful => server::forgetful_binary()?,
+        });
+        command
+            .args(["serve", "--config"])
+            .arg(self.dir.join("troika.toml"))
+            .env("FAKETIME_TIMESTAMP_FILE", self.dir.join("clock"))
+            .env("FAKETIME_CACHE_DURATION", "1")
+            .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+            .env("NO_FAKE_STAT", "1")
+            // A fault then finds entries that are not synced.
+            .env("FORGETFUL_SYNC_MS", "10");
+        let path = self.dir.join("log");
+        let log = || {
+            File::options()
+                .create(true)
+                .append(true)
+                .open(&path)
+                .map_err(at_path(&path))
+        };
+        let mut command = self.inside(&command);
+        command.stdin(Stdio::null()).stdout(log()?).stderr(log()?);
+        self.server = Some(ChildProcess::spawn(&mut command)?);
+        self.program = program;
+        Ok(())
+    }
+
+    fn inside(&self, program: &Command) -> Command {
+        let holder = self.holder.id().to_string();
+        process::through(
+            &["nsenter", "--mount", "--net", "--target", &holder],
+            program,
+        )
+    }
+
+    /// Runs `troika` with these words on this machine.
+    pub fn operate(&self, words: &[&str]) -> Result<String, String> {
+        let mut command = Command::new(&self.binary);
+        command.args(words).arg("--config");
+        process::output(&mut self.inside(command.arg(self.dir.join("troika.toml"))))
+    }
+
+    pub fn kill(&mut self) {
+        self.server = None;
+        self.is_paused = false;
+    }
+
+    /// Sends SIGTERM and waits for the end.
+    pub fn stop(&mut self) -> Result<(), String> {
+        let mut server = self.server.take().ok_or("no server runs")?;
+        server.signal(Signal::TERM);
+        let mut clock = StallClock::new(STALL_LIMIT);
+        match server.wait(&mut clock) {
+            Some(status) if status.success() => Ok(()),
+            Some(status) => Err(format!("{} stopped with {status}", self.name)),
+            None => Err(format!(
+                "{} does not stop: {}",
+                self.name,
+                clock.complaint()
+            )),
+        }
+    }
+
+    pub fn pause(&mut self) {
+        self.signal(Signal::STOP);
+        self.is_paused = true;
+    }
+
+    pub fn resume(&mut self) {
+        self.signal(Signal::CONT);
+        self.is_paused = false;
+    }
+
+    fn signal(&mut self, signal: Signal) {
+        if let Some(server) = &mut self.server {
+            server.signal(signal);
+        }
+    }
+
+    /// Whether its server was started, and is not paused.
+    pub fn is_awake(&self) -> bool {
+        self.server.is_some() && !self.is_paused
+    }
+
+    pub fn has_ended_by_itself(&mut self) -> bool {
+        self.server
+            .as_mut()
+            .is_some_and(|server| !server.is_running())
+    }
+
+    /// The output of all its servers so far.
+    pub fn log(&self) -> String {
+        let bytes = fs::read(self.dir.join("log")).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    pub fn listens(&self, port: u16) -> bool {
+        self.has_socket(port, "0A")
+    }
+
+    pub fn has_client(&self, port: u16) -> bool {
+        self.has_socket(port, "01")
+    }
+
+    /// `state` is the kernel's number for it.
+    fn has_socket(&self, port: u16, state: &str) -> bool {
+        let table =
+            fs::read_to_string(format!("/proc/{}/net/tcp", self.holder.id())).unwrap_or_default();
+        let port = format!(":{port:04X}");
+        table.lines().any(|line| {
+            let fields: Vec<&str> = line.split_whitespace().take(4).collect();
+            matches!(fields[..], [_, local, _, found] if local.ends_with(&port) && found == state)
+        })
+    }
+
+    /// The harness's path of a file on the disk.
+    fn on_disk(&self, name: &str) -> PathBuf {
+        format!(
+            "/proc/{}/root{}/disk/{name}",
+            self.holder.id(),
+            self.dir.display()
+        )
+        .into()
+    }
+
+    /// Removes the data directory.
+    pub fn wipe(&self) -> Result<(), String> {
+        let data = self.on_disk("data");
+        fs::remove_dir_all(&data).map_err(at_path(&data))
+    }
+
+    /// Takes all free space.
+    pub fn fill_disk(&self) -> Result<(), String> {
+        let path = self.on_disk("filling");
+        let file = File::options().create(true).append(true).open(&path);
+        let mut file = file.map_err(at_path(&path))?;
+        let zeros = vec![0; 1 << 20];
+        loop {
+            match file.write_all(&zeros) {
+                Ok(()) => {}
+                Err(error) if error.kind() == ErrorKind::StorageFull => return Ok(()),
+                Err(error) => return Err(at_path(&path)(error)),
+            }
+        }
+    }
+
+    pub fn free_disk(&self) -> Result<(), String> {
+        let path = self.on_disk("filling");
+        fs::remove_file(&path).map_err(at_path(&path))
+    }
+
+    /// Flips the first byte of this text, wherever the log has it.
+    pub fn flip_byte(&self, text: &str) -> Result<(), String> {
+        let (log, mut flipped) = (self.on_disk("data/log"), 0);
+        for file in fs::read_dir(&log).map_err(at_path(&log))? {
+            let path = file.map_err(at_path(&log))?.path();
+            let bytes = fs::read(&path).map_err(at_path(&path))?;
+            for at in memchr::memmem::find_iter(&bytes, text) {
+                let file = File::options().write(true).open(&path);
+                let written = file.and_then(|file| file.write_all_at(&[!bytes[at]], at as u64));
+                written.map_err(at_path(&path))?;
+                flipped += 1;
+            }
+        }
+        match flipped {
+            0 => Err(format!("the log of {} lacks \"{text}\"", self.name)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Kills the server, and copies its data to where it outlives the machine.
+    pub fn save_data(&mut self) {
+        self.kill();
+        let mut copy = Command::new("cp");
+        copy.args(["-a", "--sparse=always"])
+            .arg(self.on_disk("data"));
+        // A node may have none.
+        let _ = process::output(copy.arg(&self.dir));
+    }
+}

@@ -1,0 +1,182 @@
+//! Scenarios with a cluster of three real servers.
+//!
+//! Each node is a [`machine`] with its own network namespace, small disk and clock; [`nodes`] joins them on a bridge.
+//! Real clients ([`load`]) reach them by a list of addresses or through HAProxy ([`proxy`]), and an operator adds
+//! users, policies and messages ([`kept`]). At the end of each scenario, all that was confirmed must be there.
+//!
+//! [`faults`] runs all faults against one cluster with all clients. [`requirements`] has one scenario for each promise
+//! about failures, and [`operations`] those for an operator's tasks and mistakes.
+//!
+//! Invariants:
+//! - Times are reported, and never asserted. A machine that starves a node causes an election at any moment, so no
+//!   scenario relies on who leads, or on the success of one attempt.
+//! - A fault begins only in a whole cluster, unless the scenario is about two faults.
+//! - A node that ends by itself fails the scenario.
+//!
+//! A failed scenario leaves the file `story` with its steps, each node's `log` and `data`, and the clients' `records`.
+
+mod faults;
+mod kept;
+mod load;
+mod machine;
+mod nodes;
+mod operations;
+mod proxy;
+mod requirements;
+mod status;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use crate::case::ServerSetup;
+use crate::options::ConformanceOptions;
+use crate::toolchain::{ScenarioNeed, system};
+use kept::KeptObjects;
+use load::{ClientWay, ClusterLoad};
+use nodes::TestCluster;
+
+pub use load::{ALL_CLIENTS, LoadClient};
+
+pub struct ClusterCase {
+    pub name: &'static str,
+    /// [`ServerSetup::Forgetful`] if it needs that server, too.
+    pub setup: ServerSetup,
+    clients: &'static [LoadClient],
+    ways: &'static [ClientWay],
+    /// Begins with three machines on which nothing runs. Returns what it has measured.
+    body: fn(&mut ClusterTrial) -> Result<String, String>,
+}
+
+pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
+    let all = [
+        faults::SCENARIOS,
+        requirements::SCENARIOS,
+        operations::SCENARIOS,
+    ];
+    all.into_iter().flatten()
+}
+
+impl ClusterCase {
+    /// A scenario with the cheapest client, which has a list of addresses.
+    const fn new(
+        name: &'static str,
+        body: fn(&mut ClusterTrial) -> Result<String, String>,
+    ) -> ClusterCase {
+        ClusterCase {
+            name,
+            setup: ServerSetup::Ordinary,
+            clients: &[load::GO],
+            ways: &[ClientWay::List],
+            body,
+        }
+    }
+
+    pub fn prerequisites(&self) -> Vec<ScenarioNeed> {
+        let tools = [system::IP, system::NSENTER, system::MOUNT, system::CURL];
+        let mut all = Vec::from(tools.map(ScenarioNeed::Tool));
+        all.push(ScenarioNeed::Faketime);
+        if self.ways.contains(&ClientWay::Proxy) {
+            all.push(ScenarioNeed::Haproxy);
+        }
+        let clients = self.clients.iter();
+        all.extend(clients.flat_map(|client| client.language.prerequisites(client.set)));
+        all
+    }
+
+    pub fn run(
+        &'static self,
+        binary: &Path,
+        dir: &Path,
+        options: &ConformanceOptions,
+    ) -> Result<String, String> {
+        let mut trial = ClusterTrial {
+            load: ClusterLoad::new(dir, self.clients, self.ways),
+            cluster: TestCluster::new(binary, dir)?,
+            kept: KeptObjects::default(),
+            rounds: options.rounds_cluster,
+            seed: options.seed,
+        };
+        let verdict = (self.body)(&mut trial).and_then(|note| Ok(note + &trial.finish()?));
+        verdict.map_err(|reason| format!("{reason}\n{}", trial.cluster.post_mortem()))
+    }
+}
+
+/// One run of a scenario.
+struct ClusterTrial {
+    load: ClusterLoad,
+    cluster: TestCluster,
+    kept: KeptObjects,
+    /// The number of random faults, and what chooses them.
+    rounds: u32,
+    seed: u64,
+}
+
+impl ClusterTrial {
+    /// Founds the cluster, and gives it something to lose.
+    fn found(&mut self) -> Result<(), String> {
+        self.cluster.start_all()?;
+        self.cluster.wait_until_whole()?;
+        self.keep_more().map(drop)
+    }
+
+    fn found_with_load(&mut self) -> Result<(), String> {
+        self.found()?;
+        self.start_load()
+    }
+
+    fn start_load(&mut self) -> Result<(), String> {
+        self.load.start(&self.cluster)?;
+        self.wait_for_clients().map(drop)
+    }
+
+    /// Returns the body of the new message.
+    fn keep_more(&mut self) -> Result<String, String> {
+        self.kept.add(&mut self.cluster)
+    }
+
+    fn check_kept(&mut self) -> Result<(), String> {
+        self.kept.check(&mut self.cluster)
+    }
+
+    /// Waits until each publisher has a new confirm, and each consumer a new settlement. Returns how long it took.
+    fn wait_for_clients(&mut self) -> Result<Duration, String> {
+        let began = Instant::now();
+        // The first answers may have been on their way.
+        for _ in 0..2 {
+            self.load.wait_for_answers(&mut self.cluster)?;
+        }
+        Ok(began.elapsed())
+    }
+
+    /// Waits until a fault has left no trace.
+    fn wait_for_recovery(&mut self) -> Result<(), String> {
+        self.cluster.wait_until_whole()?;
+        self.check_kept()?;
+        self.load.wait_for_answers(&mut self.cluster)
+    }
+
+    fn finish(&mut self) -> Result<String, String> {
+        let summary = self.load.finish(&mut self.cluster)?;
+        self.check_kept()?;
+        self.cluster.check_alive()?;
+        Ok(summary)
+    }
+}
+
+/// The median and the longest of some times, for a report.
+fn shown_times(times: &[Duration]) -> String {
+    let mut seconds: Vec<f32> = times.iter().map(Duration::as_secs_f32).collect();
+    seconds.sort_by(f32::total_cmp);
+    match seconds[..] {
+        [] => "no time".into(),
+        [only] => format!("{only:.1} s"),
+        [.., longest] => {
+            let (count, median) = (seconds.len(), seconds[seconds.len() / 2]);
+            format!("{median:.1} s (median of {count}; longest {longest:.1} s)")
+        }
+    }
+}
+
+fn at_path(path: &Path) -> impl Fn(std::io::Error) -> String {
+    move |error| format!("{}: {error}", path.display())
+}

@@ -1,0 +1,315 @@
+//! Three machines on a bridge, with one for the clients and one for a proxy; and the waits for their states.
+
+use std::fs::File;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+
+use super::at_path;
+use super::machine::{ELECTION_TIMEOUT, NodeMachine, ServerProgram};
+use super::status::SeenCluster;
+use crate::network::BridgedNetwork;
+use crate::process;
+use crate::server::ServerPorts;
+use crate::stall::{STALL_LIMIT, StallClock};
+
+/// The numbers of the machines.
+pub const NODES: [usize; 3] = [0, 1, 2];
+pub const CLIENTS: usize = 3;
+pub const PROXY: usize = 4;
+
+pub const AMQP_PORT: u16 = ServerPorts::WELL_KNOWN.amqp;
+
+/// The pause between two attempts doubles, so that a long wait leaves the processor to the nodes.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(25);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
+
+const SHOWN_LINES_MAX: usize = 15;
+
+pub struct TestCluster {
+    pub nodes: Vec<NodeMachine>,
+    pub network: BridgedNetwork,
+    pub dir: PathBuf,
+    binary: PathBuf,
+    story: File,
+}
+
+/// The two other nodes.
+pub fn others(node: usize) -> [usize; 2] {
+    [(node + 1) % 3, (node + 2) % 3]
+}
+
+/// `Ok` if something holds, for [`TestCluster::wait`].
+pub fn expect(holds: bool, otherwise: impl ToString) -> Result<(), String> {
+    holds.then_some(()).ok_or_else(|| otherwise.to_string())
+}
+
+impl TestCluster {
+    pub fn new(binary: &Path, dir: &Path) -> Result<TestCluster, String> {
+        let network = BridgedNetwork::new(PROXY + 1)?;
+        let nodes = NODES
+            .iter()
+            .map(|node| NodeMachine::new(binary, dir, &network, *node));
+        let cluster = TestCluster {
+            nodes: nodes.collect::<Result<_, _>>()?,
+            network,
+            dir: dir.into(),
+            binary: binary.into(),
+            story: File::create(dir.join("story")).map_err(at_path(dir))?,
+        };
+        cluster.configure_all("")?;
+        Ok(cluster)
+    }
+
+    /// Gives each node the list of all, and `more` settings.
+    pub fn configure_all(&self, more: &str) -> Result<(), String> {
+        let names: Vec<&str> = self.nodes.iter().map(|node| node.name.as_str()).collect();
+        self.nodes
+            .iter()
+            .try_for_each(|node| node.configure(&names, more))
+    }
+
+    /// Notes a step, with the time as the logs have it.
+    pub fn tell(&self, step: &str) {
+        let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let (seconds, millis) = (since.as_secs(), since.subsec_millis());
+        let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
+        let _ = writeln!(
+            &self.story,
+            "{hour:02}:{minute:02}:{second:02}.{millis:03} {step}"
+        );
+    }
+
+    pub fn start(&mut self, node: usize) -> Result<(), String> {
+        self.tell(&format!("start {}", self.nodes[node].name));
+        self.nodes[node].start(ServerProgram::Ordinary)
+    }
+
+    /// Starts those that do not run.
+    pub fn start_all(&mut self) -> Result<(), String> {
+        for node in NODES {
+            if !self.nodes[node].is_awake() {
+                self.start(node)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn kill(&mut self, node: usize) {
+        self.tell(&format!("kill {}", self.nodes[node].name));
+        self.nodes[node].kill();
+    }
+
+    /// At the same moment.
+    pub fn kill_all(&mut self) {
+        self.nodes.iter_mut().for_each(NodeMachine::pause);
+        NODES.into_iter().for_each(|node| self.kill(node));
+    }
+
+    /// Loses the packets in both directions.
+    pub fn separate(&mut self, node: usize, machines: &[usize]) -> Result<(), String> {
+        for other in machines {
+            self.network.cut(node, *other)?;
+            self.network.cut(*other, node)?;
+        }
+        Ok(())
+    }
+
+    pub fn check_alive(&mut self) -> Result<(), String> {
+        for node in &mut self.nodes {
+            if node.has_ended_by_itself() {
+                return Err(format!("{} has ended by itself", node.name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Repeats an attempt until it succeeds. Its last error explains a failure.
+    pub fn wait<T>(
+        &mut self,
+        what: &str,
+        mut attempt: impl FnMut(&TestCluster) -> Result<T, String>,
+    ) -> Result<T, String> {
+        self.tell(&format!("wait: {what}"));
+        let (mut clock, mut pause) = (StallClock::new(STALL_LIMIT), POLL_INTERVAL_MIN);
+        loop {
+            self.check_alive()?;
+            match attempt(self) {
+                Ok(value) => return Ok(value),
+                Err(reason) if clock.has_expired() => {
+                    return Err(format!(
+                        "{}, and not seen: {what}: {reason}",
+                        clock.complaint()
+                    ));
+                }
+                Err(_) => thread::sleep(pause),
+            }
+            pause = POLL_INTERVAL_MAX.min(2 * pause);
+        }
+    }
+
+    /// Checks that something holds for longer than an election takes.
+    pub fn watch(
+        &mut self,
+        what: &str,
+        check: impl Fn(&TestCluster) -> Result<(), String>,
+    ) -> Result<(), String> {
+        self.tell(&format!("watch: {what}"));
+        let began = Instant::now();
+        while began.elapsed() < 4 * ELECTION_TIMEOUT {
+            thread::sleep(POLL_INTERVAL_MAX);
+            self.check_alive()?;
+            check(self).map_err(|reason| format!("it is not true that {what}: {reason}"))?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the running nodes answer, and checks that none of them opens its ports.
+    pub fn watch_nobody_serving(&mut self) -> Result<(), String> {
+        self.wait("the nodes answer", |cluster| {
+            let mut awake = cluster.nodes.iter().filter(|node| node.is_awake());
+            awake.try_for_each(|node| SeenCluster::by(node).map(drop))
+        })?;
+        self.watch("no node serves", |cluster| {
+            let serving = cluster.serving();
+            expect(serving.is_empty(), format!("the machines {serving:?} do"))
+        })
+    }
+
+    /// The nodes whose ports are open.
+    pub fn serving(&self) -> Vec<usize> {
+        let serves =
+            |node: &usize| self.nodes[*node].is_awake() && self.nodes[*node].listens(AMQP_PORT);
+        NODES.into_iter().filter(serves).collect()
+    }
+
+    /// The only node that serves at this moment.
+    pub fn leader(&self) -> Result<usize, String> {
+        match self.serving()[..] {
+            [leader] => Ok(leader),
+            ref all => Err(format!("{} nodes serve", all.len())),
+        }
+    }
+
+    pub fn wait_for_leader(&mut self) -> Result<usize, String> {
+        self.wait("one node serves", TestCluster::leader)
+    }
+
+    /// Runs `troika` with these words on the leader's machine, once.
+    pub fn at_leader(&self, words: &[&str]) -> Result<String, String> {
+        self.nodes[self.leader()?].operate(words)
+    }
+
+    /// The same, until it succeeds.
+    pub fn operate(&mut self, words: &[&str]) -> Result<String, String> {
+        self.wait(&format!("troika {}", words.join(" ")), |cluster| {
+            cluster.at_leader(words)
+        })
+    }
+
+    pub fn leader_view(&self) -> Result<SeenCluster, String> {
+        let view = SeenCluster::by(&self.nodes[self.leader()?])?;
+        expect(view.role() == "leader", &view.0)?;
+        Ok(view)
+    }
+
+    /// Waits until the three nodes are the voters, and have applied what was committed before.
+    /// Returns the leader's view.
+    pub fn wait_until_whole(&mut self) -> Result<SeenCluster, String> {
+        let mut committed = None;
+        self.wait("the cluster is whole", |cluster| {
+            let leader = cluster.leader_view()?;
+            committed = committed.or(leader.commit_index());
+            let members = leader.members();
+            let are_connected = members.iter().all(|member| member["is_connected"] == true);
+            expect(
+                members.len() == 3 && leader.voters().len() == 3 && are_connected,
+                &leader.0,
+            )?;
+            for node in cluster
+                .nodes
+                .iter()
+                .filter(|node| leader.0["name"] != node.name)
+            {
+                let own = SeenCluster::by(node)?;
+                let follows = own.role() == "follower" && own.id() == leader.id();
+                expect(
+                    follows && own.voters() == leader.voters() && own.applied_index() >= committed,
+                    &own.0,
+                )?;
+            }
+            Ok(leader)
+        })
+    }
+
+    /// Hands the lead over until this node serves.
+    pub fn make_leader(&mut self, node: usize) -> Result<(), String> {
+        let name = self.nodes[node].name.clone();
+        self.wait(&format!("{name} leads"), |cluster| {
+            if cluster.leader()? != node {
+                cluster.at_leader(&["cluster", "lead", &name])?;
+            }
+            expect(cluster.leader()? == node, "another node does")
+        })
+    }
+
+    /// Runs the load generator on the clients' machine, once, with the queue `ballast`.
+    pub fn bench(&self, words: &[&str]) -> Result<String, String> {
+        let mut bench = Command::new(&self.binary);
+        bench.args(["bench", "amqp", "--quiet", "--keep", "--queue", "ballast"]);
+        bench.args(["--user", "ann", "--password", "sesame", "--host"]);
+        bench.arg(&self.nodes[self.leader()?].address).args(words);
+        process::output(&mut self.network.at(CLIENTS, bench))
+    }
+
+    /// Fills the queue `ballast` up to this size.
+    pub fn add_ballast(&mut self, megabytes: u64) -> Result<(), String> {
+        self.operate(&["queue", "declare", "ballast"])?;
+        self.wait("the ballast is confirmed", |cluster| {
+            let missing = (16 * megabytes).saturating_sub(cluster.messages("ballast")?);
+            if missing > 0 {
+                cluster.bench(&[
+                    "--size",
+                    "65536",
+                    "--window",
+                    "8",
+                    "--fill",
+                    &missing.to_string(),
+                ])?;
+            }
+            Ok(())
+        })
+    }
+
+    pub fn drop_ballast(&mut self) -> Result<(), String> {
+        self.operate(&["queue", "purge", "ballast"]).map(drop)
+    }
+
+    /// The waiting and the unacknowledged messages in the queues whose name contains this.
+    pub fn messages(&self, name: &str) -> Result<u64, String> {
+        let text = self.at_leader(&["list", "queues", "--json", &format!("--name={name}")])?;
+        let queues: Vec<serde_json::Value> =
+            serde_json::from_str(&text).map_err(|error| format!("{error}: {text}"))?;
+        let counts = queues
+            .iter()
+            .flat_map(|queue| [&queue["ready"], &queue["unacknowledged"]]);
+        let sum: Option<u64> = counts.map(serde_json::Value::as_u64).sum();
+        sum.ok_or(text)
+    }
+
+    /// Ends the nodes, saves their data, and returns the end of the story and of their logs.
+    pub fn post_mortem(&mut self) -> String {
+        let tail = |text: String| {
+            let lines: Vec<&str> = text.lines().collect();
+            lines[lines.len().saturating_sub(SHOWN_LINES_MAX)..].join("\n")
+        };
+        let mut text = tail(std::fs::read_to_string(self.dir.join("story")).unwrap_or_default());
+        for node in &self.nodes {
+            text += &format!("\n{} said:\n{}", node.name, tail(node.log()));
+        }
+        self.nodes.iter_mut().for_each(NodeMachine::save_data);
+        text
+    }
+}

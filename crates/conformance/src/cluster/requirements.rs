@@ -1,0 +1,348 @@
+//! One scenario for each promise about failures. The simulation checks the time limits of these promises; here the
+//! times are reported.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::faults::{FaultLength, FaultTarget, NodeFault, strike};
+use super::machine::{ELECTION_TIMEOUT, ServerProgram};
+use super::nodes::{AMQP_PORT, NODES, TestCluster, expect, others};
+use super::status::SeenCluster;
+use super::{ClusterCase, ClusterTrial, shown_times};
+use crate::case::ServerSetup;
+
+pub const SCENARIOS: &[ClusterCase] = &[
+    ClusterCase::new(
+        "any partition, also one-way, heals without a command",
+        partitions,
+    ),
+    ClusterCase::new(
+        "no node founds or serves alone, in any start order",
+        start_orders,
+    ),
+    ClusterCase {
+        setup: ServerSetup::Forgetful,
+        ..ClusterCase::new(
+            "a power failure of all nodes loses nothing confirmed",
+            power_failures,
+        )
+    },
+    ClusterCase::new(
+        "a cut-off node confirms nothing, ends its clients and closes its ports",
+        cut_off,
+    ),
+    ClusterCase::new("a forgotten node stays out", forgotten),
+    ClusterCase::new(
+        "lag has a reason and falls, and catching up does not stop traffic",
+        lag,
+    ),
+    ClusterCase::new(
+        "a node serves only after applying all that is committed",
+        applies_first,
+    ),
+    ClusterCase::new("confirms resume after a kill of the leader", kills),
+    ClusterCase::new("one full or dead follower blocks nobody", weak_follower),
+    ClusterCase::new(
+        "with all disks full there is a leader, and consumers drain it",
+        all_disks_full,
+    ),
+    ClusterCase::new(
+        "membership changes are safe during faults",
+        faults_while_joining,
+    ),
+];
+
+fn went_on(times: &[Duration]) -> Result<String, String> {
+    Ok(format!(", clients went on after {}", shown_times(times)))
+}
+
+fn power_failures(trial: &mut ClusterTrial) -> Result<String, String> {
+    for round in 0..3 {
+        for node in &mut trial.cluster.nodes {
+            node.start(ServerProgram::Forgetful)?;
+        }
+        match round {
+            0 => trial.start_load()?,
+            _ => trial.wait_for_recovery()?,
+        }
+        trial.keep_more()?;
+        trial.cluster.kill_all();
+    }
+    trial.cluster.start_all()?;
+    trial.wait_for_recovery()?;
+    Ok(String::new())
+}
+
+fn cut_off(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    let cluster = &mut trial.cluster;
+    let node = cluster.wait_for_leader()?;
+    cluster.separate(node, &others(node))?;
+    let began = Instant::now();
+    let sent = cluster.nodes[node].operate(&["send", "queue://kept", "--body", "never"]);
+    expect(sent.is_err(), "the node has confirmed a message")?;
+    let is_shut = |cluster: &TestCluster| {
+        expect(
+            !cluster.nodes[node].has_client(AMQP_PORT),
+            "it has a client",
+        )?;
+        expect(!cluster.nodes[node].listens(AMQP_PORT), "it listens")
+    };
+    cluster.wait("the node ends its clients and closes its ports", is_shut)?;
+    let time = shown_times(&[began.elapsed()]);
+    cluster.watch("the node stays shut", is_shut)?;
+    trial.wait_for_clients()?;
+    trial.cluster.network.heal()?;
+    trial.wait_for_recovery()?;
+    let messages = trial
+        .cluster
+        .operate(&["queue", "peek", "kept", "--limit", "1000"])?;
+    expect(
+        !messages.contains("never"),
+        "an entry that no majority had is in the queue",
+    )?;
+    Ok(format!(", shut after {time}"))
+}
+
+/// The scenario with all faults has the other partitions.
+fn partitions(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    let mut times = Vec::new();
+    for (fault, target) in [
+        (NodeFault::Isolated, FaultTarget::Leader),
+        (NodeFault::Deaf, FaultTarget::Leader),
+        (NodeFault::Mute, FaultTarget::Follower),
+        (NodeFault::HalfCut, FaultTarget::Leader),
+    ] {
+        times.extend(strike(trial, fault, target, FaultLength::Whole)?);
+    }
+    // A ring in one direction: no two nodes can talk.
+    for node in NODES {
+        trial.cluster.network.cut(node, others(node)[0])?;
+    }
+    thread::sleep(4 * ELECTION_TIMEOUT);
+    trial.cluster.wait("no node serves", |cluster| {
+        expect(cluster.serving().is_empty(), "one does")
+    })?;
+    trial.cluster.network.heal()?;
+    times.push(trial.wait_for_clients()?);
+    trial.wait_for_recovery()?;
+    went_on(&times)
+}
+
+fn start_orders(trial: &mut ClusterTrial) -> Result<String, String> {
+    // Two of three could be a majority, but the third may have data.
+    for node in [1, 0] {
+        trial.cluster.start(node)?;
+    }
+    trial.cluster.watch_nobody_serving()?;
+    trial.found()?;
+    let founded = trial.cluster.wait_until_whole()?;
+    for first in NODES {
+        trial.keep_more()?;
+        trial.cluster.kill_all();
+        trial.cluster.start(first)?;
+        trial.cluster.watch_nobody_serving()?;
+        trial.cluster.start(others(first)[0])?;
+        trial.check_kept()?;
+        trial.cluster.start_all()?;
+    }
+    // The node that founds an empty cluster has lost its data. It must neither found nor vote.
+    trial.cluster.wait_until_whole()?;
+    trial.cluster.kill_all();
+    trial.cluster.nodes[0].wipe()?;
+    for node in [0, 1] {
+        trial.cluster.start(node)?;
+        trial.cluster.watch_nobody_serving()?;
+    }
+    trial.cluster.start_all()?;
+    let view = trial.cluster.wait_until_whole()?;
+    expect(view.id() == founded.id(), "it is another cluster")?;
+    expect(
+        view.voters() != founded.voters(),
+        "the wiped node is the old member",
+    )?;
+    Ok(String::new())
+}
+
+fn forgotten(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    let cluster = &mut trial.cluster;
+    let [node, needed] = others(cluster.wait_for_leader()?);
+    let name = cluster.nodes[node].name.clone();
+    cluster.kill(node);
+    cluster.wait("the leader misses the node", |cluster| {
+        let view = cluster.leader_view()?;
+        expect(view.member(&name)["is_connected"] == false, &view.0)
+    })?;
+    let refusal = cluster.at_leader(&["cluster", "forget", &cluster.nodes[needed].name]);
+    expect(
+        refusal.is_err(),
+        "the cluster forgets a node that its majority needs",
+    )?;
+    let is_out = |view: SeenCluster| {
+        expect(
+            view.members().len() == 2 && view.member(&name).is_null(),
+            &view.0,
+        )
+    };
+    cluster.wait("the node is forgotten", |cluster| {
+        let forgotten = cluster.at_leader(&["cluster", "forget", &name]);
+        is_out(cluster.leader_view()?).map_err(|view| format!("{forgotten:?}, {view}"))
+    })?;
+    // It learns that at its first start, and must still know it when all start together.
+    for _ in 0..2 {
+        trial.cluster.start_all()?;
+        trial
+            .cluster
+            .wait("the node knows that it is removed", |cluster| {
+                let view = SeenCluster::by(&cluster.nodes[node])?;
+                expect(view.role() == "removed", &view.0)
+            })?;
+        trial.cluster.watch("the node stays out", |cluster| {
+            expect(!cluster.serving().contains(&node), "it serves")?;
+            cluster.leader_view().map_or(Ok(()), is_out)
+        })?;
+        trial.wait_for_clients()?;
+        trial.cluster.kill_all();
+    }
+    // Once an operator has emptied it, it is a new member.
+    trial.cluster.nodes[node].wipe()?;
+    trial.cluster.start_all()?;
+    trial.wait_for_recovery()?;
+    Ok(String::new())
+}
+
+/// The leader's log has what the node has missed at first, and the second time it has not.
+fn lag(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    let mut times = Vec::new();
+    for fillings in [1, 6] {
+        let cluster = &mut trial.cluster;
+        let node = others(cluster.wait_for_leader()?)[0];
+        cluster.kill(node);
+        for _ in 0..fillings {
+            cluster.add_ballast(4)?;
+            cluster.drop_ballast()?;
+        }
+        cluster.wait("the status explains the lag", |cluster| {
+            let view = cluster.leader_view()?;
+            let member = view.member(&cluster.nodes[node].name);
+            expect(
+                member["lag_entries"].as_u64() > Some(0) && member["lag_reason"].is_string(),
+                member,
+            )
+        })?;
+        cluster.start(node)?;
+        times.push(trial.wait_for_clients()?);
+        trial.wait_for_recovery()?;
+    }
+    went_on(&times)
+}
+
+fn applies_first(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    let node = others(trial.cluster.wait_for_leader()?)[0];
+    trial.cluster.kill(node);
+    trial.cluster.add_ballast(4)?;
+    trial.keep_more()?;
+    trial.cluster.start(node)?;
+    trial.cluster.make_leader(node)?;
+    trial.check_kept()?;
+    let messages = trial
+        .cluster
+        .wait("a leader answers", |cluster| cluster.messages("ballast"))?;
+    expect(
+        messages >= 64,
+        format!("the leader has {messages} of 64 messages"),
+    )?;
+    Ok(String::new())
+}
+
+fn kills(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    let mut times = Vec::new();
+    for _ in 0..3 {
+        let leader = trial.cluster.wait_for_leader()?;
+        trial.cluster.kill(leader);
+        times.push(trial.wait_for_clients()?);
+        trial.cluster.start(leader)?;
+        trial.cluster.wait_until_whole()?;
+    }
+    went_on(&times)
+}
+
+fn weak_follower(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    let full = strike(
+        trial,
+        NodeFault::FullDisk,
+        FaultTarget::Follower,
+        FaultLength::Whole,
+    )?;
+    let node = others(trial.cluster.wait_for_leader()?)[0];
+    trial.cluster.kill(node);
+    // More than a disk holds: the others cannot keep it for the dead node.
+    for _ in 0..8 {
+        trial.cluster.add_ballast(16)?;
+        trial.cluster.drop_ballast()?;
+    }
+    let dead = trial.wait_for_clients()?;
+    trial.cluster.start(node)?;
+    trial.wait_for_recovery()?;
+    went_on(&Vec::from_iter(full.into_iter().chain([dead])))
+}
+
+fn all_disks_full(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    let cluster = &mut trial.cluster;
+    cluster.add_ballast(8)?;
+    cluster.wait("all disks are full", |cluster| {
+        cluster.nodes.iter().try_for_each(|node| node.fill_disk())?;
+        let view = cluster.leader_view()?;
+        let mut alarms = view
+            .members()
+            .iter()
+            .map(|member| member["alarms"].to_string());
+        expect(alarms.all(|alarms| alarms.contains("disk")), &view.0)
+    })?;
+    let leader = cluster.wait_for_leader()?;
+    cluster.kill(leader);
+    cluster.wait_for_leader()?;
+    cluster.start(leader)?;
+    cluster.wait("consumers drain the queue", |cluster| {
+        cluster.bench(&["--drain"])?;
+        expect(cluster.messages("ballast")? == 0, "it has messages")
+    })?;
+    cluster.nodes.iter().try_for_each(|node| node.free_disk())?;
+    trial.wait_for_recovery()?;
+    Ok(String::new())
+}
+
+/// A wiped node replaces its old member. Meanwhile the leader is killed, or the node itself, or all.
+fn faults_while_joining(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    for victims in [&[0][..], &[1], &[0, 1, 2]] {
+        let cluster = &mut trial.cluster;
+        let before = cluster.wait_until_whole()?;
+        let leader = cluster.wait_for_leader()?;
+        let node = others(leader)[0];
+        cluster.kill(node);
+        cluster.nodes[node].wipe()?;
+        cluster.start(node)?;
+        cluster.wait("the node is admitted", |cluster| {
+            let (view, name) = (cluster.leader_view()?, &cluster.nodes[node].name);
+            expect(
+                view.member(name)["number"] != before.member(name)["number"],
+                &view.0,
+            )
+        })?;
+        for after_leader in victims {
+            cluster.kill((leader + after_leader) % 3);
+        }
+        cluster.start_all()?;
+        trial.wait_for_recovery()?;
+        trial.keep_more()?;
+    }
+    Ok(String::new())
+}
