@@ -278,6 +278,9 @@ impl FileContents {
 
     /// The directory was synced: passes all synced writes to the operating system.
     fn persist(&mut self, below: Arc<dyn DiskFile>) -> io::Result<()> {
+        if self.allocated > 0 {
+            below.allocate(self.allocated)?;
+        }
         for write in self.synced.drain(..) {
             below.write_vectored_at(&mut [IoSlice::new(&write.bytes)], write.offset)?;
         }
@@ -364,11 +367,13 @@ impl DiskFile for ForgetfulFile {
         let before = (state.len, state.allocated);
         state.allocated = state.allocated.max(len);
         state.len = state.len.max(len);
-        let counted = state.reserve(&self.quota);
-        if counted.is_err() {
+        if let Err(full) = state.reserve(&self.quota) {
             (state.len, state.allocated) = before;
+            return Err(full);
         }
-        counted
+        // An ordinary server that continues with these files relies on the space.
+        let below = state.below.as_ref();
+        below.map_or(Ok(()), |below| below.allocate(len))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -179,7 +179,7 @@ pub fn strike(
     if fault == PowerFailure {
         run_everywhere(trial, ServerProgram::Forgetful)?;
     } else if fault == FullDisk {
-        // A forgetful disk reserves no space in the file system below it.
+        // A forgetful disk learns only at a sync that the file system below it is full.
         run_everywhere(trial, ServerProgram::Ordinary)?;
     } else if fault == FlippedByte {
         // The damaged entry is then not the last one, which a crash may have torn.
