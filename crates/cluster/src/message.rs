@@ -22,7 +22,7 @@ pub(crate) const TIMEOUT_MS_MIN: u32 = 10;
 pub(crate) const TIMEOUT_MS_MAX: u32 = 3_600_000;
 
 /// By their number on the wire.
-const REASONS: [ElectionReason; 9] = [
+const REASONS: [ElectionReason; 10] = [
     ElectionReason::Start,
     ElectionReason::LeaderSilent,
     ElectionReason::LeadLost,
@@ -32,6 +32,7 @@ const REASONS: [ElectionReason; 9] = [
     ElectionReason::Suspended,
     ElectionReason::LogStalled,
     ElectionReason::Leaving,
+    ElectionReason::LeaderGone,
 ];
 
 #[derive(Clone, Debug)]
@@ -433,7 +434,7 @@ mod tests {
         let [x, y] = [0; 2].map(|_| random.below(2) == 0);
         let (term, reason) = (
             Term(2 + random.below(1 << 61)),
-            REASONS[random.below(9) as usize],
+            REASONS[random.below(REASONS.len() as u64) as usize],
         );
         let [one, other] = [a, b].map(|index| EntryPosition {
             index,

@@ -119,6 +119,8 @@ pub enum ElectionReason {
     /// It had heard no leader since its start.
     Start,
     LeaderSilent,
+    /// The links showed that the process of the previous leader had ended.
+    LeaderGone,
     /// It had led before, and lost its majority or its term.
     LeadLost,
     /// The previous leader handed over, for this and the following reasons.
@@ -163,6 +165,7 @@ impl fmt::Display for ElectionReason {
         f.write_str(match self {
             ElectionReason::Start => "there was no leader after a start",
             ElectionReason::LeaderSilent => "the previous leader fell silent",
+            ElectionReason::LeaderGone => "the process of the previous leader ended",
             ElectionReason::LeadLost => "the leader had lost its majority",
             ElectionReason::Requested => "an operator asked for it",
             ElectionReason::Stopping => "the previous leader stopped",

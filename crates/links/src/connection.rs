@@ -1,7 +1,7 @@
 //! One non-blocking connection: its greeting, its reads and writes, and its signs of life.
 
 use std::io::{ErrorKind, Read};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use mio::event::Event;
 use mio::net::TcpStream;
 
 use crate::channel::LinkChannel;
-use crate::error::LinkError;
+use crate::error::{LinkError, SocketSign};
 use crate::greeting::LinkGreeting;
 use crate::identity::{LinkIdentity, LinkLane};
 use crate::outbox::LinkOutbox;
@@ -94,6 +94,10 @@ impl LinkConnection {
         self.greeting.is_some()
     }
 
+    pub fn peer_address(&self) -> Option<SocketAddr> {
+        self.socket.peer_addr().ok()
+    }
+
     pub fn heard_at(&self) -> Duration {
         self.heard_at
     }
@@ -161,14 +165,25 @@ impl LinkConnection {
         let mut has_read = false;
         for _ in 0..READS_MAX {
             let bytes = match self.socket.read(buffer) {
-                Ok(0) => return Err(LinkError::closed()),
+                Ok(0) => {
+                    // A write that fails takes the socket's error, and a reset then reads as an end.
+                    let sign = match self.is_broken {
+                        true => SocketSign::Reset,
+                        false => SocketSign::EndOfStream,
+                    };
+                    return Err(LinkError::closed().with_sign(Some(sign)));
+                }
                 Ok(bytes) => bytes,
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     self.is_readable = false;
                     break;
                 }
-                Err(error) => return Err(LinkError::lost(error)),
+                Err(error) => {
+                    let is_reset = error.kind() == ErrorKind::ConnectionReset;
+                    let sign = is_reset.then_some(SocketSign::Reset);
+                    return Err(LinkError::lost(error).with_sign(sign));
+                }
             };
             has_read = true;
             let mut encrypted = &buffer[..bytes];

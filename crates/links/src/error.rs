@@ -1,6 +1,7 @@
 //! Why a connection was refused, or ended.
 
 use std::fmt;
+use std::io::ErrorKind;
 
 /// The numbers are on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -50,6 +51,7 @@ impl LinkErrorKind {
             kind: self,
             text: text.to_string(),
             is_from_peer: false,
+            sign: None,
         }
     }
 }
@@ -61,6 +63,16 @@ pub struct LinkError {
     pub text: String,
     /// The other side found the fault, and reported it.
     pub is_from_peer: bool,
+    pub(crate) sign: Option<SocketSign>,
+}
+
+/// What the network has said about the other side. A time-out says nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SocketSign {
+    /// A FIN, after all bytes.
+    EndOfStream,
+    Reset,
+    DialRefused,
 }
 
 impl LinkError {
@@ -73,7 +85,14 @@ impl LinkError {
     }
 
     pub(crate) fn unreachable(error: std::io::Error) -> LinkError {
-        LinkErrorKind::Unreachable.because(format_args!("cannot connect: {error}"))
+        let is_refused = error.kind() == ErrorKind::ConnectionRefused;
+        LinkErrorKind::Unreachable
+            .because(format_args!("cannot connect: {error}"))
+            .with_sign(is_refused.then_some(SocketSign::DialRefused))
+    }
+
+    pub(crate) fn with_sign(self, sign: Option<SocketSign>) -> LinkError {
+        LinkError { sign, ..self }
     }
 
     pub(crate) fn wrong_secret() -> LinkError {

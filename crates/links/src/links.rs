@@ -4,6 +4,7 @@
 //! polls without waiting while `has_work`, and otherwise at most until `deadline`.
 
 mod admission;
+mod departure;
 mod peers;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -41,6 +42,10 @@ pub enum LinkEvent<'a> {
     Up { peer: u64, lane: LinkLane },
     /// Frames that this node sent on the lane may be lost, and further ones are dropped until `Up`.
     Down { peer: u64, lane: LinkLane },
+    /// A connection to or from the peer has ended. The peer may take this node for gone.
+    Ended { peer: u64 },
+    /// The peer's process has ended, or a proxy in front of it has. No frame of its connections follows.
+    Gone { peer: u64 },
     /// Entries are on the move: a part of a frame came from the peer, or the peer has received bytes
     /// of this node's frames.
     Progress { peer: u64 },
@@ -56,6 +61,8 @@ pub enum LinkEvent<'a> {
 enum LinkNotice {
     Up(u64, LinkLane),
     Down(u64, LinkLane),
+    Ended(u64),
+    Gone(u64),
     Refused(String, LinkError),
 }
 
@@ -180,11 +187,14 @@ impl Links {
         if now >= self.tick_at {
             self.tick();
         }
+        self.dial_departed();
         self.dial();
         while let Some(notice) = self.notices.pop_front() {
             emit(match &notice {
                 &LinkNotice::Up(peer, lane) => LinkEvent::Up { peer, lane },
                 &LinkNotice::Down(peer, lane) => LinkEvent::Down { peer, lane },
+                &LinkNotice::Ended(peer) => LinkEvent::Ended { peer },
+                &LinkNotice::Gone(peer) => LinkEvent::Gone { peer },
                 LinkNotice::Refused(who, why) => LinkEvent::Refused { who, why },
             });
         }
@@ -234,7 +244,8 @@ impl Links {
         let dials = self
             .peers
             .values()
-            .filter_map(|peer| peer.dial_at(self.now));
+            .flat_map(|peer| [peer.dial_at(self.now), peer.departure_dial_at()])
+            .flatten();
         dials.chain(has_timers.then_some(self.tick_at)).min()
     }
 
@@ -305,6 +316,11 @@ impl Links {
             return;
         };
         connection.refuse(&why);
+        if let LinkRole::Incoming { peer, .. } | LinkRole::Outgoing { peer, .. } = connection.role
+            && !connection.is_greeting()
+        {
+            self.note_end(peer, &why);
+        }
         // Health checks connect and leave, and a lost peer is reported for the lanes to it.
         let is_notable = why.kind != LinkErrorKind::Lost;
         match connection.role {

@@ -2,6 +2,7 @@
 //! says so: a busy machine causes no time-out.
 
 mod cable;
+mod departures;
 mod lanes;
 mod refusals;
 mod requests;
@@ -43,6 +44,9 @@ struct LinkedNode {
     frames: Vec<(u64, Vec<u8>)>,
     /// Peer, lane, and whether it came up.
     changes: Vec<(u64, LinkLane, bool)>,
+    ends: usize,
+    /// The peer, and how many frames had arrived by then.
+    gone: Vec<(u64, usize)>,
     progress: usize,
     refusals: Vec<(String, LinkError)>,
     requests: Vec<LinkStream>,
@@ -54,6 +58,8 @@ impl LinkedNode {
             LinkEvent::Frame { from, bytes } => self.frames.push((from, bytes.to_vec())),
             LinkEvent::Up { peer, lane } => self.changes.push((peer, lane, true)),
             LinkEvent::Down { peer, lane } => self.changes.push((peer, lane, false)),
+            LinkEvent::Ended { .. } => self.ends += 1,
+            LinkEvent::Gone { peer } => self.gone.push((peer, self.frames.len())),
             LinkEvent::Progress { .. } => self.progress += 1,
             LinkEvent::Refused { who, why } => self.refusals.push((who.into(), why.clone())),
             LinkEvent::Request(stream) => self.requests.push(stream),
@@ -136,6 +142,8 @@ impl LinkedNodes {
             is_paused: false,
             frames: Vec::new(),
             changes: Vec::new(),
+            ends: 0,
+            gone: Vec::new(),
             progress: 0,
             refusals: Vec::new(),
             requests: Vec::new(),

@@ -268,5 +268,6 @@ pub fn decode_refusal(payload: &[u8]) -> LinkError {
         kind: LinkErrorKind::from_code(code),
         text: String::from_utf8_lossy(text).replace(char::is_control, " "),
         is_from_peer: true,
+        sign: None,
     }
 }

@@ -1,4 +1,6 @@
 //! When a member campaigns, and when it votes.
+//!
+//! A silent leader may still serve, so its followers wait for T. If its process is gone, they hurry.
 
 use std::time::Duration;
 
@@ -10,6 +12,11 @@ use crate::membership::MemberNumber;
 use crate::message::{PeerMessage, VoteAnswer, VoteKind, VoteRequest};
 use crate::status::ElectionReason;
 
+/// In a hurry, voters campaign one step apart, and repeat a pre-vote after one to two steps.
+const STEPS_PER_TIMEOUT: u32 = 150;
+/// In a hurry, a worse candidate waits this much longer, and so does one that has granted a pre-vote.
+const YIELDED_STEPS: u32 = 10;
+
 pub(super) struct ElectionTimer {
     timeout: Duration,
     random: Rng,
@@ -18,6 +25,10 @@ pub(super) struct ElectionTimer {
     campaign_at: Duration,
     /// Until then it neither votes nor campaigns, except in a handover: a lease may rely on it.
     quiet_until: Duration,
+    /// The part of `quiet_until` that covers promises from before the start, to whichever leader.
+    quiet_after_start: Duration,
+    /// Its leader is gone, and it has heard no other.
+    hurries_until: Duration,
     /// A heartbeat was received with this time, which may have been read long before it was sent.
     /// The promise counts from the next reading of the clock.
     unconfirmed: Option<Duration>,
@@ -35,6 +46,8 @@ impl ElectionTimer {
             wait: timeout,
             campaign_at: now,
             quiet_until: now + timeout.max(previous),
+            quiet_after_start: now + timeout.max(previous),
+            hurries_until: Duration::ZERO,
             unconfirmed: None,
             term: Term(0),
             reason: ElectionReason::Start,
@@ -65,7 +78,42 @@ impl ElectionTimer {
     pub fn leader_heard(&mut self, now: Duration) {
         self.campaign_at = now + self.wait;
         self.quiet_until = self.quiet_until.max(now + self.timeout);
+        self.hurries_until = Duration::ZERO;
         self.reason = ElectionReason::LeaderSilent;
+    }
+
+    /// Drops the promise to the leader. Earlier leaders lost their leases before that one was
+    /// elected. `rank` voters campaign before this one.
+    fn leader_gone(&mut self, rank: u32, now: Duration) {
+        (self.quiet_until, self.unconfirmed) = (self.quiet_after_start, None);
+        self.hurries_until = now + self.timeout;
+        // Even the first gives the others a moment to find out.
+        self.campaign_at = now + self.step() / 5 + self.step() * rank;
+        self.reason = ElectionReason::LeaderGone;
+    }
+
+    fn step(&self) -> Duration {
+        self.timeout / STEPS_PER_TIMEOUT
+    }
+
+    fn hurries(&self, now: Duration) -> bool {
+        now < self.hurries_until
+    }
+
+    fn delay_of_worse(&self, now: Duration) -> Duration {
+        match self.hurries(now) {
+            true => self.step() * YIELDED_STEPS,
+            false => self.timeout * 2 / 3,
+        }
+    }
+
+    /// A pre-vote disturbs nobody, so it is repeated soon. A new term restarts the timer.
+    fn campaigned(&mut self, now: Duration) {
+        let (least, spread) = match self.hurries(now) {
+            true => (self.step(), self.step()),
+            false => (self.timeout / 6, self.timeout / 3),
+        };
+        self.campaign_at = now + least + self.up_to(spread);
     }
 
     pub fn heartbeat_heard(&mut self, now: Duration) {
@@ -90,6 +138,26 @@ impl ElectionTimer {
 }
 
 impl Replica {
+    /// The peer's process has ended, and all of its messages have been received. A wrong report
+    /// can let two members serve, until the peer's [`Replica::link_ended`] is called.
+    pub fn peer_gone(&mut self, peer: MemberNumber, now: Duration, store: &mut Store) {
+        self.set_time(now);
+        let follows = self.leadership.is_none() && self.consensus.leader() == Some(peer);
+        if !follows || self.silence.is_some() {
+            return;
+        }
+        tracing::warn!("the leader's process has ended");
+        let before = self.members.members.iter();
+        let before = before.filter(|m| m.is_voter && m.number != peer && m.number < self.number);
+        self.timer.leader_gone(before.count() as u32, self.now);
+        self.consensus.step_down(self.term());
+        // A candidate needs its whole log synced.
+        if self.writes.unsynced_bytes > 0 {
+            store.sync_soon();
+        }
+        self.has_news = true;
+    }
+
     /// `None` while it cannot campaign. `raft` needs the whole log synced to become the leader.
     pub(super) fn election_deadline(&self) -> Option<Duration> {
         if !self.may_campaign() || !self.is_vote_synced() {
@@ -104,7 +172,7 @@ impl Replica {
             return Some(Duration::ZERO);
         }
         let is_worse = self.own_handicap().is_some() || self.applied < self.durable;
-        let delay = self.timeout() * 2 / 3 * u32::from(is_worse);
+        let delay = self.timer.delay_of_worse(self.now) * u32::from(is_worse);
         Some(self.timer.campaign_at.max(self.timer.quiet_until) + delay)
     }
 
@@ -120,9 +188,7 @@ impl Replica {
         if self.election_deadline().is_none_or(|at| at > self.now) {
             return;
         }
-        // A pre-vote disturbs nobody, so it is repeated soon. A new term restarts the timer.
-        let timeout = self.timeout();
-        self.timer.campaign_at = self.now + timeout / 6 + self.timer.up_to(timeout / 3);
+        self.timer.campaigned(self.now);
         let votes = self.consensus.campaign();
         self.send_votes(votes);
         self.settle(store);
@@ -148,7 +214,22 @@ impl Replica {
         if self.consensus.vote() != vote {
             self.timer.restart(self.now);
         }
+        let grants_pre_vote = votes.iter().any(|(_, message)| {
+            matches!(message, PeerMessage::VoteAnswer(_, it) if it.is_pre && it.is_granted)
+        });
+        if grants_pre_vote && self.timer.hurries(self.now) {
+            self.make_way_for(from);
+        }
         self.send_votes(votes);
+    }
+
+    /// Avoids a split vote. Of two members whose pre-votes cross, the smaller number goes on.
+    fn make_way_for(&mut self, candidate: MemberNumber) {
+        let later = self.now + self.timer.step() * YIELDED_STEPS;
+        self.timer.campaign_at = self.timer.campaign_at.max(later);
+        if candidate < self.number && !self.consensus.is_follower() {
+            self.consensus.step_down(self.term());
+        }
     }
 
     pub(super) fn vote_answered(&mut self, from: MemberNumber, term: Term, answer: VoteAnswer) {

@@ -273,13 +273,28 @@ impl Replica {
             return Err(BadPeerMessage::Impossible("it answers a future heartbeat"));
         }
         let until = sent + timeout.min(self.smallest_timeout()) * 4 / 5;
-        if let Some(peer) = self.peer_mut(from) {
+        if let Some(peer) = self.peer_mut(from)
+            && sent >= peer.link_ended_at
+        {
             peer.flow.promised_until = peer.flow.promised_until.max(until);
         }
         let had_lease = self.has_lease(self.now);
         self.renew_lease();
         self.has_news |= !had_lease;
         Ok(())
+    }
+
+    /// A connection to or from the peer has ended. The peer may take this member for
+    /// [gone](Replica::peer_gone), so only its answer to a later heartbeat is a promise.
+    pub fn link_ended(&mut self, peer: MemberNumber, now: Duration) {
+        self.set_time(now);
+        // As exact as the time in a heartbeat.
+        let now = Duration::from_micros(self.now.as_micros() as u64);
+        if let Some(peer) = self.peer_mut(peer) {
+            (peer.link_ended_at, peer.flow.promised_until) = (now, Duration::ZERO);
+            self.renew_lease();
+            self.heartbeat_soon();
+        }
     }
 
     /// The lease lasts while a majority of the current voters has promised not to vote.

@@ -21,6 +21,8 @@ pub(super) struct PeerState {
     pub status: Option<PeerStatus>,
     pub status_time: Duration,
     pub flow: FollowerFlow,
+    /// When a connection with it last ended.
+    pub link_ended_at: Duration,
     /// The last time at which a membership in the log needed it.
     needed_at: Duration,
     trend: LagTrend,
@@ -210,6 +212,7 @@ impl PeerState {
             status: None,
             status_time: now,
             flow: FollowerFlow::default(),
+            link_ended_at: Duration::ZERO,
             needed_at: now,
             trend: LagTrend {
                 advanced_at: now,

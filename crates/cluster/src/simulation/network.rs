@@ -115,6 +115,10 @@ impl ReplicaWorld {
             }
         }
         self.input(from, LinkInput::Changed(ends.1, lane, false));
+        self.input(from, LinkInput::Ended(ends.1));
+        if !self.wires[at].is_cut {
+            self.input(to, LinkInput::Ended(ends.0));
+        }
     }
 
     /// Ends the connections without progress, and makes the missing ones.

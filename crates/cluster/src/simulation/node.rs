@@ -44,6 +44,8 @@ pub struct ReplicaHost {
 pub enum LinkInput {
     Frame(MemberNumber, Vec<u8>),
     Changed(MemberNumber, Lane, bool),
+    Ended(MemberNumber),
+    Gone(MemberNumber),
 }
 
 pub struct SimProcess {
@@ -218,6 +220,8 @@ impl ReplicaHost {
             match input {
                 LinkInput::Frame(from, bytes) => replica.receive(from, &bytes, now, store).unwrap(),
                 LinkInput::Changed(peer, lane, is_up) => replica.link_changed(peer, lane, is_up),
+                LinkInput::Ended(peer) => replica.link_ended(peer, now),
+                LinkInput::Gone(peer) => replica.peer_gone(peer, now, store),
             }
         }
         replica.advance(now, store);

@@ -65,7 +65,7 @@ impl ReplicaWorld {
         ];
         let loss = losses[self.random.below(3) as usize];
         let name = self.machines[any].name.clone();
-        match self.random.below(30) {
+        match self.random.below(33) {
             0 => self.crash(place, loss),
             1 | 2 => {
                 self.crash(place, loss);
@@ -112,6 +112,10 @@ impl ReplicaWorld {
                 self.process(place).is_stopping = true;
                 self.operate(place, |replica| replica.begin_stop());
             }
+            23..=25 => self.kill(place, |world, _| {
+                let limits = [Some(T / 500), Some(T / 50), Some(T / 3), None];
+                limits[world.random.below(4) as usize].map(|limit| world.up_to(limit))
+            }),
             _ => self.mend(),
         }
     }

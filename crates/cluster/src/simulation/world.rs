@@ -18,6 +18,8 @@ pub enum ClusterEvent {
     Arrival(usize),
     /// A frame of a connection that has ended: the receiving machine, and the two members.
     Stray(usize, (MemberNumber, MemberNumber), Vec<u8>),
+    /// The first machine dials the second, whose process was this member.
+    Refusal(usize, usize, MemberNumber),
     /// Connections are dialled, clients send, and empty nodes ask to join.
     Chores,
 }
@@ -114,6 +116,11 @@ impl ReplicaWorld {
                     let process = self.machines[place].process.as_ref();
                     if process.is_some_and(|process| process.replica.number() == to) {
                         self.input(place, LinkInput::Frame(from, frame));
+                    }
+                }
+                ClusterEvent::Refusal(place, killed, number) => {
+                    if self.machines[killed].process.is_none() {
+                        self.input(place, LinkInput::Gone(number));
                     }
                 }
                 ClusterEvent::Chores => self.do_chores(),
@@ -330,7 +337,21 @@ impl ReplicaWorld {
         }
     }
 
-    fn reset_wires(&mut self, place: usize) {
+    /// Ends the process. `delay` says when a peer finds out that it is gone, if ever.
+    pub fn kill(&mut self, place: usize, delay: impl Fn(&mut Self, usize) -> Option<Duration>) {
+        let Some(process) = &self.machines[place].process else {
+            return;
+        };
+        let number = process.replica.number();
+        self.crash(place, CrashLoss::Nothing);
+        for peer in (0..self.machines.len()).filter(|peer| *peer != place) {
+            if let Some(delay) = delay(self, peer) {
+                self.schedule(self.now + delay, ClusterEvent::Refusal(peer, place, number));
+            }
+        }
+    }
+
+    pub fn reset_wires(&mut self, place: usize) {
         for at in 0..self.wires.len() {
             if self.wires[at].from == place || self.wires[at].to == place {
                 self.reset(at);

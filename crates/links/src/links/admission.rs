@@ -7,7 +7,7 @@ use std::sync::Arc;
 use mio::net::TcpStream;
 
 use super::peers::LinkPeer;
-use super::{LinkEvent, Links};
+use super::{LinkEvent, LinkNotice, Links};
 use crate::channel::LinkChannel;
 use crate::connection::{LinkConnection, LinkRole};
 use crate::error::{LinkError, LinkErrorKind};
@@ -95,7 +95,9 @@ impl Links {
         self.identity.check(&hello)?;
         match (role, hello.purpose) {
             (LinkRole::Outgoing { peer, lane }, LinkPurpose::Lane { .. }) => {
-                self.recognize(peer, &hello.from)?;
+                let address = self.connections[slot].as_ref();
+                let address = address.and_then(|connection| connection.peer_address());
+                self.recognize(peer, &hello.from)?.reached_at = address;
                 self.lane_opened(peer, lane);
                 Ok(())
             }
@@ -123,6 +125,10 @@ impl Links {
             return Err(same_id(other, &peer.name));
         }
         peer.incarnation = other.incarnation;
+        if peer.departure.take().is_some() {
+            // It runs after all, or again.
+            peer.hurry();
+        }
         Ok(peer)
     }
 
@@ -137,14 +143,13 @@ impl Links {
             peer.name.clone_from(&from.name);
         }
         if !peer.is_connected() {
-            peer.outgoing
-                .iter_mut()
-                .for_each(|lane| lane.dialler.hurry());
+            peer.hurry();
         }
         // The earlier connection ends here, and the peer sends on this one only after the welcome. So
         // no frame overtakes another.
         if let Some(earlier) = peer.incoming[lane as usize].replace(slot) {
             self.connections[earlier] = None;
+            self.notices.push_back(LinkNotice::Ended(from.number));
         }
         self.want(from.number);
         let hello = LinkHello::new(&self.identity, LinkPurpose::Lane { lane, to: from.id });

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use mio::net::TcpStream;
 
+use super::departure::PeerDeparture;
 use super::{LinkNotice, Links};
 use crate::channel::LinkChannel;
 use crate::connection::{LinkConnection, LinkRole};
@@ -31,6 +32,9 @@ pub(super) struct LinkPeer {
     pub incoming: [Option<usize>; 2],
     pub outgoing: [OutgoingLane; 2],
     pub last_error: Option<LinkError>,
+    /// Where a lane to it came up last.
+    pub reached_at: Option<SocketAddr>,
+    pub departure: Option<PeerDeparture>,
 }
 
 #[derive(Default)]
@@ -53,11 +57,19 @@ impl LinkPeer {
             incoming: [None; 2],
             outgoing: Default::default(),
             last_error: None,
+            reached_at: None,
+            departure: None,
         }
     }
 
     pub fn is_connected(&self) -> bool {
         self.incoming != [None; 2] || self.outgoing.iter().any(|lane| lane.is_up)
+    }
+
+    pub fn hurry(&mut self) {
+        for lane in &mut self.outgoing {
+            lane.dialler.hurry();
+        }
     }
 
     fn is_wanted(&self, now: Duration) -> bool {
@@ -151,7 +163,7 @@ impl Links {
         }
     }
 
-    fn connect(
+    pub(super) fn connect(
         &mut self,
         peer: u64,
         id: u128,
@@ -187,6 +199,9 @@ impl Links {
 
     pub(super) fn lane_failed(&mut self, number: u64, lane: LinkLane, why: LinkError) {
         self.detach_outgoing(number, lane);
+        if lane == LinkLane::Control {
+            self.note_failed_dial(number, &why);
+        }
         let Some(peer) = self.peers.get_mut(&number) else {
             return;
         };
@@ -219,6 +234,7 @@ impl Links {
         if std::mem::take(&mut outgoing.is_up) {
             outgoing.is_known_down = true;
             self.notices.push_back(LinkNotice::Down(number, lane));
+            self.notices.push_back(LinkNotice::Ended(number));
         }
     }
 
@@ -227,6 +243,7 @@ impl Links {
         let peer = self.peers.get_mut(&number);
         if let Some(slot) = peer.and_then(|peer| peer.incoming[lane as usize].take()) {
             self.connections[slot] = None;
+            self.notices.push_back(LinkNotice::Ended(number));
         }
     }
 

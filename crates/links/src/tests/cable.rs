@@ -2,9 +2,11 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::time::Duration;
 
 pub struct TestCable {
-    listener: TcpListener,
+    listener: Option<TcpListener>,
+    address: SocketAddr,
     pub target: Option<SocketAddr>,
     /// Toward the node, and back. A connection that was cut stays silent for ever.
     pub is_cut: [bool; 2],
@@ -27,7 +29,8 @@ impl TestCable {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         TestCable {
-            listener,
+            address: listener.local_addr().unwrap(),
+            listener: Some(listener),
             target: None,
             is_cut: [false; 2],
             flips_bit: false,
@@ -36,17 +39,30 @@ impl TestCable {
     }
 
     pub fn address(&self) -> SocketAddr {
-        self.listener.local_addr().unwrap()
+        self.address
     }
 
     pub fn close_all(&mut self) {
         self.strands.clear();
     }
 
+    pub fn reset_all(&mut self) {
+        for strand in &self.strands {
+            let socket = socket2::SockRef::from(&strand.from);
+            socket.set_linger(Some(Duration::ZERO)).unwrap();
+        }
+        self.close_all();
+    }
+
+    /// Further dials are refused.
+    pub fn stop_listening(&mut self) {
+        self.listener = None;
+    }
+
     /// Returns whether anything moved.
     pub fn carry(&mut self) -> bool {
         let mut has_moved = false;
-        while let Ok((near, _)) = self.listener.accept() {
+        while let Some(Ok((near, _))) = self.listener.as_ref().map(TcpListener::accept) {
             let far = TcpStream::connect(self.target.unwrap()).unwrap();
             for (direction, (from, to)) in [(&near, &far), (&far, &near)].into_iter().enumerate() {
                 from.set_nonblocking(true).unwrap();

@@ -174,6 +174,13 @@ impl ClusterNode {
             }
             LinkEvent::Up { peer, lane } => link_changed(engine, peer, lane, true),
             LinkEvent::Down { peer, lane } => link_changed(engine, peer, lane, false),
+            LinkEvent::Ended { peer } => {
+                engine.with_replica(|replica, _| replica.link_ended(MemberNumber(peer), boot));
+            }
+            LinkEvent::Gone { peer } => {
+                let peer = MemberNumber(peer);
+                engine.with_replica(|replica, store| replica.peer_gone(peer, boot, store));
+            }
             LinkEvent::Progress { peer } => {
                 engine.with_replica(|replica, _| replica.link_progress(MemberNumber(peer), boot));
             }

@@ -1,0 +1,107 @@
+//! When a peer counts as gone. Member 1 watches member 2.
+
+use super::*;
+use crate::LinkLane::{Control, Entries};
+
+/// Both dial the other's own port.
+fn pair_without_cables() -> LinkedNodes {
+    let mut net = LinkedNodes::new();
+    for number in [1, 2] {
+        let node = net.add(member(number));
+        net.nodes[node].identity.name = net.port(node).to_string();
+    }
+    net.list(0, &[0, 1]);
+    net.list(1, &[0, 1]);
+    net.until(|net| net.nodes[0].reaches(2) && net.nodes[1].reaches(1));
+    net
+}
+
+#[track_caller]
+fn assert_not_gone(net: &mut LinkedNodes) {
+    net.until(|net| net.nodes[0].ends >= 4);
+    net.pass(3 * T);
+    assert_eq!(net.nodes[0].gone, []);
+}
+
+#[test]
+fn a_closed_peer_is_gone_once_and_after_its_last_frame() {
+    let mut net = pair_without_cables();
+    let mut peer = net.nodes.pop().unwrap();
+    for lane in LinkLane::BOTH {
+        peer.links.send(1, lane, b"last".into(), None);
+    }
+    peer.links.flush();
+    drop(peer);
+    net.until(|net| !net.nodes[0].gone.is_empty());
+    net.pass(3 * T);
+    assert_eq!(net.nodes[0].gone, [(2, 2)]);
+    assert_eq!(net.nodes[0].ends, 4);
+}
+
+#[test]
+fn a_listener_that_closes_last_is_dialled_again() {
+    let mut net = LinkedNodes::pair();
+    net.nodes[1].is_paused = true;
+    net.cables.iter_mut().for_each(TestCable::close_all);
+    net.until(|net| net.nodes[0].ends == 4);
+    net.turn();
+    assert_eq!(net.nodes[0].gone, []);
+    net.cables[1].stop_listening();
+    net.cables[1].close_all();
+    let began = Instant::now();
+    while net.nodes[0].gone.is_empty() {
+        assert!(began.elapsed() < PATIENCE);
+        if net.nodes[0].links.deadline().unwrap() < net.now + T / 100 {
+            net.now += Duration::from_millis(1);
+        }
+        net.turn();
+    }
+}
+
+#[test]
+fn a_peer_is_not_gone_while_its_relay_listens() {
+    for end in [TestCable::close_all, TestCable::reset_all] {
+        let mut net = LinkedNodes::pair();
+        net.cables.iter_mut().for_each(end);
+        assert_not_gone(&mut net);
+    }
+}
+
+#[test]
+fn resets_and_refused_dials_are_no_evidence() {
+    for writes_first in [false, true] {
+        let mut net = LinkedNodes::pair();
+        net.cables.iter_mut().for_each(TestCable::stop_listening);
+        net.cables.iter_mut().for_each(TestCable::reset_all);
+        if writes_first {
+            for lane in [Entries, Control] {
+                net.nodes[0].links.send(2, lane, b"beat".into(), None);
+            }
+            net.nodes[0].links.flush();
+        }
+        assert_not_gone(&mut net);
+    }
+}
+
+#[test]
+fn a_cut_and_refused_dials_are_no_evidence() {
+    let mut net = LinkedNodes::pair();
+    for cable in &mut net.cables {
+        cable.is_cut = [true; 2];
+        cable.stop_listening();
+    }
+    net.pass(3 * T);
+    assert_not_gone(&mut net);
+}
+
+#[test]
+fn a_peer_is_not_gone_while_one_connection_lasts_nor_when_that_is_reset_later() {
+    let mut net = LinkedNodes::pair();
+    net.cables[1].stop_listening();
+    net.cables[1].close_all();
+    net.until(|net| net.nodes[0].ends == 2);
+    net.pass(T);
+    net.cables[0].stop_listening();
+    net.cables[0].reset_all();
+    assert_not_gone(&mut net);
+}
