@@ -37,6 +37,8 @@ pub trait Disk: Send + Sync {
     fn lock(&self, name: &str) -> io::Result<Arc<dyn DataDirLock>>;
     /// Lets only the owner read an existing file, if this process may change its mode.
     fn make_private(&self, _name: &str) {}
+    /// Advises the system to free the memory in which it caches a file.
+    fn drop_cached(&self, _name: &str) {}
     /// Fails if another process has taken over the data directory. Only a locked disk can check
     /// that.
     fn verify(&self) -> io::Result<()> {
@@ -171,6 +173,14 @@ impl Disk for FileDisk {
         let lock = FileLock::take(&self.path(name))?;
         self.give_to_owner(name)?;
         Ok(Arc::new(lock))
+    }
+
+    #[cfg(target_os = "linux")]
+    fn drop_cached(&self, name: &str) {
+        // If this fails, the system frees the pages when it needs them.
+        if let Ok(file) = File::open(self.path(name)) {
+            let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+        }
     }
 
     fn make_private(&self, name: &str) {

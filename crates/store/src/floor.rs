@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, MutexGuard};
 
-use crate::ids::{LogIndex, LogShard};
+use crate::ids::{LogIndex, LogShard, SegmentKey};
 use crate::segment::SegmentTable;
 
 /// A member keeps this much of its newest log whole until its owner sets another amount.
@@ -21,12 +21,25 @@ pub(crate) struct WholeEntries {
 pub(crate) struct WholeLog {
     pub is_member: bool,
     shards: Mutex<Vec<(LogShard, WholeEntries)>>,
+    /// The segments that existed only for peers at the last checkpoint.
+    unneeded: Mutex<Vec<SegmentKey>>,
 }
 
 impl WholeLog {
     pub fn new(is_member: bool) -> WholeLog {
-        let shards = Mutex::default();
-        WholeLog { is_member, shards }
+        WholeLog {
+            is_member,
+            shards: Mutex::default(),
+            unneeded: Mutex::default(),
+        }
+    }
+
+    /// Those that the last call did not name.
+    pub fn newly_unneeded(&self, mut segments: Vec<SegmentKey>) -> Vec<SegmentKey> {
+        let mut unneeded = self.unneeded.lock().expect("no holder of the floor panics");
+        let before = std::mem::replace(&mut *unneeded, segments.clone());
+        segments.retain(|key| !before.contains(key));
+        segments
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<(LogShard, WholeEntries)>> {

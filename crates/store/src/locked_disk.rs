@@ -98,6 +98,10 @@ impl Disk for LockedDisk {
         Ok(Arc::new(InheritedLock(self.lock.clone())))
     }
 
+    fn drop_cached(&self, name: &str) {
+        self.disk.drop_cached(name);
+    }
+
     fn make_private(&self, name: &str) {
         self.disk.make_private(name);
     }

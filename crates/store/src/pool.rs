@@ -250,9 +250,27 @@ impl StorePool {
                 .map_err(StoreError::io(&name, "remove"))?;
         }
         self.reader.forget(&segments);
+        if self.whole.is_member {
+            self.drop_cached_unneeded();
+        }
         segments
             .iter()
             .try_for_each(|key| self.remove_segment(*key))
+    }
+
+    /// Only a peer that lags far would read the segments that a single node had deleted. Gigabytes of
+    /// them would displace waiting messages from the page cache, and every write would need fresh pages.
+    fn drop_cached_unneeded(&self) {
+        let kept = self
+            .kept
+            .lock()
+            .expect("no holder of the checkpoints panics");
+        let table = self.table.lock().expect("no holder of the table panics");
+        let unneeded = table.unneeded(kept.settled_below(), &|shard, last| kept.needs(shard, last));
+        drop((table, kept));
+        for key in self.whole.newly_unneeded(unneeded) {
+            self.disk.drop_cached(&key.file());
+        }
     }
 
     fn remove_segment(&self, key: SegmentKey) -> Result<(), StoreError> {

@@ -46,6 +46,7 @@ struct SimDiskState {
     steps: u64,
     syncs: u64,
     read_bytes: u64,
+    dropped_from_cache: Vec<String>,
     cut_at_step: Option<u64>,
     full_from_step: Option<u64>,
     off: bool,
@@ -196,6 +197,11 @@ impl SimDisk {
     /// The number of syncs of file contents so far.
     pub fn syncs(&self) -> u64 {
         self.lock_state().syncs
+    }
+
+    /// The names of all calls of [`Disk::drop_cached`].
+    pub fn dropped_from_cache(&self) -> Vec<String> {
+        self.lock_state().dropped_from_cache.clone()
     }
 
     /// The number of bytes read so far.
@@ -374,6 +380,7 @@ impl SimDiskState {
             names: self.names.clone(),
             durable_names: self.durable_names.clone(),
             unsynced: self.unsynced.clone(),
+            dropped_from_cache: Vec::new(),
             ..*self
         }
     }
@@ -434,6 +441,10 @@ fn not_found(name: &str) -> io::Error {
 }
 
 impl Disk for SimDisk {
+    fn drop_cached(&self, name: &str) {
+        self.lock_state().dropped_from_cache.push(name.into());
+    }
+
     fn create_dir(&self, _name: &str) -> io::Result<()> {
         Ok(())
     }

@@ -192,7 +192,17 @@ impl SegmentTable {
         true
     }
 
-    /// Removes the sealed segments that end at or before `replay_from` and have no needed messages.
+    /// The sealed segments that end at or before `replay_from` and have no needed messages.
+    pub fn unneeded(
+        &self,
+        replay_from: u64,
+        needed: &dyn Fn(LogShard, LogIndex) -> bool,
+    ) -> Vec<SegmentKey> {
+        let unneeded = (self.segments.iter()).filter(|one| one.is_unneeded(replay_from, needed));
+        unneeded.map(|segment| segment.key).collect()
+    }
+
+    /// Removes the [unneeded](SegmentTable::unneeded) segments.
     pub fn take_unneeded(
         &mut self,
         replay_from: u64,
@@ -200,12 +210,7 @@ impl SegmentTable {
     ) -> Vec<SegmentKey> {
         let mut gone = Vec::new();
         self.segments.retain(|segment| {
-            let keep = segment.seal.is_none()
-                || segment.end_position() > replay_from
-                || segment
-                    .ranges
-                    .iter()
-                    .any(|range| needed(range.shard, range.last));
+            let keep = !segment.is_unneeded(replay_from, needed);
             if !keep {
                 gone.push(segment.key);
             }
@@ -215,6 +220,14 @@ impl SegmentTable {
             holders.retain(|(_, number)| !gone.iter().any(|key| key.number == *number));
         }
         gone
+    }
+}
+
+impl LogSegment {
+    fn is_unneeded(&self, replay_from: u64, needed: &dyn Fn(LogShard, LogIndex) -> bool) -> bool {
+        self.seal.is_some()
+            && self.end_position() <= replay_from
+            && !(self.ranges.iter()).any(|range| needed(range.shard, range.last))
     }
 }
 

@@ -236,6 +236,18 @@ fn a_member_keeps_its_log_whole_from_its_start_and_a_single_node_does_not() {
 }
 
 #[test]
+fn a_member_drops_from_the_page_cache_once_what_a_single_node_deletes() {
+    let single = settled(false).0;
+    assert!(single.dropped_from_cache().is_empty());
+    let (disk, mut store) = settled(true);
+    checkpoint(&mut store, 100, 1);
+    let mut deleted = segments(&disk, ".log");
+    deleted.retain(|name| !single.names().contains(name));
+    assert!(deleted.len() > 2);
+    assert_eq!(disk.dropped_from_cache(), deleted);
+}
+
+#[test]
 fn a_full_disk_takes_truncations_and_gives_up_the_floor() {
     let (disk, mut store) = settled(true);
     disk.set_capacity(Some(disk.used_bytes()));
