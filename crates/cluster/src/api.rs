@@ -28,6 +28,8 @@ pub struct ReplicaSettings {
     pub whole_bytes_max: u64,
     /// The most bytes of entries that one peer was sent and has not synced. One entry may be larger.
     pub in_flight_bytes_max: usize,
+    /// While a peer has not synced this many bytes, new entries wait until they have as many.
+    pub gathered_bytes_max: usize,
 }
 
 impl ReplicaSettings {
@@ -39,6 +41,7 @@ impl ReplicaSettings {
             machine_version: MACHINE_VERSION_FIRST,
             whole_bytes_max: 8 << 30,
             in_flight_bytes_max: 16 << 20,
+            gathered_bytes_max: 64 << 10,
         }
     }
 }

@@ -316,6 +316,7 @@ impl Replica {
             self.election_deadline(),
             self.timer.next_turn(),
             self.lead_deadline(),
+            self.gathering_deadline(),
         ];
         others.into_iter().flatten().fold(self.next_tick, Ord::min)
     }

@@ -149,6 +149,9 @@ impl Replica {
             leadership.awaited = stamp.index;
             leadership.timed.get_or_insert((stamp.index, self.now));
         }
+        for peer in &mut self.peers {
+            peer.flow.gathered_bytes += entry.wire_bytes();
+        }
         self.write_entry(entry, durability, store)?;
         self.replicate(store);
         Ok(())

@@ -3,6 +3,9 @@
 //! A probe is an append without an entry. Entries follow once the follower has accepted one. Since
 //! its answer waits behind all earlier entries, a probe can be repeated at no cost, and a new
 //! window never adds to an old one.
+//!
+//! While a follower has much to sync, small entries gather until its next answer. Each alone would
+//! cost both sides a system call and a turn, only to wait there for the same sync.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,12 +19,18 @@ use crate::entry_reader::EntryReader;
 use crate::membership::MemberNumber;
 use crate::message::{AppendOutcome, AppendRequest, EntryPosition, PeerMessage};
 
+/// The longest that entries gather: the answer of a distant follower takes longer than its sync.
+const GATHERING_MAX: Duration = Duration::from_millis(1);
+
 /// What a leader keeps about one follower, for one term.
 #[derive(Default)]
 pub(super) struct FollowerFlow {
     /// Indexes and sizes.
     in_flight: VecDeque<(LogIndex, usize)>,
     in_flight_bytes: usize,
+    /// Of the entries logged since the last try to send.
+    pub gathered_bytes: usize,
+    gathers_until: Option<Duration>,
     pub reader: EntryReader,
     /// Its next entry, while it keeps up with the store's cache.
     pub cached_from: Option<LogIndex>,
@@ -34,6 +43,13 @@ pub(super) struct FollowerFlow {
 }
 
 impl FollowerFlow {
+    /// Whether the new entries wait for more.
+    fn gathers(&mut self, now: Duration, bytes_max: usize) -> bool {
+        (1..bytes_max).contains(&self.gathered_bytes)
+            && self.in_flight_bytes >= bytes_max
+            && now < *self.gathers_until.get_or_insert(now + GATHERING_MAX)
+    }
+
     /// What was in flight may be lost.
     fn restart(&mut self) {
         self.in_flight.clear();
@@ -59,17 +75,30 @@ impl Replica {
     }
 
     pub(super) fn replicate(&mut self, store: &mut Store) {
-        if self.leadership.is_some() && self.is_vote_synced() {
+        if self.may_replicate() {
             for at in 0..self.peers.len() {
-                self.replicate_to(at, store);
+                let flow = &mut self.peers[at].flow;
+                if !flow.gathers(self.now, self.settings.gathered_bytes_max) {
+                    self.replicate_to(at, store);
+                }
             }
         }
+    }
+
+    fn may_replicate(&self) -> bool {
+        self.leadership.is_some() && self.is_vote_synced()
+    }
+
+    pub(super) fn gathering_deadline(&self) -> Option<Duration> {
+        let ends = self.peers.iter().filter_map(|peer| peer.flow.gathers_until);
+        ends.min().filter(|_| self.may_replicate())
     }
 
     fn replicate_to(&mut self, at: usize, store: &mut Store) {
         let (shard, last) = (self.settings.shard, self.last().index);
         let number = self.peers[at].member.number;
-        self.peers[at].flow.cached_from = None;
+        let flow = &mut self.peers[at].flow;
+        (flow.cached_from, flow.gathered_bytes, flow.gathers_until) = (None, 0, None);
         if !self.is_up(number, Lane::Entries) {
             return;
         }

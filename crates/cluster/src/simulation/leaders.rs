@@ -5,6 +5,7 @@ use std::time::Duration;
 use store::CrashLoss;
 
 use super::T;
+use super::node::WINDOW_BYTES;
 use super::world::ReplicaWorld;
 use crate::{ElectionReason, Lane, MemberRefusal, Standing};
 
@@ -152,6 +153,29 @@ fn a_member_that_restarts_with_a_smaller_timeout_keeps_its_promise() {
     }
     // The judge would see two leases.
     world.within(T * 2, "failover", |world| world.leader() > Some(0));
+}
+
+#[test]
+fn small_entries_gather_for_a_moment_while_a_follower_has_much_to_sync() {
+    let mut world = ReplicaWorld::formed(8, 3);
+    world.converge(T);
+    world.machines[1].is_disk_stalled = true;
+    let wire = world.wire(0, 1, Lane::Entries);
+    let mut sent_after = |bytes: Option<usize>, micros: u64| {
+        let before = world.wires[wire].sent_frames;
+        bytes.into_iter().for_each(|bytes| world.request(0, bytes));
+        world.run(Duration::from_micros(micros));
+        world.wires[wire].sent_frames - before
+    };
+    let much = WINDOW_BYTES / 8;
+    for bytes in [10, 10, much] {
+        assert_eq!(sent_after(Some(bytes), 100), 1, "little is in flight");
+    }
+    assert_eq!(sent_after(Some(10), 400), 0);
+    assert_eq!(sent_after(Some(10), 400), 0);
+    assert_eq!(sent_after(None, 400), 2, "the first has waited long enough");
+    assert_eq!(sent_after(Some(10), 100), 0);
+    assert_eq!(sent_after(Some(much), 100), 2, "enough has gathered");
 }
 
 #[test]

@@ -84,6 +84,7 @@ impl ReplicaHost {
             joins_as: None,
             settings: ReplicaSettings {
                 in_flight_bytes_max: WINDOW_BYTES,
+                gathered_bytes_max: WINDOW_BYTES / 8,
                 ..ReplicaSettings::new(SHARD, T, 0)
             },
             report: MemberReport::default(),

@@ -52,6 +52,7 @@ impl SimMachine {
         let replica = ReplicaSettings {
             whole_bytes_max: 8 << (10 + 2 * rng.below(4)),
             in_flight_bytes_max: 4 << (10 + 2 * rng.below(4)),
+            gathered_bytes_max: 1 << 10,
             ..ReplicaSettings::new(SHARD, T, 0)
         };
         SimMachine {
