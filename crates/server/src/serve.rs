@@ -49,7 +49,11 @@ pub fn serve(
     let mut damage = None;
     loop {
         let was_stopped = || process.signals.received().is_some();
-        let Some(lock) = StartupLock::acquire(Arc::clone(&disk), config, &was_stopped)? else {
+        let acquire = match process.has_been_ready {
+            true => StartupLock::acquire_again,
+            false => StartupLock::acquire,
+        };
+        let Some(lock) = acquire(Arc::clone(&disk), config, &was_stopped)? else {
             report::stopping(&process.signals);
             return Ok(());
         };

@@ -78,8 +78,18 @@ impl StartupLock {
         check(config)?;
         match config.standby {
             true => stand_by(&disk, config, is_over),
-            false => start(&disk, config, is_over),
+            false => start(&disk, config, RELEASE_GAP_MAX, is_over),
         }
+    }
+
+    /// Like [`StartupLock::acquire`], after this process has closed both. Other threads close the HTTP ports,
+    /// which can take a while.
+    pub fn acquire_again(
+        disk: Arc<dyn Disk>,
+        config: &ServerConfig,
+        is_over: &dyn Fn() -> bool,
+    ) -> Result<Option<StartupLock>, ServerError> {
+        start(&disk, config, PROCESS_EXIT_MAX, is_over)
     }
 }
 
@@ -136,6 +146,7 @@ pub(crate) fn check_users(
 fn start(
     disk: &Arc<dyn Disk>,
     config: &ServerConfig,
+    ports_wait: Duration,
     is_over: &dyn Fn() -> bool,
 ) -> Result<Option<StartupLock>, ServerError> {
     let reserve = || listeners::reserve(&config.listeners);
@@ -145,13 +156,7 @@ fn start(
         Err(fault) if fault.is_temporary() && is_in_use(config) => Ok(None),
         outcome => outcome.map(Some),
     };
-    let Some(reserved) = retry(
-        Some(RELEASE_GAP_MAX),
-        is_over,
-        |_| {},
-        reserve_unless_ending,
-    )?
-    else {
+    let Some(reserved) = retry(Some(ports_wait), is_over, |_| {}, reserve_unless_ending)? else {
         return Ok(None);
     };
     let waits = |in_use: &ServerError| {
@@ -166,7 +171,7 @@ fn start(
     };
     let ports = match reserved {
         Some(ports) => Some(ports),
-        None => retry(Some(RELEASE_GAP_MAX), is_over, |_| {}, reserve)?,
+        None => retry(Some(ports_wait), is_over, |_| {}, reserve)?,
     };
     Ok(ports.map(|ports| StartupLock::of(ports, locked, disk)))
 }

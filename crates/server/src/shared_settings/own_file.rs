@@ -78,7 +78,10 @@ impl OwnFile {
         let mut prepared = PreparedLead::default();
         let logged = |result: Result<(), ServerError>, what: &str| match result {
             Err(error @ ServerError::LeadEnded(_)) => Err(error),
-            Err(error) => Ok(tracing::error!("{what}: {error}")),
+            Err(error) => {
+                tracing::error!("{what}: {error}");
+                Ok(())
+            }
             Ok(()) => Ok(()),
         };
         let completed = self.found_or_complete(handle, &mut prepared);
