@@ -108,10 +108,14 @@ impl SimCluster {
         }
     }
 
+    /// In half of the cases, the others can tell that the process has ended.
     pub(super) fn kill(&mut self, at: usize, loss: CrashLoss) {
+        let number = self.machines[at].replica().map(|replica| replica.number());
+        let departed = number.filter(|_| self.rng.below(2) == 0);
         self.machines[at].crash(loss);
         self.troubled = self.time;
         for other in 0..MEMBERS {
+            self.network.0[at][other].departed = departed;
             for lane in 0..2 {
                 self.network.0[at][other].links[lane].end();
                 self.network.0[other][at].links[lane].reset();

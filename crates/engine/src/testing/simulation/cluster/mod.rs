@@ -175,6 +175,7 @@ impl SimCluster {
     fn run_member(&mut self, at: usize) -> SimResult {
         self.watch_links(at);
         self.receive(at)?;
+        self.note_departures(at);
         self.machines[at].report(self.time, self.now);
         self.drive(at)?;
         if self.machines[at].run_disk(self.time, &mut self.rng) {
@@ -242,6 +243,23 @@ impl SimCluster {
             }
         }
         Ok(())
+    }
+
+    /// Tells a member of peers whose process has ended, unless they run again.
+    fn note_departures(&mut self, at: usize) {
+        let boot = self.machines[at].boot(self.time);
+        for from in 0..MEMBERS {
+            let departed = self.network.0[from][at].take_departed(self.time);
+            let Some(peer) = departed.filter(|_| self.machines[from].process.is_none()) else {
+                continue;
+            };
+            self.counters.count("known end of a process");
+            let engine = self.machines[at].engine_mut().expect("it runs");
+            engine.with_replica(|replica, store| {
+                replica.link_ended(peer, boot);
+                replica.peer_gone(peer, boot, store);
+            });
+        }
     }
 
     /// One turn of the event loop of a member that may serve.

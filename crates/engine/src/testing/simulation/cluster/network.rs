@@ -36,6 +36,8 @@ pub(super) struct SimPath {
     pub cut_until: Duration,
     /// Frames take up to T/2 before this time.
     pub slow_until: Duration,
+    /// The sender's process has ended, and its system has closed the links.
+    pub departed: Option<MemberNumber>,
 }
 
 /// By sender and receiver.
@@ -116,6 +118,13 @@ impl SimPath {
         let frames = &mut self.links[lane].frames;
         let (_, from, frame) = frames.pop_front_if(|(at, ..)| is_open && *at <= time)?;
         Some((from, frame))
+    }
+
+    /// The member that has departed, once all its frames have arrived.
+    pub fn take_departed(&mut self, time: Duration) -> Option<MemberNumber> {
+        let is_drained = self.links.iter().all(|link| link.frames.is_empty());
+        self.departed
+            .take_if(|_| is_drained && time >= self.cut_until)
     }
 
     pub fn is_sound(&self, time: Duration) -> bool {

@@ -12,7 +12,7 @@ const SEEDS: Range<u64> = 0..8;
 const REGRESSION_SEEDS: [u64; 0] = [];
 
 /// Events that a default run must contain.
-const EXPECTED: [&str; 20] = [
+const EXPECTED: [&str; 21] = [
     "AMQP confirm",
     "OpenWire commit",
     "RocketMQ read",
@@ -24,6 +24,7 @@ const EXPECTED: [&str; 20] = [
     "cut of one way",
     "equal digests",
     "isolated leader",
+    "known end of a process",
     "lead ended with uncommitted entries",
     "lead lost",
     "orderly stop",
