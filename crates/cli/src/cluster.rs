@@ -62,6 +62,12 @@ pub fn cluster(verb: ClusterVerb) -> Result<(), CommandFailure> {
     server.ask(&command.clone().question())?;
     if server.is_json() {
         print_json(&to_json(&command));
+    } else if matches!(command, ClusterCommand::Forget { .. }) {
+        // The change is made, even if the node cannot be asked again.
+        let status = server.ask(&ClusterStatus::question()).map(|it| it.result);
+        if let Some(status) = status.ok().filter(|it| it.spare_voters() == Some(0)) {
+            crate::warn(&[status.next_failure]);
+        }
     }
     Ok(())
 }

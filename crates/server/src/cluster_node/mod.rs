@@ -74,6 +74,8 @@ pub(crate) struct ClusterNode {
     search: Option<BackgroundJob<Option<DirectoryChange>>>,
     /// Why this node joins anew.
     damage: Option<String>,
+    /// The last refusal of a link with a node of another cluster, and its time.
+    other_cluster: Option<(String, Duration)>,
     peer_requests: PeerRequests,
     pending: Vec<UnfinishedChange>,
     reported: MemberReport,
@@ -130,6 +132,7 @@ impl ClusterNode {
             joiner,
             search: search.transpose().map_err(ServerError::Thread)?,
             damage,
+            other_cluster: None,
             peer_requests,
             pending: Vec::new(),
             reported: MemberReport {
@@ -188,7 +191,12 @@ impl ClusterNode {
             LinkEvent::Refused { who, why } if why.kind == LinkErrorKind::NotMember => {
                 tracing::info!("link with {who}: {why}");
             }
-            LinkEvent::Refused { who, why } => tracing::warn!("link with {who}: {why}"),
+            LinkEvent::Refused { who, why } => {
+                tracing::warn!("link with {who}: {why}");
+                if why.kind == LinkErrorKind::OtherCluster {
+                    self.other_cluster = Some((why.text.clone(), boot));
+                }
+            }
             LinkEvent::Request(stream) => self.peer_requests.answer(stream),
         });
         for (peer, why) in refused {

@@ -1,14 +1,22 @@
 //! The cluster as this node sees it, for operators.
 
+use std::time::Duration;
+
 use api::cluster::{ClusterCounters, ClusterRole, ClusterStatus, LeaderChangeRow, MemberRow};
 use cluster::{LagReason, MemberStatus, ReplicaRole, ReplicaStatus};
 use engine::BrokerEngine;
 use engine::clock::since_boot;
+use links::LinkErrorKind;
 
 use super::ClusterNode;
 
 const FOUNDS_ALONE: &str = "cluster.nodes names only this node: if it loses its data, it founds a second cluster; \
     list all members there, and restart it";
+const JOINS_ANEW: &str =
+    "its node has no data and joins anew; `troika cluster status` there shows the progress";
+
+/// Links report a refusal that goes on every 30 seconds.
+const REFUSAL_ALARM: Duration = Duration::from_secs(40);
 
 impl ClusterNode {
     pub(super) fn status(&self, engine: &BrokerEngine) -> ClusterStatus {
@@ -71,9 +79,7 @@ impl ClusterNode {
             let alarm = "publishers are blocked: the leader or too many voters have an alarm";
             status.alarms.push(alarm.into());
         }
-        if self.founds_alone && replica.members.len() > 1 {
-            status.alarms.push(FOUNDS_ALONE.into());
-        }
+        status.alarms.extend(self.configuration_alarms(replica));
         let members = replica.members.iter();
         status.members = members.map(|member| self.row(member, replica)).collect();
         let now = self.reported.wall_clock.0;
@@ -91,11 +97,41 @@ impl ClusterNode {
         counters.commit_us = replica.commit_latency_sum.as_micros() as u64;
     }
 
+    /// Mistakes in `[cluster]` that the members show.
+    fn configuration_alarms(&self, replica: &ReplicaStatus) -> Vec<String> {
+        let mut alarms = Vec::new();
+        if self.founds_alone && replica.members.len() > 1 {
+            alarms.push(FOUNDS_ALONE.into());
+        }
+        if let Some((why, at)) = &self.other_cluster
+            && since_boot() < *at + REFUSAL_ALARM
+        {
+            alarms.push(format!(
+                "there are two clusters, and clients may reach both: {why}; stop the nodes of the one that is \
+                 not wanted, and start them with empty data directories"
+            ));
+        }
+        let mut members = replica.members.iter().map(|status| &status.member);
+        if let Some(own) = members.find(|member| member.number == replica.number)
+            && own.name != self.name
+        {
+            alarms.push(format!(
+                "cluster.advertise is \"{}\", but this member is \"{}\"; correct it, or replace the member \
+                 to change its name",
+                self.name, own.name
+            ));
+        }
+        alarms
+    }
+
     fn row(&self, status: &MemberStatus, replica: &ReplicaStatus) -> MemberRow {
         let member = &status.member;
         let links = self.links.as_ref();
         let error = links.and_then(|links| links.last_error(member.number.0));
         let lag_reason = status.lag.map(|reason| match (reason, error) {
+            (LagReason::Disconnected, Some(error)) if error.kind == LinkErrorKind::NotMember => {
+                JOINS_ANEW.into()
+            }
             (LagReason::Disconnected, Some(error)) => format!("{reason}: {error}"),
             _ => reason.to_string(),
         });
@@ -113,7 +149,7 @@ impl ClusterNode {
             is_leader: replica.leader.as_ref().map(|it| it.number) == Some(member.number),
             is_voter: member.is_voter,
             is_connected: status.is_connected,
-            lag_entries: Some(status.lag_entries),
+            lag_entries: replica.leader.is_some().then_some(status.lag_entries),
             lag_reason,
             clock_offset_ms: status.clock_offset_ms,
             file_differs: None,

@@ -143,6 +143,9 @@ fn print_addresses(nodes: &[DemoNode]) {
         ),
     ];
     table_below(&lines.map(|(name, addresses)| vec![name.to_owned(), addresses]));
+    say!(
+        "RocketMQ clients since 5.1 try one name server per request: repeat a start or send that fails"
+    );
     say!("");
 }
 
