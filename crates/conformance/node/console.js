@@ -163,7 +163,8 @@ async function watch_a_chart_move() {
 
 async function preview_a_policy() {
   await page.goto(at('policies'));
-  await button('New policy').click();
+  // Operator policies get a button of the same name once they are loaded.
+  await button('New policy').first().click();
   await dialog().getByLabel('Name').first().fill(name('console'));
   await dialog().getByLabel('Name').nth(1).fill('max-length');
   await dialog().getByLabel('Value').first().fill('1000');
