@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use broker::id::Millis;
 use gateway::frontend::Alarms;
-use store::Rng;
+use store::{LogIndex, Rng};
 
 use super::counters::SimCounters;
 use super::event_loop::SimEventLoop;
@@ -288,6 +288,7 @@ impl SimCluster {
     /// Drives an engine, sends its messages, and checks its state.
     fn drive(&mut self, at: usize) -> SimResult {
         let boot = self.machines[at].boot(self.time);
+        let is_replacing = !self.has_all_voters();
         let Some(process) = &mut self.machines[at].process else {
             return Ok(());
         };
@@ -295,6 +296,11 @@ impl SimCluster {
             Ok(change) => change,
             Err(error) => return self.failed(at, error),
         };
+        if is_replacing {
+            // The floors are tiny here. A second member below them would leave no majority.
+            let store = &mut process.engine.records.store;
+            store.keep_whole(SHARD, LogIndex::ZERO, u64::MAX);
+        }
         process.engine.plant_bug();
         self.checks.applied(at, &process.engine)?;
         let from = process.engine.replica().expect("a member").number();

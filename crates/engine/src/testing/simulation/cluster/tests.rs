@@ -9,7 +9,7 @@ use super::super::{frontends, run_all};
 /// Scenarios of a default run.
 const SEEDS: Range<u64> = 0..8;
 /// Seeds that found a bug.
-const REGRESSION_SEEDS: [u64; 0] = [];
+const REGRESSION_SEEDS: [u64; 1] = [1779];
 
 /// Events that a default run must contain.
 const EXPECTED: [&str; 21] = [
