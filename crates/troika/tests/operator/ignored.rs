@@ -104,7 +104,7 @@ fn a_reply_names_the_fields_and_parameters_that_are_ignored() {
         ("PUT /policies/%2F/p", r#"{"pattern": "a", "definition": {"expires": 1}, "apply_to": "queues"}"#,
             "'apply_to'"),
         ("POST /exchanges/%2F/amq.default/publish", message, "'deliveryMode'"),
-        ("PUT /queues/%2F/a", r#"{"durable": true, "arguments": {"x-ha-policy": "all"}}"#, "no mirrors"),
+        ("PUT /queues/%2F/a", r#"{"durable": true, "arguments": {"x-ha-policy": "all"}}"#, "on each node"),
         ("PUT /queues/%2F/b", r#"{"durable": true, "arguments": {"x-mesage-ttl": 5}}"#, "'x-message-ttl'?"),
         ("PUT /exchanges/%2F/y", r#"{"arguments": {"x-alternate-exchange": "x"}}"#, "'alternate-exchange'?"),
         ("POST /bindings/%2F/e/amq.match/q/q", r#"{"arguments": {"x-macth": "any"}}"#, "'x-match'?"),
@@ -209,7 +209,7 @@ fn a_command_names_the_arguments_without_effect() {
     let dir = tempfile::tempdir().unwrap();
     let _server = http::start(dir.path());
     for (command, named) in [
-        ("queue declare a --argument x-ha-policy=all", "no mirrors"),
+        ("queue declare a --argument x-ha-policy=all", "on each node"),
         (
             "queue declare b --argument x-mesage-ttl=5",
             "\"x-message-ttl\"?",

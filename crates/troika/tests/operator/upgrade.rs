@@ -143,7 +143,7 @@ fn a_refused_start_leaves_the_data_of_each_release_as_it_is() {
                 "definitions.file = \"broken.json\"",
                 "cannot import broken.json",
             ),
-            (vhosts, "could not be set up"),
+            (vhosts, "cannot be set up"),
         ] {
             fs::write(dir.join("troika.toml"), config).unwrap();
             let said = refusal(command(dir));

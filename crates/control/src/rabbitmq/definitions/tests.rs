@@ -418,7 +418,7 @@ fn a_key_without_effect_does_not_lose_its_policy() {
         (
             "ha-mode",
             "all",
-            "no effect of ha-mode: there are no mirrors",
+            "no effect of ha-mode: every queue has one copy on each node",
         ),
         (
             "queue-master-locator",
