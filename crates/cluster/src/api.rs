@@ -6,9 +6,12 @@ use store::{AppendError, LogEntry, LogIndex, LogShard, LogTime};
 
 use crate::bytes::BadBytes;
 use crate::membership::{MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, MemberNumber};
+use crate::notes::ReportNotes;
 
 /// The machine version of a log without a `MachineVersion` entry.
 pub const MACHINE_VERSION_FIRST: u32 = 1;
+/// From this version on the log may have digest entries, witnesses, learners and broker groups.
+pub const MACHINE_VERSION_SECOND: u32 = 2;
 /// The limit of [`MemberReport::settings`].
 pub const REPORT_SETTINGS_BYTES_MAX: usize = 1024;
 /// The limit of [`MemberReport::version`].
@@ -23,6 +26,8 @@ pub struct ReplicaSettings {
     pub seed: u64,
     /// The newest machine version that this build can apply.
     pub machine_version: u32,
+    /// While this member belongs to the cluster, no leader raises the machine version above this.
+    pub machine_version_max: u32,
     /// This many bytes of the newest entries stay whole, for members that return. The owner passes
     /// at most a tenth of the disk.
     pub whole_bytes_max: u64,
@@ -39,10 +44,15 @@ impl ReplicaSettings {
             election_timeout,
             seed,
             machine_version: MACHINE_VERSION_FIRST,
+            machine_version_max: u32::MAX,
             whole_bytes_max: 8 << 30,
             in_flight_bytes_max: 16 << 20,
             gathered_bytes_max: 64 << 10,
         }
+    }
+
+    pub(crate) fn accepted_machine_version(&self) -> u32 {
+        self.machine_version.min(self.machine_version_max)
     }
 }
 
@@ -78,6 +88,7 @@ pub struct MemberReport {
     pub settings: Vec<u8>,
     /// The version of its program. At most [`REPORT_VERSION_BYTES_MAX`].
     pub version: String,
+    pub notes: ReportNotes,
 }
 
 /// What the owner of a replica may or must do.

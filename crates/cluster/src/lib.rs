@@ -43,6 +43,7 @@
 mod api;
 mod bytes;
 mod membership;
+mod notes;
 mod status;
 
 mod consensus;
@@ -55,9 +56,10 @@ mod summary;
 mod simulation;
 
 pub use api::{
-    BadPeerMessage, JoinAnewReason, Lane, MACHINE_VERSION_FIRST, MajorityTime, MemberRefusal,
-    MemberReport, Outgoing, OwnEntry, ProposeError, REPORT_SETTINGS_BYTES_MAX,
-    REPORT_VERSION_BYTES_MAX, ReadTicket, ReplicaError, ReplicaSettings, Standing,
+    BadPeerMessage, JoinAnewReason, Lane, MACHINE_VERSION_FIRST, MACHINE_VERSION_SECOND,
+    MajorityTime, MemberRefusal, MemberReport, Outgoing, OwnEntry, ProposeError,
+    REPORT_SETTINGS_BYTES_MAX, REPORT_VERSION_BYTES_MAX, ReadTicket, ReplicaError, ReplicaSettings,
+    Standing,
 };
 pub use bytes::BadBytes;
 pub use consensus::IS_BUILT;
@@ -65,6 +67,7 @@ pub use membership::{
     MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, Member, MemberNumber, Membership, founding_entry,
 };
 pub use message::MESSAGE_HEAD_BYTES_MAX;
+pub use notes::{NOTE_BYTES_MAX, NoteTag, ReportNotes};
 pub use replica::Replica;
 pub use status::{
     ElectionReason, LagReason, LeaderChange, MemberStatus, ReplicaRole, ReplicaStatus,

@@ -13,10 +13,11 @@ use crate::api::{
 };
 use crate::bytes::{BadBytes, ByteCursor, PutBytes};
 use crate::membership::MemberNumber;
+use crate::notes::{NOTE_BYTES_MAX, NOTES_MAX, ReportNotes};
 use crate::status::ElectionReason;
 
 /// No message is longer, apart from its log entry.
-pub const MESSAGE_HEAD_BYTES_MAX: usize = 2048;
+pub const MESSAGE_HEAD_BYTES_MAX: usize = 2048 + NOTES_MAX * (3 + NOTE_BYTES_MAX);
 /// The range of T.
 pub(crate) const TIMEOUT_MS_MIN: u32 = 10;
 pub(crate) const TIMEOUT_MS_MAX: u32 = 3_600_000;
@@ -131,7 +132,11 @@ pub(crate) struct VoteAnswer {
 pub(crate) struct PeerStatus {
     pub report: MemberReport,
     pub timeout: Duration,
+    /// The newest one that its program can apply.
     pub machine_version: u32,
+    /// The newest one that the leader may log. `None`: this is the short form of a status, without notes. A program
+    /// of machine version 1 reads no other.
+    pub accepted_version: Option<u32>,
     pub is_disk_full: bool,
     /// It has handed over in order to be removed.
     pub is_leaving: bool,
@@ -219,7 +224,7 @@ impl PeerMessage {
             PeerMessage::NewerTerm(_) => 9,
             PeerMessage::Status(status) => {
                 status.encode(&mut out);
-                10
+                status.accepted_version.map_or(10, |_| 12)
             }
             PeerMessage::Removed(index) => {
                 out.put_u64(index.number());
@@ -271,6 +276,7 @@ impl PeerMessage {
             9 => PeerMessage::NewerTerm(input.term()?),
             10 => PeerMessage::Status(PeerStatus::decode(input)?),
             11 => PeerMessage::Removed(input.index()?),
+            12 => PeerMessage::Status(PeerStatus::decode_long(input)?),
             _ => return Err(BadBytes("an unknown kind").into()),
         };
         cursor.end()?;
@@ -355,6 +361,17 @@ impl PeerStatus {
             out.put_u64(index.number());
         }
         out.put_u64(self.read_ticket);
+        if let Some(version) = self.accepted_version {
+            out.put_u32(version);
+            report.notes.encode(out);
+        }
+    }
+
+    fn decode_long(input: &mut ByteCursor) -> Result<PeerStatus, BadBytes> {
+        let mut status = PeerStatus::decode(input)?;
+        status.accepted_version = Some(input.u32()?);
+        status.report.notes = ReportNotes::decode(input)?;
+        Ok(status)
     }
 
     fn decode(input: &mut ByteCursor) -> Result<PeerStatus, BadBytes> {
@@ -366,9 +383,11 @@ impl PeerStatus {
                 wall_clock: LogTime(input.u64()?),
                 settings: input.counted(REPORT_SETTINGS_BYTES_MAX)?.to_vec(),
                 version: input.text(REPORT_VERSION_BYTES_MAX)?,
+                notes: ReportNotes::default(),
             },
             timeout: timeout(input)?,
             machine_version: input.u32()?,
+            accepted_version: None,
             is_disk_full: input.flag()?,
             is_leaving: input.flag()?,
             noted: input.index()?,
@@ -460,6 +479,11 @@ mod tests {
             read_ticket: random.next_u64(),
             read_index: c,
         };
+        let mut notes = ReportNotes::default();
+        if y {
+            notes.set(crate::NoteTag::ClientAddresses, vec![1, 2]);
+            notes.set(crate::NoteTag::Node, Vec::new());
+        }
         let status = PeerStatus {
             report: MemberReport {
                 has_alarm: x,
@@ -468,9 +492,11 @@ mod tests {
                 wall_clock: LogTime(random.next_u64()),
                 settings: vec![7; REPORT_SETTINGS_BYTES_MAX * usize::from(x && y)],
                 version: "v".repeat(REPORT_VERSION_BYTES_MAX),
+                notes,
             },
             timeout,
             machine_version: random.next_u64() as u32,
+            accepted_version: y.then_some(2),
             is_disk_full: y,
             is_leaving: x,
             noted: a,

@@ -9,6 +9,7 @@ mod peers;
 mod receive;
 mod replication;
 mod reports;
+mod versions;
 mod writes;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -245,11 +246,6 @@ impl Replica {
 
     pub fn applied_stamp(&self) -> EntryStamp {
         self.consensus.summary().stamp(self.applied)
-    }
-
-    /// The machine version of the last applied entry.
-    pub fn machine_version(&self) -> u32 {
-        self.consensus.summary().machine_version_at(self.applied)
     }
 
     /// What a checkpoint at `applied` must keep for [`LogSummary::from_checkpoint`]. The index is

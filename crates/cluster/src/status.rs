@@ -74,6 +74,8 @@ pub struct MemberStatus {
     pub election_timeout: Option<Duration>,
     /// The newest machine version that it can apply.
     pub machine_version: Option<u32>,
+    /// The newest one that its operator allows. `None` also for a program of machine version 1.
+    pub accepted_machine_version: Option<u32>,
     /// Its last report.
     pub report: Option<MemberReport>,
 }

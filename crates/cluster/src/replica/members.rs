@@ -1,4 +1,4 @@
-//! Changes of the members and of the machine version: the leader decides them, all apply them.
+//! Changes of the members: the leader decides them, all apply them.
 
 use store::{LogIndex, Store};
 
@@ -129,6 +129,10 @@ impl Replica {
         {
             return;
         }
+        // First, so that a new cluster has the version of its founder before it admits anyone.
+        if let Some(version) = self.next_machine_version() {
+            return self.log_own(EntryMeaning::MachineVersion(version), store);
+        }
         let index = self.last().index.next();
         let change = self.next_removal().or_else(|| self.next_admission(index));
         if let Some(mut members) = change.or_else(|| self.next_promotion()) {
@@ -138,8 +142,6 @@ impl Replica {
             assert!(self.members.may_become(&members, index), "{members:?}");
             self.log_own(EntryMeaning::Members(members), store);
             self.list_peers();
-        } else if let Some(version) = self.next_machine_version() {
-            self.log_own(EntryMeaning::MachineVersion(version), store);
         }
     }
 
@@ -213,25 +215,6 @@ impl Replica {
             member.is_voter |= member.number == chosen;
         }
         Some(next)
-    }
-
-    /// A newer version that all members can apply.
-    fn next_machine_version(&self) -> Option<u32> {
-        // The members that the founding list names may run an older program.
-        if !self.may_serve() {
-            return None;
-        }
-        let mut version = self.settings.machine_version;
-        for member in self
-            .members
-            .members
-            .iter()
-            .filter(|m| m.number != self.number)
-        {
-            version = version.min(self.connected_status(member.number)?.machine_version);
-        }
-        let summary = self.consensus.summary();
-        (version > summary.machine_version_at(self.last().index)).then_some(version)
     }
 
     /// Gives consensus the membership entries that are committed and synced.

@@ -20,6 +20,8 @@ pub(super) struct PeerState {
     pub heard: Option<Duration>,
     pub status: Option<PeerStatus>,
     pub status_time: Duration,
+    /// It has said so since the last change of a connection.
+    pub reads_long_status: bool,
     pub flow: FollowerFlow,
     /// When a connection with it last ended.
     pub link_ended_at: Duration,
@@ -62,6 +64,9 @@ impl Replica {
         self.outgoing
             .retain(|sent| (sent.to, sent.lane) != (peer, lane));
         self.has_news = true;
+        if lane == Lane::Control {
+            self.forget_program(peer);
+        }
         match lane {
             Lane::Entries => self.entries_lane_changed(peer),
             Lane::Control if is_up => {
@@ -211,6 +216,7 @@ impl PeerState {
             heard: None,
             status: None,
             status_time: now,
+            reads_long_status: false,
             flow: FollowerFlow::default(),
             link_ended_at: Duration::ZERO,
             needed_at: now,

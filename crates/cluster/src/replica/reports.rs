@@ -182,6 +182,7 @@ impl Replica {
             is_disk_full: status.is_some_and(|status| status.is_disk_full),
             election_timeout: status.map(|status| status.timeout),
             machine_version: status.map(|status| status.machine_version),
+            accepted_machine_version: status.and_then(|status| status.accepted_version),
             report: status.map(|status| status.report.clone()),
         }
     }
@@ -211,6 +212,7 @@ impl Replica {
             },
             timeout: self.timeout(),
             machine_version: self.settings.machine_version,
+            accepted_version: Some(self.settings.accepted_machine_version()),
             is_disk_full: self.is_disk_full,
             is_leaving: self.is_leaving(),
             noted: LogIndex::new(self.file.synced.applied_membership),
@@ -224,13 +226,15 @@ impl Replica {
     pub(super) fn send_status(&mut self) {
         if std::mem::take(&mut self.is_status_due) {
             for at in 0..self.peers.len() {
-                let status = PeerMessage::Status(self.own_status());
-                self.send(self.peers[at].member.number, status);
+                let (peer, mut status) = (&self.peers[at], self.own_status());
+                status.accepted_version.take_if(|_| !peer.reads_long_status);
+                self.send(peer.member.number, PeerMessage::Status(status));
             }
         }
     }
 
-    pub(super) fn status_received(&mut self, from: MemberNumber, status: PeerStatus) {
+    pub(super) fn status_received(&mut self, from: MemberNumber, mut status: PeerStatus) {
+        self.note_program(from, &mut status);
         let now = self.now;
         let Some(peer) = self.peer_mut(from) else {
             return;

@@ -226,3 +226,35 @@ fn a_machine_version_is_used_once_all_members_have_it() {
     world.start(1);
     assert!((0..3).all(|place| world.replica(place).machine_version() == 2));
 }
+
+#[test]
+fn one_member_holds_the_machine_version_back_and_notes_reach_only_newer_programs() {
+    let mut world = ReplicaWorld::formed(11, 3);
+    let restart = |world: &mut ReplicaWorld, place: usize, version, version_max| {
+        world.crash(place, CrashLoss::Nothing);
+        let machine = &mut world.machines[place];
+        machine.settings.machine_version = version;
+        machine.settings.machine_version_max = version_max;
+        machine.report.notes.set(crate::NoteTag::Node, vec![7]);
+        world.start(place);
+        world.within(T * 4, "the restart", ReplicaWorld::is_whole);
+        world.run(T);
+    };
+    // With its own.
+    let noted = |world: &mut ReplicaWorld, place| {
+        let reports = world.replica(place).reports().filter_map(|(_, it)| it);
+        let notes = reports.filter_map(|report| report.notes.get(crate::NoteTag::Node));
+        notes.count()
+    };
+    restart(&mut world, 0, 2, 1);
+    restart(&mut world, 1, 2, 2);
+    assert_eq!([0, 1, 2].map(|place| noted(&mut world, place)), [2, 2, 0]);
+    restart(&mut world, 2, 2, 2);
+    assert_eq!([0, 1, 2].map(|place| noted(&mut world, place)), [3, 3, 3]);
+    restart(&mut world, 1, 1, 2);
+    assert_eq!([0, 1, 2].map(|place| noted(&mut world, place)), [2, 1, 2]);
+    restart(&mut world, 1, 2, 2);
+    assert!((0..3).all(|place| world.replica(place).machine_version() == 1));
+    restart(&mut world, 0, 2, 2);
+    assert!((0..3).all(|place| world.replica(place).machine_version() == 2));
+}
