@@ -96,6 +96,8 @@ pub struct Case {
     pub environment: &'static [(&'static str, &'static str)],
     pub setup: ServerSetup,
     pub client_location: ClientLocation,
+    /// Runs only with `--long`.
+    pub is_long: bool,
 }
 
 /// Where the programs of a case run.
@@ -119,6 +121,7 @@ impl Case {
             environment: &[],
             setup: ServerSetup::Ordinary,
             client_location: ClientLocation::Local,
+            is_long: false,
         }
     }
 

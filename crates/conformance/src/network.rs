@@ -3,15 +3,25 @@
 //!
 //! Needs root and `ip`. The namespaces are removed on drop.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{Ipv4Addr, TcpStream};
+use std::os::fd::AsFd;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::process;
 
 /// The server's address for its clients.
 pub const SERVER: &str = "10.77.0.1";
 const CLIENT: &str = "10.77.0.2";
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The namespace of the server and that of its clients.
 pub struct NamespacePair {
@@ -44,30 +54,33 @@ impl NamespacePair {
     }
 }
 
-/// Machines on a bridge. They are numbered from 0.
+/// Machines on a bridge. Each has a number below 250.
 pub struct BridgedNetwork {
-    machines: Vec<NetworkNamespace>,
+    machines: BTreeMap<usize, NetworkNamespace>,
     /// Sender and receiver of the packets that are lost.
     cuts: BTreeSet<(usize, usize)>,
-    _bridge: NetworkNamespace,
+    bridge: NetworkNamespace,
 }
 
 impl BridgedNetwork {
-    pub fn new(machines: usize) -> Result<BridgedNetwork, String> {
+    pub fn new() -> Result<BridgedNetwork, String> {
         let bridge = NetworkNamespace::new()?;
         bridge.ip("link add switch up type bridge")?;
-        let attach = |number| {
-            let machine = NetworkNamespace::new()?;
-            let cable = format!("type veth peer name cable netns {}", machine.name);
-            bridge.ip(&format!("link add port{number} up master switch {cable}"))?;
-            machine.connect(&BridgedNetwork::address(number))?;
-            Ok(machine)
-        };
         Ok(BridgedNetwork {
-            machines: (0..machines).map(attach).collect::<Result<_, String>>()?,
+            machines: BTreeMap::new(),
             cuts: BTreeSet::new(),
-            _bridge: bridge,
+            bridge,
         })
+    }
+
+    pub fn attach(&mut self, number: usize) -> Result<(), String> {
+        let machine = NetworkNamespace::new()?;
+        let cable = format!("type veth peer name cable netns {}", machine.name);
+        self.bridge
+            .ip(&format!("link add port{number} up master switch {cable}"))?;
+        machine.connect(&BridgedNetwork::address(number))?;
+        self.machines.insert(number, machine);
+        Ok(())
     }
 
     pub fn address(machine: usize) -> String {
@@ -75,7 +88,12 @@ impl BridgedNetwork {
     }
 
     pub fn at(&self, machine: usize, program: Command) -> Command {
-        self.machines[machine].run(program)
+        self.machines[&machine].run(program)
+    }
+
+    /// [`probe`] on this machine.
+    pub fn probe(&self, machine: usize, port: u16, path: &str) -> Result<u16, String> {
+        self.machines[&machine].probe(port, path)
     }
 
     /// Loses the packets of one direction, without an error for the sender: they get a hardware address that no
@@ -83,7 +101,7 @@ impl BridgedNetwork {
     pub fn cut(&mut self, from: usize, to: usize) -> Result<(), String> {
         self.cuts.insert((from, to));
         let to = BridgedNetwork::address(to);
-        self.machines[from].ip(&format!(
+        self.machines[&from].ip(&format!(
             "neighbour replace {to} dev cable lladdr 02:00:00:00:00:00 nud permanent"
         ))
     }
@@ -92,7 +110,7 @@ impl BridgedNetwork {
     pub fn heal(&mut self) -> Result<(), String> {
         for (from, to) in std::mem::take(&mut self.cuts) {
             let to = BridgedNetwork::address(to);
-            self.machines[from].ip(&format!("neighbour delete {to} dev cable"))?;
+            self.machines[&from].ip(&format!("neighbour delete {to} dev cable"))?;
         }
         Ok(())
     }
@@ -127,6 +145,37 @@ impl NetworkNamespace {
     fn run(&self, program: Command) -> Command {
         process::through(&["ip", "netns", "exec", &self.name], &program)
     }
+
+    /// A namespace is a property of a thread.
+    fn probe(&self, port: u16, path: &str) -> Result<u16, String> {
+        let enter = || -> io::Result<()> {
+            let namespace = File::open(format!("/run/netns/{}", self.name))?;
+            let kind = Some(LinkNameSpaceType::Network);
+            Ok(move_into_link_name_space(namespace.as_fd(), kind)?)
+        };
+        let inside = || {
+            enter().map_err(|error| format!("{}: {error}", self.name))?;
+            probe(port, path)
+        };
+        thread::scope(|scope| scope.spawn(inside).join().expect("no panic"))
+    }
+}
+
+/// The HTTP status of a health check on the loopback address. It is asked too often to start a program for it.
+pub fn probe(port: u16, path: &str) -> Result<u16, String> {
+    let ask = || -> io::Result<String> {
+        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+        stream.set_read_timeout(Some(PROBE_TIMEOUT))?;
+        let request =
+            format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes())?;
+        let mut line = String::new();
+        BufReader::new(stream).read_line(&mut line)?;
+        Ok(line)
+    };
+    let line = ask().map_err(|error| format!("{path}: {error}"))?;
+    let status = line.split(' ').nth(1).and_then(|word| word.parse().ok());
+    status.ok_or_else(|| format!("{path}: the answer is \"{line}\""))
 }
 
 impl Drop for NetworkNamespace {

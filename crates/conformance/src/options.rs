@@ -15,6 +15,8 @@ pub struct ConformanceOptions {
     pub filter: Option<String>,
     /// The number of scenarios that run in parallel.
     pub jobs: usize,
+    /// Also the scenarios that only `--long` runs.
+    pub is_long: bool,
     /// Kill rounds on an ordinary disk.
     pub rounds: u32,
     /// Kill rounds on a disk that loses unsynced data.
@@ -62,6 +64,7 @@ impl ConformanceOptions {
             peer: None,
             filter: None,
             jobs: JOBS_PER_CORE * stall::cores(),
+            is_long: false,
             rounds: ROUNDS,
             rounds_forgetful: ROUNDS_FORGETFUL,
             rounds_full: ROUNDS_FULL,
@@ -87,6 +90,7 @@ impl ConformanceOptions {
                     options.rounds_cluster = options.rounds;
                 }
                 "--long" => {
+                    options.is_long = true;
                     options.rounds = ROUNDS_LONG;
                     options.rounds_forgetful = ROUNDS_LONG;
                     options.rounds_full = ROUNDS_FULL_LONG;

@@ -1,8 +1,9 @@
 //! A child process that ends on drop, and the processor time that such processes have used.
 
 use std::cell::Cell;
-use std::fs;
+use std::fs::{self, File};
 use std::io::Read;
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::thread;
@@ -39,6 +40,15 @@ impl ChildProcess {
             }),
             Err(error) => Err(format!("{}: {error}", command.get_program().display())),
         }
+    }
+
+    /// Appends all its output to a file.
+    pub fn spawn_with_log(command: &mut Command, log: &Path) -> Result<ChildProcess, String> {
+        let open = || {
+            let file = File::options().create(true).append(true).open(log);
+            file.map_err(|error| format!("{}: {error}", log.display()))
+        };
+        ChildProcess::spawn(command.stdout(open()?).stderr(open()?))
     }
 
     pub fn is_running(&mut self) -> bool {

@@ -42,6 +42,7 @@ fn chosen(options: &ConformanceOptions) -> Result<VecDeque<Case>, String> {
                 .as_ref()
                 .is_none_or(|text| case.name.contains(text))
         })
+        .filter(|case| options.is_long || !case.is_long)
         .filter(|case| options.peer.is_none() || case.suits_peers())
         .collect();
     if cases.is_empty() {

@@ -15,7 +15,7 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use super::nodes::{CLIENTS, NODES, PROXY, TestCluster, expect};
+use super::nodes::{NODES, PROXY, TestCluster, expect};
 use super::{at_path, proxy};
 use crate::case::ProgramLanguage;
 use crate::delivery_check::{self, CheckResult, DeliveryOrder};
@@ -144,7 +144,7 @@ impl ClusterLoad {
                 )
                 .arg(format!("records={}", self.records.display()))
                 .arg(format!("pause_ms={PAUSE_MS}"));
-            let command = cluster.network.at(CLIENTS, command);
+            let command = cluster.at_clients(&command);
             self.programs
                 .push(RunningProgram::start(command, program::ends_a_step)?);
         }

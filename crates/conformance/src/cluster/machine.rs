@@ -24,12 +24,15 @@ pub const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub const SECRET: &str = "the same text on all nodes";
 
+/// In the scenario's directory. It is `/etc/hosts` on all machines.
+pub const HOSTS_FILE: &str = "hosts";
+
 /// Its log has segments of 2 MB, so checkpoints and compaction occur in a short test.
 const DISK_MEGABYTES: u32 = 120;
 
 /// Mounts the disk, and keeps the namespaces until its input ends. `libfaketime` leaves files in `/dev/shm`.
-const HOLDER: &str =
-    r#"mount -t tmpfs -o "size=$1m" disk "$0"; mount -t tmpfs shm /dev/shm; echo READY; exec cat"#;
+const HOLDER: &str = r#"mount -t tmpfs -o "size=$1m" disk "$0"; mount -t tmpfs shm /dev/shm
+mount --bind "$2" /etc/hosts; echo "$3" > /proc/sys/kernel/hostname; echo READY; exec cat"#;
 
 const CONFIGURATION: &str = r#"
 [listeners]
@@ -56,17 +59,35 @@ pub enum ServerProgram {
     Forgetful,
 }
 
+/// `cluster.role`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MachineRole {
+    Voter,
+    Learner,
+    Witness,
+}
+
 pub struct NodeMachine {
-    /// Its name in the cluster.
+    /// Its name in the cluster, with the port. At first it has the address.
     pub name: String,
     pub address: String,
+    /// `node1` for the first machine. All machines resolve it.
+    pub host: String,
+    /// For the next configuration.
+    pub role: MachineRole,
     /// Of the last start.
     pub program: ServerProgram,
-    binary: PathBuf,
-    dir: PathBuf,
+    /// The ordinary server of the next start, and the command line.
+    pub binary: PathBuf,
+    /// Has `troika.toml`, `log` and the mount point `disk`.
+    pub dir: PathBuf,
     server: Option<ChildProcess>,
     is_paused: bool,
     holder: RunningProgram,
+}
+
+pub fn host_name(number: usize) -> String {
+    format!("node{}", number + 1)
 }
 
 impl NodeMachine {
@@ -77,17 +98,21 @@ impl NodeMachine {
         number: usize,
     ) -> Result<NodeMachine, String> {
         let address = BridgedNetwork::address(number);
+        let hosts = dir.join(HOSTS_FILE);
         let dir = dir.join(&address);
         fs::create_dir_all(dir.join("disk")).map_err(at_path(&dir))?;
         let dir = dir.canonicalize().map_err(at_path(&dir))?;
         let mut holder = Command::new("unshare");
-        holder.args(["--mount", "sh", "-ec", HOLDER]);
+        holder.args(["--mount", "--uts", "sh", "-ec", HOLDER]);
         holder.arg(dir.join("disk")).arg(DISK_MEGABYTES.to_string());
+        holder.arg(hosts).arg(host_name(number));
         let mut holder = RunningProgram::start(network.at(number, holder), program::ends_a_step)?;
         holder.until_ready()?;
         let machine = NodeMachine {
             name: format!("{address}:25672"),
             address,
+            host: host_name(number),
+            role: MachineRole::Voter,
             program: ServerProgram::Ordinary,
             binary: binary.canonicalize().map_err(at_path(binary))?,
             dir,
@@ -108,6 +133,11 @@ impl NodeMachine {
             let (name, timeout) = (&self.name, ELECTION_TIMEOUT.as_millis());
             text += &format!("\n[cluster]\nnodes = {nodes:?}\nadvertise = \"{name}\"\n");
             text += &format!("secret_file = \"{dir}/secret\"\nelection_timeout_ms = {timeout}\n");
+            text += match self.role {
+                MachineRole::Voter => "",
+                MachineRole::Learner => "role = \"learner\"\n",
+                MachineRole::Witness => "role = \"witness\"\n",
+            };
         }
         self.write("troika.toml", &text)
     }
@@ -154,25 +184,23 @@ impl NodeMachine {
             .env("NO_FAKE_STAT", "1")
             // A fault then finds entries that are not synced.
             .env("FORGETFUL_SYNC_MS", "10");
-        let path = self.dir.join("log");
-        let log = || {
-            File::options()
-                .create(true)
-                .append(true)
-                .open(&path)
-                .map_err(at_path(&path))
-        };
-        let mut command = self.inside(&command);
-        command.stdin(Stdio::null()).stdout(log()?).stderr(log()?);
-        self.server = Some(ChildProcess::spawn(&mut command)?);
         self.program = program;
+        self.launch(&command)
+    }
+
+    /// Starts any command as the server of this machine.
+    pub fn launch(&mut self, command: &Command) -> Result<(), String> {
+        let (mut command, log) = (self.inside(command), self.dir.join("log"));
+        let server = ChildProcess::spawn_with_log(command.stdin(Stdio::null()), &log)?;
+        self.server = Some(server);
         Ok(())
     }
 
-    fn inside(&self, program: &Command) -> Command {
+    /// Runs a program on this machine, with its network, disk and host name.
+    pub fn inside(&self, program: &Command) -> Command {
         let holder = self.holder.id().to_string();
         process::through(
-            &["nsenter", "--mount", "--net", "--target", &holder],
+            &["nsenter", "--mount", "--net", "--uts", "--target", &holder],
             program,
         )
     }
@@ -258,7 +286,7 @@ impl NodeMachine {
     }
 
     /// The harness's path of a file on the disk.
-    fn on_disk(&self, name: &str) -> PathBuf {
+    pub fn on_disk(&self, name: &str) -> PathBuf {
         format!(
             "/proc/{}/root{}/disk/{name}",
             self.holder.id(),

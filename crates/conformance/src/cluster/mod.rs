@@ -41,6 +41,8 @@ pub struct ClusterCase {
     pub name: &'static str,
     /// [`ServerSetup::Forgetful`] if it needs that server, too.
     pub setup: ServerSetup,
+    /// Runs only with `--long`.
+    pub is_long: bool,
     clients: &'static [LoadClient],
     ways: &'static [ClientWay],
     /// Begins with three machines on which nothing runs. Returns what it has measured.
@@ -65,6 +67,7 @@ impl ClusterCase {
         ClusterCase {
             name,
             setup: ServerSetup::Ordinary,
+            is_long: false,
             clients: &[load::GO],
             ways: &[ClientWay::List],
             body,

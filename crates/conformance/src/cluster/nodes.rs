@@ -1,6 +1,6 @@
-//! Three machines on a bridge, with one for the clients and one for a proxy; and the waits for their states.
+//! The machines of the nodes on a bridge, with one for the clients and one for a proxy; and the waits for their states.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,17 +8,19 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use super::at_path;
-use super::machine::{ELECTION_TIMEOUT, NodeMachine, ServerProgram};
+use super::machine::{
+    ELECTION_TIMEOUT, HOSTS_FILE, MachineRole, NodeMachine, ServerProgram, host_name,
+};
 use super::status::SeenCluster;
 use crate::network::BridgedNetwork;
 use crate::process;
 use crate::server::ServerPorts;
 use crate::stall::{STALL_LIMIT, StallClock};
 
-/// The numbers of the machines.
+/// The numbers of the machines. Further nodes follow the first three.
 pub const NODES: [usize; 3] = [0, 1, 2];
-pub const CLIENTS: usize = 3;
-pub const PROXY: usize = 4;
+pub const CLIENTS: usize = 10;
+pub const PROXY: usize = 11;
 
 pub const AMQP_PORT: u16 = ServerPorts::WELL_KNOWN.amqp;
 
@@ -30,13 +32,15 @@ const SHOWN_LINES_MAX: usize = 15;
 
 pub struct TestCluster {
     pub nodes: Vec<NodeMachine>,
+    /// The nodes that [`TestCluster::start_all`] starts, and that a whole cluster has.
+    pub members: Vec<usize>,
     pub network: BridgedNetwork,
     pub dir: PathBuf,
     binary: PathBuf,
     story: File,
 }
 
-/// The two other nodes.
+/// The two other nodes of the first three.
 pub fn others(node: usize) -> [usize; 2] {
     [(node + 1) % 3, (node + 2) % 3]
 }
@@ -48,24 +52,63 @@ pub fn expect(holds: bool, otherwise: impl ToString) -> Result<(), String> {
 
 impl TestCluster {
     pub fn new(binary: &Path, dir: &Path) -> Result<TestCluster, String> {
-        let network = BridgedNetwork::new(PROXY + 1)?;
-        let nodes = NODES
-            .iter()
-            .map(|node| NodeMachine::new(binary, dir, &network, *node));
-        let cluster = TestCluster {
-            nodes: nodes.collect::<Result<_, _>>()?,
-            network,
+        let mut hosts = String::from("127.0.0.1 localhost\n");
+        for node in 0..CLIENTS {
+            hosts += &format!("{} {}\n", BridgedNetwork::address(node), host_name(node));
+        }
+        fs::write(dir.join(HOSTS_FILE), hosts).map_err(at_path(dir))?;
+        let mut cluster = TestCluster {
+            nodes: Vec::new(),
+            members: NODES.into(),
+            network: BridgedNetwork::new()?,
             dir: dir.into(),
             binary: binary.into(),
             story: File::create(dir.join("story")).map_err(at_path(dir))?,
         };
+        cluster.network.attach(CLIENTS)?;
+        cluster.network.attach(PROXY)?;
+        for _ in NODES {
+            cluster.add_machine()?;
+        }
         cluster.configure_all("")?;
         Ok(cluster)
     }
 
-    /// Gives each node the list of all, and `more` settings.
+    /// Adds a machine that is not configured and no member. Returns its number.
+    pub fn add_machine(&mut self) -> Result<usize, String> {
+        let number = self.nodes.len();
+        self.network.attach(number)?;
+        let machine = NodeMachine::new(&self.binary, &self.dir, &self.network, number)?;
+        self.nodes.push(machine);
+        Ok(number)
+    }
+
+    /// Runs a program on the clients' machine, where it resolves the nodes' host names.
+    pub fn at_clients(&self, program: &Command) -> Command {
+        // `ip netns exec` gives it mounts of its own.
+        let script = r#"mount --bind "$0" /etc/hosts && exec "$@""#;
+        let hosts = self.dir.join(HOSTS_FILE).display().to_string();
+        let program = process::through(&["sh", "-c", script, &hosts], program);
+        self.network.at(CLIENTS, program)
+    }
+
+    /// Whether a health check of a node passes: `live`, `ready` or `leader`.
+    pub fn passes(&self, node: usize, check: &str) -> bool {
+        let (port, path) = (
+            ServerPorts::WELL_KNOWN.management,
+            format!("/health/{check}"),
+        );
+        self.nodes[node].is_awake() && self.network.probe(node, port, &path) == Ok(200)
+    }
+
+    pub fn member_names(&self) -> Vec<&str> {
+        let name = |node: &usize| self.nodes[*node].name.as_str();
+        self.members.iter().map(name).collect()
+    }
+
+    /// Gives each node the list of the members, and `more` settings.
     pub fn configure_all(&self, more: &str) -> Result<(), String> {
-        let names: Vec<&str> = self.nodes.iter().map(|node| node.name.as_str()).collect();
+        let names = self.member_names();
         self.nodes
             .iter()
             .try_for_each(|node| node.configure(&names, more))
@@ -83,13 +126,14 @@ impl TestCluster {
     }
 
     pub fn start(&mut self, node: usize) -> Result<(), String> {
-        self.tell(&format!("start {}", self.nodes[node].name));
+        let NodeMachine { name, host, .. } = &self.nodes[node];
+        self.tell(&format!("start {name} on {host}"));
         self.nodes[node].start(ServerProgram::Ordinary)
     }
 
-    /// Starts those that do not run.
+    /// Starts the members that do not run.
     pub fn start_all(&mut self) -> Result<(), String> {
-        for node in NODES {
+        for node in self.members.clone() {
             if !self.nodes[node].is_awake() {
                 self.start(node)?;
             }
@@ -105,7 +149,7 @@ impl TestCluster {
     /// At the same moment.
     pub fn kill_all(&mut self) {
         self.nodes.iter_mut().for_each(NodeMachine::pause);
-        NODES.into_iter().for_each(|node| self.kill(node));
+        (0..self.nodes.len()).for_each(|node| self.kill(node));
     }
 
     /// Loses the packets in both directions.
@@ -182,19 +226,20 @@ impl TestCluster {
     pub fn serving(&self) -> Vec<usize> {
         let serves =
             |node: &usize| self.nodes[*node].is_awake() && self.nodes[*node].listens(AMQP_PORT);
-        NODES.into_iter().filter(serves).collect()
+        (0..self.nodes.len()).filter(serves).collect()
     }
 
-    /// The only node that serves at this moment.
+    /// The only node that leads at this moment. A single node does.
     pub fn leader(&self) -> Result<usize, String> {
-        match self.serving()[..] {
+        let leads = |node: &usize| self.passes(*node, "leader");
+        match Vec::from_iter(self.serving().into_iter().filter(leads))[..] {
             [leader] => Ok(leader),
-            ref all => Err(format!("{} nodes serve", all.len())),
+            ref all => Err(format!("{} nodes lead", all.len())),
         }
     }
 
     pub fn wait_for_leader(&mut self) -> Result<usize, String> {
-        self.wait("one node serves", TestCluster::leader)
+        self.wait("one node leads", TestCluster::leader)
     }
 
     /// Runs `troika` with these words on the leader's machine, once.
@@ -215,7 +260,7 @@ impl TestCluster {
         Ok(view)
     }
 
-    /// Waits until the three nodes are the voters, and have applied what was committed before.
+    /// Waits until the cluster has exactly its `members`, with their votes, and they have applied what was committed.
     /// Returns the leader's view.
     pub fn wait_until_whole(&mut self) -> Result<SeenCluster, String> {
         let mut committed = None;
@@ -224,15 +269,17 @@ impl TestCluster {
             committed = committed.or(leader.commit_index());
             let members = leader.members();
             let are_connected = members.iter().all(|member| member["is_connected"] == true);
+            let nodes = cluster.members.iter().map(|node| &cluster.nodes[*node]);
+            let have_their_votes = nodes.clone().all(|node| {
+                leader.member(&node.name)["is_voter"] == (node.role != MachineRole::Learner)
+            });
             expect(
-                members.len() == 3 && leader.voters().len() == 3 && are_connected,
+                members.len() == nodes.len() && have_their_votes && are_connected,
                 &leader.0,
             )?;
-            for node in cluster
-                .nodes
-                .iter()
-                .filter(|node| leader.0["name"] != node.name)
-            {
+            // A witness gets entries only when it is needed.
+            let with_data = nodes.filter(|node| node.role != MachineRole::Witness);
+            for node in with_data.filter(|node| leader.0["name"] != node.name) {
                 let own = SeenCluster::by(node)?;
                 let follows = own.role() == "follower" && own.id() == leader.id();
                 expect(
@@ -244,7 +291,7 @@ impl TestCluster {
         })
     }
 
-    /// Hands the lead over until this node serves.
+    /// Hands the lead over until this node leads.
     pub fn make_leader(&mut self, node: usize) -> Result<(), String> {
         let name = self.nodes[node].name.clone();
         self.wait(&format!("{name} leads"), |cluster| {
@@ -305,7 +352,7 @@ impl TestCluster {
             let lines: Vec<&str> = text.lines().collect();
             lines[lines.len().saturating_sub(SHOWN_LINES_MAX)..].join("\n")
         };
-        let mut text = tail(std::fs::read_to_string(self.dir.join("story")).unwrap_or_default());
+        let mut text = tail(fs::read_to_string(self.dir.join("story")).unwrap_or_default());
         for node in &self.nodes {
             text += &format!("\n{} said:\n{}", node.name, tail(node.log()));
         }

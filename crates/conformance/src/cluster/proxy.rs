@@ -1,6 +1,6 @@
 //! Debian's HAProxy on a machine of its own, with the configuration that users get.
 
-use std::fs::{self, File};
+use std::fs;
 use std::process::{Command, Stdio};
 
 use super::at_path;
@@ -26,14 +26,7 @@ pub fn start(cluster: &TestCluster) -> Result<ChildProcess, String> {
     let mut haproxy = Command::new(files.join("usr/sbin/haproxy"));
     haproxy.env("LD_LIBRARY_PATH", files.join("libraries"));
     haproxy.args(["-db", "-f"]).arg(file);
-    let path = cluster.dir.join("haproxy.log");
-    let log = || {
-        File::options()
-            .create(true)
-            .append(true)
-            .open(&path)
-            .map_err(at_path(&path))
-    };
     let mut haproxy = cluster.network.at(PROXY, haproxy);
-    ChildProcess::spawn(haproxy.stdin(Stdio::null()).stdout(log()?).stderr(log()?))
+    let log = cluster.dir.join("haproxy.log");
+    ChildProcess::spawn_with_log(haproxy.stdin(Stdio::null()), &log)
 }

@@ -352,6 +352,7 @@ fn by_subject() -> Vec<Case> {
     cases.push(Case::new("hostile clients", CaseKind::Hostile));
     cases.extend(cluster::scenarios().map(|scenario| Case {
         setup: scenario.setup,
+        is_long: scenario.is_long,
         ..Case::new(
             format!("cluster {}", scenario.name),
             CaseKind::Cluster(scenario),
