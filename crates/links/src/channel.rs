@@ -147,6 +147,11 @@ impl LinkChannel {
         }
     }
 
+    /// With the bytes behind the last frame that was taken.
+    pub fn into_session(self) -> rustls::Connection {
+        self.tls
+    }
+
     pub fn is_within_data(&self) -> bool {
         self.decoder.is_within_data()
     }

@@ -37,6 +37,11 @@ pub(crate) enum LinkRole {
         peer: u64,
         lane: LinkLane,
     },
+    /// Dialled for a relayed client. It leaves the links after its greeting.
+    Relay {
+        peer: u64,
+        ticket: u64,
+    },
 }
 
 pub(crate) struct LinkConnection {
@@ -73,7 +78,7 @@ impl LinkConnection {
             socket,
             channel,
             greeting: Some(greeting),
-            is_connecting: matches!(role, LinkRole::Outgoing { .. }),
+            is_connecting: matches!(role, LinkRole::Outgoing { .. } | LinkRole::Relay { .. }),
             is_readable: false,
             is_writable: false,
             is_ending: false,
@@ -111,12 +116,12 @@ impl LinkConnection {
         has_output && self.is_writable && !self.is_connecting && !self.is_broken
     }
 
-    /// Returns the other side's hello when it has arrived. That ends the greeting.
+    /// Returns the other side's hello when it has arrived, and a relay's header. That ends the greeting.
     pub fn greet(
         &mut self,
         secret: &LinkSecret,
         now: Duration,
-    ) -> Result<Option<LinkHello>, LinkError> {
+    ) -> Result<Option<(LinkHello, Vec<u8>)>, LinkError> {
         if self.is_connecting && !self.finish_connecting()? {
             (self.is_readable, self.is_writable) = (false, false);
             return Ok(None);
@@ -125,6 +130,7 @@ impl LinkConnection {
             return Ok(None);
         };
         let hello = greeting.advance(&mut self.channel, &mut self.socket, secret)?;
+        let hello = hello.map(|hello| (hello, std::mem::take(&mut greeting.header)));
         self.is_readable = hello.is_some();
         if hello.is_some() {
             self.greeting = None;
@@ -212,7 +218,9 @@ impl LinkConnection {
     fn take_frames(&mut self, take: &mut dyn FnMut(&[u8])) -> Result<bool, LinkError> {
         let (is_incoming, bytes_max) = match self.role {
             LinkRole::Incoming { lane, .. } => (true, lane.frame_bytes_max()),
-            LinkRole::Outgoing { .. } | LinkRole::Unknown { .. } => (false, 0),
+            LinkRole::Outgoing { .. } | LinkRole::Unknown { .. } | LinkRole::Relay { .. } => {
+                (false, 0)
+            }
         };
         let mut has_receipt = false;
         let mut take_frame = |kind: LinkFrameKind, payload: &[u8]| {
@@ -274,6 +282,7 @@ impl LinkConnection {
         let sign = match self.role {
             LinkRole::Outgoing { .. } => Some(LinkFrameKind::KeepAlive),
             LinkRole::Incoming { .. } | LinkRole::Unknown { .. } => self.owed.take(),
+            LinkRole::Relay { .. } => None,
         };
         sign.map_or(Ok(()), |kind| self.channel.encrypt_frame(kind, &[]))
     }
@@ -285,22 +294,24 @@ impl LinkConnection {
         }
     }
 
-    pub fn into_stream(
+    /// Takes the socket out of the poll.
+    pub fn into_parts(
         mut self,
+        registry: &Registry,
+    ) -> Result<(TcpStream, LinkChannel), LinkError> {
+        let removed = registry.deregister(&mut self.socket);
+        removed.map_err(LinkError::lost)?;
+        Ok((self.socket, self.channel))
+    }
+
+    pub fn into_stream(
+        self,
         registry: &Registry,
         peer: LinkIdentity,
         timeout: Duration,
         permit: Arc<()>,
     ) -> Result<LinkStream, LinkError> {
-        registry
-            .deregister(&mut self.socket)
-            .map_err(LinkError::lost)?;
-        LinkStream::new(
-            self.socket.into(),
-            self.channel,
-            peer,
-            timeout,
-            Some(permit),
-        )
+        let (socket, channel) = self.into_parts(registry)?;
+        LinkStream::new(socket.into(), channel, peer, timeout, Some(permit))
     }
 }

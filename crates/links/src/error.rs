@@ -10,7 +10,7 @@ pub enum LinkErrorKind {
     OtherCluster = 2,
     /// The name or the number belongs to another member than the expected one.
     OtherMember = 3,
-    /// A lane was dialled to or from a node without a cluster.
+    /// The connection is for members, and one side is none.
     NotMember = 4,
     /// Two processes are the same member.
     SameId = 5,

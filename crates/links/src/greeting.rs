@@ -1,27 +1,29 @@
-//! The start of every connection: TLS, the proofs of the secret, and the other side's hello.
+//! The start of every connection: TLS, the proofs of the secret, the other side's hello, and a relay's header.
 
 use std::io::{Read, Write};
 
 use crate::channel::LinkChannel;
 use crate::error::{LinkError, LinkErrorKind};
 use crate::secret::{LinkSecret, LinkSide};
-use crate::wire::{self, LinkFrameKind, LinkHello};
+use crate::wire::{self, LinkFrameKind, LinkHello, LinkPurpose};
 
-/// A greeting needs about 2 KB.
+/// A greeting needs about 2 KB, and the header of a relay.
 const GREETING_BYTES_MAX: usize = 16 << 10;
 
 pub(crate) struct LinkGreeting {
     /// The dialler's hello. The acceptor answers with its own after it has checked that one.
     hello: Option<LinkHello>,
+    /// Of a relay: what the dialler sends, or the acceptor has received.
+    pub header: Vec<u8>,
     awaited: GreetingStep,
     read_bytes: usize,
 }
 
-#[derive(Clone, Copy)]
 enum GreetingStep {
     Handshake,
     Proof { session: [u8; 32] },
     Hello,
+    Header(LinkHello),
 }
 
 impl LinkGreeting {
@@ -32,9 +34,17 @@ impl LinkGreeting {
         }
     }
 
+    pub fn of_relay(hello: LinkHello, header: Vec<u8>) -> LinkGreeting {
+        LinkGreeting {
+            header,
+            ..LinkGreeting::of_dialler(hello)
+        }
+    }
+
     pub fn of_acceptor() -> LinkGreeting {
         LinkGreeting {
             hello: None,
+            header: Vec::new(),
             awaited: GreetingStep::Handshake,
             read_bytes: 0,
         }
@@ -82,18 +92,36 @@ impl LinkGreeting {
         {
             if let Some(hello) = &self.hello {
                 channel.encrypt_frame(LinkFrameKind::Hello, &hello.encode())?;
+                if hello.purpose == LinkPurpose::Relay {
+                    channel.encrypt_frame(LinkFrameKind::Data, &self.header)?;
+                }
             } else {
                 let proof = secret.prove(LinkSide::Acceptor, &session);
                 channel.encrypt_frame(LinkFrameKind::Proof, proof.as_ref())?;
             }
             self.awaited = GreetingStep::Hello;
         }
-        let GreetingStep::Hello = self.awaited else {
+        if let GreetingStep::Hello = self.awaited {
+            let hello = channel.next_frame(0, |kind, payload| match kind {
+                LinkFrameKind::Hello => LinkHello::decode(payload),
+                LinkFrameKind::Refusal => Err(wire::decode_refusal(payload)),
+                other => Err(other.unexpected()),
+            })?;
+            match hello {
+                Some(hello) if hello.purpose == LinkPurpose::Relay && self.hello.is_none() => {
+                    self.awaited = GreetingStep::Header(hello);
+                }
+                other => return Ok(other),
+            }
+        }
+        let GreetingStep::Header(hello) = &self.awaited else {
             return Ok(None);
         };
-        channel.next_frame(0, |kind, payload| match kind {
-            LinkFrameKind::Hello => LinkHello::decode(payload),
-            LinkFrameKind::Refusal => Err(wire::decode_refusal(payload)),
+        channel.next_frame(wire::RELAY_HEADER_BYTES_MAX, |kind, payload| match kind {
+            LinkFrameKind::Data => {
+                self.header = payload.to_vec();
+                Ok(hello.clone())
+            }
             other => Err(other.unexpected()),
         })
     }

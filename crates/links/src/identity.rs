@@ -73,14 +73,17 @@ impl LinkIdentity {
                 "{there:?} belongs to cluster {theirs:032x}, but {here:?} to cluster {ours:032x}"
             )));
         }
-        let LinkPurpose::Lane { to, .. } = hello.purpose else {
+        if hello.purpose == LinkPurpose::Request {
             return Ok(());
-        };
+        }
         if let Some(outsider) = [self, other].iter().find(|node| node.cluster.is_none()) {
             let name = &outsider.name;
             return Err(LinkErrorKind::NotMember
                 .because(format_args!("{name:?} is not a member of a cluster")));
         }
+        let LinkPurpose::Lane { to, .. } = hello.purpose else {
+            return Ok(());
+        };
         if other.id == self.id && other.incarnation != self.incarnation {
             return Err(same_id(other, here));
         }

@@ -17,7 +17,8 @@
 //! ```
 //!
 //! [`Links`] runs the lanes on the caller's event loop. [`LinkStream`] is a blocking connection for
-//! requests, with data in both directions. **T** is the election time-out.
+//! requests, with data in both directions. A [`RelayLink`] carries the bytes of one client. **T** is the
+//! election time-out.
 //!
 //! Caveats: whoever has the secret can claim to be any member. Frames are not sent again: the caller
 //! learns of a gap from [`LinkEvent::Down`].
@@ -40,6 +41,6 @@ pub mod wire;
 
 pub use error::{LinkError, LinkErrorKind};
 pub use identity::{LinkIdentity, LinkLane, incarnation};
-pub use links::{LINK_TOKENS, LinkEvent, Links};
+pub use links::{FORWARDS_MAX, LINK_TOKENS, LinkEvent, Links, RelayLink, RelayOffer};
 pub use secret::{LinkSecret, LinkSecretError};
 pub use stream::LinkStream;

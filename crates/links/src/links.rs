@@ -6,6 +6,7 @@
 mod admission;
 mod departure;
 mod peers;
+mod relays;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
@@ -19,7 +20,9 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use store::{LogEntry, StoreWaker};
 
+pub use self::admission::FORWARDS_MAX;
 use self::peers::LinkPeer;
+pub use self::relays::{RelayLink, RelayOffer};
 use crate::channel;
 use crate::connection::{LinkConnection, LinkRole, READ_BYTES};
 use crate::error::{LinkError, LinkErrorKind};
@@ -54,6 +57,15 @@ pub enum LinkEvent<'a> {
     Refused { who: &'a str, why: &'a LinkError },
     /// To be served on another thread.
     Request(LinkStream),
+    /// Like `Request`, from a listed member.
+    Forward(LinkStream),
+    /// From a listed member.
+    Relay(Box<RelayOffer>),
+    /// The outcome of [`Links::dial_relay`].
+    RelayDialled {
+        ticket: u64,
+        link: Result<Box<RelayLink>, LinkError>,
+    },
 }
 
 /// An event that waits for the end of `work`.
@@ -64,6 +76,7 @@ enum LinkNotice {
     Ended(u64),
     Gone(u64),
     Refused(String, LinkError),
+    RelayFailed(u64, LinkError),
 }
 
 pub struct Links {
@@ -81,8 +94,9 @@ pub struct Links {
     /// By slot.
     connections: Vec<Option<Box<LinkConnection>>>,
     peers: BTreeMap<u64, LinkPeer>,
-    /// Each accepted `LinkStream` has a clone.
+    /// Each accepted `LinkStream` has a clone of one of these.
     request_permit: Arc<()>,
+    forward_permit: Arc<()>,
     notices: VecDeque<LinkNotice>,
     /// Separate, so that strangers cannot suppress the reports about members.
     peer_reports: LinkReportThrottle,
@@ -142,6 +156,7 @@ impl Links {
             connections: Vec::new(),
             peers: BTreeMap::new(),
             request_permit: Arc::new(()),
+            forward_permit: Arc::new(()),
             notices: VecDeque::new(),
             peer_reports: LinkReportThrottle::default(),
             other_reports: LinkReportThrottle::default(),
@@ -196,6 +211,10 @@ impl Links {
                 &LinkNotice::Ended(peer) => LinkEvent::Ended { peer },
                 &LinkNotice::Gone(peer) => LinkEvent::Gone { peer },
                 LinkNotice::Refused(who, why) => LinkEvent::Refused { who, why },
+                LinkNotice::RelayFailed(ticket, why) => LinkEvent::RelayDialled {
+                    ticket: *ticket,
+                    link: Err(why.clone()),
+                },
             });
         }
     }
@@ -266,6 +285,11 @@ impl Links {
             has_frame = true;
             emit(LinkEvent::Frame { from: peer, bytes });
         });
+        if let LinkRole::Outgoing { .. } = connection.role
+            && let Some(peer) = self.peers.get_mut(&peer)
+        {
+            peer.answered_at = peer.answered_at.max(connection.heard_at());
+        }
         if has_frame {
             self.want(peer);
         }
@@ -330,6 +354,9 @@ impl Links {
                 if is_notable {
                     self.report_peer(peer, why);
                 }
+            }
+            LinkRole::Relay { ticket, .. } => {
+                self.notices.push_back(LinkNotice::RelayFailed(ticket, why));
             }
             LinkRole::Unknown { from } => {
                 let who = from.to_string();

@@ -39,10 +39,32 @@ impl LinkStream {
         identity: &LinkIdentity,
         timeout: Duration,
     ) -> Result<LinkStream, LinkError> {
+        LinkStream::dial_for(LinkPurpose::Request, name, secret, identity, timeout)
+    }
+
+    /// Like [`LinkStream::dial`], from one member to another, which gets [`LinkEvent::Forward`].
+    ///
+    /// [`LinkEvent::Forward`]: crate::LinkEvent::Forward
+    pub fn dial_forward(
+        name: &str,
+        secret: &LinkSecret,
+        identity: &LinkIdentity,
+        timeout: Duration,
+    ) -> Result<LinkStream, LinkError> {
+        LinkStream::dial_for(LinkPurpose::Forward, name, secret, identity, timeout)
+    }
+
+    fn dial_for(
+        purpose: LinkPurpose,
+        name: &str,
+        secret: &LinkSecret,
+        identity: &LinkIdentity,
+        timeout: Duration,
+    ) -> Result<LinkStream, LinkError> {
         let timeout = timeout.max(TIMEOUT_MIN);
         let mut failure = LinkError::unreachable(ErrorKind::AddrNotAvailable.into());
         for address in resolve(name)? {
-            match LinkStream::dial_address(address, secret, identity, timeout) {
+            match LinkStream::dial_address(purpose, address, secret, identity, timeout) {
                 Err(error) if error.kind == LinkErrorKind::Unreachable => failure = error,
                 outcome => return outcome,
             }
@@ -51,6 +73,7 @@ impl LinkStream {
     }
 
     fn dial_address(
+        purpose: LinkPurpose,
         address: SocketAddr,
         secret: &LinkSecret,
         identity: &LinkIdentity,
@@ -66,7 +89,7 @@ impl LinkStream {
             timeout,
         };
         let mut channel = LinkChannel::dial()?;
-        let greeted = LinkGreeting::of_dialler(LinkHello::new(identity, LinkPurpose::Request))
+        let greeted = LinkGreeting::of_dialler(LinkHello::new(identity, purpose))
             .advance(&mut channel, &mut limited, secret)
             .and_then(|hello| hello.ok_or_else(|| silence(timeout)))
             .and_then(|hello| identity.check(&hello).map(|()| hello.from));

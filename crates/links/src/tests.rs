@@ -5,6 +5,7 @@ mod cable;
 mod departures;
 mod lanes;
 mod refusals;
+mod relays;
 mod requests;
 
 use std::net::SocketAddr;
@@ -16,7 +17,7 @@ use mio::{Events, Poll, Token, Waker};
 use self::cable::TestCable;
 use crate::{
     LINK_TOKENS, LinkError, LinkErrorKind, LinkEvent, LinkIdentity, LinkLane, LinkSecret,
-    LinkStream, Links,
+    LinkStream, Links, RelayLink, RelayOffer,
 };
 
 const T: Duration = Duration::from_millis(1600);
@@ -50,6 +51,9 @@ struct LinkedNode {
     progress: usize,
     refusals: Vec<(String, LinkError)>,
     requests: Vec<LinkStream>,
+    forwards: Vec<LinkStream>,
+    offers: Vec<RelayOffer>,
+    dialled: Vec<(u64, Result<Box<RelayLink>, LinkError>)>,
 }
 
 impl LinkedNode {
@@ -63,6 +67,9 @@ impl LinkedNode {
             LinkEvent::Progress { .. } => self.progress += 1,
             LinkEvent::Refused { who, why } => self.refusals.push((who.into(), why.clone())),
             LinkEvent::Request(stream) => self.requests.push(stream),
+            LinkEvent::Forward(stream) => self.forwards.push(stream),
+            LinkEvent::Relay(offer) => self.offers.push(*offer),
+            LinkEvent::RelayDialled { ticket, link } => self.dialled.push((ticket, link)),
         });
         self.links.flush();
     }
@@ -147,6 +154,9 @@ impl LinkedNodes {
             progress: 0,
             refusals: Vec::new(),
             requests: Vec::new(),
+            forwards: Vec::new(),
+            offers: Vec::new(),
+            dialled: Vec::new(),
         });
         index
     }

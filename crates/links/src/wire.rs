@@ -16,8 +16,10 @@ use std::ops::RangeInclusive;
 use crate::error::{LinkError, LinkErrorKind};
 use crate::identity::{LinkIdentity, LinkLane};
 
-/// The versions that this build speaks.
-const VERSIONS: RangeInclusive<u16> = 1..=1;
+/// The versions that this build speaks. Version 2 adds the purposes `Relay` and `Forward`.
+pub(crate) const VERSIONS: RangeInclusive<u16> = 1..=2;
+/// The frame of `Data` that follows the dialler's hello of a relay.
+pub const RELAY_HEADER_BYTES_MAX: usize = 10 << 10;
 pub const PREFIX_BYTES: usize = 5;
 /// The largest payload of all kinds but `Data`.
 const SIGNAL_BYTES_MAX: usize = 2048;
@@ -156,6 +158,10 @@ pub enum LinkPurpose {
         to: u128,
     },
     Request,
+    /// The bytes of one client of a member.
+    Relay,
+    /// Like `Request`, for the operators of a member.
+    Forward,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -177,6 +183,8 @@ impl LinkHello {
     pub fn encode(&self) -> Vec<u8> {
         let (purpose, to) = match self.purpose {
             LinkPurpose::Request => (0, 0),
+            LinkPurpose::Relay => (3, 0),
+            LinkPurpose::Forward => (4, 0),
             LinkPurpose::Lane { lane, to } => match lane {
                 LinkLane::Entries => (1, to),
                 LinkLane::Control => (2, to),
@@ -221,6 +229,8 @@ impl LinkHello {
             0 => LinkPurpose::Request,
             1 => lane(LinkLane::Entries),
             2 => lane(LinkLane::Control),
+            3 => LinkPurpose::Relay,
+            4 => LinkPurpose::Forward,
             _ => return Err(damaged(format_args!("a hello has the purpose {purpose}"))),
         };
         let [has_cluster] = field(input)?;

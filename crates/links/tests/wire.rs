@@ -20,7 +20,13 @@ fn random_hello(rng: &mut Rng) -> LinkHello {
         incarnation: rng.next_u64(),
     };
     let lane = LinkLane::BOTH.get(rng.below(3) as usize);
-    let purpose = lane.map_or(LinkPurpose::Request, |&lane| LinkPurpose::Lane { lane, to });
+    let other = [
+        LinkPurpose::Request,
+        LinkPurpose::Relay,
+        LinkPurpose::Forward,
+    ];
+    let other = other[rng.below(3) as usize];
+    let purpose = lane.map_or(other, |&lane| LinkPurpose::Lane { lane, to });
     LinkHello::new(&from, purpose)
 }
 

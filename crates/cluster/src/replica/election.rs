@@ -32,6 +32,8 @@ pub(super) struct ElectionTimer {
     /// A heartbeat was received with this time, which may have been read long before it was sent.
     /// The promise counts from the next reading of the clock.
     unconfirmed: Option<Duration>,
+    /// When a heartbeat or an entry of a leader last arrived.
+    heard_at: Duration,
     /// The term for which `wait` was drawn.
     term: Term,
     /// Why it would campaign now.
@@ -49,6 +51,7 @@ impl ElectionTimer {
             quiet_after_start: now + timeout.max(previous),
             hurries_until: Duration::ZERO,
             unconfirmed: None,
+            heard_at: Duration::ZERO,
             term: Term(0),
             reason: ElectionReason::Start,
         };
@@ -76,6 +79,7 @@ impl ElectionTimer {
     }
 
     pub fn leader_heard(&mut self, now: Duration) {
+        self.heard_at = now;
         self.campaign_at = now + self.wait;
         self.quiet_until = self.quiet_until.max(now + self.timeout);
         self.hurries_until = Duration::ZERO;
@@ -138,6 +142,11 @@ impl ElectionTimer {
 }
 
 impl Replica {
+    /// When this member last heard a leader. One that never campaigns keeps a silent [`Replica::leader`].
+    pub fn leader_heard_at(&self) -> Duration {
+        self.timer.heard_at
+    }
+
     /// The peer's process has ended, and all of its messages have been received. A wrong report
     /// can let two members serve, until the peer's [`Replica::link_ended`] is called.
     pub fn peer_gone(&mut self, peer: MemberNumber, now: Duration, store: &mut Store) {

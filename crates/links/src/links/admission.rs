@@ -13,13 +13,16 @@ use crate::connection::{LinkConnection, LinkRole};
 use crate::error::{LinkError, LinkErrorKind};
 use crate::greeting::LinkGreeting;
 use crate::identity::{LinkIdentity, LinkLane, same_id, same_number};
+use crate::stream::LinkStream;
 use crate::wire::{self, LinkHello, LinkPurpose};
 
 /// For each port in one call of `work`. A handshake costs a fraction of a millisecond.
 const ACCEPTS_MAX: usize = 8;
 /// Accepted connections whose greeting is not done.
-const UNKNOWN_MAX: usize = 64;
+pub(super) const UNKNOWN_MAX: usize = 64;
 const REQUESTS_MAX: usize = 32;
+/// Open streams of [`LinkEvent::Forward`].
+pub const FORWARDS_MAX: usize = 64;
 /// No further unlisted peer is admitted.
 const PEERS_MAX: usize = 64;
 
@@ -77,7 +80,7 @@ impl Links {
         }
         let role = connection.role;
         let outcome = match connection.greet(&self.secret, self.now) {
-            Ok(Some(hello)) => self.admit(slot, role, hello, emit),
+            Ok(Some((hello, header))) => self.admit(slot, role, hello, header, emit),
             other => other.map(drop),
         };
         if let Err(why) = outcome {
@@ -90,6 +93,7 @@ impl Links {
         slot: usize,
         role: LinkRole,
         hello: LinkHello,
+        header: Vec<u8>,
         emit: &mut dyn FnMut(LinkEvent<'_>),
     ) -> Result<(), LinkError> {
         self.identity.check(&hello)?;
@@ -97,20 +101,52 @@ impl Links {
             (LinkRole::Outgoing { peer, lane }, LinkPurpose::Lane { .. }) => {
                 let address = self.connections[slot].as_ref();
                 let address = address.and_then(|connection| connection.peer_address());
-                self.recognize(peer, &hello.from)?.reached_at = address;
+                self.recognize(peer, &hello)?.reached_at = address;
                 self.lane_opened(peer, lane);
                 Ok(())
             }
-            (LinkRole::Outgoing { .. }, LinkPurpose::Request) => Err(wire::damaged(
+            (LinkRole::Relay { peer, ticket }, LinkPurpose::Relay) => {
+                self.relay_welcomed(slot, (peer, ticket), &hello.from, emit)
+            }
+            (LinkRole::Outgoing { .. } | LinkRole::Relay { .. }, _) => Err(wire::damaged(
                 "a hello has another purpose than the connection",
             )),
-            (_, LinkPurpose::Lane { lane, .. }) => self.admit_lane(slot, lane, &hello.from),
-            (_, LinkPurpose::Request) => self.admit_request(slot, hello.from, emit),
+            (_, LinkPurpose::Lane { lane, .. }) => self.admit_lane(slot, lane, &hello),
+            (_, LinkPurpose::Relay) => self.admit_relay(slot, hello.from, header, emit),
+            (_, LinkPurpose::Request) => {
+                let permit = self.request_permit.clone();
+                let stream = self.admit_stream(slot, hello, permit, REQUESTS_MAX)?;
+                emit(LinkEvent::Request(stream));
+                Ok(())
+            }
+            (_, LinkPurpose::Forward) => {
+                self.check_member(&hello.from)?;
+                let permit = self.forward_permit.clone();
+                let stream = self.admit_stream(slot, hello, permit, FORWARDS_MAX)?;
+                emit(LinkEvent::Forward(stream));
+                Ok(())
+            }
         }
     }
 
-    /// Checks that `other` is the member with this number, and its only connected process.
-    fn recognize(&mut self, number: u64, other: &LinkIdentity) -> Result<&mut LinkPeer, LinkError> {
+    /// Only a listed member may speak for clients and operators.
+    pub(super) fn check_member(&self, other: &LinkIdentity) -> Result<(), LinkError> {
+        let peer = self.peers.get(&other.number);
+        match peer.filter(|peer| peer.is_listed && peer.id == other.id) {
+            Some(peer) if peer.is_connected() && peer.incarnation != other.incarnation => {
+                Err(same_id(other, &peer.name))
+            }
+            Some(_) => Ok(()),
+            None => Err(LinkErrorKind::NotMember.because(format_args!(
+                "{:?} does not know {:?} as a member of its cluster",
+                self.identity.name, other.name
+            ))),
+        }
+    }
+
+    /// Checks that the other side is the member with this number, and its only connected process.
+    fn recognize(&mut self, number: u64, hello: &LinkHello) -> Result<&mut LinkPeer, LinkError> {
+        let other = &hello.from;
         if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&number) {
             let why = format!("{:?} has links to {PEERS_MAX} members", self.identity.name);
             return Err(LinkErrorKind::Busy.because(why));
@@ -125,6 +161,7 @@ impl Links {
             return Err(same_id(other, &peer.name));
         }
         peer.incarnation = other.incarnation;
+        peer.version = *hello.versions.end();
         if peer.departure.take().is_some() {
             // It runs after all, or again.
             peer.hurry();
@@ -136,9 +173,10 @@ impl Links {
         &mut self,
         slot: usize,
         lane: LinkLane,
-        from: &LinkIdentity,
+        hello: &LinkHello,
     ) -> Result<(), LinkError> {
-        let peer = self.recognize(from.number, from)?;
+        let from = &hello.from;
+        let peer = self.recognize(from.number, hello)?;
         if !peer.is_listed {
             peer.name.clone_from(&from.name);
         }
@@ -163,22 +201,21 @@ impl Links {
         connection.welcome(&hello)
     }
 
-    fn admit_request(
+    /// `permit` is a new clone of the one that counts the streams of this purpose.
+    fn admit_stream(
         &mut self,
         slot: usize,
-        from: LinkIdentity,
-        emit: &mut dyn FnMut(LinkEvent<'_>),
-    ) -> Result<(), LinkError> {
-        if Arc::strong_count(&self.request_permit) > REQUESTS_MAX {
-            let why = format!("{:?} serves {REQUESTS_MAX} requests", self.identity.name);
+        hello: LinkHello,
+        permit: Arc<()>,
+        streams_max: usize,
+    ) -> Result<LinkStream, LinkError> {
+        if Arc::strong_count(&permit) - 1 > streams_max {
+            let why = format!("{:?} serves {streams_max} requests", self.identity.name);
             return Err(LinkErrorKind::Busy.because(why));
         }
         let mut connection = self.connections[slot].take().expect("it has just greeted");
-        connection.welcome(&LinkHello::new(&self.identity, LinkPurpose::Request))?;
-        let permit = self.request_permit.clone();
-        let stream = connection.into_stream(&self.registry, from, 2 * self.timeout, permit)?;
-        emit(LinkEvent::Request(stream));
-        Ok(())
+        connection.welcome(&LinkHello::new(&self.identity, hello.purpose))?;
+        connection.into_stream(&self.registry, hello.from, 2 * self.timeout, permit)
     }
 }
 

@@ -16,7 +16,7 @@ use crate::dialler::LaneDialler;
 use crate::error::{LinkError, LinkErrorKind};
 use crate::greeting::LinkGreeting;
 use crate::identity::LinkLane;
-use crate::wire::{LinkHello, LinkPurpose};
+use crate::wire::{self, LinkHello, LinkPurpose};
 
 /// For how many T an unlisted peer is dialled after its hello, or after a frame to or from it.
 const UNLISTED_TIMEOUTS: u32 = 4;
@@ -28,6 +28,10 @@ pub(super) struct LinkPeer {
     wanted_until: Duration,
     /// The process that the admitted connections belong to, while there are any.
     pub incarnation: u64,
+    /// The newest link version of that process.
+    pub version: u16,
+    /// When bytes last arrived on a lane to the peer.
+    pub answered_at: Duration,
     /// By lane: the slots of the connections from the peer.
     pub incoming: [Option<usize>; 2],
     pub outgoing: [OutgoingLane; 2],
@@ -54,6 +58,8 @@ impl LinkPeer {
             is_listed: false,
             wanted_until: Duration::ZERO,
             incarnation: 0,
+            version: 0,
+            answered_at: Duration::ZERO,
             incoming: [None; 2],
             outgoing: Default::default(),
             last_error: None,
@@ -109,6 +115,19 @@ impl Links {
     pub fn is_up(&self, peer: u64, lane: LinkLane) -> bool {
         let peer = self.peers.get(&peer);
         peer.is_some_and(|peer| peer.outgoing[lane as usize].is_up)
+    }
+
+    /// Whether the peer spoke the newest version of this build in its last hello. An older one refuses relays and
+    /// forwarded requests, and logs that as damage.
+    pub fn is_current(&self, peer: u64) -> bool {
+        let peer = self.peers.get(&peer);
+        peer.is_some_and(|peer| peer.version >= *wire::VERSIONS.end())
+    }
+
+    /// When both directions to the peer last worked. While they do, that is less than T ago.
+    pub fn answered_at(&self, peer: u64) -> Duration {
+        let peer = self.peers.get(&peer);
+        peer.map_or(Duration::ZERO, |peer| peer.answered_at)
     }
 
     /// Why a lane to the peer failed last. `None` once both are up.
@@ -191,6 +210,7 @@ impl Links {
         let outgoing = &mut peer.outgoing[lane as usize];
         (outgoing.is_up, outgoing.is_known_down) = (true, false);
         outgoing.dialler.succeeded(self.timeout);
+        peer.answered_at = self.now;
         if peer.outgoing.iter().all(|lane| lane.is_up) {
             peer.last_error = None;
         }

@@ -198,6 +198,8 @@ impl ClusterNode {
                 }
             }
             LinkEvent::Request(stream) => self.peer_requests.answer(stream),
+            LinkEvent::Forward(_) => {}
+            LinkEvent::Relay(_) | LinkEvent::RelayDialled { .. } => {}
         });
         for (peer, why) in refused {
             links.refuse(peer, &why);
