@@ -141,6 +141,8 @@ export interface ClusterStatus {
   /** In hexadecimal. `null` until this node is a member. */
   cluster_id: string | null;
   commit_index: number;
+  /** The files that members send to new nodes at this moment. */
+  copies: CopyRow[];
   counters: ClusterCounters;
   election_timeout_ms: number;
   /** Of the last entry in this node's log. */
@@ -238,6 +240,15 @@ export interface ConsumerRow {
   queues: string[];
   redelivered: number | null;
   unacknowledged: number | null;
+}
+
+/** A copy of a member's files for a node that joins. */
+export interface CopyRow {
+  from: string;
+  /** With those that the node had from an earlier attempt. */
+  sent_bytes: number;
+  to: string;
+  total_bytes: number;
 }
 
 /** With RabbitMQ's names. */
@@ -527,7 +538,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "other";
 
 /** The answer to a search, for the HTTP API. */
 export interface FoundMessages {
@@ -609,10 +620,15 @@ export interface ImportPreview {
   objects: DefinitionNote[];
 }
 
+/** Why a member lags. */
+export type LagCode = "disconnected" | "disk_full" | "below_floor" | "disk_stalled" | "link_stalled" | "too_slow" | "catching_up" | "applying" | "other";
+
 export interface LeaderChangeRow {
   /** `null`: from then on there was none. */
   leader: string | null;
   reason: string;
+  /** The same as a word, such as `leader_silent` or `requested`. */
+  reason_code: string;
   seconds_ago: number;
   term: number;
 }
@@ -655,6 +671,7 @@ export interface MemberRow {
   is_leader: boolean;
   /** A new member gets its vote when it has caught up. */
   is_voter: boolean;
+  lag_code: LagCode | null;
   /** Entries of the leader's log that it has not synced. */
   lag_entries: number | null;
   /** Why it lags, or why it is not connected. */

@@ -48,6 +48,8 @@ pub struct ClusterStatus {
     pub publishers_blocked: bool,
     /// With this node.
     pub members: Vec<MemberRow>,
+    /// The files that members send to new nodes at this moment.
+    pub copies: Vec<CopyRow>,
     /// What an operator must see to, as sentences. Those of a member are in its row.
     pub alarms: Vec<String>,
     /// The last ones that this node has seen, the oldest first.
@@ -90,6 +92,7 @@ pub struct MemberRow {
     pub lag_entries: Option<u64>,
     /// Why it lags, or why it is not connected.
     pub lag_reason: Option<String>,
+    pub lag_code: Option<LagCode>,
     /// How far its clock is ahead of that of the node that answers.
     pub clock_offset_ms: Option<i64>,
     /// Whether the shared settings in its file are not those in effect.
@@ -107,6 +110,38 @@ pub struct LeaderChangeRow {
     /// `null`: from then on there was none.
     pub leader: Option<String>,
     pub reason: String,
+    /// The same as a word, such as `leader_silent` or `requested`.
+    pub reason_code: String,
+}
+
+/// Why a member lags.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum LagCode {
+    Disconnected,
+    DiskFull,
+    BelowFloor,
+    DiskStalled,
+    LinkStalled,
+    TooSlow,
+    CatchingUp,
+    Applying,
+    /// A code of a newer server.
+    #[serde(other)]
+    Other,
+}
+
+/// A copy of a member's files for a node that joins.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct CopyRow {
+    pub to: String,
+    pub from: String,
+    /// With those that the node had from an earlier attempt.
+    pub sent_bytes: u64,
+    pub total_bytes: u64,
 }
 
 /// Since this node was started.
@@ -149,6 +184,16 @@ impl MemberRow {
             true => "voter",
             false => "promotable",
         }
+    }
+
+    /// Whether it is connected and lags for a reason that does not pass by itself.
+    pub fn falls_behind(&self) -> bool {
+        use LagCode::{Applying, CatchingUp, Disconnected};
+        let passes = matches!(
+            self.lag_code,
+            None | Some(Disconnected | CatchingUp | Applying)
+        );
+        self.is_connected && !passes
     }
 
     pub fn has_alarm(&self, name: &str) -> bool {

@@ -109,7 +109,11 @@ fn advice(finding: &Finding) -> Option<String> {
         | FindingCode::NoDeadLetterBinding
         | FindingCode::NoDeadLetterTarget => format!("troika queue show {queue}{vhost}"),
         FindingCode::GroupWithoutMembers => format!("troika group show {group}{vhost}"),
-        FindingCode::NoLeader | FindingCode::ClusterAtRisk => "troika cluster status".to_owned(),
+        FindingCode::NoLeader
+        | FindingCode::ClusterAtRisk
+        | FindingCode::MemberAbsent
+        | FindingCode::MemberLags
+        | FindingCode::MemberAlarm => "troika cluster status".to_owned(),
         FindingCode::Other => return None,
     })
 }

@@ -21,6 +21,8 @@ pub enum NoteTag {
     Role = 2,
     /// What it does for clients.
     Node = 3,
+    /// The copies that it sends to new nodes.
+    Copies = 8,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Operators' requests about the cluster, and what is wrong with it.
 
 use api::answer::{Finding, FindingCode};
-use api::cluster::{ClusterCommand, ClusterStatus};
+use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow};
 use api::json::to_json;
 use config::NodeAddress;
 use serde_json::{Value, json};
@@ -47,18 +47,58 @@ pub(super) fn outage(status: &ClusterStatus, role: &NodeRole) -> Option<Finding>
 
 /// What makes the cluster less safe.
 pub(super) fn warnings(status: &ClusterStatus) -> Vec<Finding> {
+    let about = |member: &MemberRow, code, fault: &str| Finding {
+        target: Some(member.name.clone()),
+        ..Finding::new(code, format!("member {} {fault}", member.name))
+    };
     let absent = status.members.iter().filter(|member| !member.is_connected);
-    let absent = absent.map(|member| format!("member {} is not connected", member.name));
-    let short = status.alarms_of_others();
-    let short = short.map(|(member, resource)| {
-        format!("member {} has a {} alarm", member.name, resource.name())
+    let absent = absent.map(|member| about(member, FindingCode::MemberAbsent, "is not connected"));
+    // Only the leader knows how far the others are.
+    let leads = status.role == ClusterRole::Leader;
+    let behind = status.others().filter(|it| leads && it.falls_behind());
+    let behind = behind.map(|member| {
+        let why = member.lag_reason.as_deref().unwrap_or_default();
+        about(member, FindingCode::MemberLags, &format!("lags: {why}"))
     });
-    let alarms = status
-        .alarms
-        .iter()
-        .filter(|alarm| status.progress.as_ref() != Some(alarm));
-    let texts = alarms.cloned().chain(absent).chain(short);
-    texts
-        .map(|text| Finding::new(FindingCode::ClusterAtRisk, text))
-        .collect()
+    let short = status.alarms_of_others().map(|(member, resource)| {
+        let fault = format!("has a {} alarm", resource.name());
+        about(member, FindingCode::MemberAlarm, &fault)
+    });
+    let alarms = status.alarms.iter();
+    let alarms = alarms.filter(|alarm| status.progress.as_ref() != Some(alarm));
+    let alarms = alarms.map(|text| Finding::new(FindingCode::ClusterAtRisk, text.clone()));
+    alarms.chain(absent).chain(behind).chain(short).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use api::cluster::LagCode;
+
+    use super::*;
+
+    #[test]
+    fn a_member_that_catches_up_is_no_finding() {
+        let member = |name: &str, lag| MemberRow {
+            name: name.into(),
+            is_connected: lag != LagCode::Disconnected,
+            lag_code: Some(lag),
+            ..MemberRow::default()
+        };
+        let status = ClusterStatus {
+            role: ClusterRole::Leader,
+            members: vec![
+                member("b", LagCode::CatchingUp),
+                member("c", LagCode::DiskStalled),
+                member("d", LagCode::Disconnected),
+            ],
+            ..ClusterStatus::default()
+        };
+        let found = warnings(&status);
+        let found = found.iter().map(|it| (it.code, it.target.as_deref()));
+        let expected = [
+            (FindingCode::MemberAbsent, Some("d")),
+            (FindingCode::MemberLags, Some("c")),
+        ];
+        assert_eq!(Vec::from_iter(found), expected);
+    }
 }

@@ -22,17 +22,20 @@ impl Joiner {
         let mut copy = None;
         while let Ok(bytes) = stream.receive(REQUEST_BYTES_MAX) {
             if self.is_stopped() {
-                return;
+                break;
             }
             let request = JoinRequest::decode(&bytes).map_err(|bad| bad.to_string());
             let answer = request.and_then(|request| self.perform(request, node, &mut copy));
             let answer = answer
                 .unwrap_or_else(|why| JoinAnswer::Refused(why.replace(char::is_control, " ")));
+            let reached = copy.as_ref().and_then(|copy| copy.reached);
+            self.show_copy(&stream.peer().name, reached);
             let is_last = matches!(answer, JoinAnswer::Refused(_));
             if stream.send(&answer.encode()).is_err() || is_last {
-                return;
+                break;
             }
         }
+        self.show_copy(&stream.peer().name, None);
     }
 
     fn perform<'a>(
@@ -86,16 +89,21 @@ impl Joiner {
             node,
             id,
             files,
+            starts: vec![0],
+            reached: None,
             reported: now,
             pace: CopyPace::new(self.settings.copy_bytes_per_second, now),
         };
         if copy.files.len() > FILES_MAX {
             return Err(format!("its log has more than {FILES_MAX} files"));
         }
+        let mut end = 0;
         for file in &mut copy.files {
             let length = self.settings.disk.open(&file.name);
             let length = length.and_then(|opened| opened.len());
             file.bytes = file.bytes.min(length.map_err(unreadable(&file.name))?);
+            end += file.bytes;
+            copy.starts.push(end);
         }
         Ok(copy)
     }
@@ -113,7 +121,8 @@ impl Joiner {
                 return Err(BACKUP_ENDED.to_owned());
             }
         }
-        let file = copy.files.get(file as usize);
+        let place = file as usize;
+        let file = copy.files.get(place);
         let file = file.filter(|file| offset < file.bytes && bytes_max > 0);
         let file = file.ok_or("the copy has no such bytes")?;
         let length = (file.bytes - offset).min(bytes_max.min(copy.pace.chunk_bytes()).into());
@@ -126,6 +135,8 @@ impl Joiner {
             return Err(BACKUP_ENDED.to_owned());
         }
         self.count_sent(length);
+        let total = copy.starts[copy.files.len()];
+        copy.reached = Some((copy.starts[place] + offset + length, total));
         Ok(JoinAnswer::Chunk(chunk))
     }
 }
@@ -147,6 +158,10 @@ struct OfferedCopy<'a> {
     node: &'a dyn LocalNode,
     id: u64,
     files: Vec<BackupFile>,
+    /// The bytes before each file, and then those of all.
+    starts: Vec<u64>,
+    /// The bytes up to the end of the last read, and those of all files.
+    reached: Option<(u64, u64)>,
     reported: Instant,
     pace: CopyPace,
 }

@@ -51,6 +51,16 @@ pub struct JoinProgress {
     pub sent_bytes: u64,
 }
 
+/// A copy that another node reads from this one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SentCopy {
+    /// That node's name.
+    pub to: String,
+    /// With those that it had from an earlier attempt.
+    pub sent_bytes: u64,
+    pub total_bytes: u64,
+}
+
 /// Founds or joins a cluster, and helps others to. Each opening of a data directory has its own.
 pub struct Joiner {
     pub(crate) settings: JoinSettings,
@@ -61,6 +71,8 @@ pub struct Joiner {
 #[derive(Default)]
 struct JoinerState {
     progress: JoinProgress,
+    /// At most one for each connection.
+    copies: Vec<SentCopy>,
     /// The node is about to found or join.
     is_changing: bool,
     is_stopped: bool,
@@ -78,6 +90,22 @@ impl Joiner {
 
     pub fn progress(&self) -> JoinProgress {
         self.state().progress.clone()
+    }
+
+    pub fn sent_copies(&self) -> Vec<SentCopy> {
+        self.state().copies.clone()
+    }
+
+    /// Shows the bytes that a node has and those of all files, or with `None` that it reads no copy.
+    pub(crate) fn show_copy(&self, to: &str, bytes: Option<(u64, u64)>) {
+        let copies = &mut self.state().copies;
+        copies.retain(|copy| copy.to != to);
+        copies.extend(bytes.map(|(sent_bytes, total_bytes)| SentCopy {
+            to: to.to_owned(),
+            sent_bytes,
+            total_bytes,
+        }));
+        copies.sort_by(|a, b| a.to.cmp(&b.to));
     }
 
     /// Ends [`Joiner::seek`] and all answers, at the latest when their current request times out.

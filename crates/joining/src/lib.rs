@@ -48,6 +48,6 @@ mod stored_log;
 pub use change::{DirectoryChange, complete};
 pub use error::JoinError;
 pub use force::{RecoveryPoint, force_recover, recovery_point};
-pub use joiner::{JoinProgress, JoinSettings, Joiner};
+pub use joiner::{JoinProgress, JoinSettings, Joiner, SentCopy};
 pub use node::{ClusterView, LocalNode, LocalStanding};
 pub use replacing::delete_set_aside;

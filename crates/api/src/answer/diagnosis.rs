@@ -100,6 +100,9 @@ pub enum FindingCode {
     DeadLettersNotDurable,
     NoLeader,
     ClusterAtRisk,
+    MemberAbsent,
+    MemberLags,
+    MemberAlarm,
     /// A code of a newer server.
     #[default]
     #[serde(other)]

@@ -107,7 +107,7 @@ pub(super) fn write(status: &ClusterStatus, out: &mut MetricsText<'_>) -> Scrape
 
 fn write_members(members: &[MemberRow], out: &mut MetricsText<'_>) -> ScrapeResult {
     type MemberValue = fn(&MemberRow) -> Option<f64>;
-    let metrics: [(&str, &str, MemberValue); 5] = [
+    let metrics: [(&str, &str, MemberValue); 6] = [
         (
             "member_connected",
             "1 while this node hears the member, else 0",
@@ -120,6 +120,11 @@ fn write_members(members: &[MemberRow], out: &mut MetricsText<'_>) -> ScrapeResu
             "member_lag_entries",
             "Committed entries that the member lacks",
             |member| member.lag_entries.map(|entries| entries as f64),
+        ),
+        (
+            "member_falls_behind",
+            "1 while the member lags for a reason that does not pass by itself, else 0",
+            |member| Some(member.falls_behind().into()),
         ),
         (
             "member_clock_offset_seconds",

@@ -5,6 +5,8 @@
 //!
 //! Invariant: a member whose log cannot continue has no links until it has a new id.
 
+mod codes;
+mod copies;
 mod operator_requests;
 mod own_data;
 mod peer_requests;
@@ -14,7 +16,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster::{Lane, MemberNumber, MemberReport, Outgoing, Standing};
+use cluster::{Lane, MemberNumber, MemberReport, NoteTag, Outgoing, Standing};
 use config::{ClusterConfig, ServerConfig};
 use engine::clock::since_boot;
 use engine::{BrokerEngine, EngineRole};
@@ -243,6 +245,8 @@ impl ClusterNode {
         }
         (report.has_alarm, report.is_disk_short, report.is_suspended) = state;
         report.settings = self.settings.report();
+        let copies = copies::note(&self.joiner.sent_copies());
+        report.notes.set(NoteTag::Copies, copies);
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
         report.wall_clock = LogTime(since_1970.map_or(0, |time| time.as_millis() as u64));
         engine.with_replica(|replica, _| replica.set_report(report.clone(), boot));

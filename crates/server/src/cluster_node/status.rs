@@ -8,7 +8,7 @@ use engine::BrokerEngine;
 use engine::clock::since_boot;
 use links::LinkErrorKind;
 
-use super::ClusterNode;
+use super::{ClusterNode, codes, copies};
 
 const FOUNDS_ALONE: &str = "cluster.nodes names only this node: if it loses its data, it founds a second cluster; \
     list all members there, and restart it";
@@ -43,6 +43,7 @@ impl ClusterNode {
         if let Some(replica) = engine.replica() {
             self.add_replica(&mut status, &replica.status(since_boot()));
             status.alarms.extend(self.settings.alarms(replica));
+            status.copies = copies::rows(replica);
             for (member, report) in replica.reports() {
                 let mut rows = status.members.iter_mut();
                 if let Some(row) = rows.find(|row| row.number == member.number.0) {
@@ -88,6 +89,7 @@ impl ClusterNode {
             term: change.term.0,
             leader: Some(change.leader.clone()),
             reason: change.reason.to_string(),
+            reason_code: codes::of_election(change.reason).into(),
         });
         status.leader_changes = changes.collect();
         let counters = &mut status.counters;
@@ -151,6 +153,7 @@ impl ClusterNode {
             is_connected: status.is_connected,
             lag_entries: replica.leader.is_some().then_some(status.lag_entries),
             lag_reason,
+            lag_code: status.lag.map(codes::of_lag),
             clock_offset_ms: status.clock_offset_ms,
             file_differs: None,
             alarms: alarms.map(|(name, _)| name.to_owned()).collect(),
