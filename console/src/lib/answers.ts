@@ -129,6 +129,10 @@ export interface ClusterCounters {
   leader_changes: number;
   /** Of the event loop, in microseconds. It must stay well below the election timeout. */
   longest_turn_us: number;
+  /** In both directions, before encryption. */
+  relayed_bytes: number;
+  /** The clients that this node passes to the leader at present. */
+  relayed_connections: number;
 }
 
 /** What a node does in its cluster. A single node is a leader. A standby has no role: it answers no requests. */
@@ -178,6 +182,8 @@ export interface ConnectionRow {
   /** How requests name the connection. */
   id: string;
   local_address: string;
+  /** The member of the cluster that the client has dialled, if that is not the leader. */
+  node: string | null;
   protocol: string;
   published: number;
   published_bytes: number;
@@ -679,6 +685,8 @@ export interface MemberRow {
   name: string;
   /** The index of the entry that added it. A member that replaces another has the same name and a new number. */
   number: number;
+  /** The clients that it passes to the leader. Only the leader counts them. */
+  relayed_connections: number;
 }
 
 /** The parts that RabbitMQ tells apart. All memory of this process is in `other_system`. */

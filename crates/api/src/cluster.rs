@@ -97,6 +97,8 @@ pub struct MemberRow {
     pub clock_offset_ms: Option<i64>,
     /// Whether the shared settings in its file are not those in effect.
     pub file_differs: Option<bool>,
+    /// The clients that it passes to the leader. Only the leader counts them.
+    pub relayed_connections: u64,
     /// `memory`, `disk` or `suspended`.
     pub alarms: Vec<String>,
 }
@@ -161,6 +163,10 @@ pub struct ClusterCounters {
     /// Of files that were copied for new members.
     pub copy_sent_bytes: u64,
     pub copy_received_bytes: u64,
+    /// The clients that this node passes to the leader at present.
+    pub relayed_connections: u64,
+    /// In both directions, before encryption.
+    pub relayed_bytes: u64,
 }
 
 impl ClusterCommand {

@@ -282,6 +282,11 @@ pub enum ChangeRequest {
     /// Accepts no more connections until the next start.
     SuspendListeners,
     ResumeListeners,
+    /// Closes the connections of all clients that have dialled this node, also those that it relays.
+    CloseClients {
+        /// For the clients and the log.
+        reason: String,
+    },
     /// Limits the channels of each new AMQP connection until the next start.
     SetChannelMax {
         /// 0 for no limit.

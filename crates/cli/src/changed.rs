@@ -137,6 +137,7 @@ impl ChangedObject {
             | ChangeRequest::ForceAlarm { .. }
             | ChangeRequest::SuspendListeners
             | ChangeRequest::ResumeListeners
+            | ChangeRequest::CloseClients { .. }
             | ChangeRequest::SetChannelMax { .. }
             | ChangeRequest::SetLogLevel { .. }
             | ChangeRequest::Trace { .. } => return None,

@@ -11,7 +11,9 @@ use server::alarm::AlarmChange;
 
 use super::addresses::DelayedMessageFate;
 use super::messages::{send, transfer};
-use super::runtime::{ChangeAlarm, SetChannelMax, SuspendListeners, resume_listeners};
+use super::runtime::{
+    ChangeAlarm, CloseClients, SetChannelMax, SuspendListeners, resume_listeners,
+};
 use super::service::ControlState;
 use super::{addresses, bindings, changes, group_offsets, groups, parameters, policies, users};
 use crate::error::ControlError;
@@ -199,6 +201,9 @@ impl ControlState {
             }
             ChangeRequest::SuspendListeners => Ok(done(handle.ask(SuspendListeners(true))?)),
             ChangeRequest::ResumeListeners => resume_listeners(handle).map(done),
+            ChangeRequest::CloseClients { reason } => {
+                Ok(done(handle.ask(CloseClients(reason.clone()))?))
+            }
             ChangeRequest::SetLogLevel { level } => {
                 if !LEVELS.contains(&&**level) {
                     let text = format!("the log has no level \"{level}\"");

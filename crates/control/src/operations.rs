@@ -158,6 +158,7 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
         } => done("end raised alarm", alarm(resource)),
         ChangeRequest::SuspendListeners => done("suspend listeners", ""),
         ChangeRequest::ResumeListeners => done("resume listeners", ""),
+        ChangeRequest::CloseClients { reason: _ } => done("close all connections of the node", ""),
         ChangeRequest::SetLogLevel { level } => done("set log level", level),
         ChangeRequest::SetChannelMax { channels } => {
             done("set channel limit", &channels.to_string())
@@ -250,6 +251,7 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::ForceAlarm { .. }
         | ChangeRequest::SuspendListeners
         | ChangeRequest::ResumeListeners
+        | ChangeRequest::CloseClients { .. }
         | ChangeRequest::SetLogLevel { .. }
         | ChangeRequest::SetChannelMax { .. }
         | ChangeRequest::Trace { .. }

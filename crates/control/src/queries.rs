@@ -188,6 +188,8 @@ pub struct ConnectionDetails {
     pub received_bytes: u64,
     pub sent_bytes: u64,
     pub tls: Option<TlsDetails>,
+    /// The name of the member that relays it.
+    pub relayed_by: Option<String>,
     pub report: ConnectionReport,
 }
 
@@ -237,7 +239,8 @@ fn connection_at(view: &mut LoopView<'_>, slot: ConnectionSlot) -> Option<Connec
         opened_at: connection.opened_at,
         received_bytes: connection.received_bytes,
         sent_bytes: connection.sent_bytes,
-        tls: connection.tls.as_ref().map(|tls| tls.details()),
+        tls: connection.client_tls().map(|tls| tls.details),
+        relayed_by: connection.relayed.as_ref().map(|it| it.member.name.clone()),
         report,
     })
 }

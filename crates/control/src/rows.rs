@@ -218,6 +218,7 @@ pub(super) fn connection(connection: &ConnectionDetails, topology: &Topology) ->
         protocol: connection.peer.protocol.name().to_owned(),
         address: shown(connection.peer.remote),
         local_address: shown(connection.peer.local),
+        node: connection.relayed_by.clone(),
         vhost: namespace.map(|namespace| namespace.spec.name.to_string()),
         user: connection.user.to_string(),
         client: connection.client.to_string(),

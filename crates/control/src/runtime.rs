@@ -3,7 +3,6 @@
 use gateway::frontend::Protocol;
 use server::alarm::AlarmChange;
 use server::mailbox::{ControlHandle, InAnyRole, LoopQuery, LoopView};
-use server::reactor::PortClosures;
 
 use super::queries::TakeOverview;
 use crate::error::ControlError;
@@ -40,10 +39,21 @@ impl LoopQuery for SuspendListeners {
     const NEEDS_LEAD: bool = false;
 
     fn answer(self, view: &mut LoopView<'_>) {
-        *view.ports = PortClosures {
-            is_suspended: self.0,
-            ..PortClosures::default()
-        };
+        view.ports.is_suspended = self.0;
+        view.ports.failures.clear();
+        view.ports.retry_at = None;
+    }
+}
+
+/// Closes the clients that have dialled this node, with this reason.
+pub(super) struct CloseClients(pub String);
+
+impl LoopQuery for CloseClients {
+    type Answer = ();
+    const NEEDS_LEAD: bool = false;
+
+    fn answer(self, view: &mut LoopView<'_>) {
+        view.ports.closes_clients = Some(self.0);
     }
 }
 

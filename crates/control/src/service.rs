@@ -356,6 +356,7 @@ fn is_about_node(request: &ControlRequest) -> bool {
                     | ChangeRequest::ForceAlarm { .. }
                     | ChangeRequest::SuspendListeners
                     | ChangeRequest::ResumeListeners
+                    | ChangeRequest::CloseClients { .. }
                     | ChangeRequest::SetLogLevel { .. }
             )
     )

@@ -33,7 +33,7 @@ pub(super) fn add(router: Router, node: &Arc<ApiNode>) -> Router {
     };
     router
         .route("/health/live", answer(is_alive))
-        .route("/health/ready", answer(is_serving))
+        .route("/health/ready", answer(is_ready))
         .route("/health/leader", answer(is_serving))
 }
 
@@ -44,7 +44,14 @@ fn is_alive(node: &ApiNode) -> Result<(), String> {
     Ok(())
 }
 
-/// The server leads and its ports are open. An alarm does not count: it blocks publishers only.
+/// The server serves or relays clients. An alarm does not count: it blocks publishers only.
+fn is_ready(node: &ApiNode) -> Result<(), String> {
+    let overview = node.control.handle.ask(InAnyRole(TakeOverview));
+    let ports = overview.map_err(|ended| ended.to_string())?.ports;
+    ports.reason().map_or(Ok(()), |why| Err(why.into()))
+}
+
+/// The server leads and its ports are open.
 fn is_serving(node: &ApiNode) -> Result<(), String> {
     match node.control.handle.ask(TakeOverview) {
         Ok(overview) => overview

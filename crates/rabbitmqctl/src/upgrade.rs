@@ -1,6 +1,5 @@
 //! `rabbitmq-upgrade`: prepares a node for its restart.
 
-use api::cluster::ClusterRole;
 use api::request::ChangeRequest;
 
 use super::call::Call;
@@ -51,18 +50,12 @@ pub(super) static VERBS: [CtlVerb; 5] = [
 
 fn drain(call: &Call) -> Result<Answer, CtlError> {
     call.set(ChangeRequest::SuspendListeners)?;
-    match close_all(call, None, None, "Node was put into maintenance mode") {
-        // A node that does not lead has no connections.
-        Err(error)
-            if call
-                .status()?
-                .cluster
-                .is_none_or(|cluster| cluster.role == ClusterRole::Leader) =>
-        {
-            Err(error)
-        }
-        Ok(_) | Err(_) => Ok(Answer::Done),
-    }
+    let reason = "Node was put into maintenance mode";
+    let closed = call.set(ChangeRequest::CloseClients {
+        reason: reason.to_owned(),
+    });
+    // An older server does not know that request.
+    closed.or_else(|_| close_all(call, None, None, reason).map(|_| Answer::Done))
 }
 
 fn await_spare_voter(call: &Call) -> Result<Answer, CtlError> {

@@ -8,16 +8,18 @@ use mio::net::TcpStream;
 
 use broker::id::{NamespaceId, SessionId};
 use config::LimitsConfig;
-use gateway::frontend::{CloseMode, Peer, UNAUTHENTICATED_BYTES_MAX};
+use gateway::frontend::{CloseMode, Peer, TlsIdentity, UNAUTHENTICATED_BYTES_MAX};
 
 use crate::client_log::KnownClient;
+use crate::relay::RelayOrigin;
+use crate::relay::header::ClientTls;
 use crate::tls::TlsMode;
 use crate::tls::stream::TlsStream;
 
 /// Bytes per read from a socket. Large, because reading is the most expensive system call.
 pub(crate) const READ_BYTES: usize = 256 << 10;
 
-/// Encrypted bytes per read from a TLS connection.
+/// Encrypted bytes per read from a client's TLS connection.
 const TLS_READ_BYTES: usize = 64 << 10;
 
 /// Bytes per read from an unauthenticated peer. With the unread bytes and the front end's answers,
@@ -69,11 +71,16 @@ pub struct Connection {
     unauthenticated_bytes_max: usize,
     /// The front end knows the connection.
     pub is_opened: bool,
+    /// It has had to wait for a lead, or for its link to the leader.
+    pub is_held: bool,
     /// The PROXY header is not complete yet.
     pub awaits_proxy_header: bool,
     /// The client's first byte decides whether it uses TLS.
     pub awaits_tls: Option<TlsMode>,
+    /// Of the socket. For the client's, see [`Connection::client_tls`].
     pub tls: Option<Box<TlsStream>>,
+    /// The socket is a link from the member that the client has dialled.
+    pub relayed: Option<Box<RelayOrigin>>,
     /// The user of a [`LocalClient`](crate::local_client::LocalClient). Lists omit such connections.
     pub local_user: Option<Arc<str>>,
 }
@@ -136,9 +143,11 @@ impl Connection {
             sent_bytes: 0,
             unauthenticated_bytes_max: UNAUTHENTICATED_BYTES_MAX,
             is_opened: false,
+            is_held: false,
             awaits_proxy_header: false,
             awaits_tls: None,
             tls: None,
+            relayed: None,
             local_user: None,
         }
     }
@@ -258,10 +267,14 @@ impl Connection {
             return SocketRead::WouldBlock;
         };
         let free = &mut scratch[front..];
-        let room = room.min(free.len() - TLS_READ_BYTES);
+        let records_bytes = match tls.is_link {
+            true => free.len() / 2,
+            false => TLS_READ_BYTES,
+        };
+        let room = room.min(free.len() - records_bytes);
         let (plaintext, records) = free.split_at_mut(room);
         let read = loop {
-            match tls.read(&mut self.socket, plaintext, &mut records[..TLS_READ_BYTES]) {
+            match tls.read(&mut self.socket, plaintext, &mut records[..records_bytes]) {
                 Ok(read) => break read,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
                 Err(e) => {
@@ -283,6 +296,34 @@ impl Connection {
             self.unread.extend_from_slice(&plaintext[..read.plaintext]);
         }
         SocketRead::Bytes(front + read.plaintext)
+    }
+
+    /// What the client has negotiated with the node that it dialled.
+    pub fn client_tls(&self) -> Option<ClientTls> {
+        match &self.relayed {
+            Some(origin) => origin.tls.clone(),
+            None => self.tls.as_ref().map(|tls| ClientTls {
+                details: tls.details(),
+                user: tls.client_name.clone(),
+            }),
+        }
+    }
+
+    pub fn tls_identity(&self) -> TlsIdentity {
+        let user = match &self.relayed {
+            Some(origin) => origin.tls.as_ref().map(|tls| &tls.user),
+            None => self.tls.as_ref().map(|tls| &tls.client_name),
+        };
+        match user {
+            None => TlsIdentity::Plain,
+            Some(None) => TlsIdentity::Unknown,
+            Some(Some(name)) => TlsIdentity::User(Arc::clone(name)),
+        }
+    }
+
+    /// Leaves the client's bytes in the socket until a front end or the relay takes the connection.
+    pub fn hold(&mut self) {
+        (self.is_held, self.read_paused) = (true, true);
     }
 
     /// Whether the client has not finished its TLS handshake.
@@ -357,6 +398,17 @@ impl Connection {
     /// Whether the socket has something to send. TLS has bytes of its own.
     pub fn has_output(&self) -> bool {
         self.unsent() > 0 || self.tls.as_ref().is_some_and(|tls| tls.has_unsent())
+    }
+
+    /// Writes without a copy, and keeps what the socket does not take. Nothing may be unsent, and
+    /// [`Connection::flush`] must follow: it also finds an error again.
+    pub fn write_through(&mut self, bytes: &[u8]) {
+        debug_assert_eq!(self.unsent(), 0);
+        let written = match &mut self.tls {
+            None => self.socket.write(bytes),
+            Some(tls) => tls.write(&mut self.socket, bytes),
+        };
+        self.out.extend_from_slice(&bytes[written.unwrap_or(0)..]);
     }
 
     /// Writes unsent bytes until the socket is full.

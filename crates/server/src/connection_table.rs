@@ -484,13 +484,7 @@ impl Connections for ConnectionTable {
         let connection = self
             .find(session)
             .and_then(|slot| self.slots[slot.0 as usize].connection.as_ref());
-        match connection.and_then(|connection| connection.tls.as_ref()) {
-            None => TlsIdentity::Plain,
-            Some(tls) => match &tls.client_name {
-                None => TlsIdentity::Unknown,
-                Some(name) => TlsIdentity::User(Arc::clone(name)),
-            },
-        }
+        connection.map_or(TlsIdentity::Plain, Connection::tls_identity)
     }
 
     fn local_user(&self, session: SessionId) -> Option<Arc<str>> {

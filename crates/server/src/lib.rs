@@ -8,7 +8,7 @@
 //!
 //! Invariants:
 //! - Only the reactor's thread uses connections, front ends, the node and the store's owner side.
-//!   The store's threads only wake it.
+//!   The store's threads only wake it. A connection that it gives to the [`relay`] never comes back.
 //! - The broker has one clock, which never goes back. Its value is constant within a turn.
 //! - A disk error ends the process with an error that says what failed. Data that was not synced is
 //!   never confirmed.
@@ -50,6 +50,7 @@ mod pending_logins;
 mod proxy;
 pub mod reactor;
 mod recent_lines;
+pub mod relay;
 mod reload;
 pub mod remote_logins;
 mod report;

@@ -14,7 +14,7 @@ use crate::connection::{Connection, SocketFlush};
 use crate::connection_table::ConnectionSlot;
 
 /// A peer that has not closed its side by then is disconnected. RabbitMQ waits as long.
-const LINGER: Duration = Duration::from_secs(30);
+pub(crate) const LINGER: Duration = Duration::from_secs(30);
 /// An unauthenticated peer that sends more than this is disconnected.
 const UNAUTHENTICATED_DISCARD_BYTES_MAX: usize = 1 << 20;
 
@@ -80,6 +80,7 @@ impl LingeringSockets {
     ) {
         let until = now + LINGER;
         connection.take_unread();
+        connection.relayed = None;
         let lingering = LingeringSocket {
             connection,
             until,

@@ -8,7 +8,7 @@
 //!   checkpoint if one is due
 //!
 //! A node of a cluster also exchanges messages with its peers in each turn (`member`). Without a lead and its
-//! lease, it does nothing for clients.
+//! lease, it serves no client. Without a lead it still accepts them, for the relay (`routing`).
 //!
 //! Invariants:
 //! - A front end gets `opened` first and `closed` last, each once, for every session.
@@ -31,6 +31,8 @@ mod local_clients;
 mod member;
 mod ports;
 mod proxied;
+mod relayed;
+mod routing;
 mod shared_settings;
 mod sockets;
 mod stopping;
@@ -68,6 +70,7 @@ use exhaustions::ReportedExhaustions;
 use handshakes::HandshakeLimits;
 use lead::LeadPhase;
 pub use ports::PortClosures;
+use routing::ClientRouting;
 
 pub(crate) use lead::{CreateFrontends, LeadSettings};
 
@@ -103,9 +106,10 @@ pub(crate) struct Reactor {
     poll: Poll,
     events: Events,
     listeners: Vec<ActiveListener>,
-    /// They open when this server leads.
+    /// They open when this server leads or relays.
     closed_ports: Vec<ClosedPort>,
     closures: PortClosures,
+    routing: ClientRouting,
     lead: LeadSettings,
     phase: LeadPhase,
     /// This lead is being ended, so that the next one has other front ends.
@@ -179,6 +183,7 @@ impl Reactor {
                 is_without_lead: true,
                 ..PortClosures::default()
             },
+            routing: ClientRouting::default(),
             phase: LeadPhase::Absent,
             is_renewing_lead: false,
             cluster,
@@ -248,6 +253,7 @@ impl Reactor {
         self.answer_cluster_requests();
         self.keep_shared_settings()?;
         self.open_or_close_ports()?;
+        self.route_clients();
         self.mailbox.reply();
         self.add_local_clients();
         self.turn()?;
@@ -323,7 +329,20 @@ impl Reactor {
         self.event_loop.complete()?;
         check_alarms(&mut self.monitor, &self.event_loop.engine, start);
         self.send_to_peers()?;
+        if self.only_greets() {
+            self.accept();
+            self.time_out_handshakes(start);
+            self.read_ready();
+            self.flush();
+            self.close_ended();
+            self.linger();
+        }
         Ok(TurnWork::default())
+    }
+
+    /// Whether this is a cluster's node without a lead. No front end knows its connections.
+    fn only_greets(&self) -> bool {
+        self.cluster.is_some() && matches!(self.phase, LeadPhase::Absent)
     }
 
     /// Must be called at the start of a turn. The time is constant within it.
@@ -344,26 +363,32 @@ impl Reactor {
 
     /// How long the next poll may block.
     fn timeout(&mut self) -> Option<Duration> {
-        let clients = self.may_serve().then(|| self.clients_timeout());
-        clients
-            .flatten()
-            .into_iter()
-            .chain(self.cluster_timeout())
-            .min()
+        let clients = match self.may_serve() {
+            true => self.clients_timeout(),
+            false if self.only_greets() => self.sockets_timeout(),
+            false => None,
+        };
+        let cluster = self.cluster_timeout();
+        clients.into_iter().chain(cluster).min()
     }
 
     fn clients_timeout(&mut self) -> Option<Duration> {
         let event_loop = &self.event_loop;
-        if event_loop.has_work()
-            || event_loop.connections.has_ready() && !self.disk_is_behind()
-            || event_loop.connections.has_resumed()
-            || self.lingering.has_ready()
-            || self.listeners.iter().any(|listening| listening.ready)
-        {
+        if event_loop.has_work() || event_loop.connections.has_resumed() {
             return Some(Duration::ZERO);
         }
         let clocked = event_loop.deadline();
         let clocked = clocked.map(|at| Duration::from_millis(at.since(event_loop.now)));
+        clocked.into_iter().chain(self.sockets_timeout()).min()
+    }
+
+    fn sockets_timeout(&mut self) -> Option<Duration> {
+        if self.event_loop.connections.has_ready() && !self.disk_is_behind()
+            || self.lingering.has_ready()
+            || self.listeners.iter().any(|listening| listening.ready) && self.accepts_clients()
+        {
+            return Some(Duration::ZERO);
+        }
         let timed = self
             .event_loop
             .connections
@@ -375,8 +400,7 @@ impl Reactor {
             .chain(self.handshakes.deadline())
             .chain(self.monitor.deadline())
             .min();
-        let timed = timed.map(|at| at.saturating_duration_since(Instant::now()));
-        clocked.into_iter().chain(timed).min()
+        timed.map(|at| at.saturating_duration_since(Instant::now()))
     }
 
     fn begin_turn(&mut self, start: Instant) -> Result<(), ServerError> {

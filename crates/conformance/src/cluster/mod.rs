@@ -22,6 +22,7 @@ mod machine;
 mod nodes;
 mod operations;
 mod proxy;
+mod relays;
 mod requirements;
 mod status;
 
@@ -54,6 +55,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         faults::SCENARIOS,
         requirements::SCENARIOS,
         operations::SCENARIOS,
+        relays::SCENARIOS,
     ];
     all.into_iter().flatten()
 }

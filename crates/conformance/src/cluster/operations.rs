@@ -13,7 +13,7 @@ use crate::server::ServerPorts;
 
 pub const SCENARIOS: &[ClusterCase] = &[
     ClusterCase::new("from a single node with data", from_single_node),
-    ClusterCase::new("opens only the leader's ports", ports),
+    ClusterCase::new("opens the ports of every node", ports),
     ClusterCase::new("handover and orderly stop", handover),
     ClusterCase::new("backup from a follower", backup),
     ClusterCase::new("force-recover", force_recover),
@@ -94,12 +94,10 @@ fn ports(trial: &mut ClusterTrial) -> Result<String, String> {
             for (number, node) in cluster.nodes.iter().enumerate() {
                 let (name, leads) = (&node.name, number == leader);
                 for port in [amqp, openwire, nameserver, remoting, remoting_vip] {
-                    expect(node.listens(port) == leads, format!("{name}: port {port}"))?;
+                    expect(node.listens(port), format!("{name}: port {port}"))?;
                 }
                 let if_leader = if leads { "200" } else { "503" };
-                for (path, expected) in
-                    [("live", "200"), ("ready", if_leader), ("leader", if_leader)]
-                {
+                for (path, expected) in [("live", "200"), ("ready", "200"), ("leader", if_leader)] {
                     let code = probe(cluster, node, path)?;
                     expect(
                         code == expected,

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use api::node::NodeIdentity;
+use api::node::{NodeIdentity, rabbitmq_name};
 use api::rabbitmq::{
     ChannelConnection, ConsumedQueue, ConsumerChannel, FreeFields, RabbitChannel, RabbitConnection,
     RabbitConsumer,
@@ -23,6 +23,12 @@ const CONNECTION_NAME: &str = "connection_name";
 /// An IPv4 address as such, even if the socket is for IPv6.
 fn host(address: SocketAddr) -> String {
     address.ip().to_canonical().to_string()
+}
+
+/// RabbitMQ's name of the node that the client has dialled.
+fn dialled_node(connection: &ConnectionDetails, leader: &NodeIdentity) -> String {
+    let member = connection.relayed_by.as_deref();
+    member.map_or_else(|| leader.name.clone(), rabbitmq_name)
 }
 
 fn vhost(connection: &ConnectionDetails, topology: &Topology) -> Option<String> {
@@ -53,7 +59,7 @@ pub fn connection(
     let given_name = properties.get(CONNECTION_NAME).cloned();
     let mut row = RabbitConnection {
         name: connection_name(peer),
-        node: node.name.clone(),
+        node: dialled_node(connection, node),
         r#type: "network".to_owned(),
         protocol: protocol.to_owned(),
         state: state.to_owned(),
@@ -103,7 +109,7 @@ pub fn channel(
     RabbitChannel {
         name: format!("{connection_name} ({})", channel.number),
         number: channel.number,
-        node: node.name.clone(),
+        node: dialled_node(connection, node),
         user: connection.user.to_string(),
         vhost: vhost(connection, topology),
         state: "running".to_owned(),
@@ -148,7 +154,7 @@ pub fn consumer(
             name: format!("{connection_name} ({channel})"),
             number: channel,
             user: connection.user.to_string(),
-            node: node.name.clone(),
+            node: dialled_node(connection, node),
             connection_name,
             peer_host: host(connection.peer.remote),
             peer_port: connection.peer.remote.port(),

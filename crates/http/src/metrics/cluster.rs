@@ -98,6 +98,18 @@ pub(super) fn write(status: &ClusterStatus, out: &mut MetricsText<'_>) -> Scrape
             "Bytes of files received to join",
             counters.copy_received_bytes as f64,
         ),
+        (
+            "relayed_connections",
+            Gauge,
+            "Clients that this node passes to the leader",
+            counters.relayed_connections as f64,
+        ),
+        (
+            "relayed_bytes_total",
+            Counter,
+            "Bytes passed between clients and the leader",
+            counters.relayed_bytes as f64,
+        ),
     ] {
         out.begin((PREFIX, name), kind, help);
         out.sample(&[], value)?;

@@ -10,6 +10,7 @@ mod copies;
 mod operator_requests;
 mod own_data;
 mod peer_requests;
+mod relays;
 mod status;
 
 use std::ops::Range;
@@ -34,6 +35,8 @@ use crate::parts::ServerParts;
 use crate::shared_settings::{DefinitionsAccess, SettingsKeeper};
 use operator_requests::UnfinishedChange;
 use peer_requests::PeerRequests;
+use relays::NodeRelays;
+pub(crate) use relays::{RelayProspect, RelayTarget};
 
 /// The own clock is reported this often, and a node that waits updates its role.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -63,6 +66,7 @@ pub(crate) struct NodeSurroundings<'a> {
 
 pub(crate) struct ClusterNode {
     pub settings: SettingsKeeper,
+    pub relays: NodeRelays,
     name: String,
     /// `cluster.nodes` has only its own name.
     founds_alone: bool,
@@ -125,6 +129,7 @@ impl ClusterNode {
         let search = waits.then(|| BackgroundJob::start("joining", &around.waker, seek));
         Ok(ClusterNode {
             settings,
+            relays: NodeRelays::new(Arc::clone(&around.waker)),
             name: cluster.name(),
             founds_alone: cluster.node_names() == [cluster.name()],
             election_timeout: cluster.election_timeout(),
@@ -169,6 +174,7 @@ impl ClusterNode {
             let peers: Vec<_> = peers.map(|it| (it.number.0, it.id, &it.name)).collect();
             links.set_peers(&peers);
         }
+        self.relays.read_at = boot;
         let mut refused: Vec<(u64, String)> = Vec::new();
         links.work(boot, &mut |event| match event {
             LinkEvent::Frame { from, .. } if refused.iter().any(|(peer, _)| *peer == from) => {}
@@ -201,7 +207,8 @@ impl ClusterNode {
             }
             LinkEvent::Request(stream) => self.peer_requests.answer(stream),
             LinkEvent::Forward(_) => {}
-            LinkEvent::Relay(_) | LinkEvent::RelayDialled { .. } => {}
+            LinkEvent::Relay(offer) => self.relays.offers.push(*offer),
+            LinkEvent::RelayDialled { ticket, link } => self.relays.dialled.push((ticket, link)),
         });
         for (peer, why) in refused {
             links.refuse(peer, &why);

@@ -33,6 +33,8 @@ impl ClusterNode {
                 longest_turn_us: self.longest_turn.as_micros() as u64,
                 copy_sent_bytes: progress.sent_bytes,
                 copy_received_bytes: progress.received_bytes,
+                relayed_connections: self.relays.relay.connections() as u64,
+                relayed_bytes: self.relays.relay.bytes(),
                 ..ClusterCounters::default()
             },
             ..ClusterStatus::default()
@@ -156,6 +158,7 @@ impl ClusterNode {
             lag_code: status.lag.map(codes::of_lag),
             clock_offset_ms: status.clock_offset_ms,
             file_differs: None,
+            relayed_connections: self.relays.clients_of(member.number.0) as u64,
             alarms: alarms.map(|(name, _)| name.to_owned()).collect(),
         }
     }

@@ -14,7 +14,7 @@ use crate::tls::TlsMode;
 use crate::tls::stream::{HANDSHAKE_RECORD, TlsStream};
 
 /// For a PROXY header and a TLS handshake together.
-const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
+pub(super) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 
 /// Connections that are read at once during their handshake. A signature with an RSA key takes up to
 /// a millisecond, in which no other client is served.
@@ -41,14 +41,18 @@ impl HandshakeLimits {
 
 impl Reactor {
     /// Gives a connection to its front end. If the listener requires TLS, this happens after the
-    /// handshake.
+    /// handshake. A node that does not serve holds the connection, once it knows whether that uses TLS.
     pub(super) fn open(&mut self, session: SessionId) {
+        let opens = self.opens_clients();
         let Some(connection) = self.event_loop.connections.of(session) else {
             return;
         };
-        if connection.awaits_tls == Some(TlsMode::Required) {
-            self.handshakes.limit(session);
-            return;
+        let opens = opens || connection.local_user.is_some();
+        match connection.awaits_tls {
+            Some(TlsMode::Required) => return self.handshakes.limit(session),
+            Some(TlsMode::Optional) if !opens => return self.handshakes.limit(session),
+            None if !opens => return self.hold(session),
+            Some(TlsMode::Optional) | None => {}
         }
         if !std::mem::replace(&mut connection.is_opened, true) {
             let peer = connection.peer;
@@ -110,7 +114,7 @@ impl Reactor {
         let Some(connection) = connections.at(slot) else {
             return;
         };
-        let is_ready = !connection.is_opened && !connection.is_handshaking();
+        let is_ready = !connection.is_opened && !connection.is_held && !connection.is_handshaking();
         if let Some(stream) = &mut connection.tls
             && is_ready
         {
@@ -159,6 +163,11 @@ impl Reactor {
             {
                 "connection closed: its TLS handshake was not finished in time"
             } else {
+                if connection.awaits_tls.is_some() && !connection.is_opened {
+                    // A silent client counts as a plain one.
+                    connection.awaits_tls = None;
+                    self.open(session);
+                }
                 continue;
             };
             self.reject(session, remote, reason);

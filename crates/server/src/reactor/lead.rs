@@ -1,4 +1,4 @@
-//! The beginning and the end of a lead. Front ends, connections and open ports belong to one lead.
+//! The beginning and the end of a lead. Front ends and connections belong to one lead.
 //!
 //! Each [`LeadPhase`] is a state of the ordinary turn, and a lead can end in any of them.
 
@@ -159,8 +159,11 @@ impl Reactor {
     pub(super) fn cease_lead(&mut self) {
         tracing::warn!("this server ceases to lead: all clients are disconnected");
         self.phase = LeadPhase::Absent;
-        self.closures.is_without_lead = true;
-        self.close_ports();
+        // The ports of a cluster's node stay open for the election.
+        if self.cluster.is_none() {
+            self.closures.is_without_lead = true;
+            self.close_ports();
+        }
         for mut connection in self.event_loop.connections.take_all() {
             if let Some(client) = &mut connection.client {
                 client.set_end_reason("this server no longer leads");

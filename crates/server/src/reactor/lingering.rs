@@ -34,8 +34,10 @@ impl Reactor {
     /// place. So are the unauthenticated connections of a network that has more of them.
     pub(super) fn has_room_for_a_connection(&mut self, remote: SocketAddr) -> bool {
         let (connections, lingering) = (&self.event_loop.connections, self.lingering.len());
+        // The leader counts relayed clients for its own limit.
+        let relayed = 2 * self.relayed_connections();
         let has_room = connections.count() + lingering < self.lead.config.limits.connections
-            && connections.descriptors() + lingering < self.lead.connections_max;
+            && connections.descriptors() + lingering + relayed < self.lead.connections_max;
         has_room || self.release_oldest() || self.displace_stranger(remote)
     }
 

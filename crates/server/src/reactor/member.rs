@@ -25,7 +25,16 @@ impl Reactor {
             boot,
         );
         cluster.receive(engine, boot);
-        self.drive()
+        let offers = std::mem::take(&mut cluster.relays.offers);
+        let dialled = std::mem::take(&mut cluster.relays.dialled);
+        self.drive()?;
+        for offer in offers {
+            self.answer_relay(offer);
+        }
+        for (ticket, link) in dialled {
+            self.relay_dialled(ticket, link);
+        }
+        Ok(())
     }
 
     pub(super) fn send_to_peers(&mut self) -> Result<(), ServerError> {
@@ -43,7 +52,6 @@ impl Reactor {
         let change = engine.drive(since_boot(), self.event_loop.now)?;
         let replica = engine.replica();
         let lease_end = replica.and_then(|replica| replica.lease_end());
-        self.event_loop.connections.lease_end = Some(lease_end.unwrap_or(Duration::ZERO));
         let term = replica.map_or(0, |replica| replica.term().0);
         match change {
             None => {}
@@ -58,6 +66,9 @@ impl Reactor {
             }
         }
         self.audit.set_term(term);
+        // Without a lead, only TLS handshakes are written.
+        let lease_end = lease_end.unwrap_or(Duration::ZERO);
+        self.event_loop.connections.lease_end = (!self.only_greets()).then_some(lease_end);
         Ok(())
     }
 
@@ -74,10 +85,11 @@ impl Reactor {
             LeadPhase::Serving | LeadPhase::Preparing(_) => NodeRole::Prepares,
             LeadPhase::Absent => cluster.role_without_lead(engine),
         };
-        self.closures.is_without_lead = role != NodeRole::Leads;
+        let serves = role == NodeRole::Leads;
         self.mailbox.set_role(role);
         let leads = engine.role() == EngineRole::Leads;
         self.mailbox.set_paused(leads && is_paused);
+        self.update_route(serves);
     }
 
     pub(super) fn answer_cluster_requests(&mut self) {
@@ -102,7 +114,8 @@ impl Reactor {
     pub(super) fn cluster_timeout(&self) -> Option<Duration> {
         let cluster = self.cluster.as_ref()?;
         let deadline = cluster.deadline(&self.event_loop.engine);
-        Some(deadline.saturating_sub(since_boot()))
+        let timeout = deadline.saturating_sub(since_boot());
+        Some(self.routing_timeout().map_or(timeout, |it| it.min(timeout)))
     }
 }
 

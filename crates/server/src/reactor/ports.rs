@@ -21,8 +21,12 @@ const PORT_RETRY: Duration = Duration::from_secs(1);
 pub struct PortClosures {
     /// An operator has closed all ports.
     pub is_suspended: bool,
-    /// This node does not serve: it does not lead, or not yet.
+    /// This node neither serves nor relays, and does not expect to soon.
     pub is_without_lead: bool,
+    /// The ports are open during an election, but new clients wait.
+    pub is_holding: bool,
+    /// An operator's reason to close the clients that have dialled this node. The reactor takes it.
+    pub closes_clients: Option<String>,
     /// The ports that could not be opened again, with their errors.
     pub failures: BTreeMap<u16, String>,
     /// When these are tried again.
@@ -30,12 +34,14 @@ pub struct PortClosures {
 }
 
 impl PortClosures {
-    /// Why some clients cannot connect.
+    /// Why some clients cannot connect, or are not served.
     pub fn reason(&self) -> Option<&'static str> {
         if self.is_suspended {
             Some("an operator has closed the ports")
         } else if self.is_without_lead {
-            Some("this node does not lead")
+            Some("this node neither leads nor relays to a leader")
+        } else if self.is_holding {
+            Some("this node waits for a leader")
         } else {
             (!self.failures.is_empty()).then_some("another process has taken a port")
         }

@@ -79,10 +79,10 @@ impl Reactor {
         }
         for number in 0..self.listeners.len() {
             for _ in 0..ACCEPTS_MAX {
-                let listening = &mut self.listeners[number];
-                if !listening.ready {
+                if !self.listeners[number].ready || !self.accepts_clients() {
                     break;
                 }
+                let listening = &mut self.listeners[number];
                 match listening.listener.socket.accept() {
                     Ok((socket, remote)) => {
                         let protocol = listening.listener.protocol();
@@ -115,6 +115,26 @@ impl Reactor {
         }
     }
 
+    /// Makes room for a new client, or logs that there is none.
+    pub(super) fn admits(&mut self, remote: SocketAddr) -> bool {
+        let has_room = self.has_room_for_a_connection(remote);
+        if !has_room && let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
+            let by_files = self
+                .lead
+                .connections_max
+                .saturating_sub(self.relayed_connections());
+            let (max, limit) = match self.lead.config.limits.connections {
+                max if max <= by_files && self.relayed_connections() == 0 => {
+                    (max, "limits.connections")
+                }
+                _ => (by_files, "the limit of open files"),
+            };
+            let what = format!("connection refused: there are as many as {limit} allows");
+            tracing::warn!(%remote, suppressed, "{what}, {max}");
+        }
+        has_room
+    }
+
     /// Adds a connection to the table. The front end does not know it yet.
     fn register(
         &mut self,
@@ -123,15 +143,7 @@ impl Reactor {
         socket: TcpStream,
         remote: SocketAddr,
     ) -> Option<(SessionId, Peer)> {
-        if !self.has_room_for_a_connection(remote) {
-            if let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
-                let (max, limit) = match self.lead.config.limits.connections {
-                    max if max <= self.lead.connections_max => (max, "limits.connections"),
-                    _ => (self.lead.connections_max, "the limit of open files"),
-                };
-                let what = format!("connection refused: there are as many as {limit} allows");
-                tracing::warn!(%remote, suppressed, "{what}, {max}");
-            }
+        if !self.admits(remote) {
             return None;
         }
         // Answers are small and clients wait for them; Nagle's algorithm would delay them.
@@ -173,12 +185,16 @@ impl Reactor {
         Some(session)
     }
 
-    /// Closes unauthenticated connections beyond the limit, so that idle ones cannot block new
-    /// clients.
-    fn evict_unauthenticated(&mut self) {
+    pub(super) fn unauthenticated_max(&self) -> usize {
         // With few file descriptors, strangers must not get them all.
         let max = self.lead.config.limits.unauthenticated_connections;
-        let max = max.min(self.lead.connections_max / 2);
+        max.min(self.lead.connections_max / 2)
+    }
+
+    /// Closes unauthenticated connections beyond the limit, so that idle ones cannot block new
+    /// clients.
+    pub(super) fn evict_unauthenticated(&mut self) {
+        let max = self.unauthenticated_max();
         while self.event_loop.connections.unauthenticated() > max
             && let Some(slot) = self.event_loop.connections.take_oldest_unauthenticated()
         {
@@ -238,8 +254,12 @@ impl Reactor {
         if !connection.may_read(&self.lead.config.limits) {
             return 0;
         }
-        let session = connection.session;
-        let Some(bytes_max) = self.event_loop.read_bytes_max(session) else {
+        let (session, is_opened) = (connection.session, connection.is_opened);
+        let bytes_max = match is_opened {
+            true => self.event_loop.read_bytes_max(session),
+            false => Some(usize::MAX),
+        };
+        let Some(bytes_max) = bytes_max else {
             return 0;
         };
         let Some(connection) = self.event_loop.connections.at(slot) else {
@@ -260,7 +280,7 @@ impl Reactor {
             }
             SocketRead::Bytes(bytes) => bytes,
         };
-        if connection.readable {
+        if connection.readable && is_opened {
             self.event_loop.left_input(session);
         }
         if is_encrypted {
@@ -320,7 +340,7 @@ impl Reactor {
             return 0;
         };
         let was_open = connection.pending_close.is_none();
-        let awaits_tls = connection.awaits_tls.is_some();
+        let (awaits_tls, is_known) = (connection.awaits_tls.is_some(), connection.is_opened);
         let header = match connection.awaits_proxy_header {
             true => self.read_proxy_header(session, bytes),
             false => Some(0),
@@ -333,6 +353,9 @@ impl Reactor {
         if awaits_tls && self.begins_tls(session, rest) {
             return bytes.len();
         }
+        if !is_known && !self.opens_now(session) {
+            return header;
+        }
         let consumed = self.event_loop.received(session, rest);
         if was_open
             && let Some(connection) = self.event_loop.connections.of(session)
@@ -342,6 +365,20 @@ impl Reactor {
             self.explain_refusal(&peer, rest);
         }
         header + consumed
+    }
+
+    /// Opens a connection whose first bytes have arrived. `false`: it is held.
+    fn opens_now(&mut self, session: SessionId) -> bool {
+        if self
+            .event_loop
+            .connections
+            .of(session)
+            .is_some_and(|it| !it.is_held)
+        {
+            self.open(session);
+        }
+        let connection = self.event_loop.connections.of(session);
+        connection.is_some_and(|connection| connection.is_opened)
     }
 
     /// Logs the reason if the front end has closed a connection because of a client at the wrong

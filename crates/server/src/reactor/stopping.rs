@@ -17,9 +17,13 @@ const DEAD_LETTERS_WAIT: Duration = Duration::from_secs(5);
 /// Interval of the checks during that wait.
 const DEAD_LETTERS_POLL: Duration = Duration::from_millis(10);
 
+/// For relayed clients.
+const STOP_REASON: &str = "broker forced connection closure with reason 'shutdown'";
+
 impl Reactor {
     pub fn shut_down(mut self) -> Result<(), ServerError> {
         self.listeners.clear();
+        self.stop_relaying(STOP_REASON)?;
         match &self.cluster {
             Some(cluster) => self.leave_cluster(cluster.election_timeout())?,
             None => self.finish_lead()?,

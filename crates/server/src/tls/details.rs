@@ -4,6 +4,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::{ProtocolVersion, SupportedCipherSuite};
 
 /// What was negotiated with a client.
+#[derive(Clone, PartialEq, Debug)]
 pub struct TlsDetails {
     pub version: Option<ProtocolVersion>,
     pub cipher_suite: Option<SupportedCipherSuite>,

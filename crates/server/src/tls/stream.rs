@@ -20,8 +20,13 @@ const RECORD_BYTES_MAX: usize = 17 << 10;
 /// rustls accepts this much at once.
 const RECORDS_BYTES_MIN: usize = 4 << 10;
 
+/// What a link encrypts for one write.
+const LINK_WRITE_BYTES: usize = 136 << 10;
+
 pub struct TlsStream {
-    session: ServerConnection,
+    session: rustls::Connection,
+    /// The other side is a member of the cluster, and the bytes are those of a relayed client.
+    pub is_link: bool,
     /// Bytes that were encrypted, but not written to the socket completely.
     in_flight: usize,
     /// The peer will send no more.
@@ -52,13 +57,29 @@ impl TlsRead {
 
 impl TlsStream {
     pub fn new(settings: Arc<ServerConfig>) -> Result<TlsStream, rustls::Error> {
-        Ok(TlsStream {
-            session: ServerConnection::new(settings)?,
+        Ok(TlsStream::of_session(
+            ServerConnection::new(settings)?.into(),
+        ))
+    }
+
+    /// Continues the session of a greeted link.
+    pub fn of_link(mut session: rustls::Connection) -> TlsStream {
+        session.set_buffer_limit(Some(LINK_WRITE_BYTES));
+        TlsStream {
+            is_link: true,
+            ..TlsStream::of_session(session)
+        }
+    }
+
+    fn of_session(session: rustls::Connection) -> TlsStream {
+        TlsStream {
+            session,
+            is_link: false,
             in_flight: 0,
             peer_closed: false,
             is_failed: false,
             client_name: None,
-        })
+        }
     }
 
     pub fn is_handshaking(&self) -> bool {

@@ -142,6 +142,7 @@ fn print_addresses(nodes: &[DemoNode]) {
             list("", |ports| ports.nameserver, ";"),
         ),
     ];
+    say!("every node takes clients, and passes them to the leader:");
     table_below(&lines.map(|(name, addresses)| vec![name.to_owned(), addresses]));
     say!(
         "RocketMQ clients since 5.1 try one name server per request: repeat a start or send that fails"

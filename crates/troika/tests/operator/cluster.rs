@@ -158,7 +158,7 @@ fn facts(demo: &RunningDemo) -> Vec<(&'static str, bool)> {
         ),
         (
             "ready",
-            names_leader(demo.get(follower, 15692, "/health/ready")),
+            demo.get(follower, 15692, "/health/ready").status == 200,
         ),
         ("api", names_leader(api(follower, "/queues"))),
         (
@@ -166,8 +166,8 @@ fn facts(demo: &RunningDemo) -> Vec<(&'static str, bool)> {
             names_leader(demo.get(follower, 8161, "/api/jolokia/version")),
         ),
         (
-            "closed port",
-            TcpStream::connect(demo.at(follower, 5672)).is_err(),
+            "open port",
+            TcpStream::connect(demo.at(follower, 5672)).is_ok(),
         ),
         ("list", refuses("list queues")),
         ("forget", refuses("cluster forget nobody")),

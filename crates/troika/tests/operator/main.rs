@@ -34,6 +34,7 @@ mod process;
 mod rabbitmq_conf;
 mod rabbitmqctl;
 mod read_back;
+mod relay;
 mod reload;
 mod requesters;
 mod routes;

@@ -1,0 +1,104 @@
+//! The leader's end of relays. A relayed client is an ordinary one whose socket is a link.
+
+use gateway::frontend::{Connections, Peer};
+use links::{LinkErrorKind, RelayOffer};
+
+use super::Reactor;
+use crate::connection::Connection;
+use crate::connection_table::ConnectionSlot;
+use crate::relay::RelayOrigin;
+use crate::relay::header::{ClientTls, RelayHeader};
+use crate::tls::stream::TlsStream;
+
+impl Reactor {
+    /// Whether this node leads or is about to, and does not hand over.
+    pub(super) fn takes_relays(&self) -> bool {
+        let replica = self.event_loop.engine.replica();
+        let is_elected =
+            replica.is_some_and(|it| it.lease_end().is_some() && !it.is_handing_over());
+        is_elected && !self.routing.is_stopping
+    }
+
+    /// The links limit the offers of a turn.
+    pub(super) fn answer_relay(&mut self, offer: RelayOffer) {
+        if !self.takes_relays() {
+            return offer.refuse(LinkErrorKind::Busy, "this node does not lead");
+        }
+        match RelayHeader::decode(&offer.header) {
+            Ok(RelayHeader::Client { peer, tls }) => self.add_relayed(offer, peer, tls),
+            Ok(RelayHeader::CloseClients { reason }) => {
+                let member = offer.from.number;
+                self.disconnect_clients(Some(member), &reason);
+                drop(offer.accept());
+            }
+            Err(damage) => {
+                if let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
+                    tracing::warn!(suppressed, "link with {}: {damage}", offer.from.name);
+                }
+                offer.refuse(LinkErrorKind::Damaged, &damage.to_string());
+            }
+        }
+    }
+
+    /// Without room, the link is accepted and closed, as a client's own socket is.
+    fn add_relayed(&mut self, offer: RelayOffer, peer: Peer, tls: Option<ClientTls>) {
+        let Some(cluster) = &mut self.cluster else {
+            return;
+        };
+        let member = cluster.relays.member(&offer.from);
+        if let Ok(link) = offer.accept()
+            && self.admits(peer.remote)
+            && let Some(session) = self.add_connection(peer, None, link.socket)
+            && let Some(connection) = self.event_loop.connections.of(session)
+        {
+            connection.tls = Some(Box::new(TlsStream::of_link(link.session)));
+            connection.relayed = Some(Box::new(RelayOrigin { member, tls }));
+            connection.hold();
+            self.routing.relayed.push(session);
+            self.evict_unauthenticated();
+        }
+    }
+
+    /// Closes the clients that came through a member, or with `None` those that dialled this node, as an
+    /// operator does.
+    pub(super) fn disconnect_clients(&mut self, member: Option<u64>, reason: &str) {
+        for slot in self.clients_of(member) {
+            match self.event_loop.connections.at(slot) {
+                Some(&mut Connection {
+                    session,
+                    is_opened: true,
+                    ..
+                }) => self.event_loop.with_frontend(session, |frontend, cx| {
+                    frontend.disconnect(session, reason, cx)
+                }),
+                _ => self.remove_connection(slot),
+            }
+        }
+        self.event_loop.must_advance = true;
+    }
+
+    /// Their messages and exclusive queues must not wait for a heartbeat, which a client may have turned off.
+    pub(super) fn drop_clients_of_silent_members(&mut self) {
+        while let Some(member) = self.cluster.as_mut().and_then(|it| it.take_silent_relay()) {
+            for slot in self.clients_of(Some(member)) {
+                let connections = &mut self.event_loop.connections;
+                if let Some(session) = connections.at(slot).map(|connection| connection.session) {
+                    connections.set_end_reason(session, "the node that relays it is silent");
+                }
+                self.remove_connection(slot);
+            }
+        }
+    }
+
+    pub(super) fn clients_of(&mut self, member: Option<u64>) -> Vec<ConnectionSlot> {
+        let connections = &mut self.event_loop.connections;
+        let is_of_member = |connection: &mut Connection| {
+            let through = connection.relayed.as_ref().map(|it| it.member.number);
+            through == member && connection.local_user.is_none()
+        };
+        let slots = connections.slots();
+        slots
+            .filter(|slot| connections.at(*slot).is_some_and(is_of_member))
+            .collect()
+    }
+}

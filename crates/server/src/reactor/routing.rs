@@ -1,0 +1,293 @@
+//! Where the clients of a cluster's node go: to its own front ends, through the relay, or nowhere.
+//!
+//! A node that does not serve still accepts clients, and reads their PROXY headers and TLS handshakes. Then it
+//! **holds** them: they stay unread in the table, under its limits for unauthenticated connections, until a link
+//! to the leader is greeted or this node serves. So a client loses nothing when a dial fails.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use broker::id::SessionId;
+use gateway::frontend::Connections;
+use links::{LinkError, RelayLink};
+
+use super::handshakes::HANDSHAKE_LIMIT;
+use super::lead::LeadPhase;
+use super::{Reactor, SHUTDOWN_GRACE};
+use crate::cluster_node::{RelayProspect, RelayTarget};
+use crate::error::ServerError;
+use crate::relay::header::RelayHeader;
+
+/// For how many T the ports stay open without a leader.
+const HOLD_TIMEOUTS: u32 = 3;
+/// Further clients wait in the system's queue of the port.
+const HELD_MAX: usize = 256;
+/// The ticket of a dial without a client. No connection has this session.
+const NO_CLIENT: u64 = 0;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum ClientRoute {
+    Here,
+    Relayed(RelayTarget),
+    Held {
+        until: Instant,
+    },
+    #[default]
+    Closed,
+}
+
+#[derive(Default)]
+pub(super) struct ClientRouting {
+    route: ClientRoute,
+    /// Oldest first, with the time at which each was held. Some are closed by now.
+    held: VecDeque<(SessionId, Instant)>,
+    /// Held clients whose link is being dialled.
+    dialling: BTreeMap<SessionId, Instant>,
+    /// Held clients of other members. They are never relayed again.
+    pub relayed: Vec<SessionId>,
+    /// When the next dial may begin, and why the last one has failed.
+    failure: Option<(Instant, LinkError)>,
+    pub is_stopping: bool,
+}
+
+impl Reactor {
+    /// Whether a new client goes to this node's front end at once.
+    pub(super) fn opens_clients(&self) -> bool {
+        let is_serving = matches!(self.phase, LeadPhase::Serving);
+        self.cluster.is_none() || (is_serving && self.routing.route == ClientRoute::Here)
+    }
+
+    /// `false` while so many clients are held that new ones would soon displace them.
+    pub(super) fn accepts_clients(&self) -> bool {
+        let held_max = (self.unauthenticated_max() / 2).clamp(1, HELD_MAX);
+        self.routing.held.len() + self.routing.dialling.len() < held_max
+    }
+
+    pub(super) fn hold(&mut self, session: SessionId) {
+        if let Some(connection) = self.event_loop.connections.of(session)
+            && !connection.is_held
+        {
+            connection.hold();
+            self.routing.held.push_back((session, Instant::now()));
+        }
+    }
+
+    /// Decides where clients go, and with that whether the ports are open.
+    pub(super) fn update_route(&mut self, serves: bool) {
+        let Some(cluster) = &mut self.cluster else {
+            return;
+        };
+        let routing = &mut self.routing;
+        let prospect = (!serves).then(|| cluster.relay_prospect(&self.event_loop.engine));
+        let route = match (prospect, routing.route) {
+            (None, _) => ClientRoute::Here,
+            (Some(RelayProspect::Leader(target)), _) => ClientRoute::Relayed(target),
+            (Some(RelayProspect::Election), ClientRoute::Here | ClientRoute::Relayed(_)) => {
+                let until = Instant::now() + HOLD_TIMEOUTS * cluster.election_timeout();
+                ClientRoute::Held { until }
+            }
+            (Some(RelayProspect::Election), ClientRoute::Held { until })
+                if Instant::now() < until =>
+            {
+                routing.route
+            }
+            (Some(RelayProspect::Election | RelayProspect::Nobody), _) => ClientRoute::Closed,
+        };
+        self.closures.is_without_lead = route == ClientRoute::Closed;
+        self.closures.is_holding = matches!(route, ClientRoute::Held { .. });
+        let before = std::mem::replace(&mut routing.route, route);
+        if before == route {
+            return;
+        }
+        if let ClientRoute::Relayed(_) = before {
+            let clients = cluster.relays.relay.connections();
+            if clients > 0 {
+                tracing::warn!(
+                    clients,
+                    "the leader is lost: all relayed clients are disconnected"
+                );
+            }
+            cluster.relays.relay.end_at(Instant::now());
+            self.cancel_dials();
+        }
+        if route == ClientRoute::Closed {
+            self.disconnect_clients(None, "this node has no leader");
+            self.routing.held.clear();
+        }
+    }
+
+    fn cancel_dials(&mut self) {
+        if let Some(links) = self.cluster.as_mut().and_then(|it| it.links_mut()) {
+            links.cancel_relay_dials();
+        }
+        let routing = &mut self.routing;
+        for client in std::mem::take(&mut routing.dialling) {
+            routing.held.push_front(client);
+        }
+        routing.failure = None;
+    }
+
+    /// Sends the held clients on their way, if there is one.
+    pub(super) fn route_clients(&mut self) {
+        // A leader without its lease decides nothing.
+        if !matches!(self.phase, LeadPhase::Absent) && !self.may_serve() {
+            return;
+        }
+        if let Some(reason) = self.closures.closes_clients.take() {
+            self.close_own_clients(&reason);
+        }
+        if self.cluster.is_none() {
+            return;
+        }
+        self.drop_clients_of_silent_members();
+        if self.opens_clients() {
+            let held = self.routing.held.drain(..).map(|(session, _)| session);
+            for session in Vec::from_iter(held.chain(self.routing.relayed.drain(..))) {
+                self.open(session);
+                self.event_loop.connections.resume_reading(session);
+            }
+        } else if !self.takes_relays() {
+            for session in std::mem::take(&mut self.routing.relayed) {
+                self.drop_held(session);
+            }
+        }
+        if let ClientRoute::Relayed(target) = self.routing.route {
+            self.dial_for_held(target);
+        }
+    }
+
+    fn dial_for_held(&mut self, target: RelayTarget) {
+        let Some(cluster) = self
+            .cluster
+            .as_mut()
+            .filter(|_| !self.routing.held.is_empty())
+        else {
+            return;
+        };
+        let limit = HOLD_TIMEOUTS * cluster.election_timeout() + HANDSHAKE_LIMIT;
+        let mut free = cluster
+            .links_mut()
+            .map_or(0, |links| links.free_relay_dials());
+        let now = Instant::now();
+        while let Some(&(session, since)) = self.routing.held.front() {
+            let failure = self.routing.failure.as_ref();
+            let may_dial = free > 0 && failure.is_none_or(|(retry_at, _)| *retry_at <= now);
+            if !may_dial && now < since + limit {
+                return;
+            }
+            self.routing.held.pop_front();
+            let Some(connection) = self.event_loop.connections.of(session) else {
+                continue;
+            };
+            let (peer, tls) = (connection.peer, connection.client_tls());
+            if now >= since + limit {
+                let why = failure.map_or(String::new(), |(_, why)| format!(": {why}"));
+                let reason = format!("connection closed: it could not be relayed in time{why}");
+                self.reject(session, peer.remote, &reason);
+                continue;
+            }
+            free -= 1;
+            self.routing.dialling.insert(session, since);
+            if let Err(why) = self.dial(target, session.0, &RelayHeader::Client { peer, tls }) {
+                self.relay_dialled(session.0, Err(why));
+            }
+        }
+    }
+
+    fn dial(
+        &mut self,
+        to: RelayTarget,
+        ticket: u64,
+        header: &RelayHeader,
+    ) -> Result<(), LinkError> {
+        let links = self.cluster.as_mut().and_then(|it| it.links_mut());
+        let links = links.expect("a node that relays has links");
+        links.dial_relay(to.leader, ticket, header.encode())
+    }
+
+    /// Gives the client to the relay thread, or holds it for another dial.
+    pub(super) fn relay_dialled(&mut self, ticket: u64, link: Result<Box<RelayLink>, LinkError>) {
+        let session = SessionId(ticket);
+        let (Some(since), Some(cluster)) =
+            (self.routing.dialling.remove(&session), &mut self.cluster)
+        else {
+            return;
+        };
+        let link = match link {
+            Ok(link) => link,
+            Err(why) => {
+                tracing::debug!("a client cannot be relayed yet: {why}");
+                let retry_at = Instant::now() + cluster.election_timeout() / 16;
+                self.routing.failure = Some((retry_at, why));
+                return self.routing.held.push_front((session, since));
+            }
+        };
+        self.routing.failure = None;
+        let connections = &mut self.event_loop.connections;
+        let Some(mut client) = connections
+            .find(session)
+            .and_then(|slot| connections.remove(slot))
+        else {
+            return;
+        };
+        let removed = self.poll.registry().deregister(client.socket_mut());
+        if let Err(error) = removed.and_then(|()| cluster.relays.relay.add(client, *link))
+            && let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now)
+        {
+            tracing::error!(
+                suppressed,
+                "connection closed: it cannot be relayed: {error}"
+            );
+        }
+    }
+
+    fn drop_held(&mut self, session: SessionId) {
+        if let Some(slot) = self.event_loop.connections.find(session) {
+            self.remove_connection(slot);
+        }
+    }
+
+    /// Closes the clients that have dialled this node. The leader tells the relayed ones why, if it can be reached.
+    fn close_own_clients(&mut self, reason: &str) {
+        self.cancel_dials();
+        self.routing.held.clear();
+        self.disconnect_clients(None, reason);
+        if let ClientRoute::Relayed(target) = self.routing.route
+            && let Some(cluster) = &self.cluster
+            && cluster.relays.relay.connections() > 0
+        {
+            cluster.relays.relay.end_at(Instant::now() + SHUTDOWN_GRACE);
+            let reason = reason.to_owned();
+            // Without the leader, they end all the same.
+            let _ = self.dial(target, NO_CLIENT, &RelayHeader::CloseClients { reason });
+        }
+    }
+
+    /// At an orderly stop: takes no more clients of other members, and waits for the end of its own relayed ones.
+    pub(super) fn stop_relaying(&mut self, reason: &str) -> Result<(), ServerError> {
+        self.routing.is_stopping = true;
+        if let ClientRoute::Relayed(_) = self.routing.route {
+            self.close_own_clients(reason);
+        }
+        let end = Instant::now() + SHUTDOWN_GRACE;
+        while self.relayed_connections() > 0 && Instant::now() < end {
+            self.turn()?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn relayed_connections(&self) -> usize {
+        let cluster = self.cluster.as_ref();
+        cluster.map_or(0, |cluster| cluster.relays.relay.connections())
+    }
+
+    /// How long a poll may block for the sake of held clients.
+    pub(super) fn routing_timeout(&self) -> Option<Duration> {
+        let at = match self.routing.route {
+            ClientRoute::Held { until } => until,
+            ClientRoute::Relayed(_) => self.routing.failure.as_ref()?.0,
+            ClientRoute::Here | ClientRoute::Closed => return None,
+        };
+        at.checked_duration_since(Instant::now())
+    }
+}

@@ -1,0 +1,89 @@
+//! Relayed clients while nodes fall silent, are drained, or stop.
+
+use std::net::TcpStream;
+
+use amqp::client::{declare, exclusive};
+
+use super::client::{DECLARED, GUEST, SteppingClient, dial, encrypted};
+use super::nodes::RelayingNodes;
+use super::{ask_rocketmq, connections};
+use crate::control::done;
+
+#[test]
+fn clients_are_held_during_an_election_and_refused_without_a_majority() {
+    let nodes = RelayingNodes::start("");
+    let [leader, first, second] = nodes.roles();
+    let mut relayed = SteppingClient::guest(nodes.at(first, "amqp"));
+    nodes.signal(leader, "-STOP");
+    // One of these nodes will serve its clients itself, and the other will relay them.
+    let tls = nodes.root.path().join("tls");
+    let held = [first, second].map(|node| {
+        let broker = dial(nodes.at(node, "remoting"));
+        (
+            SteppingClient::greet(dial(nodes.at(node, "amqp"))),
+            SteppingClient::greet(encrypted(dial(nodes.at(node, "amqps")), &tls)),
+            std::thread::spawn(move || ask_rocketmq(broker)),
+        )
+    });
+    relayed.ends();
+    for (mut plain, mut encrypted, rocketmq) in held {
+        plain.log_in(GUEST, 0).unwrap();
+        plain.call(declare("served"), DECLARED);
+        encrypted.log_in(GUEST, 0).unwrap();
+        assert!(rocketmq.join().unwrap().unwrap().contains("brokerName"));
+    }
+
+    let (next, last) = match nodes.passes(first, "leader") {
+        true => (first, second),
+        false => (second, first),
+    };
+    nodes.signal(next, "-STOP");
+    let mut held = SteppingClient::greet(dial(nodes.at(last, "amqp")));
+    held.frame().unwrap_err();
+    nodes.until("the ports close", || {
+        TcpStream::connect(nodes.at(last, "amqp")).is_err()
+    });
+    assert!(!nodes.passes(last, "ready"));
+    for node in [leader, next] {
+        nodes.signal(node, "-CONT");
+    }
+    nodes.within_one_lead(|_, follower| drop(SteppingClient::guest(nodes.at(follower, "amqp"))));
+}
+
+#[test]
+fn a_follower_ends_only_its_own_clients() {
+    let mut nodes = RelayingNodes::start("");
+    nodes.within_one_lead(|leader, follower| {
+        let other = 3 - leader - follower;
+        let client_of = |node| SteppingClient::guest(nodes.at(node, "amqp"));
+        let mut bystanders = [leader, other].map(client_of);
+
+        let mut drained = client_of(follower);
+        done(&nodes.dir(follower), "rabbitmq-upgrade drain");
+        let is_refused = TcpStream::connect(nodes.at(follower, "amqp")).is_err();
+        done(&nodes.dir(follower), "rabbitmq-upgrade revive");
+        assert!(is_refused);
+        assert!(drained.reason().contains("maintenance mode"));
+        drained.ends();
+
+        // Without heartbeats, only the follower's silence frees the queue.
+        let mut stranded = client_of(follower);
+        stranded.call(exclusive("mine"), DECLARED);
+        nodes.signal(follower, "-STOP");
+        nodes.until("the leader drops the client", || {
+            nodes
+                .log(leader)
+                .contains("the node that relays it is silent")
+                || !nodes.passes(leader, "leader")
+        });
+        nodes.signal(follower, "-CONT");
+        stranded.ends();
+        assert_eq!(connections(&nodes, leader).len(), 2);
+        bystanders[0].call(exclusive("mine"), DECLARED);
+        bystanders[1].call(declare("still served"), DECLARED);
+    });
+    let [_, follower, _] = nodes.roles();
+    let mut client = SteppingClient::guest(nodes.at(follower, "amqp"));
+    nodes.processes[follower].end();
+    assert!(client.reason().contains("shutdown"));
+}
