@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{
-    Lane, LogSummary, Member, MemberNumber, Membership, Replica, ReplicaSettings, Standing,
+    Lane, LogSummary, Member, MemberKind, MemberNumber, Membership, Replica, ReplicaSettings,
+    Standing,
 };
 use store::{
     AppendDurability, CrashLoss, EntryClass, LogEntry, LogEntryBuilder, LogEntryKind, LogIndex,
@@ -91,6 +92,7 @@ fn learner(number: u64) -> Member {
         id: number.into(),
         name: format!("{number}:1"),
         is_voter: false,
+        kind: MemberKind::Data,
     }
 }
 

@@ -142,6 +142,8 @@ export interface ClusterStatus {
   /** What an operator must see to, as sentences. Those of a member are in its row. */
   alarms: string[];
   applied_index: number;
+  /** No leader is elected, because the witness knows of entries that the connected members lack. */
+  awaits_newer_log: boolean;
   /** In hexadecimal. `null` until this node is a member. */
   cluster_id: string | null;
   commit_index: number;
@@ -149,6 +151,8 @@ export interface ClusterStatus {
   copies: CopyRow[];
   counters: ClusterCounters;
   election_timeout_ms: number;
+  /** This node is a witness: `last_index` is the last entry that it was told of, and it applies none. */
+  is_witness: boolean;
   /** Of the last entry in this node's log. */
   last_index: number;
   leader: string | null;
@@ -164,6 +168,8 @@ export interface ClusterStatus {
   progress: string | null;
   /** The leader has an alarm, or the voters without one are no majority. `alarms` says so, too. */
   publishers_blocked: boolean;
+  /** The witness stands in for a member with data, so confirms have one copy less. `alarms` says so, too. */
+  relies_on_witness: boolean;
   role: ClusterRole;
   term: number;
 }
@@ -675,8 +681,9 @@ export interface MemberRow {
   /** Whether the node that answers has a link to it, or is this member. */
   is_connected: boolean;
   is_leader: boolean;
-  /** A new member gets its vote when it has caught up. */
+  /** A new member gets its vote when it has caught up, unless it is a learner. */
   is_voter: boolean;
+  kind: MemberRowKind;
   lag_code: LagCode | null;
   /** Entries of the leader's log that it has not synced. */
   lag_entries: number | null;
@@ -688,6 +695,8 @@ export interface MemberRow {
   /** The clients that it passes to the leader. Only the leader counts them. */
   relayed_connections: number;
 }
+
+export type MemberRowKind = "data" | "learner" | "witness";
 
 /** The parts that RabbitMQ tells apart. All memory of this process is in `other_system`. */
 export interface MemoryBreakdown {

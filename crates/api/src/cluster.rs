@@ -46,6 +46,12 @@ pub struct ClusterStatus {
     pub election_timeout_ms: u32,
     /// The leader has an alarm, or the voters without one are no majority. `alarms` says so, too.
     pub publishers_blocked: bool,
+    /// This node is a witness: `last_index` is the last entry that it was told of, and it applies none.
+    pub is_witness: bool,
+    /// The witness stands in for a member with data, so confirms have one copy less. `alarms` says so, too.
+    pub relies_on_witness: bool,
+    /// No leader is elected, because the witness knows of entries that the connected members lack.
+    pub awaits_newer_log: bool,
     /// With this node.
     pub members: Vec<MemberRow>,
     /// The files that members send to new nodes at this moment.
@@ -84,8 +90,9 @@ pub struct MemberRow {
     /// The index of the entry that added it. A member that replaces another has the same name and a new number.
     pub number: u64,
     pub is_leader: bool,
-    /// A new member gets its vote when it has caught up.
+    /// A new member gets its vote when it has caught up, unless it is a learner.
     pub is_voter: bool,
+    pub kind: MemberRowKind,
     /// Whether the node that answers has a link to it, or is this member.
     pub is_connected: bool,
     /// Entries of the leader's log that it has not synced.
@@ -101,6 +108,19 @@ pub struct MemberRow {
     pub relayed_connections: u64,
     /// `memory`, `disk` or `suspended`.
     pub alarms: Vec<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum MemberRowKind {
+    /// It has all data, and votes or is about to.
+    #[default]
+    Data,
+    /// It has all data, and never votes.
+    Learner,
+    /// It votes, has no data, and never leads.
+    Witness,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -188,6 +208,7 @@ impl MemberRow {
     pub fn rabbitmq_membership(&self) -> &'static str {
         match self.is_voter {
             true => "voter",
+            false if self.kind == MemberRowKind::Learner => "non_voter",
             false => "promotable",
         }
     }
@@ -200,6 +221,10 @@ impl MemberRow {
             None | Some(Disconnected | CatchingUp | Applying)
         );
         self.is_connected && !passes
+    }
+
+    pub fn has_data(&self) -> bool {
+        self.kind != MemberRowKind::Witness
     }
 
     pub fn has_alarm(&self, name: &str) -> bool {
@@ -264,11 +289,40 @@ impl ClusterStatus {
             && self.spare_voters().unwrap_or(0) == 0
     }
 
-    /// How many more voters can fail while the others go on. `None` if this node reaches no majority.
+    /// How many more voters can fail while the others go on. `None` if this node reaches no majority that can elect.
     pub fn spare_voters(&self) -> Option<usize> {
         let voters = self.members.iter().filter(|member| member.is_voter);
         let connected = voters.clone().filter(|member| member.is_connected).count();
-        connected.checked_sub(voters.count() / 2 + 1)
+        let spare = connected.checked_sub(voters.count() / 2 + 1);
+        let spare = spare.filter(|_| !self.awaits_newer_log)?;
+        Some(if self.relies_on_witness { 0 } else { spare })
+    }
+
+    /// How many disks have a confirm that counts the witness, in words.
+    pub fn copies_with_witness(&self) -> String {
+        match self.members.iter().filter(|member| member.is_voter).count() / 2 {
+            ..2 => "one copy".into(),
+            copies => format!("{copies} copies"),
+        }
+    }
+
+    /// The voters with data that are not connected, in words.
+    pub fn awaited_members(&self) -> String {
+        let absent = self
+            .members
+            .iter()
+            .filter(|it| it.is_voter && it.has_data() && !it.is_connected);
+        let names: Vec<_> = absent.map(|member| &*member.name).collect();
+        match names.is_empty() {
+            true => "the last leader".into(),
+            false => names.join(" or "),
+        }
+    }
+
+    fn has_learner_of_single_voter(&self) -> bool {
+        let mut members = self.members.iter();
+        members.clone().filter(|member| member.is_voter).count() == 1
+            && members.any(|member| member.kind == MemberRowKind::Learner && member.is_connected)
     }
 
     /// A sentence for `next_failure`. Empty if this node is no member.
@@ -276,7 +330,20 @@ impl ClusterStatus {
         if !self.is_member() {
             return String::new();
         }
+        let leader = self.leader.as_deref().unwrap_or("the leader");
         match self.spare_voters() {
+            None if self.awaits_newer_log => format!("nothing is served until {} returns", self.awaited_members()),
+            Some(_) if self.relies_on_witness => format!(
+                "confirms have only {}; the cluster can stop if another voter fails, and then waits for {leader}",
+                self.copies_with_witness()
+            ),
+            Some(_) if self.has_learner_of_single_voter() => format!(
+                "the cluster stops if {leader} fails, until it returns or `troika cluster force-recover` promotes a \
+                 learner, which may lack the last confirms"
+            ),
+            None if self.leader.is_none() && self.has_learner_of_single_voter() => {
+                "nothing is served until the voter returns, or `troika cluster force-recover` promotes a learner".into()
+            }
             None if self.leader.is_some() => {
                 "only the leader can tell: this node reaches no majority".into()
             }
@@ -291,6 +358,55 @@ impl ClusterStatus {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_next_failure_knows_witnesses_and_learners() {
+        // A capital letter is connected: a voter with data, a learner, a witness.
+        for (members, relies_on_witness, awaits_newer_log, expected) in [
+            ("VVW", false, false, "any one node can fail"),
+            ("VVw", false, false, "the cluster stops if another voter"),
+            ("VvW", true, false, "confirms have only one copy"),
+            ("VVW", true, false, "confirms have only one copy"),
+            ("VVvvW", true, false, "confirms have only 2 copies"),
+            ("vVW", false, true, "nothing is served until 0 returns"),
+            (
+                "VL",
+                false,
+                false,
+                "the cluster stops if 0 fails, until it returns or",
+            ),
+            ("Vl", false, false, "the cluster stops if another voter"),
+            (
+                "vL",
+                false,
+                false,
+                "nothing is served until the voter returns",
+            ),
+            ("VVVL", false, false, "any one node can fail"),
+        ] {
+            let row = |(at, letter): (usize, char)| MemberRow {
+                name: at.to_string(),
+                is_voter: !letter.eq_ignore_ascii_case(&'l'),
+                kind: match letter.to_ascii_lowercase() {
+                    'l' => MemberRowKind::Learner,
+                    'w' => MemberRowKind::Witness,
+                    _ => MemberRowKind::Data,
+                },
+                is_connected: letter.is_uppercase(),
+                ..MemberRow::default()
+            };
+            let status = ClusterStatus {
+                role: ClusterRole::Follower,
+                leader: members.starts_with('V').then(|| "0".into()),
+                members: members.chars().enumerate().map(row).collect(),
+                relies_on_witness,
+                awaits_newer_log,
+                ..ClusterStatus::default()
+            };
+            let text = status.assess_next_failure();
+            assert!(text.starts_with(expected), "{members}: {text}");
+        }
+    }
 
     #[test]
     fn only_connected_voters_are_spare() {

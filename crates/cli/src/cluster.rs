@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow};
+use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow, MemberRowKind};
 use api::json::to_json;
 use clap::Subcommand;
 use terminal::say::say;
@@ -83,7 +83,8 @@ pub(super) fn role_line(status: &ClusterStatus) -> String {
         (ClusterRole::Waiting, _) => "is no member of a cluster yet".to_owned(),
         (ClusterRole::Removed, _) => "was removed from its cluster".to_owned(),
     };
-    shown_text(&format!("node {} {role}", status.name))
+    let noun = if status.is_witness { "witness" } else { "node" };
+    shown_text(&format!("{noun} {} {role}", status.name))
 }
 
 pub fn print_cluster(status: &ClusterStatus) {
@@ -91,7 +92,13 @@ pub fn print_cluster(status: &ClusterStatus) {
     if let Some(progress) = &status.progress {
         say!("{}", shown_text(progress));
     }
-    if status.is_member() {
+    if status.is_witness {
+        say!(
+            "term {}, last witnessed entry {}",
+            status.term,
+            status.last_index
+        );
+    } else if status.is_member() {
         say!(
             "term {}, last entry {}, committed {}, applied {}",
             status.term,
@@ -99,6 +106,8 @@ pub fn print_cluster(status: &ClusterStatus) {
             status.commit_index,
             status.applied_index
         );
+    }
+    if status.is_member() {
         let mut rows = vec![row(&COLUMNS)];
         rows.extend(status.members.iter().map(cells));
         rows[1..].sort();
@@ -125,10 +134,13 @@ pub fn print_cluster(status: &ClusterStatus) {
 
 /// Those of the [`COLUMNS`].
 fn cells(member: &MemberRow) -> Vec<String> {
-    let role = match (member.is_leader, member.is_voter) {
-        (true, _) => "leader",
-        (false, true) => "follower",
-        (false, false) => "no vote yet",
+    let role = match (member.kind, member.is_voter) {
+        _ if member.is_leader => "leader",
+        (MemberRowKind::Data, true) => "follower",
+        (MemberRowKind::Data, false) => "no vote yet",
+        (MemberRowKind::Learner, _) => "learner",
+        (MemberRowKind::Witness, true) => "witness",
+        (MemberRowKind::Witness, false) => "witness, no vote yet",
     };
     let alarms = member.alarms.iter().map(|alarm| match alarm.as_str() {
         "memory" | "disk" => format!("{alarm} alarm"),

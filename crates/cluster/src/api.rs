@@ -5,7 +5,7 @@ use std::time::Duration;
 use store::{AppendError, LogEntry, LogIndex, LogShard, LogTime};
 
 use crate::bytes::BadBytes;
-use crate::membership::{MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, MemberNumber};
+use crate::membership::{MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, MemberKind, MemberNumber};
 use crate::notes::ReportNotes;
 
 /// The machine version of a log without a `MachineVersion` entry.
@@ -209,6 +209,15 @@ pub enum MemberRefusal {
     TooMany,
     #[error("without \"{0}\", the connected voters would be no majority")]
     NoMajorityLeft(String),
+    #[error("without \"{0}\", no voter would have data")]
+    NoDataLeft(String),
+    #[error("the cluster has the witness \"{0}\"; forget that one first")]
+    SecondWitness(String),
+    #[error(
+        "a {} needs machine version 2, and the cluster has version 1; it waits until all members are upgraded",
+        .0.role()
+    )]
+    NeedsSecondVersion(MemberKind),
     #[error("member \"{0}\" cannot lead: {1}")]
     CannotLead(String, &'static str),
     #[error("no other voter is connected and has caught up")]

@@ -24,6 +24,8 @@
 //!   majority answered; a member does not vote for T after a heartbeat or its start.
 //! - Members change one voter at a time. The next change waits until a majority of the new voters
 //!   has noted the last one in the file `member`.
+//! - A witness counts for an entry only once the leader has synced it, and only while the voters
+//!   with data are no majority. Every committed entry is on the disk of a voter with data.
 //! - A peer costs a bounded amount of memory: its entries in flight, and one read of the log.
 //! - No message of a peer causes a panic. It is checked before `raft` or the store see it.
 //!
@@ -64,7 +66,8 @@ pub use api::{
 pub use bytes::BadBytes;
 pub use consensus::IS_BUILT;
 pub use membership::{
-    MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, Member, MemberNumber, Membership, founding_entry,
+    MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, Member, MemberKind, MemberNumber, Membership,
+    founding_entry,
 };
 pub use message::MESSAGE_HEAD_BYTES_MAX;
 pub use notes::{NOTE_BYTES_MAX, NoteTag, ReportNotes};

@@ -31,6 +31,63 @@ pub struct Member {
     /// `host:port`. While a member is being replaced, two have the same name.
     pub name: String,
     pub is_voter: bool,
+    pub kind: MemberKind,
+}
+
+/// What a member is for life. All but `Data` need machine version 2.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum MemberKind {
+    /// It has the log, and gets a vote when it has caught up.
+    #[default]
+    Data = 0,
+    /// It has the log, and never gets a vote.
+    Learner = 1,
+    /// It gets a vote, has no log, and never leads.
+    Witness = 2,
+}
+
+impl MemberKind {
+    /// The reverse of `kind as u8`.
+    pub fn numbered(number: u8) -> Option<MemberKind> {
+        let kinds = [MemberKind::Data, MemberKind::Learner, MemberKind::Witness];
+        kinds.get(usize::from(number)).copied()
+    }
+
+    /// As in `cluster.role`.
+    pub fn role(self) -> &'static str {
+        match self {
+            MemberKind::Data => "voter",
+            MemberKind::Learner => "learner",
+            MemberKind::Witness => "witness",
+        }
+    }
+}
+
+impl Member {
+    pub fn has_data(&self) -> bool {
+        self.kind != MemberKind::Witness
+    }
+
+    pub fn may_lead(&self) -> bool {
+        self.is_voter && self.has_data()
+    }
+
+    /// The vote in the lowest bit, and the kind above it. Version 1 reads only 0 and 1.
+    pub fn flags(&self) -> u8 {
+        (self.kind as u8) << 1 | u8::from(self.is_voter)
+    }
+
+    /// `None`: no member has these [flags](Member::flags).
+    pub fn from_flags(number: MemberNumber, id: u128, name: String, flags: u8) -> Option<Member> {
+        let (is_voter, kind) = (flags & 1 == 1, MemberKind::numbered(flags >> 1)?);
+        (!is_voter || kind != MemberKind::Learner).then_some(Member {
+            number,
+            id,
+            name,
+            is_voter,
+            kind,
+        })
+    }
 }
 
 /// The content of a `Membership` entry: all members, not a difference.
@@ -61,6 +118,7 @@ impl Membership {
                 id,
                 name: name.to_owned(),
                 is_voter: true,
+                kind: MemberKind::Data,
             }],
             voters_awaited: if majority > 1 { majority as u8 } else { 0 },
         }
@@ -125,14 +183,17 @@ impl Membership {
     /// Whether an entry at `index` may change `self` to `next`: majorities of the two overlap.
     pub(crate) fn may_become(&self, next: &Membership, index: LogIndex) -> bool {
         let is_consistent = |new: &Member| match self.member(new.number) {
-            Some(old) => old.id == new.id && old.name == new.name && old.is_voter <= new.is_voter,
+            Some(old) => {
+                (old.id, &old.name, old.kind) == (new.id, &new.name, new.kind)
+                    && old.is_voter <= new.is_voter
+            }
             None => new.number.0 == index.number() && !new.is_voter,
         };
         let only_in = |one: &Membership, other: &Membership| {
             one.voters().filter(|v| !other.is_voter(v.number)).count()
         };
         self.cluster == next.cluster
-            && next.voters().next().is_some()
+            && next.members.iter().any(Member::may_lead)
             && next.members.iter().all(is_consistent)
             && only_in(self, next) + only_in(next, self) <= 1
     }
@@ -145,7 +206,7 @@ impl Membership {
         for member in &self.members {
             out.put_u64(member.number.0);
             out.put_u128(member.id);
-            out.push(member.is_voter.into());
+            out.push(member.flags());
             out.put_counted(member.name.as_bytes());
         }
     }
@@ -162,20 +223,17 @@ impl Membership {
         }
         let mut members: Vec<Member> = Vec::with_capacity(count);
         for _ in 0..count {
-            let member = Member {
-                number: MemberNumber(cursor.u64()?),
-                id: cursor.u128()?,
-                is_voter: cursor.flag()?,
-                name: cursor.text(MEMBER_NAME_BYTES_MAX)?,
-            };
+            let (number, id, flags) = (MemberNumber(cursor.u64()?), cursor.u128()?, cursor.u8()?);
+            let member = Member::from_flags(number, id, cursor.text(MEMBER_NAME_BYTES_MAX)?, flags);
+            let member = member.ok_or(BadBytes("a member of an unknown kind"))?;
             let previous = members.last().map_or(0, |last| last.number.0);
             if member.number.0 <= previous || member.number.0 > index.number() {
                 return Err(BadBytes("a member with an impossible number"));
             }
             members.push(member);
         }
-        if count > 0 && !members.iter().any(|member| member.is_voter) {
-            return Err(BadBytes("members without a voter"));
+        if count > 0 && !members.iter().any(Member::may_lead) {
+            return Err(BadBytes("members without a voter that has data"));
         }
         Ok(Membership {
             cluster,

@@ -12,7 +12,7 @@ use crate::api::{
     REPORT_VERSION_BYTES_MAX,
 };
 use crate::bytes::{BadBytes, ByteCursor, PutBytes};
-use crate::membership::MemberNumber;
+use crate::membership::{MemberNumber, Membership};
 use crate::notes::{NOTE_BYTES_MAX, NOTES_MAX, ReportNotes};
 use crate::status::ElectionReason;
 
@@ -57,6 +57,18 @@ pub(crate) enum PeerMessage {
     Status(PeerStatus),
     /// The membership entry at this index does not list the receiver, and the change is done.
     Removed(LogIndex),
+    /// To a witness: the leader has synced its log up to this entry, which is of its term.
+    Witness(Term, LogIndex),
+    /// To a witness, from every member.
+    Members(ListedMembers),
+}
+
+/// The sender's last committed membership entry.
+#[derive(Clone, Debug)]
+pub(crate) struct ListedMembers {
+    pub index: LogIndex,
+    pub machine_version: u32,
+    pub members: Membership,
 }
 
 /// An entry of a log. Term 0: none, or not known.
@@ -160,8 +172,9 @@ impl PeerMessage {
             | PeerMessage::VoteRequest(term, _)
             | PeerMessage::VoteAnswer(term, _)
             | PeerMessage::TakeOver(term, _)
+            | PeerMessage::Witness(term, _)
             | PeerMessage::NewerTerm(term) => Some(*term),
-            PeerMessage::Status(_) | PeerMessage::Removed(_) => None,
+            PeerMessage::Status(_) | PeerMessage::Removed(_) | PeerMessage::Members(_) => None,
         }
     }
 
@@ -230,6 +243,17 @@ impl PeerMessage {
                 out.put_u64(index.number());
                 11
             }
+            PeerMessage::Witness(_, index) => {
+                out.put_u64(index.number());
+                lane = Lane::Entries;
+                20
+            }
+            PeerMessage::Members(listed) => {
+                out.put_u64(listed.index.number());
+                out.put_u32(listed.machine_version);
+                listed.members.encode(&mut out);
+                21
+            }
         };
         out[0] = kind;
         Outgoing {
@@ -277,6 +301,16 @@ impl PeerMessage {
             10 => PeerMessage::Status(PeerStatus::decode(input)?),
             11 => PeerMessage::Removed(input.index()?),
             12 => PeerMessage::Status(PeerStatus::decode_long(input)?),
+            20 => PeerMessage::Witness(input.term()?, input.index()?),
+            21 => {
+                let (index, machine_version) = (input.index()?, input.u32()?);
+                let members = Membership::decode(input, index)?;
+                PeerMessage::Members(ListedMembers {
+                    index,
+                    machine_version,
+                    members,
+                })
+            }
             _ => return Err(BadBytes("an unknown kind").into()),
         };
         cursor.end()?;
@@ -433,6 +467,7 @@ mod tests {
     use store::{LogEntryBuilder, Rng};
 
     use super::*;
+    use crate::membership::{MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, Member};
 
     const SHARD: LogShard = LogShard::new(3);
 
@@ -505,6 +540,15 @@ mod tests {
             applied: d,
             read_ticket: random.next_u64(),
         };
+        let name = "n".repeat(MEMBER_NAME_BYTES_MAX * usize::from(x && y));
+        let member = |at: usize| {
+            let (number, flags) = (MemberNumber(at as u64 + 1), [1, 0, 2, 4, 5][at % 5]);
+            Member::from_flags(number, at as u128, name.clone(), flags).unwrap()
+        };
+        let members = Membership {
+            members: (0..MEMBERS_MAX).map(member).collect(),
+            ..Membership::default()
+        };
         let kind =
             [VoteKind::Pre, VoteKind::Ordinary, VoteKind::Handover][random.below(3) as usize];
         vec![
@@ -543,6 +587,12 @@ mod tests {
             PeerMessage::NewerTerm(term),
             PeerMessage::Status(status),
             PeerMessage::Removed(a),
+            PeerMessage::Witness(term, a),
+            PeerMessage::Members(ListedMembers {
+                index: LogIndex::new(99),
+                machine_version: 2,
+                members,
+            }),
         ]
     }
 

@@ -10,6 +10,8 @@ mod receive;
 mod replication;
 mod reports;
 mod versions;
+mod witness;
+mod witnessing;
 mod writes;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -79,6 +81,9 @@ pub struct Replica {
     /// Until then, or until it hears a leader, its successor may need its vote.
     successor_awaited_until: Duration,
 
+    /// The witness has refused the last pre-vote, and no leader was heard since.
+    awaits_newer_log: bool,
+
     report: MemberReport,
     report_time: Duration,
     is_disk_full: bool,
@@ -115,19 +120,22 @@ impl Replica {
         let timeout_ms = timeout_ms.clamp(TIMEOUT_MS_MIN.into(), TIMEOUT_MS_MAX.into());
         settings.election_timeout = Duration::from_millis(timeout_ms as u64);
         check_record(&settings, &record, &summary)?;
-        let last = summary.last();
-        assert_eq!(last.index, store.last_index(settings.shard));
+        assert_eq!(summary.last().index, store.last_index(settings.shard));
         assert!(
             applied <= summary.committed(),
             "{applied:?} is not committed"
         );
 
-        let noted = LogIndex::new(record.applied_membership);
+        let mut noted = LogIndex::new(record.applied_membership);
+        if let Some(witnessed) = record.witnessed {
+            (summary, noted) = (
+                witness::starting_summary(witnessed, &summary)?,
+                LogIndex::ZERO,
+            );
+        }
+        let last = summary.last();
         let committed = summary.committed().max(noted.min(last.index));
-        let members = summary.membership_at(committed).cloned();
-        let (members_index, members) = members
-            .filter(|(_, members)| members.cluster == record.cluster && !members.members.is_empty())
-            .ok_or(ReplicaError::ForeignRecord("the log has no founding entry"))?;
+        let (members_index, members) = starting_members(&record, &summary, committed)?;
         // No vote of a term that is missing in the file was ever sent.
         let (term, vote) = match record.term < last.term.0 {
             true => (last.term, 0),
@@ -147,7 +155,7 @@ impl Replica {
             silence: None,
             file: VoteFile::new(record, now + previous_timeout),
             writes: LogWrites::default(),
-            durable: committed,
+            durable: record.witnessed.map_or(committed, |_| LogIndex::ZERO),
             applied,
             reader: EntryReader::default(),
             last_tag: 0,
@@ -167,9 +175,10 @@ impl Replica {
             is_stopping: false,
             leaving_until: Duration::ZERO,
             successor_awaited_until: Duration::ZERO,
+            awaits_newer_log: false,
             report: MemberReport::default(),
             report_time: now,
-            is_disk_full: store.disk_full(),
+            is_disk_full: store.disk_full() && record.witnessed.is_none(),
             is_status_due: true,
             publishers_blocked: false,
             commit_marks: VecDeque::from([committed]),
@@ -277,7 +286,8 @@ impl Replica {
             self.has_news = false;
             return;
         }
-        if store.disk_full() != self.is_disk_full {
+        // A witness writes its file in place.
+        if store.disk_full() != self.is_disk_full && !self.is_witness() {
             (self.is_disk_full, self.writes.reserve_bytes) = (store.disk_full(), 0);
             (self.has_news, self.is_status_due) = (true, true);
         }
@@ -343,7 +353,7 @@ impl Replica {
         self.apply_memberships();
         let durable = self.consensus.committed().min(self.consensus.synced());
         self.consensus.members_changed_up_to(durable);
-        if self.lead != OwnerLead::Over {
+        if self.lead != OwnerLead::Over && !self.is_witness() {
             self.durable = self.durable.max(durable);
             #[cfg(test)]
             if self.planted == Some(crate::simulation::PlantedFault::CommitOnOwnSync)
@@ -370,6 +380,8 @@ impl Replica {
         self.keep_entries(store);
         self.counters.floor = store.floor(self.settings.shard);
         self.watch_followers(store);
+        self.note_attendance();
+        self.tell_witnesses_of_members();
     }
 
     /// Runs at each tick, and after news. None of this is needed for each entry.
@@ -410,22 +422,48 @@ impl Replica {
     }
 }
 
+/// The members at `committed`, and the index of their entry. A witness knows none until it is told.
+fn starting_members(
+    record: &MemberRecord,
+    summary: &LogSummary,
+    committed: LogIndex,
+) -> Result<(LogIndex, Membership), ReplicaError> {
+    let cluster = record.cluster;
+    if record.witnessed.is_some() {
+        return Ok((
+            LogIndex::ZERO,
+            Membership {
+                cluster,
+                ..Membership::default()
+            },
+        ));
+    }
+    let members = summary.membership_at(committed).cloned();
+    members
+        .filter(|(_, members)| members.cluster == cluster && !members.members.is_empty())
+        .ok_or(ReplicaError::ForeignRecord("the log has no founding entry"))
+}
+
 fn check_record(
     settings: &ReplicaSettings,
     record: &MemberRecord,
     summary: &LogSummary,
 ) -> Result<(), ReplicaError> {
+    if record.number == 0 || record.applied_membership > LogIndex::MAX.number() {
+        return Err(ReplicaError::ForeignRecord("its numbers are impossible"));
+    }
+    if record.witnessed.is_some() {
+        return Ok(());
+    }
     let members = summary.membership().ok_or(ReplicaError::NoMembers)?;
     let listed = members.member(MemberNumber(record.number));
     let version = summary.machine_version_at(summary.last().index);
     if members.cluster != record.cluster {
         Err(ReplicaError::ForeignRecord("it names another cluster"))
-    } else if listed.is_some_and(|member| member.id != record.id) {
+    } else if listed.is_some_and(|member| member.id != record.id || !member.has_data()) {
         Err(ReplicaError::ForeignRecord(
             "its number is another member's",
         ))
-    } else if record.number == 0 || record.applied_membership > LogIndex::MAX.number() {
-        Err(ReplicaError::ForeignRecord("its numbers are impossible"))
     } else if version > settings.machine_version {
         Err(ReplicaError::NewerMachine(version))
     } else {

@@ -29,6 +29,10 @@ pub struct ReplicaStatus {
     pub publishers_blocked: bool,
     /// How many more voters may fail before the cluster stops. `None`: there is no majority now.
     pub failures_tolerated: Option<usize>,
+    /// Confirms count the witness, so they are on no majority of disks.
+    pub relies_on_witness: bool,
+    /// There is no leader, and the witness knows of entries that the candidate lacks.
+    pub awaits_newer_log: bool,
     /// The elections that this member has called since its start, without pre-votes.
     pub elections: u64,
     /// The leaders that this member has seen since its start.
@@ -47,7 +51,7 @@ pub enum ReplicaRole {
     Leader,
     Follower,
     Candidate,
-    /// It follows and has no vote yet.
+    /// It follows and has no vote.
     Learner,
     Removed,
     JoinsAnew,

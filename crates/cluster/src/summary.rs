@@ -7,6 +7,7 @@ use store::{EntryStamp, LogEntry, LogEntryKind, LogIndex, LogTime, Term};
 use crate::api::{MACHINE_VERSION_FIRST, ReplicaError};
 use crate::bytes::{BadBytes, ByteCursor, PutBytes};
 use crate::membership::Membership;
+use crate::message::EntryPosition;
 
 const STATE_FORMAT: u8 = 1;
 /// A checkpoint has the newest terms only. A member that has missed more must join anew.
@@ -65,6 +66,22 @@ impl LogSummary {
         match state {
             None | Some([]) => Ok(LogSummary::default()),
             Some(state) => LogSummary::decode(state).map_err(ReplicaError::BadCheckpoint),
+        }
+    }
+
+    /// Of a log of which only the last entry is known.
+    pub(crate) fn of_witness(last: EntryPosition, machine_version: u32) -> LogSummary {
+        let EntryPosition { index, term } = last;
+        LogSummary {
+            last: EntryStamp {
+                index,
+                term,
+                time: LogTime::default(),
+            },
+            committed: index,
+            terms: vec![(index, term)],
+            versions: vec![(LogIndex::ZERO, machine_version)],
+            ..LogSummary::default()
         }
     }
 

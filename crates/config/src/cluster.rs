@@ -20,7 +20,6 @@ const NODES_MAX: usize = 7;
 /// The limit of DNS.
 const HOST_BYTES_MAX: usize = 253;
 const ELECTION_TIMEOUTS_MS: RangeInclusive<u32> = 50..=60_000;
-const VOTER: &str = "voter";
 
 /// The section `[cluster]`. In a configuration that was parsed, `nodes`, `advertise` and `secret_file` are set.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
@@ -33,13 +32,23 @@ pub struct ClusterConfig {
     pub advertise: Option<NodeAddress>,
     /// Has the same content on all nodes.
     pub secret_file: PathBuf,
-    /// Always `voter`.
-    pub role: String,
+    /// What this node joins as. A member keeps its role.
+    pub role: ConfiguredRole,
     pub election_timeout_ms: u32,
     /// Where the others connect, with the port of `advertise` if it has none. Default: all addresses.
     pub listen: Option<ClusterListenAddress>,
     /// Limits what this node sends to a new member that copies its files.
     pub copy_bytes_per_second: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ConfiguredRole {
+    Voter,
+    /// A full copy without a vote.
+    Learner,
+    /// A vote without a copy.
+    Witness,
 }
 
 impl Default for ClusterConfig {
@@ -48,7 +57,7 @@ impl Default for ClusterConfig {
             nodes: Vec::new(),
             advertise: None,
             secret_file: PathBuf::new(),
-            role: VOTER.into(),
+            role: ConfiguredRole::Voter,
             election_timeout_ms: 1500,
             listen: None,
             copy_bytes_per_second: 64 << 20,
@@ -122,14 +131,16 @@ impl ClusterConfig {
         if let Some((_, twice)) = numbered.find(|(n, node)| self.nodes[..*n].contains(node)) {
             return Err(format!("cluster.nodes names \"{twice}\" twice"));
         }
-        if self.nodes.len() == 2 && self.is_founder() {
-            return Err(
-                "cluster.nodes has two names: such a cluster would stop when either node fails; \
-                 name three"
-                    .into(),
-            );
+        // Whether two nodes have two votes depends on the other's file, so the founding checks that.
+        match (self.role, self.nodes.len()) {
+            (ConfiguredRole::Witness, ..3) if self.is_founder() => {
+                Err("a witness needs two voters beside it: name all three in cluster.nodes".into())
+            }
+            (ConfiguredRole::Learner, 1) if self.is_founder() => {
+                Err("a learner needs a voter beside it: name both in cluster.nodes".into())
+            }
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     fn check_values(&self, listeners: &ListenersConfig) -> Result<(), String> {
@@ -139,12 +150,6 @@ impl ClusterConfig {
                  nodes; `openssl rand -base64 32` prints one"
                     .into(),
             );
-        }
-        if self.role != VOTER {
-            let role = &self.role;
-            return Err(format!(
-                "cluster.role must be \"{VOTER}\", not {role:?}: learners and witnesses are not supported"
-            ));
         }
         if !ELECTION_TIMEOUTS_MS.contains(&self.election_timeout_ms) {
             let (min, max) = ELECTION_TIMEOUTS_MS.into_inner();
@@ -176,7 +181,8 @@ impl ClusterConfig {
                  cluster, but not found it"
             ));
         }
-        if !is_loopback(&own.host) && listeners.bind.iter().all(is_loopback) {
+        let has_clients = self.role != ConfiguredRole::Witness;
+        if has_clients && !is_loopback(&own.host) && listeners.bind.iter().all(is_loopback) {
             warnings.push(
                 "clients on other machines cannot reach this node of the cluster: see listeners.bind".into(),
             );
@@ -377,7 +383,6 @@ mod tests {
     fn mistakes_are_explained() {
         for (key, value, expected) in [
             ("cluster.nodes", "", "a cluster needs cluster.nodes"),
-            ("cluster.nodes", "a,b", "has two names"),
             ("cluster.nodes", "a,b,A:25672", "names \"a:25672\" twice"),
             ("cluster.nodes", "a,b,c,d,e,f,g,h", "the limit is 7"),
             ("cluster.nodes", "a,b,c:x", "the port of \"c:x\""),
@@ -391,7 +396,7 @@ mod tests {
                 "",
                 "a cluster needs cluster.secret_file",
             ),
-            ("cluster.role", "witness", "witnesses are not supported"),
+            ("cluster.role", "arbiter", "witness"),
             ("cluster.election_timeout_ms", "2", "from 50 to 60000"),
             ("cluster.election_timeout_ms", "2s", "a whole number"),
             ("cluster.copy_bytes_per_second", "0", "must not be 0"),
@@ -409,6 +414,16 @@ mod tests {
         let nameless = THREE.replace("advertise = \"a\"", "");
         let error = ServerConfig::parse(Path::new("troika.toml"), &nameless, [], []).unwrap_err();
         assert!(error.to_string().contains("needs cluster.advertise"));
+    }
+
+    #[test]
+    fn a_witness_and_a_learner_need_voters() {
+        let with = |role, nodes| parse(&[("cluster.role", role), ("cluster.nodes", nodes)]);
+        assert!(with("witness", "a,b").unwrap_err().contains("two voters"));
+        assert!(with("learner", "a").unwrap_err().contains("a voter"));
+        assert!(with("learner", "a,b").is_ok() && with("voter", "a,b").is_ok());
+        assert!(with("witness", "b").is_ok());
+        assert_eq!(with("witness", "a,b,c").unwrap().warnings, [""; 0]);
     }
 
     #[test]

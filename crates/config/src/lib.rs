@@ -36,7 +36,7 @@ use toml::{Table, Value};
 
 pub use amqp::{AmqpConfig, RABBITMQ_VERSION};
 pub use broker_names::BrokerConfig;
-pub use cluster::{CLUSTER_PORT, ClusterConfig, ClusterListenAddress, NodeAddress};
+pub use cluster::{CLUSTER_PORT, ClusterConfig, ClusterListenAddress, ConfiguredRole, NodeAddress};
 pub use definitions::DefinitionsConfig;
 pub use effective::EffectiveSetting;
 pub use error::{ConfigError, ConfigOrigin};

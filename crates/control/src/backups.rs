@@ -83,6 +83,9 @@ fn catch_up(handle: &ControlHandle) -> Result<Option<&'static str>, ControlError
     let began = Instant::now();
     let (ticket, election_timeout) = match handle.ask(AskReadIndex)? {
         ReadStart::Single => return Ok(None),
+        ReadStart::Witness => {
+            return Err(ControlError::Refused(BackupRefusal::Witness.to_string()));
+        }
         ReadStart::NoMember => {
             let text = "this node is no member of its cluster yet; back up a member, or stop this \
                 node and copy its data directory";
@@ -112,6 +115,7 @@ struct AskReadIndex;
 enum ReadStart {
     Single,
     NoMember,
+    Witness,
     /// With the election time-out.
     Asked(ReadTicket, Duration),
 }
@@ -122,6 +126,9 @@ impl LoopQuery for AskReadIndex {
 
     fn answer(self, view: &mut LoopView<'_>) -> ReadStart {
         let engine = &mut view.event_loop.engine;
+        if engine.is_witness() {
+            return ReadStart::Witness;
+        }
         let ticket = engine.with_replica(|replica, _| replica.ask_read_index());
         match ticket.zip(view.config.cluster.as_ref()) {
             Some((ticket, cluster)) => ReadStart::Asked(ticket, cluster.election_timeout()),

@@ -32,12 +32,17 @@ pub enum BackupRefusal {
     Running,
     #[error("the disk is full: a backup would keep the log from freeing space")]
     DiskFull,
+    #[error("this node is a witness and has no messages; back up a member with data")]
+    Witness,
 }
 
 impl BrokerEngine {
     /// Returns the number of the backup, and its files.
     pub fn begin_backup(&mut self, now: Millis) -> Result<(u64, Vec<BackupFile>), BackupRefusal> {
         self.expire_backup(now);
+        if self.is_witness() {
+            return Err(BackupRefusal::Witness);
+        }
         if self.backup.is_some() {
             return Err(BackupRefusal::Running);
         }

@@ -23,6 +23,9 @@ impl BrokerEngine {
     }
 
     pub(super) fn checkpoint(&mut self, now: Millis) {
+        if self.is_witness() {
+            return;
+        }
         self.expire_backup(now);
         let store = &mut self.records.store;
         let NodeCheckpoint {

@@ -11,7 +11,7 @@ use crate::member::EngineMember;
 use crate::{BrokerEngine, EngineError, EngineSettings, offline};
 
 /// Nothing is written to them.
-const EMPTY_SEGMENT_BYTES: u64 = 64 << 10;
+pub(crate) const EMPTY_SEGMENT_BYTES: u64 = 64 << 10;
 
 impl EngineError {
     /// Whether this is damage to the data of a member.

@@ -12,6 +12,7 @@ use store::{CheckedStore, Disk, LockedDisk, LogIndex, NodeId, StoreOptions};
 
 use crate::clock::{Clock, since_boot};
 use crate::compaction::CompactionScheduler;
+use crate::damage::EMPTY_SEGMENT_BYTES;
 use crate::member::EngineMember;
 use crate::restore::{self, RestoredNode};
 use crate::taps::MessageTaps;
@@ -52,6 +53,11 @@ impl BrokerEngine {
         let disk_bytes = sizes::disk_bytes(&settings.data_dir);
         if let Some(bytes) = disk_bytes {
             sizes::fit(&mut options, bytes);
+        }
+        // The store reports a file that cannot be read.
+        let record = store::member::read(&*disk).ok().flatten();
+        if record.map_or(settings.joins_as_witness, |it| it.witnessed.is_some()) {
+            options.segment_bytes = EMPTY_SEGMENT_BYTES;
         }
         let mut settings = settings.clone();
         if let Some(replica) = &mut settings.cluster {
@@ -125,9 +131,11 @@ impl BrokerEngine {
             replayed,
         } = restore::started(node_config, &mut checked)?;
         node.set_retention(settings.retention);
-        check_membership(summary.has_members(), &checked, settings)?;
+        let is_witness = checked.member().is_some_and(|it| it.witnessed.is_some());
+        let is_member = summary.has_members() || is_witness;
+        check_membership(is_member, &checked, settings)?;
         // A member's state may be old, and its file need not be in effect.
-        if let Some(check) = check.filter(|_| !summary.has_members()) {
+        if let Some(check) = check.filter(|_| !is_member) {
             check(node.topology()).map_err(EngineError::StartRefused)?;
         }
         // From here on, the directory is changed.

@@ -23,6 +23,8 @@ pub struct EngineSettings {
     pub cluster_name: String,
     /// With these the engine is a member of a cluster, or waits to become one. A start draws its own seed.
     pub cluster: Option<ReplicaSettings>,
+    /// It is to become a witness, and needs no room for a log.
+    pub joins_as_witness: bool,
 }
 
 impl Default for EngineSettings {
@@ -37,6 +39,7 @@ impl Default for EngineSettings {
             broker_name: "broker-a".into(),
             cluster_name: "DefaultCluster".into(),
             cluster: None,
+            joins_as_witness: false,
         }
     }
 }

@@ -49,6 +49,7 @@ impl Joiner {
             JoinRequest::Introduce => Ok(JoinAnswer::Introduction(NodeIntroduction {
                 name: self.settings.name.clone(),
                 nodes: self.settings.nodes.clone(),
+                kind: self.settings.kind,
                 standing: node.standing()?,
                 is_changing: self.is_changing(),
             })),
@@ -71,9 +72,14 @@ impl Joiner {
                     false => Err(BACKUP_ENDED.to_owned()),
                 }
             }
-            JoinRequest::Admit { cluster, id, name } => {
+            JoinRequest::Admit {
+                cluster,
+                id,
+                name,
+                kind,
+            } => {
                 require_member(node, cluster)?;
-                Ok(match node.admit(&name, id)? {
+                Ok(match node.admit(&name, id, kind)? {
                     Some(number) => JoinAnswer::Admitted { number },
                     None => JoinAnswer::NotCommitted,
                 })

@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 
+use cluster::MemberKind;
+
 use crate::error::JoinObstacle::{self, Alarm, Passing};
 use crate::inquiry::AskedNode;
 use crate::message::NodeIntroduction;
@@ -11,6 +13,7 @@ use crate::node::{ClusterView, LocalStanding};
 pub(crate) struct JoinCandidate<'a> {
     pub name: &'a str,
     pub nodes: &'a [String],
+    pub kind: MemberKind,
     pub past: CandidatePast,
 }
 
@@ -30,7 +33,10 @@ pub(crate) struct FormerIdentity {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum JoinChoice {
-    Found,
+    /// With the number of listed nodes that will vote.
+    Found {
+        votes: usize,
+    },
     Join(JoinTarget),
 }
 
@@ -52,7 +58,7 @@ pub(crate) fn choose(
     match own.past {
         CandidatePast::Member(former) => rejoin(own, former, &members).map(JoinChoice::Join),
         CandidatePast::Empty | CandidatePast::HasData if members.is_empty() => {
-            may_found(own, asked).map(|()| JoinChoice::Found)
+            may_found(own, asked).map(|votes| JoinChoice::Found { votes })
         }
         CandidatePast::HasData => Err(Alarm(format!(
             "this node has data of its own, and a cluster exists already at {}. To join it, stop \
@@ -95,11 +101,11 @@ fn leader<'a>(members: &[&'a AskedNode]) -> Result<(&'a str, &'a ClusterView), J
     Ok((name, view))
 }
 
-/// Followers spare the leader the work. Those that vote and have the most are the best.
+/// Followers spare the leader the work. Those that vote and have the most are the best; a witness has nothing.
 fn target(leader: &str, led: &ClusterView, members: &[&AskedNode]) -> JoinTarget {
     let votes = |name: &str| {
         let mut members = led.members.iter();
-        members.any(|member| member.name == name && member.is_voter)
+        members.any(|member| member.name == name && member.may_lead())
     };
     let mut followers: Vec<_> = members
         .iter()
@@ -153,7 +159,8 @@ fn rejoin(
     Ok(target(leader, view, &ours))
 }
 
-fn may_found(own: &JoinCandidate<'_>, asked: &[AskedNode]) -> Result<(), JoinObstacle> {
+/// Returns the number of votes.
+fn may_found(own: &JoinCandidate<'_>, asked: &[AskedNode]) -> Result<usize, JoinObstacle> {
     let answered = asked.iter();
     let answered: Vec<_> = answered
         .filter_map(|node| Some((&*node.name, node.answer.as_ref().ok()?)))
@@ -174,17 +181,57 @@ fn may_found(own: &JoinCandidate<'_>, asked: &[AskedNode]) -> Result<(), JoinObs
         )));
     }
     check_all_answered(asked)?;
+    let kind = |name: &str| {
+        let other = answered.iter().find(|(asked, _)| *asked == name);
+        other.map_or(own.kind, |(_, other)| other.kind)
+    };
+    let with_kind = |wanted: MemberKind| -> Vec<&str> {
+        let nodes = own.nodes.iter().map(String::as_str);
+        nodes.filter(|name| kind(name) == wanted).collect()
+    };
+    let (voters, witnesses) = (with_kind(MemberKind::Data), with_kind(MemberKind::Witness));
+    check_votes(&voters, &witnesses)?;
+    let founder = with_data.first().copied().unwrap_or(voters[0]);
+    if !voters.contains(&founder) {
+        return Err(Alarm(format!(
+            "no cluster is founded, because {founder} has data and is a {}. Make it a voter, or stop it \
+             and empty its data directory",
+            kind(founder).role()
+        )));
+    }
     if let Some((name, _)) = answered.iter().find(|(_, other)| other.is_changing) {
         return Err(Passing(format!(
             "waiting for {name}, which is about to found or join a cluster"
         )));
     }
-    match with_data.first().copied().unwrap_or(&own.nodes[0]) {
-        founder if founder == own.name => Ok(()),
-        founder => Err(Passing(format!(
+    match founder == own.name {
+        true => Ok(voters.len() + witnesses.len()),
+        false => Err(Passing(format!(
             "waiting for {founder} to found the cluster"
         ))),
     }
+}
+
+/// Succeeds only if there is a voter.
+fn check_votes(voters: &[&str], witnesses: &[&str]) -> Result<(), JoinObstacle> {
+    let votes = [voters, witnesses].concat().join(", ");
+    let fault = match (voters.len(), witnesses.len()) {
+        (0, _) => "no listed node is a voter. Give one cluster.role = \"voter\"".to_owned(),
+        (_, 2..) => format!(
+            "it can have one witness, not {}. Change cluster.role of the others",
+            witnesses.join(" and ")
+        ),
+        (2, 0) => format!(
+            "the list has exactly two votes, [{votes}]: the loss of either would stop the other. List a \
+             third node, which may have cluster.role = \"witness\", or give one of the two cluster.role = \"learner\""
+        ),
+        (1, 1) => format!(
+            "the list has exactly two votes, [{votes}]: the loss of either would stop the other. A \
+             witness needs two nodes with cluster.role = \"voter\""
+        ),
+        _ => return Ok(()),
+    };
+    Err(Alarm(format!("no cluster is founded, because {fault}")))
 }
 
 /// Succeeds only if the list has this node.
@@ -198,12 +245,6 @@ fn check_own_list(own: &JoinCandidate<'_>, asked: &[AskedNode]) -> Result<(), Jo
              cluster.nodes does not list it as {}. Start that cluster, or correct cluster.nodes or \
              cluster.advertise",
             own.name
-        )));
-    }
-    if own.nodes.len() == 2 {
-        return Err(Alarm(format!(
-            "no cluster answers{silence}, and none is founded with exactly two voters, [{list}]: the \
-             loss of either would stop the other. List three nodes in cluster.nodes"
         )));
     }
     Ok(())

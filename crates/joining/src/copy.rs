@@ -60,6 +60,12 @@ impl<'a> MemberCopy<'a> {
         caught_up
     }
 
+    /// A witness copies nothing. Returns the first term.
+    pub fn leave_empty(&mut self) -> Result<Term, JoinObstacle> {
+        self.discard().map_err(|error| self.disk_failed(error))?;
+        Ok(Term(1))
+    }
+
     /// Makes the verified draft a member's directory.
     pub fn give_identity(&mut self, record: &MemberRecord) -> Result<(), JoinObstacle> {
         let written = self.draft.give_identity(record);

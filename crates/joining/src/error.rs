@@ -13,6 +13,10 @@ pub enum JoinError {
     #[error("the data directory is empty: run this on a node that has the cluster's data")]
     NoData,
     #[error(
+        "this node is a witness and has no messages: run this on a node that has the cluster's data"
+    )]
+    Witness,
+    #[error(
         "{leader} leads a cluster, so none has to be recovered; to join it, empty this node's data \
          directory and start the node"
     )]
@@ -26,9 +30,10 @@ impl JoinError {
     pub fn within(self, data_dir: &Path) -> JoinError {
         match self {
             JoinError::Store(error) => JoinError::Store(error.within(data_dir)),
-            JoinError::NoData | JoinError::LeaderAnswers { .. } | JoinError::NoRandomness(_) => {
-                self
-            }
+            JoinError::NoData
+            | JoinError::Witness
+            | JoinError::LeaderAnswers { .. }
+            | JoinError::NoRandomness(_) => self,
         }
     }
 }

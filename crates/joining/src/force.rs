@@ -46,6 +46,10 @@ fn hold(settings: &JoinSettings) -> Result<Arc<dyn Disk>, JoinError> {
 }
 
 fn examine(settings: &JoinSettings, disk: &Arc<dyn Disk>) -> Result<RecoveryPoint, JoinError> {
+    let record = store::member::read(&**disk).ok().flatten();
+    if record.is_some_and(|record| record.witnessed.is_some()) {
+        return Err(JoinError::Witness);
+    }
     let ending = LogEnding::of_directory(disk)?;
     let asked = ask_all(settings);
     // A follower's word is enough: this node may be cut off from the leader alone.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
+use cluster::MemberKind;
 use links::LinkSecret;
 use store::Disk;
 
@@ -23,6 +24,8 @@ pub struct JoinSettings {
     pub name: String,
     /// The founders, or whom to ask.
     pub nodes: Vec<String>,
+    /// What this node joins as.
+    pub kind: MemberKind,
     pub secret: LinkSecret,
     pub election_timeout: Duration,
     /// The limit for sending a copy, and for receiving one.

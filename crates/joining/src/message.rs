@@ -6,12 +6,14 @@
 //! numbers: little-endian    text: u16 length, UTF-8    list: u32 count, items    bytes: the rest
 //! ```
 //!
+//! Only a learner or a witness states its kind, in a last byte, so that machine version 1 reads the rest.
+//!
 //! A peer never names a file to read, only its place in the list that it was given. The names in a
 //! received list must be those of a store's files.
 
 use std::collections::BTreeSet;
 
-use cluster::{Member, MemberNumber};
+use cluster::{Member, MemberKind, MemberNumber};
 use store::{BackupFile, is_backup_file};
 
 use crate::node::{ClusterView, LocalStanding};
@@ -52,6 +54,7 @@ pub enum JoinRequest {
         cluster: u128,
         id: u128,
         name: String,
+        kind: MemberKind,
     },
 }
 
@@ -80,6 +83,8 @@ pub struct NodeIntroduction {
     /// It is about to found or join a cluster.
     pub is_changing: bool,
     pub standing: LocalStanding,
+    /// What its configuration makes it.
+    pub kind: MemberKind,
 }
 
 /// Why bytes are no request or answer.
@@ -113,11 +118,17 @@ impl JoinRequest {
                 out.extend(bytes_max.to_le_bytes());
             }
             JoinRequest::EndCopy => out.push(4),
-            JoinRequest::Admit { cluster, id, name } => {
+            JoinRequest::Admit {
+                cluster,
+                id,
+                name,
+                kind,
+            } => {
                 out.push(5);
                 out.extend(cluster.to_le_bytes());
                 out.extend(id.to_le_bytes());
                 put_text(&mut out, name);
+                put_kind(&mut out, *kind);
             }
         }
         out
@@ -140,6 +151,7 @@ impl JoinRequest {
                 cluster: input.u128()?,
                 id: input.u128()?,
                 name: input.text()?,
+                kind: input.last_kind()?,
             },
             _ => return Err(Malformed("unknown kind")),
         };
@@ -158,6 +170,7 @@ impl JoinAnswer {
             JoinAnswer::Introduction(introduction) => {
                 out.push(2);
                 put_introduction(&mut out, introduction);
+                put_kind(&mut out, introduction.kind);
             }
             JoinAnswer::Files { opening, files } => {
                 out.push(3);
@@ -215,6 +228,10 @@ fn put_text(out: &mut Vec<u8>, text: &str) {
     out.extend_from_slice(&text.as_bytes()[..end]);
 }
 
+fn put_kind(out: &mut Vec<u8>, kind: MemberKind) {
+    out.extend((kind != MemberKind::Data).then_some(kind as u8));
+}
+
 fn put_list<T>(out: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)) {
     out.extend((items.len() as u32).to_le_bytes());
     items.iter().for_each(|item| put(out, item));
@@ -235,7 +252,7 @@ fn put_introduction(out: &mut Vec<u8>, introduction: &NodeIntroduction) {
                 out.extend(member.number.0.to_le_bytes());
                 out.extend(member.id.to_le_bytes());
                 put_text(out, &member.name);
-                out.push(member.is_voter.into());
+                out.push(member.flags());
             });
         }
     }
@@ -244,6 +261,7 @@ fn put_introduction(out: &mut Vec<u8>, introduction: &NodeIntroduction) {
 /// The bytes of a message that are not read yet.
 struct JoinReader<'a>(&'a [u8]);
 
+pub(crate) const TOO_LONG: BadJoinMessage = Malformed("bytes follow its end");
 const TOO_SHORT: BadJoinMessage = Malformed("it ends too early");
 
 impl<'a> JoinReader<'a> {
@@ -258,7 +276,7 @@ impl<'a> JoinReader<'a> {
     fn end<T>(self, message: T) -> Result<T, BadJoinMessage> {
         match self.0.is_empty() {
             true => Ok(message),
-            false => Err(Malformed("bytes follow its end")),
+            false => Err(TOO_LONG),
         }
     }
 
@@ -335,16 +353,22 @@ impl<'a> JoinReader<'a> {
                     members: self.list(NODES_MAX, Self::member)?,
                 }),
             },
+            kind: self.last_kind()?,
         })
     }
 
+    fn last_kind(&mut self) -> Result<MemberKind, BadJoinMessage> {
+        if self.0.is_empty() {
+            return Ok(MemberKind::Data);
+        }
+        let kind = MemberKind::numbered(self.u8()?).filter(|kind| *kind != MemberKind::Data);
+        kind.ok_or(TOO_LONG)
+    }
+
     fn member(&mut self) -> Result<Member, BadJoinMessage> {
-        Ok(Member {
-            number: MemberNumber(self.u64()?),
-            id: self.u128()?,
-            name: self.text()?,
-            is_voter: self.flag()?,
-        })
+        let (number, id, name) = (MemberNumber(self.u64()?), self.u128()?, self.text()?);
+        let member = Member::from_flags(number, id, name, self.u8()?);
+        member.ok_or(Malformed("a member has an unknown kind"))
     }
 
     fn files(&mut self) -> Result<Vec<BackupFile>, BadJoinMessage> {

@@ -1,6 +1,6 @@
 //! What this crate needs from the running server.
 
-use cluster::Member;
+use cluster::{Member, MemberKind};
 use store::BackupFile;
 
 /// The server, for one opening of its data directory: after that is closed, every call fails.
@@ -20,7 +20,7 @@ pub trait LocalNode {
 
     /// Adds a member, unless that was asked before, and returns its number once that is committed.
     /// It does not wait. Fails unless this node leads.
-    fn admit(&self, name: &str, id: u128) -> Result<Option<u64>, String>;
+    fn admit(&self, name: &str, id: u128, kind: MemberKind) -> Result<Option<u64>, String>;
 }
 
 /// Whether a node belongs to a cluster.

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use store::MemberRecord;
+use cluster::{MemberKind, MemberRefusal};
+use store::{MemberRecord, WitnessedEntry};
 
 use crate::change::DirectoryChange;
 use crate::choice::{CandidatePast, FormerIdentity, JoinCandidate, JoinChoice, JoinTarget, choose};
@@ -11,7 +12,7 @@ use crate::error::{JoinObstacle, random_id};
 use crate::founding::FoundingPlan;
 use crate::inquiry::{JoinConnection, ask_all};
 use crate::joiner::Joiner;
-use crate::message::{JoinAnswer, JoinRequest};
+use crate::message::{JoinAnswer, JoinRequest, TOO_LONG};
 use crate::node::{LocalNode, LocalStanding};
 
 /// The pause between two questions whether an admission is committed.
@@ -85,18 +86,19 @@ impl JoinAttempts<'_> {
         let own = JoinCandidate {
             name: &settings.name,
             nodes: &settings.nodes,
+            kind: settings.kind,
             past,
         };
         let mut choice = choose(&own, &ask_all(settings))?;
         self.joiner.begin_change();
-        if choice == JoinChoice::Found {
+        if matches!(choice, JoinChoice::Found { .. }) {
             // A node may have restarted with other data since its answer. If it did before this
             // second question, we see its data; if it does later, it sees that we are changing.
             choice = choose(&own, &ask_all(settings))?;
         }
         match choice {
-            JoinChoice::Found => {
-                let plan = FoundingPlan::new(settings, settings.nodes.len()).map_err(alarm)?;
+            JoinChoice::Found { votes } => {
+                let plan = FoundingPlan::new(settings, votes).map_err(alarm)?;
                 let nodes = settings.nodes.join(", ");
                 self.joiner.report(format!("founding a cluster of {nodes}"));
                 Ok(DirectoryChange::found(plan))
@@ -110,7 +112,11 @@ impl JoinAttempts<'_> {
             Some(id) => id,
             None => *self.id.insert(random_id().map_err(alarm)?),
         };
-        let term = self.copy.catch_up(target)?;
+        let is_witness = self.joiner.settings.kind == MemberKind::Witness;
+        let term = match is_witness {
+            true => self.copy.leave_empty()?,
+            false => self.copy.catch_up(target)?,
+        };
         let number = self.admission(target, id)?;
         self.copy.give_identity(&MemberRecord {
             cluster: target.cluster,
@@ -120,6 +126,7 @@ impl JoinAttempts<'_> {
             vote: 0,
             election_timeout_ms: self.joiner.settings.election_timeout_ms(),
             applied_membership: 0,
+            witnessed: is_witness.then(WitnessedEntry::default),
         })?;
         let leader = &target.leader;
         self.joiner.report(format!(
@@ -135,18 +142,27 @@ impl JoinAttempts<'_> {
             cluster: target.cluster,
             id,
             name: settings.name.clone(),
+            kind: settings.kind,
+        };
+        // A program without machine version 2 cannot read the kind.
+        let explained = |obstacle| match obstacle {
+            JoinObstacle::Passing(text) if text.ends_with(&TOO_LONG.to_string()) => {
+                let why = MemberRefusal::NeedsSecondVersion(settings.kind);
+                JoinObstacle::Passing(format!("{leader} refuses: {why}"))
+            }
+            JoinObstacle::Passing(_) | JoinObstacle::Alarm(_) => obstacle,
         };
         let mut connection = JoinConnection::dial(settings, leader)?;
         let deadline = Instant::now() + settings.request_timeout();
         while Instant::now() < deadline {
-            match connection.ask(&request)? {
+            match connection.ask(&request).map_err(explained)? {
                 JoinAnswer::Admitted { number } => return Ok(number),
                 JoinAnswer::NotCommitted => self.joiner.pause(ADMISSION_POLL)?,
                 _ => return Err(connection.unexpected()),
             }
         }
         Err(JoinObstacle::Passing(format!(
-            "the copy is verified; waiting for {leader} to commit this node's admission"
+            "waiting for {leader} to commit this node's admission"
         )))
     }
 }

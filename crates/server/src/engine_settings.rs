@@ -3,7 +3,7 @@
 use broker::node::Retention;
 use broker::topology::TopologyLimits;
 use cluster::ReplicaSettings;
-use config::{AmqpConfig, ClusterConfig, RetentionConfig, ServerConfig};
+use config::{AmqpConfig, ClusterConfig, ConfiguredRole, RetentionConfig, ServerConfig};
 use engine::EngineSettings;
 
 pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
@@ -17,6 +17,10 @@ pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
         broker_name: config.broker.name.clone(),
         cluster_name: config.broker.cluster.clone(),
         cluster: config.cluster.as_ref().map(replica_settings),
+        joins_as_witness: config
+            .cluster
+            .iter()
+            .any(|it| it.role == ConfiguredRole::Witness),
     }
 }
 

@@ -69,6 +69,7 @@ pub mod usage;
 pub mod users;
 pub mod vhosts;
 
+pub use cluster_node::member_kind;
 pub use engine_settings::engine_settings;
 pub use error::ServerError;
 pub use parts::ServerParts;

@@ -150,7 +150,7 @@ pub use log_entry::{
     LogEntryFull, RECORD_BYTES_MAX, RecordHead, RecordHeads,
 };
 pub use log_thread::StoreWaker;
-pub use member::MemberRecord;
+pub use member::{MemberRecord, WitnessedEntry};
 pub use page_file::PAGE_BYTES;
 pub use page_file_repair::{back_up_page_file, replace_page_file};
 pub use replay::LogReplay;

@@ -9,6 +9,10 @@
 //! 16  8  count of writes           80  8  index of the last applied membership entry
 //! 24 16  cluster id                88  4  CRC of bytes 0..88
 //! 40 16  id of the member
+//!
+//! a witness:
+//!  0  8  "TroikaWt"                96  8  term of that entry
+//! 88  8  index of its entry       104  4  CRC of bytes 0..104
 //! ```
 //!
 //! A record is written to both slots in place, and each is synced in turn. So a crash tears at most
@@ -26,8 +30,10 @@ use crate::format::{NumberReader, VERSION, crc};
 /// The name in the data directory.
 pub const FILE: &str = "member";
 const MAGIC: [u8; 8] = *b"TroikaMb";
+const WITNESS_MAGIC: [u8; 8] = *b"TroikaWt";
 const BLOCK_BYTES: usize = 4096;
 const CRC_AT: usize = 88;
+const WITNESS_CRC_AT: usize = 104;
 const REMEDY: &str = "move the data directory away and start this node with an empty one: it \
      joins its cluster as a new member";
 
@@ -45,6 +51,15 @@ pub struct MemberRecord {
     pub election_timeout_ms: u32,
     /// The index of the last membership entry that was applied.
     pub applied_membership: u64,
+    /// Only a witness has it, and has no log.
+    pub witnessed: Option<WitnessedEntry>,
+}
+
+/// The last entry that a leader has told a witness of. All zero: none yet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WitnessedEntry {
+    pub index: u64,
+    pub term: u64,
 }
 
 /// The record of a data directory; `None` if it is no member. Changes nothing.
@@ -81,7 +96,7 @@ impl MemberSlot {
     fn encode(&self) -> Vec<u8> {
         let record = &self.record;
         let mut b = Vec::with_capacity(BLOCK_BYTES);
-        b.extend_from_slice(&MAGIC);
+        b.extend_from_slice(&record.witnessed.map_or(MAGIC, |_| WITNESS_MAGIC));
         b.extend_from_slice(&u32::from(VERSION).to_le_bytes());
         b.extend_from_slice(&record.election_timeout_ms.to_le_bytes());
         b.extend_from_slice(&self.writes.to_le_bytes());
@@ -91,6 +106,10 @@ impl MemberSlot {
         b.extend_from_slice(&record.term.to_le_bytes());
         b.extend_from_slice(&record.vote.to_le_bytes());
         b.extend_from_slice(&record.applied_membership.to_le_bytes());
+        if let Some(entry) = record.witnessed {
+            b.extend_from_slice(&entry.index.to_le_bytes());
+            b.extend_from_slice(&entry.term.to_le_bytes());
+        }
         let sum = crc(&b);
         b.extend_from_slice(&sum.to_le_bytes());
         b.resize(BLOCK_BYTES, 0);
@@ -99,7 +118,11 @@ impl MemberSlot {
 
     /// Version and contents; `None` if the slot is torn or damaged.
     fn decode(block: &[u8]) -> Option<(u32, MemberSlot)> {
-        let mut cut = NumberReader(block.strip_prefix(&MAGIC)?);
+        let (magic, crc_at) = match block.starts_with(&WITNESS_MAGIC) {
+            true => (WITNESS_MAGIC, WITNESS_CRC_AT),
+            false => (MAGIC, CRC_AT),
+        };
+        let mut cut = NumberReader(block.strip_prefix(&magic)?);
         let (version, election_timeout_ms, writes) = (cut.u32()?, cut.u32()?, cut.u64()?);
         let record = MemberRecord {
             cluster: cut.u128()?,
@@ -109,12 +132,19 @@ impl MemberSlot {
             vote: cut.u64()?,
             election_timeout_ms,
             applied_membership: cut.u64()?,
+            witnessed: match magic {
+                WITNESS_MAGIC => Some(WitnessedEntry {
+                    index: cut.u64()?,
+                    term: cut.u64()?,
+                }),
+                _ => None,
+            },
         };
-        (cut.u32()? == crc(&block[..CRC_AT])).then_some((version, MemberSlot { writes, record }))
+        (cut.u32()? == crc(&block[..crc_at])).then_some((version, MemberSlot { writes, record }))
     }
 
     fn read(file: &dyn DiskFile, slot: usize) -> Result<Option<MemberSlot>, StoreError> {
-        let (mut block, offset) = ([0; CRC_AT + 4], (slot * BLOCK_BYTES) as u64);
+        let (mut block, offset) = ([0; WITNESS_CRC_AT + 4], (slot * BLOCK_BYTES) as u64);
         let read = file.read_at(&mut block, offset);
         let read = read.map_err(StoreError::io(FILE, "read"))?;
         match MemberSlot::decode(&block[..read]) {

@@ -157,7 +157,7 @@ impl Replica {
         }
         tracing::warn!("the leader's process has ended");
         let before = self.members.members.iter();
-        let before = before.filter(|m| m.is_voter && m.number != peer && m.number < self.number);
+        let before = before.filter(|m| m.may_lead() && m.number != peer && m.number < self.number);
         self.timer.leader_gone(before.count() as u32, self.now);
         self.consensus.step_down(self.term());
         // A candidate needs its whole log synced.
@@ -190,10 +190,15 @@ impl Replica {
             && self.lead == OwnerLead::None
             && !self.is_stopping
             && self.consensus.synced() == self.last().index
-            && self.members.is_voter(self.number)
+            && self.may_lead()
+    }
+
+    pub(super) fn may_lead(&self) -> bool {
+        self.members.is_voter(self.number) && !self.is_witness()
     }
 
     pub(super) fn campaign_if_due(&mut self, store: &mut Store) {
+        self.forget_silent_leader(self.timer.campaign_at);
         if self.election_deadline().is_none_or(|at| at > self.now) {
             return;
         }
@@ -219,7 +224,10 @@ impl Replica {
             return;
         }
         let vote = self.consensus.vote();
-        let votes = self.consensus.vote_requested(from, term, request);
+        let mut votes = self.consensus.vote_requested(from, term, request);
+        if self.is_witness() {
+            self.answer_as_witness(term, &mut votes);
+        }
         if self.consensus.vote() != vote {
             self.timer.restart(self.now);
         }
@@ -243,6 +251,11 @@ impl Replica {
 
     pub(super) fn vote_answered(&mut self, from: MemberNumber, term: Term, answer: VoteAnswer) {
         if self.members.is_voter(from) {
+            // A refusal with a newer term says nothing about the log.
+            let is_about_log = answer.is_pre && (answer.is_granted || term <= self.term());
+            if is_about_log && self.members.member(from).is_some_and(|it| !it.has_data()) {
+                self.awaits_newer_log = !answer.is_granted;
+            }
             let votes = self.consensus.vote_answered(from, term, answer);
             self.send_votes(votes);
         }

@@ -13,7 +13,7 @@ const UNSYNCED_WINDOWS_MAX: usize = 4;
 
 impl Replica {
     /// Whether `from` may lead in `term`. A leader of an older term is told the current one.
-    fn is_current_leader(
+    pub(super) fn is_current_leader(
         &mut self,
         from: MemberNumber,
         term: Term,
@@ -77,6 +77,9 @@ impl Replica {
     ) -> Result<(), BadPeerMessage> {
         if !self.is_current_leader(from, term)? {
             return Ok(());
+        }
+        if self.is_witness() {
+            return Err(BadPeerMessage::Impossible("a witness takes no entries"));
         }
         let mut meaning = EntryMeaning::Nothing;
         if let Some(entry) = &append.entry {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::lead::OwnerLead;
 use super::{NEXT_TURN, Replica};
 use crate::api::{MemberRefusal, MemberReport};
-use crate::membership::MemberNumber;
+use crate::membership::{MemberKind, MemberNumber};
 use crate::message::PeerMessage;
 use crate::status::ElectionReason;
 
@@ -74,8 +74,8 @@ impl Replica {
     pub fn begin_stop(&mut self) {
         self.is_stopping = true;
         let successor = self.best_successor().or_else(|| {
-            let voters = self.members.voters().map(|voter| voter.number);
-            let others = voters.filter(|n| *n != self.number && self.is_connected(*n));
+            let others = self.possible_leaders();
+            let others = others.filter(|n| *n != self.number && self.is_connected(*n));
             others.max_by_key(|n| self.consensus.progress(*n).map(|p| p.matched))
         });
         if let Some(successor) = successor {
@@ -98,6 +98,10 @@ impl Replica {
         let number = member.number;
         let obstacle = if number == self.number {
             return Ok(number);
+        } else if member.kind == MemberKind::Witness {
+            "it is a witness, and has no messages"
+        } else if member.kind == MemberKind::Learner {
+            "it is a learner"
         } else if !member.is_voter {
             "it has no vote yet"
         } else if !self.is_connected(number) {
@@ -112,8 +116,13 @@ impl Replica {
         Err(MemberRefusal::CannotLead(name.to_owned(), obstacle))
     }
 
+    fn possible_leaders(&self) -> impl Iterator<Item = MemberNumber> {
+        let members = self.members.members.iter();
+        members.filter(|m| m.may_lead()).map(|m| m.number)
+    }
+
     pub(super) fn best_successor(&self) -> Option<MemberNumber> {
-        let voters = self.members.voters().map(|voter| voter.number);
+        let voters = self.possible_leaders();
         let rank = |number: &MemberNumber| {
             let status = self.peer(*number).and_then(|peer| peer.status.as_ref());
             let applied = status.map(|status| status.applied);
@@ -155,7 +164,7 @@ impl Replica {
     /// Hands over if another voter would be a better leader.
     pub(super) fn hand_over_if_worse(&mut self) {
         let (now, timeout) = (self.now, self.timeout());
-        let is_behind = self.consensus.synced() < self.committed();
+        let is_behind = self.consensus.synced() < self.committed() || self.holds_up_witness();
         let Some(leadership) = &mut self.leadership else {
             return;
         };

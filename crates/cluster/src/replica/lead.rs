@@ -8,7 +8,7 @@ use super::handover::LeadHandover;
 use super::replication::FollowerFlow;
 use super::{Replica, SilenceReason};
 use crate::api::{BadPeerMessage, OwnEntry, ProposeError, Standing};
-use crate::membership::{Member, MemberNumber, own_entry};
+use crate::membership::{Member, MemberKind, MemberNumber, own_entry};
 use crate::message::{EntryPosition, LeaderHeartbeat, PeerMessage};
 use crate::status::ElectionReason;
 use crate::summary::EntryMeaning;
@@ -26,6 +26,7 @@ pub(super) enum OwnerLead {
 pub(super) struct Leadership {
     /// The first entry of the term.
     pub first: LogIndex,
+    pub elected_at: Duration,
     reason: ElectionReason,
     lease_until: Duration,
     /// It steps down then, unless its lease is renewed.
@@ -40,8 +41,8 @@ pub(super) struct Leadership {
     pub handover: Option<LeadHandover>,
     /// A handover has failed, and the next automatic one waits until then.
     pub next_handover: Duration,
-    /// Names and ids.
-    pub admissions: Vec<(String, u128)>,
+    /// Names, ids and kinds.
+    pub admissions: Vec<(String, u128, MemberKind)>,
     pub removals: Vec<MemberNumber>,
     /// An entry whose commit is being timed, and when it was proposed.
     pub timed: Option<(LogIndex, Duration)>,
@@ -193,6 +194,7 @@ impl Replica {
         let reason = self.timer.reason;
         self.leadership = Some(Leadership {
             first: self.last().index.next(),
+            elected_at: self.now,
             reason,
             lease_until: Duration::ZERO,
             deposed_at: self.now + self.timeout() * 9 / 5,
@@ -211,6 +213,7 @@ impl Replica {
         self.renew_lease();
         self.note_alarms();
         self.log_own(EntryMeaning::Nothing, store);
+        self.note_attendance();
     }
 
     /// Ends the leadership, if there is one.

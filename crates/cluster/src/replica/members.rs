@@ -3,8 +3,10 @@
 use store::{LogIndex, Store};
 
 use super::{Replica, SilenceReason};
-use crate::api::MemberRefusal;
-use crate::membership::{MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, Member, MemberNumber, Membership};
+use crate::api::{MACHINE_VERSION_SECOND, MemberRefusal};
+use crate::membership::{
+    MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, Member, MemberKind, MemberNumber, Membership,
+};
 use crate::status::ElectionReason;
 use crate::summary::EntryMeaning;
 
@@ -26,6 +28,16 @@ impl Replica {
     /// returns `None`: ask again. The leader promotes the member when it has caught up, after it
     /// has removed an older member of the same name.
     pub fn admit(&mut self, name: &str, id: u128) -> Result<Option<MemberNumber>, MemberRefusal> {
+        self.admit_as(name, id, MemberKind::Data)
+    }
+
+    /// Like [`Replica::admit`]. A learner is never promoted.
+    pub fn admit_as(
+        &mut self,
+        name: &str,
+        id: u128,
+        kind: MemberKind,
+    ) -> Result<Option<MemberNumber>, MemberRefusal> {
         if let Some(member) = self.members.members.iter().find(|member| member.id == id) {
             return match member.name == name {
                 true => Ok(Some(member.number)),
@@ -33,7 +45,7 @@ impl Replica {
             };
         }
         self.require_leadership()?;
-        self.check_admission(name)?;
+        self.check_admission(name, kind)?;
         if let Some(leadership) = &mut self.leadership
             && !leadership.admissions.iter().any(|asked| asked.1 == id)
         {
@@ -41,22 +53,31 @@ impl Replica {
             if leadership.admissions.len() >= MEMBERS_MAX {
                 return Err(MemberRefusal::TooMany);
             }
-            leadership.admissions.push((name.to_owned(), id));
+            leadership.admissions.push((name.to_owned(), id, kind));
             self.has_news = true;
         }
         Ok(None)
     }
 
-    fn check_admission(&self, name: &str) -> Result<(), MemberRefusal> {
+    fn check_admission(&self, name: &str, kind: MemberKind) -> Result<(), MemberRefusal> {
         let members = &self.members.members;
         let is_in_use = |m: &Member| m.name == name && self.is_connected(m.number);
         let staying = members.iter().filter(|m| m.is_voter || m.name != name);
+        let witness = members.iter().find(|m| !m.has_data() && m.name != name);
+        let version = self
+            .consensus
+            .summary()
+            .machine_version_at(self.last().index);
         if !(1..=MEMBER_NAME_BYTES_MAX).contains(&name.len()) {
             Err(MemberRefusal::BadName)
         } else if members.iter().any(is_in_use) {
             Err(MemberRefusal::NameInUse(name.to_owned()))
         } else if staying.count() >= MEMBERS_MAX {
             Err(MemberRefusal::TooMany)
+        } else if kind != MemberKind::Data && version < MACHINE_VERSION_SECOND {
+            Err(MemberRefusal::NeedsSecondVersion(kind))
+        } else if let Some(witness) = witness.filter(|_| kind == MemberKind::Witness) {
+            Err(MemberRefusal::SecondWitness(witness.name.clone()))
         } else {
             Ok(())
         }
@@ -71,6 +92,10 @@ impl Replica {
         let numbers: Vec<MemberNumber> = named.map(|member| member.number).collect();
         if numbers.is_empty() {
             return Err(MemberRefusal::Unknown(name.to_owned()));
+        }
+        let mut staying = self.members.members.iter().filter(|m| m.name != name);
+        if self.members.voters().count() > 1 && !staying.any(Member::may_lead) {
+            return Err(MemberRefusal::NoDataLeft(name.to_owned()));
         }
         if numbers.iter().any(|number| self.without(*number).is_none()) {
             return Err(MemberRefusal::NoMajorityLeft(name.to_owned()));
@@ -145,12 +170,12 @@ impl Replica {
         }
     }
 
-    /// The members without this one, if the connected voters are a majority of the rest.
+    /// The members without this one, if the connected voters are a majority of the rest, and one has data.
     fn without(&self, number: MemberNumber) -> Option<Membership> {
         let mut rest = self.members.clone();
         rest.members.retain(|member| member.number != number);
-        rest.has_majority(|voter| self.is_connected(voter))
-            .then_some(rest)
+        let has_data = rest.members.iter().any(Member::may_lead);
+        (has_data && rest.has_majority(|voter| self.is_connected(voter))).then_some(rest)
     }
 
     fn next_removal(&mut self) -> Option<Membership> {
@@ -182,9 +207,9 @@ impl Replica {
 
     fn next_admission(&mut self, index: LogIndex) -> Option<Membership> {
         loop {
-            let (name, id) = self.leadership.as_mut()?.admissions.pop()?;
+            let (name, id, kind) = self.leadership.as_mut()?.admissions.pop()?;
             let is_member = self.members.members.iter().any(|member| member.id == id);
-            if !is_member && self.check_admission(&name).is_ok() {
+            if !is_member && self.check_admission(&name, kind).is_ok() {
                 let mut next = self.members.clone();
                 next.members.retain(|m| m.is_voter || m.name != name);
                 next.members.push(Member {
@@ -192,6 +217,7 @@ impl Replica {
                     id,
                     name,
                     is_voter: false,
+                    kind,
                 });
                 return Some(next);
             }
@@ -201,14 +227,16 @@ impl Replica {
     fn next_promotion(&self) -> Option<Membership> {
         let is_ready = |member: &&Member| {
             !member.is_voter
+                && member.kind != MemberKind::Learner
                 && self.is_caught_up(member.number)
                 && self.members.voters().all(|voter| voter.name != member.name)
         };
-        let mut ready = self.members.members.iter().filter(is_ready);
-        let chosen = ready.next()?.number;
+        let ready = || self.members.members.iter().filter(is_ready);
+        // The witness is last, so that no confirm of a new cluster has one copy.
+        let chosen = ready().min_by_key(|member| !member.has_data())?.number;
         // Each of two voters can stop the other: the second gets its vote only with the third.
         if self.members.voters().count() == 1 {
-            ready.next()?;
+            ready().nth(1)?;
         }
         let mut next = self.members.clone();
         for member in &mut next.members {
@@ -238,6 +266,7 @@ impl Replica {
             self.list_peers();
             self.renew_lease();
             self.heartbeat_soon();
+            self.tell_witnesses_of_members();
             self.has_news = true;
         }
     }
@@ -250,7 +279,19 @@ impl Replica {
             };
             noted >= Some(self.members_index.number())
         };
-        if self.members.has_majority(has_noted) {
+        // A witness cannot tell a candidate of the change, so it stands in for absent voters only.
+        let is_awaited = |voter: &Member| {
+            let number = voter.number;
+            voter.has_data()
+                && !has_noted(number)
+                && self.is_connected(number)
+                && !self.is_absent(number)
+        };
+        let counts = |voter| {
+            let has_data = self.members.member(voter).is_some_and(Member::has_data);
+            has_noted(voter) && (has_data || !self.members.voters().any(is_awaited))
+        };
+        if self.members.has_majority(counts) {
             self.members_done = self.members_index;
         }
     }

@@ -16,6 +16,8 @@ const FAREWELL_TIMEOUTS: u32 = 2;
 
 pub(super) struct PeerState {
     pub member: Member,
+    /// When this member began to know it.
+    pub listed_at: Duration,
     /// When its last message arrived.
     pub heard: Option<Duration>,
     pub status: Option<PeerStatus>,
@@ -190,6 +192,9 @@ impl Replica {
         let Some(status) = self.connected_status(peer.member.number) else {
             return Some(LagReason::Disconnected);
         };
+        if !peer.member.has_data() {
+            return None;
+        }
         let (mark, trend) = (self.commit_marks[0], &peer.trend);
         if self.synced_by(peer) >= mark {
             return (status.applied < mark).then_some(LagReason::Applying);
@@ -213,6 +218,7 @@ impl PeerState {
     fn new(member: &Member, now: Duration) -> PeerState {
         PeerState {
             member: member.clone(),
+            listed_at: now,
             heard: None,
             status: None,
             status_time: now,

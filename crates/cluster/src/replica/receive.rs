@@ -60,6 +60,8 @@ impl Replica {
             PeerMessage::NewerTerm(_) => {}
             PeerMessage::Status(status) => self.status_received(from, status),
             PeerMessage::Removed(index) => self.removal_received(index)?,
+            PeerMessage::Witness(term, index) => self.witness_entry(from, term, index, store)?,
+            PeerMessage::Members(listed) => self.members_received(listed)?,
         }
         let now = self.now;
         if let Some(peer) = self.peer_mut(from) {

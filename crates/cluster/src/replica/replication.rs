@@ -14,6 +14,7 @@ use store::{LogEntry, LogIndex, Store, Term};
 
 use super::Replica;
 use super::peers::PeerState;
+use super::witnessing::VoterAttendance;
 use crate::api::{BadPeerMessage, Lane};
 use crate::entry_reader::EntryReader;
 use crate::membership::MemberNumber;
@@ -35,11 +36,14 @@ pub(super) struct FollowerFlow {
     /// Its next entry, while it keeps up with the store's cache.
     pub cached_from: Option<LogIndex>,
     /// A probe was sent since the last tick or the last news of its log.
-    is_probed: bool,
+    pub is_probed: bool,
     matched_at_tick: LogIndex,
     pub is_below_floor: bool,
     /// The leader's lease may rely on it until then.
     pub promised_until: Duration,
+    pub attendance: VoterAttendance,
+    /// Of a witness: the last entry that it was told of.
+    pub witnessed: LogIndex,
 }
 
 impl FollowerFlow {
@@ -59,21 +63,6 @@ impl FollowerFlow {
 }
 
 impl Replica {
-    /// Something waits behind lazy entries: all members sync them now.
-    pub fn sync_soon(&mut self, store: &mut Store) {
-        let last = self.last().index;
-        let Some(leadership) = self.leadership.as_mut().filter(|l| l.awaited < last) else {
-            return;
-        };
-        leadership.awaited = last;
-        store.sync_soon();
-        for at in 0..self.peers.len() {
-            if !self.peers[at].flow.in_flight.is_empty() {
-                self.probe(at);
-            }
-        }
-    }
-
     pub(super) fn replicate(&mut self, store: &mut Store) {
         if self.may_replicate() {
             for at in 0..self.peers.len() {
@@ -99,6 +88,9 @@ impl Replica {
         let number = self.peers[at].member.number;
         let flow = &mut self.peers[at].flow;
         (flow.cached_from, flow.gathered_bytes, flow.gathers_until) = (None, 0, None);
+        if !self.peers[at].member.has_data() {
+            return self.replicate_to_witness(at);
+        }
         if !self.is_up(number, Lane::Entries) {
             return;
         }
@@ -248,13 +240,16 @@ impl Replica {
             let Some(progress) = self.consensus.progress(self.peers[at].member.number) else {
                 continue;
             };
-            let flow = &mut self.peers[at].flow;
+            let PeerState { member, flow, .. } = &mut self.peers[at];
+            flow.is_probed = false;
+            if !member.has_data() {
+                continue;
+            }
             let is_stuck =
                 std::mem::replace(&mut flow.matched_at_tick, progress.matched) == progress.matched;
             let is_gone = progress.next < floor && store.entry(shard, progress.next).is_none();
             let is_idle = !progress.is_probing && flow.in_flight.is_empty();
             flow.is_below_floor = progress.next <= first || (is_gone && is_idle);
-            flow.is_probed = false;
             if !flow.is_below_floor {
                 flow.reader.retry();
             }
@@ -265,11 +260,16 @@ impl Replica {
         }
     }
 
-    /// Whether a follower is connected, and has what was committed one or two ticks ago.
+    /// Whether a follower is connected, and has what was committed one or two ticks ago. A
+    /// witness has noted the members instead.
     pub(super) fn is_caught_up(&self, number: MemberNumber) -> bool {
         let (Some(leadership), Some(peer)) = (&self.leadership, self.peer(number)) else {
             return false;
         };
+        if !peer.member.has_data() {
+            let status = self.connected_status(number);
+            return status.is_some_and(|status| status.noted >= self.members_index);
+        }
         let mark = self.commit_marks[self.commit_marks.len().saturating_sub(2)];
         let needed = mark.max(leadership.first).max(self.members_index);
         let progress = self.consensus.progress(number);

@@ -68,9 +68,13 @@ impl Replica {
     ///
     /// # Panics
     /// If a field is longer than its limit.
-    pub fn set_report(&mut self, report: MemberReport, now: Duration) {
+    pub fn set_report(&mut self, mut report: MemberReport, now: Duration) {
         assert!(report.settings.len() <= REPORT_SETTINGS_BYTES_MAX);
         assert!(report.version.len() <= REPORT_VERSION_BYTES_MAX);
+        if self.is_witness() {
+            // It stores no message, so its disk and memory block no publisher.
+            (report.has_alarm, report.is_disk_short) = (false, false);
+        }
         (self.report.wall_clock, self.report_time) = (report.wall_clock, now);
         if report != self.report {
             self.report = report;
@@ -125,6 +129,10 @@ impl Replica {
         let members = self.members.members.iter();
         let members: Vec<_> = members.map(|m| self.member_status(m, now)).collect();
         let working = members.iter().filter(|member| is_working(member)).count();
+        let relies_on_witness = self.relies_on_witness();
+        let awaits_newer_log = self.awaits_newer_log && self.consensus.leader().is_none();
+        let spare = working.checked_sub(self.members.majority());
+        let spare = spare.map(|spare| if relies_on_witness { 0 } else { spare });
         ReplicaStatus {
             cluster: self.cluster(),
             number: self.number,
@@ -133,14 +141,20 @@ impl Replica {
             leader: self.leader().cloned(),
             last: self.last().index,
             synced: self.consensus.synced(),
-            committed: self.committed(),
+            committed: if self.is_witness() {
+                LogIndex::ZERO
+            } else {
+                self.committed()
+            },
             applied: self.applied,
             floor: self.counters.floor,
             machine_version: self.machine_version(),
             has_lease: self.has_lease(now),
             voters_awaited: self.members.voters_awaited.into(),
             publishers_blocked: self.publishers_blocked,
-            failures_tolerated: working.checked_sub(self.members.majority()),
+            failures_tolerated: spare.filter(|_| !awaits_newer_log),
+            relies_on_witness,
+            awaits_newer_log,
             elections: self.counters.elections,
             leaders_seen: self.counters.leaders_seen,
             commit_latency_sum: self.counters.commit_latency_sum,
@@ -174,7 +188,10 @@ impl Replica {
             silent_for: heard.map(|heard| now.saturating_sub(heard)),
             synced,
             applied: status.map(|status| status.applied).unwrap_or_default(),
-            lag_entries: self.committed().number().saturating_sub(synced.number()),
+            lag_entries: match member.has_data() {
+                true => self.committed().number().saturating_sub(synced.number()),
+                false => 0,
+            },
             lag: peer.and_then(|peer| self.lag_reason(peer)),
             clock_offset_ms: clocks[0]
                 .zip(clocks[1])
@@ -290,6 +307,7 @@ impl Replica {
 
     /// Records the leader of the current term, once.
     pub(super) fn leader_seen(&mut self, number: MemberNumber, reason: ElectionReason) {
+        self.awaits_newer_log = false;
         let term = self.term();
         if self
             .counters

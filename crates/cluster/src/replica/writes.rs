@@ -10,7 +10,7 @@ use store::{
 
 use super::{Replica, SilenceReason};
 use crate::api::{JoinAnewReason, Outgoing};
-use crate::membership::MemberNumber;
+use crate::membership::{Member, MemberNumber};
 use crate::message::{AppendOutcome, EntryPosition, PeerMessage};
 
 /// The most messages that wait for the sync of a vote. Older ones are dropped.
@@ -189,6 +189,7 @@ impl Replica {
                 false => self.timeout_ms(),
             },
             applied_membership: self.members_index.number().max(synced.applied_membership),
+            witnessed: self.witnessed(),
             ..synced
         };
         if wanted != synced {
@@ -202,8 +203,11 @@ impl Replica {
             return;
         };
         self.is_status_due |= record.applied_membership != self.file.synced.applied_membership;
-        self.file.synced = record;
+        let before = std::mem::replace(&mut self.file.synced, record);
         self.has_news = true;
+        if record.witnessed != before.witnessed && self.silence.is_none() {
+            self.acknowledge_witnessed();
+        }
         if self.is_vote_synced() && self.silence.is_none() {
             while let Some(message) = self.file.held.pop_front() {
                 if self.is_up(message.to, message.lane) {
@@ -235,7 +239,8 @@ impl Replica {
         let mut from = LogIndex::ZERO;
         if self.report.is_disk_short {
             let voters = self.peers.iter().filter(|peer| {
-                self.members.is_voter(peer.member.number) && self.is_connected(peer.member.number)
+                let Member { number, .. } = peer.member;
+                peer.member.has_data() && self.members.is_voter(number) && self.is_connected(number)
             });
             let synced = voters.map(|peer| self.synced_by(peer));
             from = synced.fold(self.applied, Ord::min);

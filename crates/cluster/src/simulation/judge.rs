@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use store::{LogEntry, LogIndex, Store, Term};
+use store::{LogEntry, LogIndex, SimDisk, Store, Term};
 
 use super::SHARD;
 use crate::message::{AppendOutcome, PeerMessage, VoteKind};
@@ -17,6 +17,10 @@ pub struct ClusterJudge {
     votes: BTreeMap<(MemberNumber, Term), MemberNumber>,
     /// The entries that a leader has decided and applied.
     pub confirms: u64,
+    /// How often a witness was told of an entry.
+    pub witnessed: u64,
+    /// Lets a planted fault have its effect.
+    pub ignores_witnessing: bool,
 }
 
 impl ClusterJudge {
@@ -53,13 +57,34 @@ impl ClusterJudge {
         self.leads.len()
     }
 
-    pub fn sent(&mut self, from: MemberNumber, message: &Outgoing, store: &Store) {
+    pub fn sent(&mut self, from: MemberNumber, message: &Outgoing, store: &Store, disk: &SimDisk) {
         let (term, candidate) = match PeerMessage::decode(SHARD, &message.head) {
-            Ok(PeerMessage::AppendAnswer(_, AppendOutcome::Accepted(index))) => {
-                let synced = store.synced_index(SHARD);
+            Ok(PeerMessage::AppendAnswer(term, AppendOutcome::Accepted(index))) => {
+                let mut synced = store.synced_index(SHARD);
+                if store.last_index(SHARD) == LogIndex::ZERO {
+                    let witnessed = store::member::read(disk)
+                        .unwrap()
+                        .unwrap()
+                        .witnessed
+                        .unwrap();
+                    // The file may have an entry of a later term, which has a smaller index.
+                    synced = if witnessed.term > term.0 {
+                        index
+                    } else {
+                        LogIndex::new(witnessed.index)
+                    };
+                }
                 return assert!(
                     index <= synced,
                     "{from} acknowledges the unsynced {index:?}"
+                );
+            }
+            Ok(PeerMessage::Witness(_, index)) => {
+                self.witnessed += 1;
+                let is_synced = index <= store.synced_index(SHARD) || self.ignores_witnessing;
+                return assert!(
+                    is_synced,
+                    "{from} tells the witness of the unsynced {index:?}"
                 );
             }
             Ok(PeerMessage::VoteAnswer(term, vote)) if vote.is_granted && !vote.is_pre => {

@@ -19,6 +19,7 @@ mod members;
 mod planted;
 mod random;
 mod requirements;
+mod witnesses;
 
 use std::time::Duration;
 
@@ -34,4 +35,6 @@ pub(crate) enum PlantedFault {
     AcknowledgeByIndex,
     ForgottenVote,
     OldMembersAtStart,
+    /// Of an entry that the leader has not synced.
+    WitnessToldEarly,
 }

@@ -12,7 +12,7 @@ use store::{
 use super::judge::ClusterJudge;
 use super::{PlantedFault, SHARD, T};
 use crate::{
-    Lane, LogSummary, MemberNumber, MemberReport, Replica, ReplicaSettings, Standing,
+    Lane, LogSummary, MemberKind, MemberNumber, MemberReport, Replica, ReplicaSettings, Standing,
     founding_entry,
 };
 
@@ -24,6 +24,8 @@ const APPLY_MAX: usize = 32;
 
 pub struct ReplicaHost {
     pub name: String,
+    /// What it joins as.
+    pub kind: MemberKind,
     pub disk: SimDisk,
     pub process: Option<SimProcess>,
     /// It has an empty directory, and will join with this id.
@@ -79,6 +81,7 @@ impl ReplicaHost {
     pub fn new(place: usize, random: &mut Rng) -> ReplicaHost {
         ReplicaHost {
             name: format!("{}:1", (b'a' + place as u8) as char),
+            kind: MemberKind::Data,
             disk: SimDisk::new(),
             process: None,
             joins_as: None,
@@ -166,7 +169,12 @@ impl ReplicaHost {
                 record.applied_membership = 0;
                 summary.forget_commits(applied);
             }
-            Some(PlantedFault::CommitOnOwnSync | PlantedFault::AcknowledgeByIndex) | None => {}
+            Some(
+                PlantedFault::CommitOnOwnSync
+                | PlantedFault::AcknowledgeByIndex
+                | PlantedFault::WitnessToldEarly,
+            )
+            | None => {}
         }
         // An owner may apply what is committed at the start, or leave it to its turns.
         let replayed = entries
@@ -296,9 +304,6 @@ impl SimProcess {
         self.replica
             .propose(entry, durability, &mut self.store)
             .unwrap();
-        if bytes == 0 && time.0.is_multiple_of(2) {
-            self.replica.sync_soon(&mut self.store);
-        }
     }
 
     fn write_checkpoint(&mut self, consumed: LogIndex, time: LogTime) {

@@ -57,6 +57,30 @@ fn random_faults_catch_planted_ones() {
     }
 }
 
+/// The leader's disk is slow, its partner is down, and then the power fails.
+#[test]
+fn a_witness_told_too_early_is_caught() {
+    check("a confirm takes more", |is_planted| {
+        let mut world = ReplicaWorld::laid_out(1, "ddw");
+        world.planted = is_planted.then_some(PlantedFault::WitnessToldEarly);
+        world.judge.ignores_witnessing = true;
+        world.form();
+        world.crash(1, CrashLoss::Everything);
+        world.run(T * 2);
+        world.machines[0].is_disk_stalled = true;
+        world.run(T / 2);
+        world.machines[0].is_disk_stalled = false;
+        for place in [0, 2] {
+            world.crash(place, CrashLoss::Everything);
+            world.start(place);
+        }
+        world.confirms_within(T * 8);
+    });
+    let planted = Some(PlantedFault::WitnessToldEarly);
+    let fails = |seed| catch_unwind(|| super::random::run_with_roles(seed, planted)).is_err();
+    assert!((0..8).any(fails), "random faults do not catch it");
+}
+
 /// Two candidates of one term ask the same voter, which restarts in between. `damage` gets the
 /// voter's file `member` from before its vote.
 fn vote_twice(planted: Option<PlantedFault>, damage: impl Fn(&mut ReplicaWorld, Vec<u8>)) {

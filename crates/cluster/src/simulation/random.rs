@@ -21,7 +21,17 @@ fn chosen_seeds(usual: Range<u64>) -> Range<u64> {
 }
 
 pub fn run(seed: u64, planted: Option<PlantedFault>) -> ReplicaWorld {
-    let mut world = ReplicaWorld::empty(seed, [3, 3, 3, 5, 3, 3, 3, 4][seed as usize % 8]);
+    let world = ReplicaWorld::empty(seed, [3, 3, 3, 5, 3, 3, 3, 4][seed as usize % 8]);
+    run_in(world, seed, planted)
+}
+
+pub fn run_with_roles(seed: u64, planted: Option<PlantedFault>) -> ReplicaWorld {
+    let layouts = ["ddw", "dwd", "ddwl", "dl", "ddw", "ddddw", "dddw", "dddl"];
+    let world = ReplicaWorld::laid_out(seed, layouts[seed as usize % 8]);
+    run_in(world, seed, planted)
+}
+
+fn run_in(mut world: ReplicaWorld, seed: u64, planted: Option<PlantedFault>) -> ReplicaWorld {
     (world.planted, world.rejoins, world.has_strays) = (planted, true, true);
     world.load = 1 + world.random.below(2);
     world.delay_max = [T / 1000, T / 100, T / 12][world.random.below(3) as usize];
@@ -101,7 +111,7 @@ impl ReplicaWorld {
                 }
             }
             // A second lost directory could leave no majority.
-            17 | 18 if self.is_steady() => self.wipe(place),
+            17 | 18 if self.is_steady() && !self.is_only_voter(place) => self.wipe(place),
             19 | 20 if self.is_steady() => {
                 self.operate(leader.unwrap(), |replica| replica.forget(&name))
                     .ok();
@@ -118,6 +128,10 @@ impl ReplicaWorld {
             }),
             _ => self.mend(),
         }
+    }
+
+    fn is_only_voter(&self, place: usize) -> bool {
+        self.leader() == Some(place) && self.replica(place).membership().majority() == 1
     }
 
     /// Whether a voter can be lost for good.
@@ -147,8 +161,17 @@ impl ReplicaWorld {
 
 #[test]
 fn membership_changes_are_safe_during_random_faults() {
+    run_seeds(0..12, run);
+}
+
+#[test]
+fn witnesses_and_learners_are_safe_during_random_faults() {
+    run_seeds(0..8, run_with_roles);
+}
+
+fn run_seeds(usual: Range<u64>, run: fn(u64, Option<PlantedFault>) -> ReplicaWorld) {
     let (mut leads, mut joins, mut confirms, mut failed) = (0, 0, 0, Vec::new());
-    for seed in chosen_seeds(0..12) {
+    for seed in chosen_seeds(usual) {
         match catch_unwind(|| run(seed, None)) {
             Ok(world) => {
                 leads += world.judge.leads();

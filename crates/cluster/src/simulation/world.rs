@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use store::{CrashLoss, MemberRecord, Rng, SimDisk};
+use store::{CrashLoss, MemberRecord, Rng, SimDisk, WitnessedEntry};
 
 use super::judge::ClusterJudge;
 use super::network::SimWire;
 use super::node::{CLUSTER, LinkInput, RECORD_BYTES_MAX, ReplicaHost, SimProcess};
 use super::{PlantedFault, T};
 use crate::message::PeerMessage;
-use crate::{JoinAnewReason, MemberNumber, MemberStatus, Replica, ReplicaStatus, Standing};
+use crate::{
+    JoinAnewReason, MACHINE_VERSION_SECOND, MemberKind, MemberNumber, MemberStatus, Replica,
+    ReplicaStatus, Standing,
+};
 
 pub enum ClusterEvent {
     Turn(usize),
@@ -73,6 +76,16 @@ impl ReplicaWorld {
         world
     }
 
+    /// A letter for each machine: `d` has data, `l` is a learner, `w` a witness.
+    pub fn laid_out(seed: u64, layout: &str) -> ReplicaWorld {
+        let mut world = ReplicaWorld::empty(seed, layout.len());
+        for (machine, letter) in world.machines.iter_mut().zip(layout.chars()) {
+            machine.settings.machine_version = MACHINE_VERSION_SECOND;
+            machine.kind = MemberKind::numbered("dlw".find(letter).unwrap() as u8).unwrap();
+        }
+        world
+    }
+
     /// The first machine founds the cluster, and leads. All vote.
     pub fn formed(seed: u64, machines: usize) -> ReplicaWorld {
         let mut world = ReplicaWorld::empty(seed, machines);
@@ -87,10 +100,14 @@ impl ReplicaWorld {
     }
 
     pub fn found(&mut self) {
-        let listed = self.machines.len();
+        let voters = self
+            .machines
+            .iter()
+            .filter(|m| m.kind != MemberKind::Learner);
+        let listed = voters.count();
         self.machines[0].found(CLUSTER, listed);
         self.start(0);
-        (1..listed).for_each(|place| self.wipe(place));
+        (1..self.machines.len()).for_each(|place| self.wipe(place));
     }
 
     pub fn up_to(&mut self, limit: Duration) -> Duration {
@@ -200,8 +217,12 @@ impl ReplicaWorld {
         assert_eq!(process.fault, None);
         let outgoing = process.replica.take_outgoing();
         for message in &outgoing {
-            self.judge
-                .sent(process.replica.number(), message, &process.store);
+            self.judge.sent(
+                process.replica.number(),
+                message,
+                &process.store,
+                &machine.disk,
+            );
         }
         let deadline = process.replica.deadline();
         let next = if has_more {
@@ -265,10 +286,20 @@ impl ReplicaWorld {
                     self.wipe(place);
                 }
                 Some(Standing::MustJoinAnew(reason)) if self.rejoins => panic!("{reason}"),
+                Some(_) if self.rejoins && self.is_forgotten_witness(place) => self.wipe(place),
                 Some(_) => {}
                 None => self.join(place),
             }
         }
+    }
+
+    /// A witness that restarts after its removal knows nobody who could tell it. Its operator can.
+    fn is_forgotten_witness(&self, place: usize) -> bool {
+        let (replica, name) = (self.replica(place), &self.machines[place].name);
+        let is_forgotten = |leader| self.replica(leader).is_forgotten(name);
+        replica.is_witness()
+            && replica.peers().is_empty()
+            && self.leader().is_some_and(is_forgotten)
     }
 
     pub fn request(&mut self, place: usize, bytes: usize) {
@@ -285,22 +316,27 @@ impl ReplicaWorld {
             return;
         };
         let name = self.machines[place].name.clone();
-        let Ok(Some(number)) = self.operate(leader, |replica| replica.admit(&name, id)) else {
+        let kind = self.machines[place].kind;
+        let Ok(Some(number)) = self.operate(leader, |replica| replica.admit_as(&name, id, kind))
+        else {
             return;
         };
         let source = self.random.below(self.machines.len() as u64) as usize;
         let follows = matches!(
             self.standing(source),
             Some(Standing::Follows { leader: Some(_) })
-        );
-        let disk = self.machines[if follows { source } else { leader }]
-            .disk
-            .crash(CrashLoss::Nothing);
+        ) && !self.replica(source).is_witness();
+        let source = &self.machines[if follows { source } else { leader }];
+        let witnessed = (kind == MemberKind::Witness).then(WitnessedEntry::default);
+        let disk =
+            witnessed.map_or_else(|| source.disk.crash(CrashLoss::Nothing), |_| SimDisk::new());
         disk.set_capacity(None);
         let record = MemberRecord {
             cluster: self.replica(leader).cluster(),
             id,
             number: number.0,
+            term: witnessed.map_or(0, |_| 1),
+            witnessed,
             ..MemberRecord::default()
         };
         store::member::create(&disk, &record).unwrap();
@@ -434,7 +470,7 @@ impl ReplicaWorld {
         })
     }
 
-    /// Every machine is a voter and keeps up, and there are no other members.
+    /// Every machine but the learners is a voter, all keep up, and there are no other members.
     pub fn is_whole(&self) -> bool {
         let Some(leader) = self.leader() else {
             return false;
@@ -442,12 +478,15 @@ impl ReplicaWorld {
         let members = self.replica(leader).membership();
         let votes = |machine: &ReplicaHost| {
             machine.process.as_ref().is_some_and(|process| {
-                members.is_voter(process.replica.number())
+                let member = members.member(process.replica.number());
+                member
+                    .is_some_and(|member| member.is_voter != (machine.kind == MemberKind::Learner))
                     && process.replica.membership() == members
             })
         };
         members.members.len() == self.machines.len()
             && self.machines.iter().all(votes)
+            && !self.status(leader).relies_on_witness
             && self
                 .status(leader)
                 .members
@@ -461,7 +500,10 @@ impl ReplicaWorld {
         self.load = 0;
         self.within(limit, "convergence", |world| {
             let mut processes = world.machines.iter().flat_map(|m| &m.process);
-            world.is_whole() && processes.all(|process| process.applied == world.judge.applied())
+            world.is_whole()
+                && processes.all(|process| {
+                    process.replica.is_witness() || process.applied == world.judge.applied()
+                })
         });
     }
 

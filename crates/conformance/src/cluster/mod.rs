@@ -25,6 +25,7 @@ mod proxy;
 mod relays;
 mod requirements;
 mod status;
+mod two_machines;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -56,6 +57,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         requirements::SCENARIOS,
         operations::SCENARIOS,
         relays::SCENARIOS,
+        two_machines::SCENARIOS,
     ];
     all.into_iter().flatten()
 }

@@ -225,14 +225,12 @@ fn wrong_settings(trial: &mut ClusterTrial) -> Result<String, String> {
     let [first, second, _] = &cluster.nodes[..] else {
         return Err("a cluster has three nodes".into());
     };
-    first.configure(&[&first.name, &second.name], "")?;
-    let answer = first.operate(&["serve"]);
-    expect(
-        answer
-            .as_ref()
-            .is_err_and(|text| text.contains("has two names")),
-        format!("{answer:?}"),
-    )?;
+    for node in [first, second] {
+        node.configure(&[&first.name, &second.name], "")?;
+    }
+    (0..2).try_for_each(|node| cluster.start(node))?;
+    wait_for_line(cluster, 0, "exactly two votes")?;
+    cluster.kill_all();
     cluster.configure_all("")?;
     // Before the founding, and as a member.
     for is_member in [false, true] {

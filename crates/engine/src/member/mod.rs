@@ -101,6 +101,11 @@ impl BrokerEngine {
         }
     }
 
+    /// A witness follows, but its log and its node stay empty.
+    pub fn is_witness(&self) -> bool {
+        self.replica().is_some_and(Replica::is_witness)
+    }
+
     /// `None` unless it is a member.
     pub fn replica(&self) -> Option<&Replica> {
         self.member.as_ref().map(|member| &member.replica)

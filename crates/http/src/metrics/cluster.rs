@@ -38,6 +38,12 @@ pub(super) fn write(status: &ClusterStatus, out: &mut MetricsText<'_>) -> Scrape
             spare,
         ),
         (
+            "relies_on_witness",
+            Gauge,
+            "1 while the witness stands in for a member with data, so that confirms have one copy less, else 0",
+            f64::from(status.relies_on_witness),
+        ),
+        (
             "alarms",
             Gauge,
             "Alarms that `troika cluster status` shows",

@@ -185,6 +185,7 @@ fn check_founding(before: &SimDisk, term: u64) {
             vote: 0,
             election_timeout_ms: 1500,
             applied_membership: 3,
+            witnessed: None,
         };
         assert_eq!((recovered.member, entries.len()), (Some(expected), 3));
         let founding = cluster::Membership::founding(0xc1, 0x1d, "a:25672", 3, entries[2].index());

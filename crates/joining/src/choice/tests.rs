@@ -16,6 +16,7 @@ fn node(name: &str, standing: LocalStanding) -> AskedNode {
             nodes: strings(&LIST),
             is_changing: false,
             standing,
+            kind: MemberKind::Data,
         }),
     }
 }
@@ -38,6 +39,7 @@ fn member(name: &str, cluster: u128, leader: Option<&str>, commit: u64) -> Asked
         id: id.into(),
         name: name.to_owned(),
         is_voter: name != "d",
+        kind: MemberKind::Data,
     });
     let view = ClusterView {
         cluster,
@@ -55,8 +57,22 @@ fn changed(mut node: AskedNode, change: impl FnOnce(&mut NodeIntroduction)) -> A
 
 fn choice_with(name: &str, list: &[&str], past: CandidatePast, asked: &[AskedNode]) -> String {
     let nodes = &strings(list);
-    match choose(&JoinCandidate { name, nodes, past }, asked) {
-        Ok(JoinChoice::Found) => "found".to_owned(),
+    let kind = MemberKind::Data;
+    outcome(
+        &JoinCandidate {
+            name,
+            nodes,
+            kind,
+            past,
+        },
+        asked,
+    )
+}
+
+fn outcome(own: &JoinCandidate<'_>, asked: &[AskedNode]) -> String {
+    match choose(own, asked) {
+        Ok(JoinChoice::Found { votes }) if votes == LIST.len() => "found".to_owned(),
+        Ok(JoinChoice::Found { votes }) => format!("found with {votes} votes"),
         Ok(JoinChoice::Join(JoinTarget {
             leader, sources, ..
         })) => format!("join {leader} from {}", sources.join(" ")),
@@ -146,13 +162,76 @@ fn what_prevents_a_founding_names_the_nodes_and_the_remedy() {
         &words,
     );
 
-    let two = choice_with("a", &["a", "b"], empty, &[silent("b")]);
-    check(two, "alarm", &["exactly two voters, [a, b]", "List three"]);
     let unlisted = choice("d", empty, &LIST.map(|name| alone(name, false)));
     check(unlisted, "alarm", &["does not list it as d"]);
     let waiting = choice("a", empty, &[alone("b", false), silent("c")]);
     check(waiting, "wait", &["c does not answer"]);
-    assert_eq!(choice_with("a", &["a"], empty, &[]), "found");
+    assert_eq!(choice_with("a", &["a"], empty, &[]), "found with 1 votes");
+}
+
+#[test]
+fn the_roles_decide_who_founds_and_with_how_many_votes() {
+    // A letter for each node: voter, learner or witness. A capital one has data.
+    for (roles, own, kind, words) in [
+        ("vvw", 0, "found", &[][..]),
+        ("wvv", 0, "wait", &["waiting for b"]),
+        ("wvv", 1, "found", &[]),
+        ("vVw", 1, "found", &[]),
+        ("lv", 1, "found with 1 votes", &[]),
+        ("vlvw", 0, "found", &[]),
+        (
+            "vv",
+            0,
+            "alarm",
+            &["exactly two votes, [a, b]", "\"witness\"", "\"learner\""],
+        ),
+        ("vvl", 2, "alarm", &["exactly two votes, [a, b]"]),
+        (
+            "vlw",
+            0,
+            "alarm",
+            &["exactly two votes, [a, c]", "needs two nodes"],
+        ),
+        ("vww", 0, "alarm", &["one witness, not b and c"]),
+        ("ll", 0, "alarm", &["no listed node is a voter"]),
+        ("vvW", 2, "alarm", &["c has data and is a witness"]),
+        ("vL", 0, "alarm", &["b has data and is a learner"]),
+    ] {
+        let nodes = &strings(&["a", "b", "c", "d"][..roles.len()]);
+        let has_data = |at: usize| roles.as_bytes()[at].is_ascii_uppercase();
+        let role = |at: usize| {
+            let number = "vlw".find(&roles[at..=at].to_lowercase()).unwrap();
+            MemberKind::numbered(number as u8).unwrap()
+        };
+        let other = |at: usize| {
+            let node = alone(&nodes[at], has_data(at));
+            changed(node, |it| (it.nodes, it.kind) = (nodes.clone(), role(at)))
+        };
+        let asked: Vec<_> = (0..roles.len())
+            .filter(|at| *at != own)
+            .map(other)
+            .collect();
+        let candidate = JoinCandidate {
+            name: &nodes[own],
+            nodes,
+            kind: role(own),
+            past: [CandidatePast::Empty, CandidatePast::HasData][usize::from(has_data(own))],
+        };
+        check(outcome(&candidate, &asked), kind, words);
+    }
+}
+
+#[test]
+fn a_witness_is_never_copied() {
+    let with_witness = |name| {
+        changed(member(name, 7, Some("a"), 9), |it| {
+            if let LocalStanding::Member(view) = &mut it.standing {
+                view.members[1].kind = MemberKind::Witness;
+            }
+        })
+    };
+    let asked = ["a", "b"].map(with_witness);
+    assert_eq!(choice("c", CandidatePast::Empty, &asked), "join a from a");
 }
 
 #[test]

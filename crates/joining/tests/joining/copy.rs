@@ -164,6 +164,7 @@ fn bad_requests_are_refused_and_release_the_backup() {
         ),
         (
             JoinRequest::Admit {
+                kind: cluster::MemberKind::Data,
                 cluster: other,
                 id,
                 name,

@@ -5,7 +5,7 @@ mod join_messages;
 #[path = "../../../../fuzz/replay.rs"]
 mod replay;
 
-use cluster::{Member, MemberNumber};
+use cluster::{Member, MemberKind, MemberNumber};
 use joining::message::{
     ANSWER_BYTES_MAX, CHUNK_BYTES_MAX, FILE_BYTES_MAX, FILES_MAX, JoinAnswer, JoinRequest,
     NODES_MAX, NodeIntroduction, TEXT_BYTES_MAX,
@@ -25,7 +25,18 @@ fn requests() -> Vec<JoinRequest> {
             bytes_max,
         },
         JoinRequest::EndCopy,
-        JoinRequest::Admit { cluster, id, name },
+        JoinRequest::Admit {
+            cluster,
+            id,
+            name: name.clone(),
+            kind: MemberKind::Data,
+        },
+        JoinRequest::Admit {
+            cluster,
+            id,
+            name,
+            kind: MemberKind::Witness,
+        },
     ]
 }
 
@@ -35,6 +46,7 @@ fn introduction(nodes: usize, standing: LocalStanding) -> JoinAnswer {
         nodes: vec!["b:2".to_owned(); nodes],
         is_changing: true,
         standing,
+        kind: [MemberKind::Data, MemberKind::Learner][usize::from(nodes == 3)],
     })
 }
 
@@ -56,6 +68,7 @@ fn answers() -> Vec<JoinAnswer> {
             id: 6,
             name: "b:2".to_owned(),
             is_voter: true,
+            kind: MemberKind::Witness,
         }],
     };
     let names = [

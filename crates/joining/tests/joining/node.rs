@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use cluster::{Member, MemberNumber, Membership};
+use cluster::{Member, MemberKind, MemberNumber, Membership};
 use joining::{ClusterView, DirectoryChange, JoinSettings, Joiner, LocalNode, LocalStanding};
 use links::{LINK_TOKENS, LinkEvent, LinkIdentity, LinkSecret, LinkStream, Links};
 use store::{
@@ -208,7 +208,7 @@ impl LocalNode for FakeServer {
         });
     }
 
-    fn admit(&self, name: &str, id: u128) -> Result<Option<u64>, String> {
+    fn admit(&self, name: &str, id: u128, kind: MemberKind) -> Result<Option<u64>, String> {
         self.with(|state| {
             assert_eq!(state.leader.as_ref(), Some(&state.name));
             state.admissions_asked += 1;
@@ -224,6 +224,7 @@ impl LocalNode for FakeServer {
                 id,
                 name: name.to_owned(),
                 is_voter: true,
+                kind,
             });
             state.append(state.membership.entry(SHARD, index, last.term, last.time));
             None
@@ -264,6 +265,7 @@ impl JoiningNode {
             disk: Arc::new(FileDisk::new(dir.path())),
             name: port.name.clone(),
             nodes,
+            kind: MemberKind::Data,
             secret: secret(),
             election_timeout: Duration::from_millis(120),
             copy_bytes_per_second: u64::MAX,

@@ -11,13 +11,14 @@ mod operator_requests;
 mod own_data;
 mod peer_requests;
 mod relays;
+mod roles;
 mod status;
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster::{Lane, MemberNumber, MemberReport, NoteTag, Outgoing, Standing};
+use cluster::{Lane, MemberKind, MemberNumber, MemberReport, NoteTag, Outgoing, Standing};
 use config::{ClusterConfig, ServerConfig};
 use engine::clock::since_boot;
 use engine::{BrokerEngine, EngineRole};
@@ -37,6 +38,7 @@ use operator_requests::UnfinishedChange;
 use peer_requests::PeerRequests;
 use relays::NodeRelays;
 pub(crate) use relays::{RelayProspect, RelayTarget};
+pub use roles::member_kind;
 
 /// The own clock is reported this often, and a node that waits updates its role.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -68,6 +70,8 @@ pub(crate) struct ClusterNode {
     pub settings: SettingsKeeper,
     pub relays: NodeRelays,
     name: String,
+    /// What `cluster.role` says.
+    kind: MemberKind,
     /// `cluster.nodes` has only its own name.
     founds_alone: bool,
     election_timeout: Duration,
@@ -105,11 +109,19 @@ impl ClusterNode {
             Some(_) => None,
             None => Some(listen(&around, secret.clone(), engine)?),
         };
+        let kind = member_kind(cluster.role);
+        if let Some(alarm) = engine
+            .replica()
+            .and_then(|it| roles::changed_role(kind, it))
+        {
+            tracing::error!("{alarm}");
+        }
         let joiner = Arc::new(Joiner::new(JoinSettings {
             data_dir: config.data_dir.0.clone(),
             disk: Arc::clone(&around.disk),
             name: cluster.name(),
             nodes: cluster.node_names(),
+            kind,
             secret,
             election_timeout: cluster.election_timeout(),
             copy_bytes_per_second: cluster.copy_bytes_per_second,
@@ -131,6 +143,7 @@ impl ClusterNode {
             settings,
             relays: NodeRelays::new(Arc::clone(&around.waker)),
             name: cluster.name(),
+            kind,
             founds_alone: cluster.node_names() == [cluster.name()],
             election_timeout: cluster.election_timeout(),
             disk: around.disk,
@@ -262,18 +275,15 @@ impl ClusterNode {
     }
 
     fn delete_set_aside(&mut self, engine: &BrokerEngine) {
-        let votes = engine.replica().is_some_and(|replica| {
-            let mut members = replica.membership().members.iter();
-            members.any(|member| member.number == replica.number() && member.is_voter)
-        });
-        if !(votes && std::mem::take(&mut self.may_have_set_aside)) {
+        let is_established = engine.replica().is_some_and(roles::is_established);
+        if !(is_established && std::mem::take(&mut self.may_have_set_aside)) {
             return;
         }
         let disk = Arc::clone(&self.disk);
         let delete = move || match joining::delete_set_aside(&*disk) {
             Ok(false) => {}
             Ok(true) => {
-                tracing::info!("this node votes; the files that its copy replaced are deleted")
+                tracing::info!("this node has joined; the files that it replaced are deleted")
             }
             Err(error) => {
                 tracing::warn!("the files that the copy replaced are not deleted: {error}")

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
+use cluster::MemberKind;
 use engine::EngineRole;
 use engine::clock::since_boot;
 use joining::{ClusterView, Joiner, LocalNode, LocalStanding};
@@ -106,11 +107,11 @@ impl LocalNode for ServerAsNode {
         let _ = self.ask(move |event_loop| event_loop.engine.end_backup(id));
     }
 
-    fn admit(&self, name: &str, id: u128) -> Result<Option<u64>, String> {
+    fn admit(&self, name: &str, id: u128, kind: MemberKind) -> Result<Option<u64>, String> {
         let name = name.to_owned();
         let admitted = self.ask(move |event_loop| {
             let engine = &mut event_loop.engine;
-            engine.with_replica(|replica, _| replica.admit(&name, id))
+            engine.with_replica(|replica, _| replica.admit_as(&name, id, kind))
         })?;
         let admitted = admitted.ok_or("it is no member of a cluster")?;
         let number = admitted.map_err(|refusal| refusal.to_string())?;

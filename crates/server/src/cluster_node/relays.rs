@@ -71,7 +71,7 @@ impl ClusterNode {
         let is_member = matches!(engine.role(), EngineRole::Follows | EngineRole::Leads);
         let replica = engine
             .replica()
-            .filter(|replica| is_member && replica.may_serve());
+            .filter(|replica| is_member && replica.may_serve() && !replica.is_witness());
         let (Some(replica), Some(links)) = (replica, &self.links) else {
             return RelayProspect::Nobody;
         };

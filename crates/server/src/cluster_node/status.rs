@@ -8,7 +8,7 @@ use engine::BrokerEngine;
 use engine::clock::since_boot;
 use links::LinkErrorKind;
 
-use super::{ClusterNode, codes, copies};
+use super::{ClusterNode, codes, copies, roles};
 
 const FOUNDS_ALONE: &str = "cluster.nodes names only this node: if it loses its data, it founds a second cluster; \
     list all members there, and restart it";
@@ -44,6 +44,10 @@ impl ClusterNode {
             .extend(progress.is_alarm.then_some(progress.text));
         if let Some(replica) = engine.replica() {
             self.add_replica(&mut status, &replica.status(since_boot()));
+            status.is_witness = replica.is_witness();
+            status
+                .alarms
+                .extend(roles::changed_role(self.kind, replica));
             status.alarms.extend(self.settings.alarms(replica));
             status.copies = copies::rows(replica);
             for (member, report) in replica.reports() {
@@ -85,6 +89,7 @@ impl ClusterNode {
         status.alarms.extend(self.configuration_alarms(replica));
         let members = replica.members.iter();
         status.members = members.map(|member| self.row(member, replica)).collect();
+        roles::add_witnessing(status, replica);
         let now = self.reported.wall_clock.0;
         let changes = replica.leader_changes.iter().map(|change| LeaderChangeRow {
             seconds_ago: now.saturating_sub(change.time.0) / 1000,
@@ -152,8 +157,10 @@ impl ClusterNode {
             number: member.number.0,
             is_leader: replica.leader.as_ref().map(|it| it.number) == Some(member.number),
             is_voter: member.is_voter,
+            kind: roles::row_kind(member.kind),
             is_connected: status.is_connected,
-            lag_entries: replica.leader.is_some().then_some(status.lag_entries),
+            lag_entries: (replica.leader.is_some() && member.has_data())
+                .then_some(status.lag_entries),
             lag_reason,
             lag_code: status.lag.map(codes::of_lag),
             clock_offset_ms: status.clock_offset_ms,

@@ -159,6 +159,8 @@ impl SettingsKeeper {
         serves: bool,
         boot: Duration,
     ) {
+        // The file of a witness has no say, and hashing it would take much memory.
+        let replica = replica.filter(|replica| !replica.is_witness());
         if !serves {
             self.failure = None;
         }
@@ -361,7 +363,7 @@ fn member_files(replica: &Replica) -> Vec<ReportedFile> {
         let hashes = report.and_then(|report| serde_json::from_slice(&report.settings).ok());
         ReportedFile {
             name: member.name.clone(),
-            is_voter: member.is_voter,
+            is_voter: member.may_lead(),
             hashes: hashes.unwrap_or_default(),
         }
     });

@@ -49,6 +49,7 @@ pub(super) struct AppliedFile {
 #[derive(Clone, Debug)]
 pub(super) struct ReportedFile {
     pub name: String,
+    /// With data.
     pub is_voter: bool,
     pub hashes: FileHashes,
 }

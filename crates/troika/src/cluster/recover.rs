@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
-use config::ServerConfig;
+use config::{ConfiguredRole, ServerConfig};
 use joining::{JoinError, JoinSettings, RecoveryPoint};
 use links::LinkSecret;
 use serde_json::json;
@@ -15,7 +15,7 @@ use terminal::say::{say, say_plainly};
 
 use crate::inspect::confirm;
 
-/// Found a new cluster from the log of this stopped node, after a majority is lost for good
+/// Found a new cluster from the log of this stopped node, after a majority or a learner's leader is lost for good
 ///
 /// Confirmed messages that this node lacks are lost. Among several nodes, choose the one with the highest term, then
 /// index. The others must stay stopped until their data directories are emptied.
@@ -76,6 +76,13 @@ pub(super) fn force_recover(options: &ForceRecoverOptions) -> Result<(), String>
         say!(
             "This node is the only member of a new cluster. Start it, then the others with empty data directories."
         );
+        if config
+            .cluster
+            .iter()
+            .any(|it| it.role != ConfiguredRole::Voter)
+        {
+            say!("It is a voter: set cluster.role = \"voter\" in its configuration.");
+        }
     }
     Ok(())
 }
@@ -88,6 +95,7 @@ fn join_settings(config: &ServerConfig) -> Result<JoinSettings, String> {
         disk: Arc::new(FileDisk::for_owner(&config.data_dir.0)),
         name: cluster.name(),
         nodes: cluster.node_names(),
+        kind: server::member_kind(cluster.role),
         secret: LinkSecret::read(&cluster.secret_file).map_err(|error| error.to_string())?,
         election_timeout: cluster.election_timeout(),
         copy_bytes_per_second: cluster.copy_bytes_per_second,
@@ -118,6 +126,6 @@ fn describe(name: &str, point: &RecoveryPoint, changed: Option<&[&str]>) {
         ),
     }
     say!(
-        "- The other nodes must stay stopped until they are emptied. Two of them would serve as the old cluster."
+        "- The other nodes must stay stopped until they are emptied. They could serve as the old cluster."
     );
 }

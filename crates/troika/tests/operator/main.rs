@@ -45,6 +45,7 @@ mod standby;
 mod start;
 mod surface;
 mod surprises;
+mod two_machines;
 mod unread;
 mod upgrade;
 mod users;

@@ -16,7 +16,7 @@ use store::{CheckedStore, CrashLoss, Rng, SimDisk, StoreOptions};
 
 use super::super::BrokerEngine;
 use super::access::SimAccess;
-use super::cluster::SimCluster;
+use super::cluster::{ClusterLayout, SimCluster};
 use super::counters::SimCounters;
 use super::event_loop::{SimEngine, SimEventLoop};
 use super::failure::{SimFailure, SimResult};
@@ -64,7 +64,7 @@ pub(crate) enum InjectedBug {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SimSetup {
     Single,
-    Cluster,
+    Cluster(ClusterLayout),
 }
 
 /// Creates the front ends of a new process.
@@ -143,9 +143,16 @@ impl SimNode {
         };
         match setup {
             SimSetup::Single => node.start()?,
-            SimSetup::Cluster => {
+            SimSetup::Cluster(layout) => {
                 let disk = SimDisk::new();
-                node.cluster = Some(SimCluster::new(seed, disk, bug, new_frontends, START)?);
+                node.cluster = Some(SimCluster::new(
+                    layout,
+                    seed,
+                    disk,
+                    bug,
+                    new_frontends,
+                    START,
+                )?);
                 node.generation = 1;
             }
         }

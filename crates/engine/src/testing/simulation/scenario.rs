@@ -213,7 +213,7 @@ impl SimScenario {
         }
         let steps = match setup {
             SimSetup::Single => STEPS,
-            SimSetup::Cluster => {
+            SimSetup::Cluster(_) => {
                 let logged = QUEUES.into_iter().filter(|it| SimScenario::is_durable(*it));
                 scenario.queues.committed.extend(logged);
                 CLUSTER_STEPS

@@ -26,7 +26,15 @@ const SESSION: SessionId = SessionId(1);
 /// Founds a cluster on this disk, and declares the queue.
 fn cluster_on(disk: SimDisk) -> SimCluster {
     let no_frontends = |_| Frontends::default();
-    let mut cluster = SimCluster::new(1, disk, InjectedBug::NoBug, no_frontends, START).unwrap();
+    let mut cluster = SimCluster::new(
+        super::ALL_DATA,
+        1,
+        disk,
+        InjectedBug::NoBug,
+        no_frontends,
+        START,
+    )
+    .unwrap();
     cluster.has_no_faults = true;
     let change = TopologyChange::DeclareQueue(QueueSpec::new("q", Durability::Durable));
     let declare = Command::change(Token(0), NamespaceId::DEFAULT, change);

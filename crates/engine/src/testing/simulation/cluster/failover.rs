@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use broker::command_batch::CommandBatch;
+use cluster::MemberKind;
 use gateway::event_loop::Engine as _;
 use store::CrashLoss;
 
@@ -52,7 +53,7 @@ impl SimCluster {
     }
 
     /// Whether there is no fault, all vote, and all know the same leader in the same term.
-    fn is_steady(&self) -> bool {
+    pub(super) fn is_steady(&self) -> bool {
         let view = |machine: &SimMachine| {
             let replica = machine.replica()?;
             Some((replica.term(), replica.leader()?.number))
@@ -60,8 +61,10 @@ impl SimCluster {
         let Some(leader) = self.open_lead() else {
             return false;
         };
+        let has_all_copies = !self.relies_on_witness(leader);
         let leader = view(&self.machines[leader]);
         !self.has_faults()
+            && has_all_copies
             && self.has_all_voters()
             && self.machines.iter().all(|it| view(it) == leader)
     }
@@ -69,7 +72,13 @@ impl SimCluster {
     /// Runs until the cluster is steady and all have applied the whole log, and compares their states.
     pub(super) fn await_agreement(&mut self) -> SimResult {
         self.run_until("an agreement", |cluster| {
-            let engines = || cluster.machines.iter().filter_map(SimMachine::engine);
+            let engines = || {
+                cluster
+                    .machines
+                    .iter()
+                    .filter_map(SimMachine::engine)
+                    .filter(|it| !it.is_witness())
+            };
             let written = engines().map(|it| it.log_progress().written).max();
             cluster.is_steady() && engines().all(|it| Some(it.node().applied()) == written)
         })?;
@@ -82,9 +91,9 @@ impl SimCluster {
         Ok(())
     }
 
-    /// Whether a handover may lose entries.
+    /// Whether a handover may lose entries, or has no successor.
     pub fn may_fail(&self) -> bool {
-        !self.is_steady()
+        !self.is_steady() || self.has(MemberKind::Learner)
     }
 
     /// The clients' lead has ended, or its machine crashes now: alone, for good, or with all others.

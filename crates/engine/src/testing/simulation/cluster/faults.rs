@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster::MemberKind;
 use store::CrashLoss;
 
 use super::super::node::InjectedBug;
@@ -146,8 +147,13 @@ impl SimCluster {
         machine.may_fail = true;
     }
 
-    /// Whether each machine has a member, and every running one knows these and no others as voters.
+    /// Whether each machine has a member, and every running one knows these in their roles, and no others.
     pub(super) fn has_all_voters(&self) -> bool {
+        let voters = self
+            .machines
+            .iter()
+            .filter(|it| it.kind != MemberKind::Learner);
+        let votes = voters.count();
         self.machines.iter().all(|machine| {
             let number = machine.replica().map(|replica| replica.number());
             let mut replicas = self.machines.iter().filter_map(|other| other.replica());
@@ -155,14 +161,20 @@ impl SimCluster {
                 && replicas.all(|replica| {
                     let membership = replica.membership();
                     membership.members.len() == MEMBERS
-                        && membership.voters().count() == MEMBERS
-                        && number.is_none_or(|number| membership.is_voter(number))
+                        && membership.voters().count() == votes
+                        && number.is_none_or(|number| membership.member(number).is_some())
                 })
         })
     }
 
     /// Whether the other two members can go on together.
     pub(super) fn can_lose_disk(&self, at: usize) -> bool {
+        if self.has(MemberKind::Learner) {
+            return self.machines[at].kind == MemberKind::Learner;
+        }
+        if self.has(MemberKind::Witness) {
+            return self.has_two_whole_copies();
+        }
         let machines = self.machines.iter().enumerate();
         let others = machines.filter(|(other, _)| *other != at);
         let stores = others
@@ -177,6 +189,15 @@ impl SimCluster {
         let applied = applied.map(|engine| engine.node().applied().0).min();
         let floor = one.floor(SHARD).max(other.floor(SHARD)).number();
         self.has_all_voters() && applied.is_some_and(|applied| applied + 1 >= floor)
+    }
+
+    /// Whether no fault is pending, and the leader says that any one node can fail.
+    fn has_two_whole_copies(&self) -> bool {
+        let leader = &self.machines[self.serving];
+        let status = leader.replica().map(|it| it.status(leader.boot(self.time)));
+        self.is_steady()
+            && leader.leads()
+            && status.is_some_and(|it| it.failures_tolerated == Some(1))
     }
 
     /// Ends all faults now.

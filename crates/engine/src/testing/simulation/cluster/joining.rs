@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use cluster::founding_entry;
+use cluster::{MemberKind, founding_entry};
 use store::{
     AppendDurability, BackupFile, CheckedStore, CrashLoss, Disk, EntryClass, MemberRecord, SimDisk,
-    Store, StoreError, StoreOptions, Term,
+    Store, StoreError, StoreOptions, Term, WitnessedEntry,
 };
 
 use super::super::failure::SimResult;
@@ -29,13 +29,18 @@ impl SimCluster {
     /// The first machine founds the cluster on its log.
     pub(super) fn found(&mut self) -> Result<(), EngineError> {
         let id = self.new_id();
+        let voters = self
+            .machines
+            .iter()
+            .filter(|it| it.kind != MemberKind::Learner);
+        let votes = voters.count();
         let machine = &mut self.machines[0];
         let (mut store, _) =
             Store::open_manual(Arc::new(machine.disk.clone()), machine.options.clone())?;
         let last = store.last_stamp(SHARD);
         let name = &machine.name;
         let entry = founding_entry(
-            CLUSTER, id, name, MEMBERS, SHARD, last.index, last.term, last.time,
+            CLUSTER, id, name, votes, SHARD, last.index, last.term, last.time,
         );
         let record = MemberRecord {
             applied_membership: entry.index().number(),
@@ -73,17 +78,25 @@ impl SimCluster {
         {
             return Ok(());
         }
+        let kind = self.machines[at].kind;
         match self.machines[at].join {
             None => {}
+            Some(SimJoin::Copies) if kind == MemberKind::Witness => {
+                let (id, term) = (self.new_id(), Term(1));
+                self.machines[at].join = Some(SimJoin::AsksToJoin { id, term });
+            }
             Some(SimJoin::Copies) => self.copy_from(other, at)?,
             Some(SimJoin::AsksToJoin { id, term }) => {
                 let name = self.machines[at].name.clone();
                 let asked = self.machines[other].engine_mut().expect("it runs");
-                let answer = asked.with_replica(|replica, _| replica.admit(&name, id));
+                let answer = asked.with_replica(|replica, _| replica.admit_as(&name, id, kind));
                 if let Some(Ok(Some(number))) = answer {
                     let machine = &mut self.machines[at];
-                    store::member::create(&machine.disk, &record(id, number.0, term))
-                        .map_err(EngineError::from)?;
+                    let record = MemberRecord {
+                        witnessed: (kind == MemberKind::Witness).then(WitnessedEntry::default),
+                        ..record(id, number.0, term)
+                    };
+                    store::member::create(&machine.disk, &record).map_err(EngineError::from)?;
                     machine.join = None;
                 }
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::id::Millis;
-use cluster::{MemberNumber, MemberReport, Replica, ReplicaSettings};
+use cluster::{MemberKind, MemberNumber, MemberReport, Replica, ReplicaSettings};
 use gateway::event_loop::EventLoop;
 use gateway::frontends::Frontends;
 use store::{CheckedStore, CrashLoss, LogTime, Rng, SimDisk, StoreOptions};
@@ -23,6 +23,7 @@ const DISK_TICKS_MAX: u64 = 3;
 
 pub(crate) struct SimMachine {
     pub name: String,
+    pub kind: MemberKind,
     pub disk: SimDisk,
     pub options: StoreOptions,
     pub settings: EngineSettings,
@@ -48,7 +49,7 @@ pub(crate) struct SimMachine {
 }
 
 impl SimMachine {
-    pub fn new(name: String, identity: u64, rng: &mut Rng) -> SimMachine {
+    pub fn new(name: String, kind: MemberKind, identity: u64, rng: &mut Rng) -> SimMachine {
         let replica = ReplicaSettings {
             whole_bytes_max: 8 << (10 + 2 * rng.below(4)),
             in_flight_bytes_max: 4 << (10 + 2 * rng.below(4)),
@@ -57,6 +58,7 @@ impl SimMachine {
         };
         SimMachine {
             name,
+            kind,
             disk: SimDisk::new(),
             options: small_options(identity, rng),
             settings: EngineSettings {

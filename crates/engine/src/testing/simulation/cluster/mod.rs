@@ -8,7 +8,7 @@
 //! their disks stall, fill up and are wiped. `checks` compares the members. Besides:
 //! - A cluster without faults keeps its leader.
 //! - After the last fault a lead begins within [`RECOVERY_MAX`].
-//! - In the end all three vote, and have the same state.
+//! - In the end all three have their roles, and those with data have the same state.
 //!
 //! `TROIKA_SIMULATION=17..18 cargo test -p engine simulation::cluster` repeats a seed.
 //!
@@ -28,6 +28,7 @@ mod tests;
 use std::time::Duration;
 
 use broker::id::Millis;
+use cluster::MemberKind;
 use gateway::frontend::Alarms;
 use store::{LogIndex, Rng};
 
@@ -51,6 +52,13 @@ const RECOVERY_MAX: Duration = T.saturating_mul(10);
 /// A tick takes 1 ms to this many.
 const TICK_MS_MAX: u64 = 7;
 
+/// What the machines join as. The first founds the cluster.
+pub(crate) type ClusterLayout = [MemberKind; MEMBERS];
+
+const ALL_DATA: ClusterLayout = [MemberKind::Data; MEMBERS];
+const WITH_WITNESS: ClusterLayout = [MemberKind::Data, MemberKind::Data, MemberKind::Witness];
+const WITH_LEARNERS: ClusterLayout = [MemberKind::Data, MemberKind::Learner, MemberKind::Learner];
+
 pub(super) struct SimCluster {
     pub machines: Vec<SimMachine>,
     /// The machine to which the clients are connected.
@@ -73,8 +81,9 @@ pub(super) struct SimCluster {
 }
 
 impl SimCluster {
-    /// Founds a cluster on `disk`, and runs it until all three vote.
+    /// Founds a cluster on `disk`, and runs it until all three have their roles.
     pub fn new(
+        layout: ClusterLayout,
         seed: u64,
         disk: store::SimDisk,
         bug: InjectedBug,
@@ -82,7 +91,8 @@ impl SimCluster {
         now: Millis,
     ) -> SimResult<SimCluster> {
         let mut rng = Rng(seed ^ 0xc1 << 56);
-        let machine = |at| SimMachine::new(format!("machine-{at}:25672"), seed, &mut rng);
+        let machine =
+            |at: usize| SimMachine::new(format!("machine-{at}:25672"), layout[at], seed, &mut rng);
         let mut cluster = SimCluster {
             machines: (0..MEMBERS).map(machine).collect(),
             serving: 0,
@@ -99,6 +109,10 @@ impl SimCluster {
             new_frontends,
         };
         cluster.checks.ignores_digests = bug == InjectedBug::CommitsAlone;
+        for machine in cluster.machines.iter_mut().filter(|_| layout != ALL_DATA) {
+            let replica = machine.settings.cluster.as_mut().expect("a member");
+            replica.machine_version = cluster::MACHINE_VERSION_SECOND;
+        }
         cluster.machines[0].disk = disk;
         cluster.found()?;
         cluster.await_agreement()?;
@@ -207,6 +221,16 @@ impl SimCluster {
         self.has_clients && at == self.serving
     }
 
+    fn relies_on_witness(&self, at: usize) -> bool {
+        let machine = &self.machines[at];
+        let replica = machine.replica().filter(|_| self.has(MemberKind::Witness));
+        replica.is_some_and(|it| it.status(machine.boot(self.time)).relies_on_witness)
+    }
+
+    fn has(&self, kind: MemberKind) -> bool {
+        self.machines.iter().any(|machine| machine.kind == kind)
+    }
+
     /// Tells a member which of its links have come up or ended. Two members are linked if one knows the other.
     fn watch_links(&mut self, at: usize) {
         for to in (0..MEMBERS).filter(|to| *to != at) {
@@ -303,6 +327,10 @@ impl SimCluster {
         }
         process.engine.plant_bug();
         self.checks.applied(at, &process.engine)?;
+        if self.is_attended(at) && self.relies_on_witness(at) {
+            self.counters.count("confirms with one copy");
+        }
+        let process = self.machines[at].process.as_mut().expect("it runs");
         let from = process.engine.replica().expect("a member").number();
         for message in process.engine.take_outgoing() {
             let mut paths = self.network.0[at].iter_mut();

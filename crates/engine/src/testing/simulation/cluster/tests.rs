@@ -5,6 +5,7 @@ use std::ops::Range;
 use super::super::counters::SimCounters;
 use super::super::node::{InjectedBug, SimSetup};
 use super::super::{frontends, run_all};
+use super::{ALL_DATA, ClusterLayout, WITH_LEARNERS, WITH_WITNESS};
 
 /// Scenarios of a default run.
 const SEEDS: Range<u64> = 0..8;
@@ -38,9 +39,13 @@ const EXPECTED: [&str; 21] = [
 
 /// Even seeds have the clients of the three protocols, odd ones those of the node.
 fn run(seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
+    run_with(ALL_DATA, seed, bug)
+}
+
+fn run_with(layout: ClusterLayout, seed: u64, bug: InjectedBug) -> Result<SimCounters, String> {
     let counters = match seed % 2 {
-        0 => frontends::run_on(SimSetup::Cluster, seed / 2, bug),
-        _ => super::super::run_on(SimSetup::Cluster, seed / 2, bug),
+        0 => frontends::run_on(SimSetup::Cluster(layout), seed / 2, bug),
+        _ => super::super::run_on(SimSetup::Cluster(layout), seed / 2, bug),
     };
     counters.map_err(|failure| format!("seed {seed}: {failure}"))
 }
@@ -51,6 +56,29 @@ fn random_scenarios() {
     run_all(SEEDS, &REGRESSION_SEEDS, &EXPECTED, test, |seed| {
         run(seed, InjectedBug::NoBug)
     });
+}
+
+#[test]
+fn random_scenarios_with_a_witness() {
+    let expected = [
+        "confirmed",
+        "confirms with one copy",
+        "power failure of all",
+    ];
+    run_all(0..4, &[], &expected, "simulation::cluster", |seed| {
+        run_with(WITH_WITNESS, seed, InjectedBug::NoBug)
+    });
+}
+
+#[test]
+fn random_scenarios_with_learners() {
+    run_all(
+        0..2,
+        &[],
+        &["confirmed", "equal digests"],
+        "simulation::cluster",
+        |seed| run_with(WITH_LEARNERS, seed, InjectedBug::NoBug),
+    );
 }
 
 #[test]

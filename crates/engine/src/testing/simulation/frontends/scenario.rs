@@ -71,7 +71,7 @@ impl FrontendScenario {
         }
         let steps = match setup {
             SimSetup::Single => STEPS,
-            SimSetup::Cluster => {
+            SimSetup::Cluster(_) => {
                 scenario.queues.committed.extend(QUEUES);
                 CLUSTER_STEPS
             }
