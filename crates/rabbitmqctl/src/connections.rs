@@ -81,7 +81,7 @@ fn close(call: &Call, pid: &str, reason: &str) -> Result<bool, CtlError> {
     }
 }
 
-/// Without a virtual host, those of all; without a user, those of all.
+/// Those of a virtual host or of a user, on all nodes. Without either, all that have dialled this node.
 pub(super) fn close_all(
     call: &Call,
     vhost: Option<&str>,
@@ -94,6 +94,9 @@ pub(super) fn close_all(
         Err(error) => return Err(call.failure(error)),
     };
     connections.retain(|connection| user.is_none_or(|user| connection.user == user));
+    if vhost.is_none() && user.is_none() {
+        connections.retain(|connection| connection.node == call.identity().name);
+    }
     if let Some(limit @ 1..) = call.options.number("limit") {
         connections.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
     }

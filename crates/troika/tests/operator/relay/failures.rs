@@ -51,7 +51,7 @@ fn clients_are_held_during_an_election_and_refused_without_a_majority() {
 }
 
 #[test]
-fn a_follower_ends_only_its_own_clients() {
+fn a_node_ends_only_the_clients_that_have_dialled_it() {
     let mut nodes = RelayingNodes::start("");
     nodes.within_one_lead(|leader, follower| {
         let other = 3 - leader - follower;
@@ -80,6 +80,11 @@ fn a_follower_ends_only_its_own_clients() {
         stranded.ends();
         assert_eq!(connections(&nodes, leader).len(), 2);
         bystanders[0].call(exclusive("mine"), DECLARED);
+        done(
+            &nodes.dir(leader),
+            "rabbitmqctl close_all_connections --global enough",
+        );
+        assert!(bystanders[0].reason().contains("enough"));
         bystanders[1].call(declare("still served"), DECLARED);
     });
     let [_, follower, _] = nodes.roles();
