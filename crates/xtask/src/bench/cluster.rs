@@ -1,32 +1,34 @@
-//! Compares three nodes of Troika with three of RabbitMQ, and with a single one of Troika.
-//!
-//! Each run has a new cluster. It fails unless the queue, at the end, has a member on every node and is led
-//! by the clients' node.
+//! Compares three nodes of Troika with three of RabbitMQ, with a master and a slave of RocketMQ, and with a
+//! single node of Troika.
 
 use std::path::Path;
+use std::thread;
+use std::time::Duration;
 
-use super::load::{BenchLoad, LoadShape, Measurement, median};
+use super::cluster_layout::MeasuredLayout::{
+    self, Copying, Direct, RabbitMq, Relayed, RocketMq, Single,
+};
+use super::load::{BenchLoad, LoadShape, Measurement};
 use super::report::{self, shown};
 use super::{BenchPlan, BenchSubject, ReportTarget, failover};
 use crate::peers::brokers::cluster::RunningCluster;
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::install;
 
-/// Of both generators.
-const QUEUE: &str = "bench";
 const FAILOVER: &str = "cluster-failover";
-const BROKERS: [ComparedBroker; 2] = [ComparedBroker::RabbitMq, ComparedBroker::Troika];
+const IDLE: &str = "cluster-idle";
+const IDLE_TIME: Duration = Duration::from_secs(5);
 
 struct ClusterScenario {
     name: &'static str,
     title: &'static str,
     load_words: &'static str,
     load: BenchLoad,
-    /// Whether a single node of Troika gets the load, too.
-    has_single: bool,
+    /// The other broker is the first.
+    layouts: &'static [MeasuredLayout],
 }
 
-const SCENARIOS: [ClusterScenario; 2] = [
+const SCENARIOS: [ClusterScenario; 4] = [
     ClusterScenario {
         name: "cluster-perftest",
         title: "PerfTest",
@@ -36,11 +38,11 @@ const SCENARIOS: [ClusterScenario; 2] = [
             pairs: 1,
             options: &["--queue-args", "x-queue-type=quorum"],
         },
-        has_single: false,
+        layouts: &[RabbitMq, Direct, Relayed],
     },
     ClusterScenario {
-        name: "cluster-ours",
-        title: "Lean generator",
+        name: "cluster-amqp",
+        title: "Lean, AMQP",
         load_words: "the same with `troika bench amqp`",
         load: BenchLoad::Ours {
             shape: LoadShape {
@@ -52,28 +54,69 @@ const SCENARIOS: [ClusterScenario; 2] = [
                 options: &["--argument", "x-queue-type=quorum", "--keep"],
             },
         },
-        has_single: true,
+        layouts: &[RabbitMq, Direct, Relayed, Copying, Single],
+    },
+    ClusterScenario {
+        name: "cluster-apache",
+        title: "Apache's Producer",
+        load_words: "`benchmark.Producer -w 64 -s 1024` on 8 queues, `benchmark.Consumer` at the same time",
+        load: BenchLoad::Apache { threads: 64 },
+        layouts: &[RocketMq, Direct],
+    },
+    ClusterScenario {
+        name: "cluster-rocketmq",
+        title: "Lean, RocketMQ",
+        load_words: "`troika bench rocketmq`, 64 synchronous senders and 8 consumers, 1 KB, 8 queues",
+        load: BenchLoad::Ours {
+            shape: LoadShape {
+                subject: BenchSubject::Rocketmq,
+                producers: 64,
+                consumers: 8,
+                queues: 1,
+                window: 1,
+                options: &[],
+            },
+        },
+        layouts: &[RocketMq, Direct, Relayed],
     },
 ];
 
 pub fn run(plan: &BenchPlan) -> Result<(), String> {
     install::rabbitmq()?;
     install::perftest()?;
+    install::rocketmq()?;
     let troika = troika_binary(plan.troika.as_deref())?;
     let is_wanted = |name: &str| plan.only.as_ref().is_none_or(|only| name.contains(only));
-    let (mut table, mut loads) = (String::from(report::TABLE_HEAD), String::new());
+    let (mut rows, mut loads, mut latencies) = (String::new(), String::new(), String::new());
     for scenario in SCENARIOS.iter().filter(|one| is_wanted(one.name)) {
         println!("{}: {}", scenario.name, scenario.title);
-        table += &rows(scenario, plan, &troika)?;
+        let medians = medians(scenario.layouts, scenario.load, plan, &troika)?;
+        rows += &table_rows(scenario.title, scenario.layouts, &medians, report::cells);
         loads += &format!("- {}: {}.\n", scenario.title, scenario.load_words);
+        if let BenchLoad::Ours { shape } = scenario.load {
+            let rate = (medians[0].per_second / 2.0).round();
+            latencies += &latency_rows(scenario, shape, rate, plan, &troika)?;
+        }
     }
-    let mut text = match loads.is_empty() {
-        true => String::new(),
-        false => format!("{}\n{table}\n{loads}", report::conditions(plan)),
-    };
+    let mut text = String::new();
+    if !rows.is_empty() {
+        text += &format!(
+            "{}\n{}{rows}\n{loads}",
+            report::conditions(plan),
+            report::TABLE_HEAD
+        );
+    }
+    if !latencies.is_empty() {
+        text += "\nConfirms at half of the other broker's maximum, in an open loop:\n\n\
+                 | load | broker | messages per second | p50, µs | p99, µs |\n|---|---|---:|---:|---:|\n";
+        text += &latencies;
+    }
     if is_wanted(FAILOVER) {
-        println!("{FAILOVER}: from SIGKILL of the leader to the next confirm");
-        text += &failover_table(2 * plan.rounds + 1, &troika)?;
+        println!("{FAILOVER}: from the end of the leader to the next confirm");
+        text += &failover::table(2 * plan.rounds + 1, &troika)?;
+    }
+    if is_wanted(IDLE) {
+        text += &idle_memory(&troika)?;
     }
     match plan.target {
         ReportTarget::Documents => report::replace(BenchSubject::Cluster.name(), &text)?,
@@ -82,63 +125,66 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
     Ok(())
 }
 
-fn rows(scenario: &ClusterScenario, plan: &BenchPlan, troika: &Path) -> Result<String, String> {
-    let mut runs: Vec<(String, Vec<Measurement>)> = Vec::new();
-    for round in 1..=plan.rounds {
-        let mut note = |name: String, measured: Measurement| {
-            println!("  {round} {name:<24} {}", report::short(&measured));
-            match runs.iter_mut().find(|(known, _)| *known == name) {
-                Some((_, earlier)) => earlier.push(measured),
-                None => runs.push((name, vec![measured])),
-            }
-        };
-        for broker in BROKERS {
-            let measured = measure(broker, scenario.load, plan, troika)?;
-            note(format!("{}, 3 nodes", broker.name()), measured);
-        }
-        if scenario.has_single {
-            let running = RunningBroker::start(ComparedBroker::Troika, troika)?;
-            let measured = scenario.load.measure(&running, plan, troika)?;
-            note("Troika, 1 node".into(), measured);
-        }
-    }
-    let mut title = format!(" {} ", scenario.title);
-    let mut rows = String::new();
-    for (name, runs) in runs {
-        let cells = report::cells(&Measurement::median(&runs));
-        rows += &format!("|{title}| {name} | {cells} |\n");
-        title = " ".into();
-    }
-    Ok(rows)
-}
-
-fn measure(
-    broker: ComparedBroker,
+/// One for each layout. They take turns.
+fn medians(
+    layouts: &[MeasuredLayout],
     load: BenchLoad,
     plan: &BenchPlan,
     troika: &Path,
-) -> Result<Measurement, String> {
-    let cluster = RunningCluster::start(broker, troika)?;
-    let leader = cluster.first_leader()?;
-    let measured = load.measure(&cluster.nodes[leader], plan, troika)?;
-    match cluster.leader(QUEUE)? == leader {
-        true => Ok(measured),
-        false => Err(format!("the leader of {} has changed", broker.name())),
+) -> Result<Vec<Measurement>, String> {
+    let mut runs = vec![Vec::new(); layouts.len()];
+    for round in 1..=plan.rounds {
+        for (layout, runs) in layouts.iter().zip(&mut runs) {
+            let measured = layout.measure(load, plan, troika)?;
+            println!(
+                "  {round} {:<34} {}",
+                layout.name(),
+                report::short(&measured)
+            );
+            runs.push(measured);
+        }
     }
+    Ok(runs.iter().map(|runs| Measurement::median(runs)).collect())
 }
 
-fn failover_table(kills: usize, troika: &Path) -> Result<String, String> {
-    let mut table = format!(
-        "\nFrom `kill -9` of the leader until a publisher has a confirm again, in {kills} kills. The publisher \
-         uses RabbitMQ's Java client,\nand tries the addresses of all nodes every 5 ms.\n\n\
-         | broker | median, ms | shortest, ms | longest, ms |\n|---|---:|---:|---:|\n"
-    );
-    for broker in BROKERS {
-        let mut times = failover::measure(broker, kills, troika)?;
-        times.sort_by(f64::total_cmp);
-        let (shortest, longest) = (times[0], times[kills - 1]);
-        let cells = [median(times), shortest, longest].map(shown);
-        table += &format!("| {} | {} |\n", broker.name(), cells.join(" | "));
+fn latency_rows(
+    scenario: &ClusterScenario,
+    shape: LoadShape,
+    rate: f64,
+    plan: &BenchPlan,
+    troika: &Path,
+) -> Result<String, String> {
+    let layouts = [scenario.layouts[0], Direct];
+    let medians = medians(&layouts, BenchLoad::Paced { shape, rate }, plan, troika)?;
+    let cells = |m: &Measurement| [m.per_second, m.p50_us, m.p99_us].map(shown).join(" | ");
+    Ok(table_rows(scenario.title, &layouts, &medians, cells))
+}
+
+fn table_rows(
+    title: &str,
+    layouts: &[MeasuredLayout],
+    medians: &[Measurement],
+    cells: fn(&Measurement) -> String,
+) -> String {
+    let mut title = format!(" {title} ");
+    let mut rows = String::new();
+    for (layout, median) in layouts.iter().zip(medians) {
+        rows += &format!("|{title}| {} | {} |\n", layout.name(), cells(median));
+        title = " ".into();
     }
-    Ok(table)
+    rows
+}
+
+fn idle_memory(troika: &Path) -> Result<String, String> {
+    let single = RunningBroker::start(ComparedBroker::Troika, troika)?;
+    let cluster = RunningCluster::start(ComparedBroker::Troika, troika)?;
+    cluster.first_leader()?;
+    thread::sleep(IDLE_TIME);
+    let megabytes = |node: &RunningBroker| node.resident_bytes() as f64 / 1e6;
+    let largest = cluster.nodes.iter().map(megabytes).fold(0.0, f64::max);
+    Ok(format!(
+        "\nIdle, the largest of three members needs {} MB, and a single node {} MB.\n",
+        shown(largest),
+        shown(megabytes(&single))
+    ))
 }

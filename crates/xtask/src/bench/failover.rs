@@ -1,6 +1,6 @@
-//! Measures the time from SIGKILL of a queue's leader until a client has a confirm again.
+//! Measures the time from the end of a queue's leader until a client has a confirm again.
 //!
-//! The client is `java/Failover.java`, for both brokers. Before each kill, the queue has all its members,
+//! The client is `java/Failover.java`, for both brokers. Before each end, the queue has all its members,
 //! and the client publishes at the leader.
 
 use std::io::{BufRead, BufReader, Write};
@@ -11,6 +11,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::foreign::{self, GeneratorProcesses, SILENCE_MAX};
+use super::load::median;
+use super::report::shown;
 use crate::peers::brokers::ComparedBroker;
 use crate::peers::brokers::cluster::RunningCluster;
 use crate::peers::{install, paths};
@@ -19,8 +21,44 @@ const QUEUE: &str = "failover";
 /// Lets the node that was started last catch up, and take part in elections.
 const SETTLING: Duration = Duration::from_secs(2);
 
-/// The time of each kill, in milliseconds.
-pub fn measure(broker: ComparedBroker, kills: usize, troika: &Path) -> Result<Vec<f64>, String> {
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum LeaderEnd {
+    Kill,
+    /// Only of Troika.
+    Handover,
+}
+
+pub fn table(ends: usize, troika: &Path) -> Result<String, String> {
+    let mut table = format!(
+        "\nFrom the end of the leader until a publisher has a confirm again, {ends} times each. The publisher \
+         uses RabbitMQ's Java client,\nand tries the addresses of all nodes every 5 ms.\n\n\
+         | broker | end | median, ms | shortest, ms | longest, ms |\n|---|---|---:|---:|---:|\n"
+    );
+    for (broker, end, words) in [
+        (ComparedBroker::RabbitMq, LeaderEnd::Kill, "kill -9"),
+        (ComparedBroker::Troika, LeaderEnd::Kill, "kill -9"),
+        (
+            ComparedBroker::Troika,
+            LeaderEnd::Handover,
+            "troika cluster lead",
+        ),
+    ] {
+        let mut times = measure(broker, end, ends, troika)?;
+        times.sort_by(f64::total_cmp);
+        let (shortest, longest) = (times[0], times[ends - 1]);
+        let cells = [median(times), shortest, longest].map(shown).join(" | ");
+        table += &format!("| {} | `{words}` | {cells} |\n", broker.name());
+    }
+    Ok(table)
+}
+
+/// The time of each end, in milliseconds.
+fn measure(
+    broker: ComparedBroker,
+    end: LeaderEnd,
+    ends: usize,
+    troika: &Path,
+) -> Result<Vec<f64>, String> {
     let mut cluster = RunningCluster::start(broker, troika)?;
     cluster.first_leader()?;
     let addresses: Vec<String> = (cluster.nodes.iter())
@@ -52,18 +90,21 @@ pub fn measure(broker: ComparedBroker, kills: usize, troika: &Path) -> Result<Ve
     };
     wait_for("declared")?;
     let mut times = Vec::new();
-    for kill in 1..=kills {
+    for round in 1..=ends {
         let leader = cluster.leader(QUEUE)?;
         writeln!(orders, "{}", addresses[leader]).map_err(|error| format!("java: {error}"))?;
         wait_for("confirmed")?;
         thread::sleep(SETTLING);
-        let killed = cluster.kill_node(leader);
-        let waited = wait_for("resumed")?.checked_duration_since(killed);
-        let waited = waited.ok_or("the client lost its connection before the kill")?;
+        let ended = match end {
+            LeaderEnd::Kill => cluster.kill_node(leader),
+            LeaderEnd::Handover => cluster.hand_over(leader)?,
+        };
+        let waited = wait_for("resumed")?.checked_duration_since(ended);
+        let waited = waited.ok_or("the client lost its connection too early")?;
         let ms = waited.as_secs_f64() * 1e3;
-        println!("  {kill} {:<15} {ms:>6.0} ms", broker.name());
+        println!("  {round} {:<15} {end:?} {ms:>6.0} ms", broker.name());
         times.push(ms);
-        if kill < kills {
+        if end == LeaderEnd::Kill && round < ends {
             cluster.start_nodes(&[leader])?;
         }
     }

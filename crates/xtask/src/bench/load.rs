@@ -170,6 +170,19 @@ impl BenchLoad {
     }
 }
 
+/// Leaves this many messages in a queue of their own.
+pub fn fill(running: &RunningBroker, messages: u64, troika: &Path) -> Result<(), String> {
+    let shape = LoadShape {
+        subject: BenchSubject::Amqp,
+        producers: 1,
+        consumers: 0,
+        queues: 1,
+        window: 1000,
+        options: &["--queue", "backlog", "--keep"],
+    };
+    generate(running, &shape, GeneratorPace::Fill(messages), 0, troika).map(drop)
+}
+
 /// How `troika bench` sends.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum GeneratorPace {
@@ -178,6 +191,8 @@ enum GeneratorPace {
     Rate(f64),
     /// Sends this many messages before it receives them.
     Backlog(u64),
+    /// Sends this many messages, and receives none.
+    Fill(u64),
 }
 
 fn ours(
@@ -193,7 +208,7 @@ fn ours(
     // Warm up first: a Java VM compiles hot code in its first seconds.
     let warmup = match pace {
         GeneratorPace::Backlog(messages) => GeneratorPace::Backlog(messages / 50),
-        GeneratorPace::FullSpeed | GeneratorPace::Rate(_) => pace,
+        GeneratorPace::FullSpeed | GeneratorPace::Rate(_) | GeneratorPace::Fill(_) => pace,
     };
     generate(running, shape, warmup, plan.warmup_s, troika)?;
     running.tree.reset_peak();
@@ -245,7 +260,9 @@ fn generate(
     };
     let backlog_s = match pace {
         GeneratorPace::FullSpeed | GeneratorPace::Rate(_) => 0,
-        GeneratorPace::Backlog(messages) => messages / BACKLOG_PER_SECOND_MIN,
+        GeneratorPace::Backlog(messages) | GeneratorPace::Fill(messages) => {
+            messages / BACKLOG_PER_SECOND_MIN
+        }
     };
     let grace_s = GRACE_S + backlog_s + u64::from(shape.queues) / QUEUES_PER_SECOND_MIN;
     // The original broker may block on a slow disk; `timeout` ends the generator in any case.
@@ -279,6 +296,7 @@ fn generate(
         GeneratorPace::Backlog(messages) => {
             command.args(["--fill", &messages.to_string(), "--drain"])
         }
+        GeneratorPace::Fill(messages) => command.args(["--messages", &messages.to_string()]),
     };
     let output = command
         .output()

@@ -17,6 +17,7 @@
 //! - Context switches of threads that end during the measurement are missing.
 
 mod cluster;
+mod cluster_layout;
 mod compare;
 mod failover;
 mod foreign;

@@ -6,6 +6,7 @@
 
 pub mod cluster;
 mod rabbitmq;
+mod rocketmq;
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -36,6 +37,8 @@ pub enum ComparedBroker {
     /// With its HTTP API.
     ActiveMqDistribution,
     RocketMq,
+    /// A `SYNC_MASTER` and its slave.
+    RocketMqPair,
 }
 
 impl ComparedBroker {
@@ -51,7 +54,7 @@ impl ComparedBroker {
             ComparedBroker::ActiveMqDistribution => {
                 format!("ActiveMQ {}", install::ACTIVEMQ_DISTRIBUTION)
             }
-            ComparedBroker::RocketMq => "RocketMQ 5.5.0".into(),
+            ComparedBroker::RocketMq | ComparedBroker::RocketMqPair => "RocketMQ 5.5.0".into(),
         }
     }
 }
@@ -114,8 +117,8 @@ impl BrokerPorts {
     }
 
     /// Where the other nodes of a cluster of Troika connect.
-    fn links(self) -> u16 {
-        self.base + 8
+    fn troika_name(self) -> String {
+        format!("127.0.0.1:{}", self.base + 8)
     }
 
     fn erlang(self) -> u16 {
@@ -157,7 +160,8 @@ impl RunningBroker {
             ComparedBroker::ActiveMq => running.activemq("write")?,
             ComparedBroker::ActiveMqShipped => running.activemq("shipped")?,
             ComparedBroker::ActiveMqDistribution => running.activemq_distribution()?,
-            ComparedBroker::RocketMq => running.rocketmq()?,
+            ComparedBroker::RocketMq => running.rocketmq("ASYNC_MASTER")?,
+            ComparedBroker::RocketMqPair => running.rocketmq_pair()?,
         }
         let roots = running.children.iter().map(Child::id).collect();
         running.tree = ProcessTree::new(roots, &running.dir);
@@ -175,7 +179,8 @@ impl RunningBroker {
             | ComparedBroker::ActiveMq
             | ComparedBroker::ActiveMqShipped
             | ComparedBroker::ActiveMqDistribution
-            | ComparedBroker::RocketMq => paths::runs().join("run"),
+            | ComparedBroker::RocketMq
+            | ComparedBroker::RocketMqPair => paths::runs().join("run"),
         };
         let dir = runs.join(format!("{}-{}", std::process::id(), ports.base));
         fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
@@ -215,6 +220,13 @@ impl RunningBroker {
             self.dir.join("data").display()
         );
         self.script("rabbitmqctl", &text).map(drop)
+    }
+
+    /// Of this node alone, also in a cluster.
+    pub fn resident_bytes(&self) -> u64 {
+        let tree = ProcessTree::new(self.children.iter().map(Child::id).collect(), &self.dir);
+        tree.reset_peak();
+        tree.peak_bytes()
     }
 
     /// An executable file that runs `rabbitmqctl` for this broker, which is RabbitMQ or Troika.
@@ -282,52 +294,6 @@ impl RunningBroker {
         self.wait_for(&[self.ports.openwire(), self.ports.activemq_api()])
     }
 
-    fn rocketmq(&mut self) -> Result<(), String> {
-        let conf = self.dir.join("conf");
-        let shown = |error: std::io::Error| error.to_string();
-        fs::create_dir_all(&conf).map_err(shown)?;
-        let nameserver = self.ports.nameserver();
-        let namesrv = format!("listenPort={nameserver}\nbindAddress=127.0.0.1\n");
-        fs::write(conf.join("namesrv.conf"), namesrv).map_err(shown)?;
-        let broker = format!(
-            "brokerClusterName=DefaultCluster\nbrokerName=broker-a\nbrokerId=0\nbrokerRole=ASYNC_MASTER\n\
-             flushDiskType=SYNC_FLUSH\nbrokerIP1=127.0.0.1\nbindAddress=127.0.0.1\nlistenPort={}\n\
-             namesrvAddr=127.0.0.1:{nameserver}\nstorePathRootDir={}\nmappedFileSizeCommitLog=134217728\n",
-            self.ports.remoting(),
-            self.dir.join("store").display(),
-        );
-        fs::write(conf.join("broker.conf"), broker).map_err(shown)?;
-        let class_path = format!(
-            "{}:{}",
-            conf.display(),
-            paths::class_path(None, install::ROCKETMQ)
-        );
-        let java = |sizes: &[&str], class: &str, file: &str| {
-            let mut command = guarded(Path::new("java"));
-            command
-                .args(sizes)
-                .arg(format!("-Duser.home={}", self.dir.display()))
-                .args(["-cp", &class_path, class, "-c"])
-                .arg(conf.join(file))
-                .env("ROCKETMQ_HOME", &self.dir);
-            command
-        };
-        let names = java(
-            &["-Xms128m", "-Xmx256m"],
-            "org.apache.rocketmq.namesrv.NamesrvStartup",
-            "namesrv.conf",
-        );
-        let broker = java(
-            &["-Xms512m", "-Xmx1g", "-XX:MaxDirectMemorySize=1g"],
-            "org.apache.rocketmq.broker.BrokerStartup",
-            "broker.conf",
-        );
-        self.spawn(names, "namesrv")?;
-        self.wait_for(&[nameserver])?;
-        self.spawn(broker, "broker")?;
-        self.wait_for(&[self.ports.remoting()])
-    }
-
     fn spawn(&mut self, mut command: Command, name: &str) -> Result<(), String> {
         let file = |ending: &str| {
             let path = self.dir.join(format!("{name}.{ending}"));
@@ -386,31 +352,6 @@ impl RunningBroker {
         let skipped = all.lines().count().saturating_sub(20);
         let last: Vec<&str> = all.lines().skip(skipped).collect();
         format!(":\n{}", last.join("\n"))
-    }
-
-    /// Creates a topic with 8 queues, with the original admin tool.
-    pub fn create_topic(&self, name: &str) -> Result<(), String> {
-        let output = Command::new("java")
-            .arg(format!("-Duser.home={}", self.dir.display()))
-            .args(["-cp", &paths::class_path(None, install::ROCKETMQ)])
-            .args([
-                "org.apache.rocketmq.tools.command.MQAdminStartup",
-                "updateTopic",
-            ])
-            .args(["-n", &format!("127.0.0.1:{}", self.ports.nameserver())])
-            .args(["-b", &format!("127.0.0.1:{}", self.ports.remoting())])
-            .args(["-t", name, "-r", "8", "-w", "8"])
-            .env("ROCKETMQ_HOME", &self.dir)
-            .output()
-            .map_err(|error| format!("java: {error}"))?;
-        // The exit code is 0 even if it fails.
-        let said = String::from_utf8_lossy(&output.stdout);
-        if said.contains("success") {
-            Ok(())
-        } else {
-            let complained = String::from_utf8_lossy(&output.stderr);
-            Err(format!("mqadmin updateTopic: {said}{complained}"))
-        }
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::{BrokerPorts, ComparedBroker, READY_SECONDS_MAX, RunningBroker, kill};
 use crate::peers::usage::ProcessTree;
 
-const NODES: usize = 3;
+pub const NODES: usize = 3;
 const SECRET_FILE: &str = "cluster-secret";
 
 /// On drop, the processes are killed and their data deleted.
@@ -62,7 +62,7 @@ impl RunningCluster {
         }
         for &number in numbers {
             let node = &mut self.nodes[number];
-            // Of Troika, only the leader's message ports are open.
+            // Troika's message ports open only when there is a leader.
             let port = match is_troika {
                 true => node.ports.management(),
                 false => node.ports.amqp(),
@@ -75,6 +75,46 @@ impl RunningCluster {
             node.tree = tree.clone();
         }
         Ok(())
+    }
+
+    /// Starts one more node of Troika, which copies a member. Returns its number.
+    pub fn add_node(&mut self) -> Result<usize, String> {
+        let mut node = RunningBroker::new(ComparedBroker::Troika, BrokerPorts::free())?;
+        node.nodes = self.nodes[0].nodes.clone();
+        let secret = self.nodes[0].dir.join(SECRET_FILE);
+        fs::copy(&secret, node.dir.join(SECRET_FILE))
+            .map_err(|error| format!("{}: {error}", secret.display()))?;
+        let number = self.nodes.len();
+        self.nodes.push(node);
+        self.start_nodes(&[number])?;
+        Ok(number)
+    }
+
+    /// What a node of Troika prints for `troika cluster status --json`.
+    pub fn status(&self, number: usize) -> Result<Value, String> {
+        json(&mut self.cluster_command(number, &["status", "--json"]))
+    }
+
+    /// One of the `counters` in the status of a node of Troika.
+    pub fn counter(&self, number: usize, name: &str) -> Result<u64, String> {
+        let status = self.status(number)?;
+        let counter = status["counters"][name].as_u64();
+        counter.ok_or_else(|| format!("the status has no counter {name}: {status}"))
+    }
+
+    /// Makes the leader of Troika hand over to the next node, and returns when the command was started.
+    pub fn hand_over(&self, leader: usize) -> Result<Instant, String> {
+        let next = self.nodes[(leader + 1) % NODES].ports.troika_name();
+        let started = Instant::now();
+        output(&mut self.cluster_command(leader, &["lead", &next]))?;
+        Ok(started)
+    }
+
+    fn cluster_command(&self, number: usize, words: &[&str]) -> Command {
+        let mut command = Command::new(&self.troika);
+        command.arg("cluster").args(words).arg("--data-dir");
+        command.arg(self.nodes[number].dir.join("data"));
+        command
     }
 
     /// Sends SIGKILL to a node, and returns when it was sent. RabbitMQ's port mapper keeps running.
@@ -112,10 +152,8 @@ impl RunningCluster {
 
     fn troika_leader(&self) -> Result<usize, String> {
         let mut seen = String::new();
-        for (number, node) in self.nodes.iter().enumerate() {
-            let mut command = Command::new(&self.troika);
-            command.args(["cluster", "status", "--json", "--data-dir"]);
-            let status = json(command.arg(node.dir.join("data")))?;
+        for number in 0..NODES {
+            let status = self.status(number)?;
             if leads_all_voters(&status) {
                 return Ok(number);
             }
@@ -141,12 +179,11 @@ impl RunningBroker {
         if self.nodes.is_empty() {
             return Vec::new();
         }
-        let name = |ports: &BrokerPorts| format!("127.0.0.1:{}", ports.links());
-        let names: Vec<String> = self.nodes.iter().map(name).collect();
+        let names: Vec<String> = self.nodes.iter().map(|ports| ports.troika_name()).collect();
         vec![
             format!("--cluster-nodes={}", names.join(",")),
-            format!("--cluster-advertise={}", name(&self.ports)),
-            format!("--cluster-listen={}", name(&self.ports)),
+            format!("--cluster-advertise={}", self.ports.troika_name()),
+            format!("--cluster-listen={}", self.ports.troika_name()),
             format!("--cluster-secret-file={SECRET_FILE}"),
         ]
     }

@@ -1,0 +1,120 @@
+//! RocketMQ's name server, a broker with or without a slave, and `mqadmin`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::{BrokerPorts, READY_SECONDS_MAX, RunningBroker, guarded};
+use crate::peers::{install, paths};
+
+const NAME_SERVER: [&str; 3] = [
+    "-Xms128m",
+    "-Xmx256m",
+    "org.apache.rocketmq.namesrv.NamesrvStartup",
+];
+const BROKER: [&str; 4] = [
+    "-Xms512m",
+    "-Xmx1g",
+    "-XX:MaxDirectMemorySize=1g",
+    "org.apache.rocketmq.broker.BrokerStartup",
+];
+
+impl RunningBroker {
+    /// `role` is the master's `brokerRole`.
+    pub(super) fn rocketmq(&mut self, role: &str) -> Result<(), String> {
+        let port = self.ports.nameserver();
+        let settings = format!("listenPort={port}\nbindAddress=127.0.0.1\n");
+        self.rocketmq_process("namesrv", &NAME_SERVER, &settings, port)?;
+        self.rocketmq_broker(0, role, self.ports)
+    }
+
+    /// Waits until the slave is in sync. Before that, the master answers sends without it.
+    pub(super) fn rocketmq_pair(&mut self) -> Result<(), String> {
+        self.rocketmq("SYNC_MASTER")?;
+        self.rocketmq_broker(1, "SLAVE", BrokerPorts::free())?;
+        let deadline = Instant::now() + Duration::from_secs(READY_SECONDS_MAX);
+        loop {
+            let said = self.mqadmin("haStatus", &[])?;
+            if has_synchronous_slave(&said) {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                return Err(format!("RocketMQ's slave is not in sync: {said}"));
+            }
+            thread::sleep(Duration::from_secs(1));
+        }
+    }
+
+    fn rocketmq_broker(&mut self, id: u8, role: &str, ports: BrokerPorts) -> Result<(), String> {
+        let settings = format!(
+            "brokerClusterName=DefaultCluster\nbrokerName=broker-a\nbrokerId={id}\nbrokerRole={role}\n\
+             flushDiskType=SYNC_FLUSH\nbrokerIP1=127.0.0.1\nbrokerIP2=127.0.0.1\nbindAddress=127.0.0.1\n\
+             listenPort={}\nhaListenPort={}\nnamesrvAddr=127.0.0.1:{}\nstorePathRootDir={}\n\
+             mappedFileSizeCommitLog=134217728\n",
+            ports.remoting(),
+            ports.remoting() + 1,
+            self.ports.nameserver(),
+            self.dir.join(format!("store-{id}")).display(),
+        );
+        let name = format!("broker-{id}");
+        self.rocketmq_process(&name, &BROKER, &settings, ports.remoting())
+    }
+
+    /// `words` are options of the Java VM, and the main class.
+    fn rocketmq_process(
+        &mut self,
+        name: &str,
+        words: &[&str],
+        settings: &str,
+        port: u16,
+    ) -> Result<(), String> {
+        let conf = self.dir.join("conf");
+        let file = conf.join(format!("{name}.conf"));
+        fs::create_dir_all(&conf)
+            .and_then(|()| fs::write(&file, settings))
+            .map_err(|error| format!("{}: {error}", file.display()))?;
+        let mut command = self.rocketmq_java();
+        command.args(words).arg("-c").arg(file);
+        self.spawn(command, name)?;
+        self.wait_for(&[port])
+    }
+
+    fn rocketmq_java(&self) -> Command {
+        let mut command = guarded(Path::new("java"));
+        command
+            .arg(format!("-Duser.home={}", self.dir.display()))
+            .args(["-cp", &paths::class_path(None, install::ROCKETMQ)])
+            .env("ROCKETMQ_HOME", &self.dir);
+        command
+    }
+
+    /// Runs a command for the master, and returns all its output: the exit code is 0 even if it fails.
+    fn mqadmin(&self, name: &str, options: &[&str]) -> Result<String, String> {
+        let output = self
+            .rocketmq_java()
+            .args(["org.apache.rocketmq.tools.command.MQAdminStartup", name])
+            .args(["-n", &format!("127.0.0.1:{}", self.ports.nameserver())])
+            .args(["-b", &format!("127.0.0.1:{}", self.ports.remoting())])
+            .args(options)
+            .output()
+            .map_err(|error| format!("java: {error}"))?;
+        Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    }
+
+    /// Creates a topic with 8 queues.
+    pub fn create_topic(&self, name: &str) -> Result<(), String> {
+        let said = self.mqadmin("updateTopic", &["-t", name, "-r", "8", "-w", "8"])?;
+        match said.contains("success") {
+            true => Ok(()),
+            false => Err(format!("mqadmin updateTopic: {said}")),
+        }
+    }
+}
+
+/// Of `mqadmin haStatus`.
+fn has_synchronous_slave(said: &str) -> bool {
+    said.lines()
+        .any(|line| line.split_whitespace().eq(["#InSyncSlaveNum", "1"]))
+}
