@@ -15,6 +15,7 @@
 //!
 //! Invariant: nothing here knows the broker, so the command lines compile without it.
 
+pub mod affiliation;
 pub mod answer;
 pub mod bodies;
 pub mod client;

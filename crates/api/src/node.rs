@@ -46,14 +46,21 @@ impl NodeIdentity {
     }
 }
 
-/// The name that RabbitMQ's tools show for a member: `rabbit@a` for `a:25672`, and `rabbit-7@a` for `a:7`.
+/// The name that RabbitMQ's tools show for a member: `rabbit@a` for `a:25672`, `rabbit-7@a` for `a:7`, and `hare@a`
+/// for `hare@a:7`.
 pub fn rabbitmq_name(member: &str) -> String {
     match member.parse() {
         Ok(NodeAddress {
+            label: Some(label),
+            host,
+            ..
+        }) => format!("{label}@{host}"),
+        Ok(NodeAddress {
             host,
             port: CLUSTER_PORT,
+            ..
         }) => format!("rabbit@{host}"),
-        Ok(NodeAddress { host, port }) => format!("rabbit-{port}@{host}"),
+        Ok(NodeAddress { host, port, .. }) => format!("rabbit-{port}@{host}"),
         Err(_) => format!("rabbit@{member}"),
     }
 }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::object_request::{BindingChange, GroupReset, NewExchange, TopicDeclaration};
+use crate::affiliation::AffiliationCommand;
 use crate::cluster::ClusterCommand;
 use crate::message_request::{
     ExplainRequest, FindRequest, FollowRequest, PeekRequest, SelectedMessages, SendRequest,
@@ -113,6 +114,7 @@ pub enum ControlRequest {
     },
     Backup(BackupRequest),
     Cluster(ClusterCommand),
+    Affiliation(AffiliationCommand),
     /// Returns the same rows without changing anything, and others for what would be changed.
     PreviewDefinitions {
         #[serde(default)]

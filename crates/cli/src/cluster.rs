@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::affiliation::DroppedData;
 use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow, MemberRowKind};
 use api::json::to_json;
 use clap::Subcommand;
@@ -18,6 +19,19 @@ pub enum ClusterVerb {
     Status {
         #[command(flatten)]
         watch: WatchOption,
+        #[command(flatten)]
+        server: ServerOptions,
+    },
+    /// Make this node a member of another node's cluster; a single node founds one
+    ///
+    /// The data of this node is replaced with a copy of the cluster's. Both nodes need the same secret, and their
+    /// clients must connect again.
+    Join {
+        /// Any member: HOST or HOST:PORT
+        host: String,
+        /// Also if this node has messages; they are lost
+        #[arg(long)]
+        drop_messages: bool,
         #[command(flatten)]
         server: ServerOptions,
     },
@@ -54,6 +68,17 @@ pub fn cluster(verb: ClusterVerb) -> Result<(), CommandFailure> {
                 }
                 Ok(())
             });
+        }
+        ClusterVerb::Join {
+            host,
+            drop_messages,
+            server,
+        } => {
+            let drops = match drop_messages {
+                true => DroppedData::Messages,
+                false => DroppedData::Definitions,
+            };
+            return crate::join::join(&host, drops, &server);
         }
         ClusterVerb::Forget { name, server } => (ClusterCommand::Forget { member: name }, server),
         ClusterVerb::Lead { name, server } => (ClusterCommand::Lead { member: name }, server),

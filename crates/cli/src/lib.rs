@@ -17,6 +17,7 @@ pub mod explain;
 pub mod failure;
 mod group;
 mod history;
+pub mod join;
 mod leading_options;
 pub mod list;
 pub mod local_config;

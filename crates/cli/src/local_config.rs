@@ -1,27 +1,70 @@
 //! Finds the configuration of the server on this machine.
 
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use config::{ConfigError, ServerConfig};
+use api::client::ControlClient;
+use config::{ConfigError, ConfigOverride, DataDir, RabbitmqNode, ServerConfig, host_name};
 
 /// Where the packages install the configuration of the server.
 const INSTALLED_CONFIG: &str = "/etc/troika/troika.toml";
 
 /// The configuration of the server that a command is about, if no option names one: that of the working
-/// directory, else that of the installed server.
+/// directory, else that of the installed server. If these name no data directory, the server may be one that
+/// `troika rabbitmq-server` has started.
 pub fn server_config(file: Option<&Path>) -> Result<ServerConfig, String> {
+    let config = load(None, file, Vec::new())?;
+    let runs = |data_dir: &Path| ControlClient::connect(data_dir).is_ok();
+    let is_meant = |node: &RabbitmqNode| {
+        let (usual, named) = (&config.data_dir.0, node.data_dir());
+        config.data_dir == DataDir::default()
+            && named.exists()
+            && (!usual.exists() || (!runs(usual) && runs(&named)))
+    };
+    match rabbitmq_node().ok().filter(is_meant) {
+        Some(node) => load(Some(node), file, Vec::new()),
+        None => Ok(config),
+    }
+}
+
+/// With `node`, as `troika rabbitmq-server` reads it.
+pub fn load(
+    node: Option<RabbitmqNode>,
+    file: Option<&Path>,
+    flags: Vec<ConfigOverride>,
+) -> Result<ServerConfig, String> {
     let is_here = ["troika.toml", "troika-data"]
         .iter()
         .any(|name| Path::new(name).exists());
     let installed = Path::new(INSTALLED_CONFIG);
     let file = file.or_else(|| (!is_here && installed.exists()).then_some(installed));
-    ServerConfig::load(file, environment(), Vec::new()).map_err(|error| match &error {
+    ServerConfig::load_as(node, file, environment(), flags).map_err(|error| match &error {
         ConfigError::Unreadable { source, .. } if source.kind() == ErrorKind::PermissionDenied => {
             format!("{error}; only root and the user of the server can query it")
         }
         _ => error.to_string(),
     })
+}
+
+/// The node that RabbitMQ's variables describe.
+pub fn rabbitmq_node() -> Result<RabbitmqNode, String> {
+    let environment: Vec<_> = environment().collect();
+    RabbitmqNode::of(&environment, &host_name()).map_err(|error| error.to_string())
+}
+
+/// Whether this is a name of this machine.
+pub fn is_local_host(host: &str) -> bool {
+    let short = |name: &str| name.split('.').next().map(str::to_lowercase);
+    host == "localhost" || short(host) == short(&host_name())
+}
+
+/// The data directory that `troika rabbitmq-server` has made for the node `name` or `name@host`.
+pub fn named_data_dir(name: &str) -> Option<PathBuf> {
+    let own = rabbitmq_node().ok()?;
+    let named = own.named(name);
+    let here = is_local_host(named.host()).then(|| own.named(named.label()));
+    let mut dirs = [named].into_iter().chain(here).map(|node| node.data_dir());
+    dirs.find(|dir| dir.exists())
 }
 
 /// Environment variables in UTF-8; others cannot be settings of Troika.

@@ -23,6 +23,8 @@ pub enum NoteTag {
     Node = 3,
     /// The copies that it sends to new nodes.
     Copies = 8,
+    /// Not empty while an operator has stopped it for clients.
+    Stopped = 9,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

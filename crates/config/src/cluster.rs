@@ -12,26 +12,33 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::list::{one_or_more, texts};
-use super::{ConfigError, ListenHost, ListenersConfig};
+use super::{ConfigError, ListenHost, ListenersConfig, SecretKey};
 
 /// The port of a name without one.
 pub const CLUSTER_PORT: u16 = 25672;
 const NODES_MAX: usize = 7;
+const LABEL_BYTES_MAX: usize = 64;
+pub(super) const NO_NODES: &str =
+    "a cluster needs cluster.nodes: the names of its nodes, such as [\"a\", \"b\", \"c\"]";
 /// The limit of DNS.
 const HOST_BYTES_MAX: usize = 253;
 const ELECTION_TIMEOUTS_MS: RangeInclusive<u32> = 50..=60_000;
 
-/// The section `[cluster]`. In a configuration that was parsed, `nodes`, `advertise` and `secret_file` are set.
+/// The section `[cluster]`. In a configuration that was parsed, `advertise` and `secret_file` are set.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ClusterConfig {
     /// The founders, if `advertise` is among them. Otherwise the nodes that this one asks to admit it.
+    /// Without any, the node is single until it joins another, or is joined.
     #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
     pub nodes: Vec<NodeAddress>,
     /// This node's name, and how the others reach it.
     pub advertise: Option<NodeAddress>,
     /// Has the same content on all nodes.
     pub secret_file: PathBuf,
+    /// `RABBITMQ_ERLANG_COOKIE`, in place of the file.
+    #[serde(skip)]
+    pub cookie: Option<SecretKey>,
     /// What this node joins as. A member keeps its role.
     pub role: ConfiguredRole,
     pub election_timeout_ms: u32,
@@ -57,6 +64,7 @@ impl Default for ClusterConfig {
             nodes: Vec::new(),
             advertise: None,
             secret_file: PathBuf::new(),
+            cookie: None,
             role: ConfiguredRole::Voter,
             election_timeout_ms: 1500,
             listen: None,
@@ -79,6 +87,14 @@ impl ClusterConfig {
     /// Whether this node is in `nodes`. If not, it only joins a cluster that exists.
     pub fn is_founder(&self) -> bool {
         self.advertise.iter().any(|own| self.nodes.contains(own))
+    }
+
+    /// Where the secret is, for texts.
+    pub fn secret_source(&self) -> String {
+        match self.cookie {
+            Some(_) => "RABBITMQ_ERLANG_COOKIE".to_owned(),
+            None => self.secret_file.display().to_string(),
+        }
     }
 
     pub fn election_timeout(&self) -> Duration {
@@ -115,9 +131,6 @@ impl ClusterConfig {
     }
 
     fn check_names(&self) -> Result<(), String> {
-        if self.nodes.is_empty() {
-            return Err("a cluster needs cluster.nodes: the names of its nodes, such as [\"a\", \"b\", \"c\"]".into());
-        }
         if self.advertise.is_none() {
             return Err("a cluster needs cluster.advertise: the name under which the others reach this node".into());
         }
@@ -175,7 +188,7 @@ impl ClusterConfig {
         let Some(own) = &self.advertise else {
             return warnings;
         };
-        if !self.is_founder() {
+        if !self.is_founder() && !self.nodes.is_empty() {
             warnings.push(format!(
                 "cluster.advertise, \"{own}\", is not in cluster.nodes: this node can join their \
                  cluster, but not found it"
@@ -202,6 +215,8 @@ fn is_loopback(host: &ListenHost) -> bool {
 /// IPv6 address in brackets.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NodeAddress {
+    /// What RabbitMQ's tools call the node, as in `rabbit2@host:25673`. `rabbit` at the usual port is none.
+    pub label: Option<String>,
     pub host: ListenHost,
     pub port: u16,
 }
@@ -210,19 +225,36 @@ impl FromStr for NodeAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<NodeAddress, String> {
-        let ClusterListenAddress { host, port } = text.parse()?;
+        let (label, address) = match text.split_once('@') {
+            Some((label, address)) => (Some(label), address),
+            None => (None, text),
+        };
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
+        let is_label =
+            |it: &str| (1..=LABEL_BYTES_MAX).contains(&it.len()) && it.chars().all(is_allowed);
+        if !label.is_none_or(is_label) {
+            return Err(format!(
+                "before its @, \"{text}\" needs 1 to {LABEL_BYTES_MAX} letters, digits, dots, hyphens or underscores"
+            ));
+        }
+        let ClusterListenAddress { host, port } = address.parse()?;
         if matches!(host, ListenHost::Address(ip) if ip.is_unspecified() || ip.is_multicast()) {
             return Err(format!(
                 "\"{text}\" is no address that another node can connect to"
             ));
         }
         let port = port.unwrap_or(CLUSTER_PORT);
-        Ok(NodeAddress { host, port })
+        let label = label.filter(|label| (*label, port) != ("rabbit", CLUSTER_PORT));
+        let label = label.map(str::to_owned);
+        Ok(NodeAddress { label, host, port })
     }
 }
 
 impl fmt::Display for NodeAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(label) = &self.label {
+            write!(f, "{label}@")?;
+        }
         match &self.host {
             ListenHost::Address(ip) => SocketAddr::new(*ip, self.port).fmt(f),
             ListenHost::Name(name) => write!(f, "{name}:{}", self.port),
@@ -263,7 +295,12 @@ impl fmt::Display for ClusterListenAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let host = self.host.clone();
         match self.port {
-            Some(port) => NodeAddress { host, port }.fmt(f),
+            Some(port) => NodeAddress {
+                label: None,
+                host,
+                port,
+            }
+            .fmt(f),
             None => host.fmt(f),
         }
     }
@@ -346,6 +383,9 @@ mod tests {
         for (text, name) in [
             ("Node-1.example.org", "node-1.example.org:25672"),
             ("a:7", "a:7"),
+            ("rabbit@A", "a:25672"),
+            ("rabbit@a:7", "rabbit@a:7"),
+            ("Hare@a", "Hare@a:25672"),
             ("10.0.0.1", "10.0.0.1:25672"),
             ("fd00:0::1", "[fd00::1]:25672"),
             ("[fd00::1]", "[fd00::1]:25672"),
@@ -356,6 +396,8 @@ mod tests {
         for text in [
             "",
             "a:",
+            "@a",
+            "a@b@c",
             "a:0",
             "a:65536",
             "a b",

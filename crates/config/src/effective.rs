@@ -19,7 +19,7 @@ pub struct EffectiveSetting {
 impl ServerConfig {
     /// One for each key.
     pub fn effective_settings(&self) -> Vec<EffectiveSetting> {
-        let values = serde_json::to_value(self).expect("plain data");
+        let values = serde_json::to_value(self.clone().in_cluster()).expect("plain data");
         let setting = |key: &'static str| {
             let value = key.split('.').fold(&values, |value, part| &value[part]);
             EffectiveSetting {

@@ -4,6 +4,7 @@
 //! An unknown key is an error in every source: a misspelt limit that is silently ignored would be
 //! noticed only when it is needed.
 
+mod affiliation;
 mod amqp;
 mod broker_names;
 mod cluster;
@@ -19,6 +20,7 @@ mod listeners;
 mod mistake;
 pub mod networks;
 pub mod password;
+mod rabbitmq_node;
 mod renamed;
 mod shared;
 mod sources;
@@ -45,6 +47,7 @@ pub use foreign::rabbitmq::RabbitmqConfig;
 pub use limits::LimitsConfig;
 pub use listeners::{ListenHost, ListenerName, ListenersConfig};
 pub use mistake::toml_mistake;
+pub use rabbitmq_node::{RabbitmqNode, host_name};
 pub use sources::ConfigSources;
 pub use tls::{CertLoginFrom, CertLoginSanType, TlsConfig};
 pub use user::{PasswordConfig, SecretKey, UserConfig};
@@ -82,6 +85,9 @@ pub struct ServerConfig {
     pub standby: bool,
     /// `None` for a single node.
     pub cluster: Option<ClusterConfig>,
+    /// The section `[cluster]` of a single node that can join another, or be joined.
+    #[serde(skip)]
+    pub joinable: Option<ClusterConfig>,
     pub listeners: ListenersConfig,
     pub tls: TlsConfig,
     pub access: AccessConfig,
@@ -238,11 +244,12 @@ impl ServerConfig {
         flags: impl IntoIterator<Item = ConfigOverride>,
     ) -> Result<ServerConfig, ConfigError> {
         let flags: Vec<ConfigOverride> = flags.into_iter().collect();
-        let merged = ServerConfig::merge(path, text, environment, &flags);
+        let merged = ServerConfig::merge(None, path, text, environment, &flags);
         merged.map_err(|error| error.with_options(&flags))
     }
 
     fn merge(
+        node: Option<&RabbitmqNode>,
         path: &Path,
         text: &str,
         environment: impl IntoIterator<Item = (String, String)>,
@@ -292,14 +299,21 @@ impl ServerConfig {
             set(&mut table, key, value.clone(), &ConfigOrigin::Flag)?;
         }
         let conf = named_conf.or_else(|| rabbitmq_file(&table));
+        let conf = conf.or_else(|| node.and_then(|_| RabbitmqNode::settings_folder()));
+        let mut unread = environment.clone();
+        unread.retain(|(name, _)| node.is_none_or(|node| !node.reads(name, conf.is_some())));
         let is_image = table
             .get("rabbitmq")
             .is_some_and(|it| it.get("volume").is_some());
-        let mut translation =
-            foreign::rabbitmq::translate(conf.as_deref(), &environment, is_image)?;
+        let mut translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, is_image)?;
         translation.check()?;
         translation.note_overrides(&table);
         translation.fill(&mut table);
+        let is_set = |key| table.get("cluster").is_some_and(|it| it.get(key).is_some());
+        let (has_nodes, has_secret_file) = (is_set("nodes"), is_set("secret_file"));
+        if let Some(node) = node {
+            warnings.extend(node.fill(&mut table, is_image));
+        }
         let mut config: ServerConfig =
             Value::Table(table)
                 .try_into()
@@ -320,11 +334,19 @@ impl ServerConfig {
         if config.tls.certificate.is_some() {
             config.listeners.open_tls_ports();
         }
+        if let Some(cluster) = &mut config.cluster {
+            cluster.cookie = node
+                .and_then(RabbitmqNode::cookie)
+                .filter(|_| !has_secret_file);
+            if has_nodes && cluster.nodes.is_empty() {
+                return Err(ConfigError::Value(cluster::NO_NODES.into()));
+            }
+        }
         config.check()?;
         if let Some(cluster) = &config.cluster {
             config.warnings.extend(cluster.warnings(&config.listeners));
         }
-        Ok(config)
+        Ok(if has_nodes { config } else { config.alone() })
     }
 
     fn check(&self) -> Result<(), ConfigError> {

@@ -114,6 +114,27 @@ impl ListenersConfig {
         all.filter_map(|name| Some((name, self.port(name)?)))
     }
 
+    /// Replaces port 0 with the one that the system has chosen.
+    pub fn choose_port(&mut self, name: ListenerName, chosen: u16) {
+        self.remoting_vip = self.port(ListenerName::RemotingVip);
+        let port = match name {
+            ListenerName::Amqp => Some(&mut self.amqp),
+            ListenerName::Openwire => Some(&mut self.openwire),
+            ListenerName::Nameserver => Some(&mut self.nameserver),
+            ListenerName::Remoting => Some(&mut self.remoting),
+            ListenerName::RemotingVip => self.remoting_vip.as_mut(),
+            ListenerName::Management => Some(&mut self.management),
+            ListenerName::Metrics => Some(&mut self.metrics),
+            ListenerName::ActivemqApi => Some(&mut self.activemq_api),
+            ListenerName::Amqps => self.amqps.as_mut(),
+            ListenerName::Openwires => self.openwires.as_mut(),
+            ListenerName::ManagementTls => self.management_tls.as_mut(),
+        };
+        if let Some(port @ 0) = port {
+            *port = chosen;
+        }
+    }
+
     /// Opens the ports for TLS, because there is a certificate.
     pub(super) fn open_tls_ports(&mut self) {
         self.amqps.get_or_insert(5671);

@@ -5,11 +5,14 @@ use std::path::{Path, PathBuf};
 use super::effective::written_keys;
 use super::foreign::rabbitmq;
 use super::user::USER_VARIABLES;
-use super::{ConfigError, ConfigOverride, ENV_PREFIX, LimitsConfig, LogConfig, ServerConfig};
+use super::{
+    ConfigError, ConfigOverride, ENV_PREFIX, LimitsConfig, LogConfig, RabbitmqNode, ServerConfig,
+};
 
 /// What [`ServerConfig::load`] was given.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ConfigSources {
+    node: Option<RabbitmqNode>,
     file: Option<PathBuf>,
     pub(super) environment: Vec<(String, String)>,
     pub(super) flags: Vec<ConfigOverride>,
@@ -23,8 +26,19 @@ impl ServerConfig {
         environment: impl IntoIterator<Item = (String, String)>,
         flags: impl IntoIterator<Item = ConfigOverride>,
     ) -> Result<ServerConfig, ConfigError> {
+        ServerConfig::load_as(None, file, environment, flags)
+    }
+
+    /// Like [`ServerConfig::load`], with the defaults of `node` below all sources.
+    pub fn load_as(
+        node: Option<RabbitmqNode>,
+        file: Option<&Path>,
+        environment: impl IntoIterator<Item = (String, String)>,
+        flags: impl IntoIterator<Item = ConfigOverride>,
+    ) -> Result<ServerConfig, ConfigError> {
         let environment = environment.into_iter();
         let sources = ConfigSources {
+            node,
             file: file.map(Path::to_owned),
             environment: environment
                 .filter(|(name, _)| {
@@ -45,7 +59,7 @@ impl ServerConfig {
     /// Reads the file again, with the environment and flags of the start.
     pub fn read_again(&self) -> Result<ServerConfig, ConfigError> {
         match &self.sources {
-            Some(sources) => ServerConfig::read(sources),
+            Some(sources) => Ok(ServerConfig::read(sources)?.in_form_of(self)),
             None => Ok(self.clone()),
         }
     }
@@ -65,8 +79,9 @@ impl ServerConfig {
                 });
             }
         };
-        let (environment, flags) = (sources.environment.clone(), sources.flags.clone());
-        let config = ServerConfig::parse(path, &text, environment, flags)?;
+        let (node, environment) = (sources.node.as_ref(), sources.environment.clone());
+        let config = ServerConfig::merge(node, path, &text, environment, &sources.flags);
+        let config = config.map_err(|error| error.with_options(&sources.flags))?;
         Ok(ServerConfig {
             file,
             file_keys: written_keys(&text),
@@ -136,6 +151,7 @@ impl ServerConfig {
             data_dir,
             standby,
             cluster,
+            joinable,
             listeners,
             tls,
             access,
@@ -153,7 +169,10 @@ impl ServerConfig {
         let sections = [
             ("data_dir", *data_dir == other.data_dir),
             ("standby", *standby == other.standby),
-            ("cluster", *cluster == other.cluster),
+            (
+                "cluster",
+                *cluster == other.cluster && *joinable == other.joinable,
+            ),
             ("listeners", *listeners == other.listeners),
             ("tls", *tls == other.tls),
             ("access", *access == other.access),

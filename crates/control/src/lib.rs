@@ -30,6 +30,7 @@
 
 pub(crate) mod access_lists;
 mod addresses;
+mod affiliation;
 pub mod amqp_session;
 pub(crate) mod backups;
 mod bindings;

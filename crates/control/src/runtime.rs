@@ -40,6 +40,7 @@ impl LoopQuery for SuspendListeners {
 
     fn answer(self, view: &mut LoopView<'_>) {
         view.ports.is_suspended = self.0;
+        view.ports.is_stopped &= self.0;
         view.ports.failures.clear();
         view.ports.retry_at = None;
     }

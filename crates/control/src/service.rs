@@ -240,6 +240,9 @@ impl ControlState {
         match request {
             ControlRequest::Status => result(status::status(self)),
             ControlRequest::Node => Ok(to_json(&self.identity())),
+            ControlRequest::Affiliation(command) => {
+                crate::affiliation::answer(&self.handle, command)
+            }
             ControlRequest::Cluster(command) => cluster::answer(&self.handle, command),
             ControlRequest::List(request) => {
                 let (handle, defaults) = (&self.handle, &self.default_parameters);
@@ -347,6 +350,7 @@ fn is_about_node(request: &ControlRequest) -> bool {
             | ControlRequest::ReadAudit
             | ControlRequest::Backup(_)
             | ControlRequest::Cluster(_)
+            | ControlRequest::Affiliation(_)
             | ControlRequest::List(ListRequest {
                 what: ListedObjects::Settings | ListedObjects::Certificates,
                 ..

@@ -53,6 +53,7 @@ impl Joiner {
                 standing: node.standing()?,
                 is_changing: self.is_changing(),
             })),
+            JoinRequest::Found => node.found().map(|()| JoinAnswer::NotCommitted),
             JoinRequest::BeginCopy { cluster } => {
                 require_member(node, cluster)?;
                 *copy = None;

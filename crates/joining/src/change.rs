@@ -4,43 +4,61 @@ use std::sync::Arc;
 
 use store::{Disk, LockedDisk};
 
+use crate::affiliation::Affiliation;
 use crate::draft::DRAFT;
 use crate::error::JoinError;
 use crate::files::{list, list_with_log, remove_folder};
 use crate::founding::{self, FOUNDING, FoundingPlan};
 use crate::replacing::{self, INSTALLING, REPLACING};
+use crate::resetting::{self, RESETTING};
 
-/// What makes a node a member: founding a cluster, or installing a copy.
+/// What makes a node a member, or a single node again.
 #[derive(Debug)]
 #[must_use]
-pub struct DirectoryChange {
-    /// `None`: the directory has a copy to install.
-    founding: Option<FoundingPlan>,
+pub struct DirectoryChange(DirectoryStep);
+
+#[derive(Debug)]
+enum DirectoryStep {
+    Found(FoundingPlan),
+    /// The directory has a copy.
+    Install,
+    Affiliate(Affiliation),
+    Reset(Option<Affiliation>),
 }
 
 impl DirectoryChange {
     pub(crate) fn found(plan: FoundingPlan) -> DirectoryChange {
-        DirectoryChange {
-            founding: Some(plan),
-        }
+        DirectoryChange(DirectoryStep::Found(plan))
     }
 
     pub(crate) fn install() -> DirectoryChange {
-        DirectoryChange { founding: None }
+        DirectoryChange(DirectoryStep::Install)
+    }
+
+    /// Keeps the data.
+    pub fn affiliate(affiliation: Affiliation) -> DirectoryChange {
+        DirectoryChange(DirectoryStep::Affiliate(affiliation))
+    }
+
+    /// Sets the data aside, in place of any that was set aside before.
+    pub fn reset(then: Option<Affiliation>) -> DirectoryChange {
+        DirectoryChange(DirectoryStep::Reset(then))
     }
 
     /// Whether the node founds a cluster, and so keeps its data.
     pub fn is_founding(&self) -> bool {
-        self.founding.is_some()
+        matches!(self.0, DirectoryStep::Found(_))
     }
 
     /// Changes the directory, which no store may have open. After an error or a crash the directory is
     /// as before, or [`complete`] finishes the change.
     pub fn apply(self, disk: Arc<dyn Disk>) -> Result<(), JoinError> {
         let disk: Arc<dyn Disk> = Arc::new(LockedDisk::hold(disk)?);
-        match &self.founding {
-            Some(plan) => plan.commit(&*disk)?,
-            None => replacing::commit(&*disk)?,
+        match &self.0 {
+            DirectoryStep::Found(plan) => plan.commit(&*disk)?,
+            DirectoryStep::Install => replacing::commit(&*disk)?,
+            DirectoryStep::Affiliate(affiliation) => affiliation.write(&*disk)?,
+            DirectoryStep::Reset(then) => resetting::commit(&*disk, then.as_ref())?,
         }
         finish(&disk)
     }
@@ -53,7 +71,7 @@ pub fn complete(disk: Arc<dyn Disk>) -> Result<(), JoinError> {
     let Ok(names) = list(&*disk, "") else {
         return Ok(());
     };
-    let is_mark = |name: &String| [REPLACING, INSTALLING, FOUNDING].contains(&&**name);
+    let is_mark = |name: &String| [REPLACING, INSTALLING, FOUNDING, RESETTING].contains(&&**name);
     if !names.iter().any(is_mark) && list_with_log(&*disk, DRAFT)?.is_empty() {
         return Ok(());
     }
@@ -69,6 +87,9 @@ fn finish(disk: &Arc<dyn Disk>) -> Result<(), JoinError> {
     }
     if has(INSTALLING)? {
         replacing::install(&**disk)?;
+    }
+    if has(RESETTING)? {
+        resetting::finish(&**disk)?;
     }
     remove_folder(&**disk, DRAFT)?;
     if has(FOUNDING)? {

@@ -62,7 +62,8 @@ pub(crate) fn choose(
         }
         CandidatePast::HasData => Err(Alarm(format!(
             "this node has data of its own, and a cluster exists already at {}. To join it, stop \
-             this node and empty its data directory. To keep the data, remove [cluster]",
+             this node and empty its data directory, or run `troika cluster join`. To keep the data, \
+             remove [cluster]: `troika serve --data-dir` serves it alone",
             names(members)
         ))),
         CandidatePast::Empty => {

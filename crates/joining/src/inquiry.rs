@@ -29,16 +29,21 @@ impl JoinConnection {
 
     /// A refusal is an error.
     pub fn ask(&mut self, request: &JoinRequest) -> Result<JoinAnswer, JoinObstacle> {
+        match self.exchange(request)? {
+            JoinAnswer::Refused(why) => Err(JoinObstacle::Passing(format!(
+                "{} refuses: {why}",
+                self.name
+            ))),
+            answer => Ok(answer),
+        }
+    }
+
+    pub fn exchange(&mut self, request: &JoinRequest) -> Result<JoinAnswer, JoinObstacle> {
         let name = &self.name;
         let sent = self.stream.send(&request.encode());
         let bytes = sent.and_then(|()| self.stream.receive(ANSWER_BYTES_MAX));
-        match JoinAnswer::decode(&bytes.map_err(|error| link_failed(name, &error))?) {
-            Ok(JoinAnswer::Refused(why)) => {
-                Err(JoinObstacle::Passing(format!("{name} refuses: {why}")))
-            }
-            Ok(answer) => Ok(answer),
-            Err(bad) => Err(self.bad_answer(&bad.to_string())),
-        }
+        let answer = JoinAnswer::decode(&bytes.map_err(|error| link_failed(name, &error))?);
+        answer.map_err(|bad| self.bad_answer(&bad.to_string()))
     }
 
     pub fn unexpected(&self) -> JoinObstacle {
@@ -125,7 +130,10 @@ fn ask_at_once(settings: &JoinSettings, names: &[&String]) -> Vec<AskedNode> {
     })
 }
 
-fn introduction(settings: &JoinSettings, name: &str) -> Result<NodeIntroduction, JoinObstacle> {
+pub(crate) fn introduction(
+    settings: &JoinSettings,
+    name: &str,
+) -> Result<NodeIntroduction, JoinObstacle> {
     let mut connection = JoinConnection::dial(settings, name)?;
     match connection.ask(&JoinRequest::Introduce)? {
         JoinAnswer::Introduction(introduction) => Ok(introduction),

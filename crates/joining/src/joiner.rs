@@ -149,7 +149,8 @@ impl Joiner {
         }
     }
 
-    pub(crate) fn is_changing(&self) -> bool {
+    /// Whether the node is about to found or join a cluster.
+    pub fn is_changing(&self) -> bool {
         self.state().is_changing
     }
 
@@ -157,7 +158,8 @@ impl Joiner {
         self.state().is_changing = true;
     }
 
-    pub(crate) fn abandon_change(&self) {
+    /// The node will not join after all.
+    pub fn abandon_change(&self) {
         self.state().is_changing = false;
     }
 

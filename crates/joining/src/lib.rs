@@ -3,7 +3,8 @@
 //! A [`Joiner`] works on threads of its caller, beside the reactor. [`Joiner::seek`] asks the listed
 //! nodes until this one may found a cluster, or has a verified copy and a member's number.
 //! [`Joiner::answer`] serves the other side. Neither changes the data: the server closes its
-//! directory, applies the [`DirectoryChange`], and opens it again.
+//! directory, applies the [`DirectoryChange`], and opens it again. An operator's `join` and `reset` are such
+//! changes, too; the file of the [`Affiliation`] keeps their result.
 //!
 //! # Invariants
 //!
@@ -29,6 +30,7 @@ mod joiner;
 mod node;
 
 mod answer;
+mod approach;
 mod inquiry;
 pub mod message;
 
@@ -38,13 +40,16 @@ mod draft;
 mod pace;
 mod seek;
 
+mod affiliation;
 mod change;
 mod files;
 mod force;
 mod founding;
 mod replacing;
+mod resetting;
 mod stored_log;
 
+pub use affiliation::{AFFILIATION, Affiliation, JoinConsent};
 pub use change::{DirectoryChange, complete};
 pub use error::JoinError;
 pub use force::{RecoveryPoint, force_recover, recovery_point};

@@ -38,6 +38,9 @@ pub const ANSWER_BYTES_MAX: usize = 8 << 20;
 pub enum JoinRequest {
     /// Answered by [`JoinAnswer::Introduction`].
     Introduce,
+    /// Has a single node found a cluster of one. Answered by [`JoinAnswer::NotCommitted`]: its introduction tells
+    /// when it has.
+    Found,
     /// Answered by [`JoinAnswer::Files`]. They are kept until [`JoinRequest::EndCopy`], or until the
     /// connection ends.
     BeginCopy { cluster: u128 },
@@ -103,6 +106,7 @@ impl JoinRequest {
         let mut out = vec![VERSION];
         match self {
             JoinRequest::Introduce => out.push(1),
+            JoinRequest::Found => out.push(30),
             JoinRequest::BeginCopy { cluster } => {
                 out.push(2);
                 out.extend(cluster.to_le_bytes());
@@ -138,6 +142,7 @@ impl JoinRequest {
         let mut input = JoinReader::versioned(bytes)?;
         let request = match input.u8()? {
             1 => JoinRequest::Introduce,
+            30 => JoinRequest::Found,
             2 => JoinRequest::BeginCopy {
                 cluster: input.u128()?,
             },

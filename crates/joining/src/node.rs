@@ -10,6 +10,11 @@ pub trait LocalNode {
     /// Fails if the node takes no part: it stops, was removed, or must join anew.
     fn standing(&self) -> Result<LocalStanding, String>;
 
+    /// Begins to found a cluster of one, unless the node has a cluster.
+    fn found(&self) -> Result<(), String> {
+        Err("it founds no cluster on request".to_owned())
+    }
+
     /// Begins a backup, and returns its number and its files.
     fn begin_copy(&self) -> Result<(u64, Vec<BackupFile>), String>;
 

@@ -22,7 +22,7 @@ use crate::files::{
 
 pub(crate) const REPLACING: &str = "replacing";
 pub(crate) const INSTALLING: &str = "installing";
-const SET_ASIDE: &str = "set-aside";
+pub(crate) const SET_ASIDE: &str = "set-aside";
 
 /// Deletes the data that this node had before it joined. Call it when the node votes. `false`: there
 /// was none.
@@ -43,11 +43,15 @@ pub(crate) fn commit(disk: &dyn Disk) -> Result<(), StoreError> {
 
 /// Steps 2 and 3.
 pub(crate) fn set_aside(disk: &dyn Disk) -> Result<(), StoreError> {
+    move_store_aside(disk)?;
+    rename_mark(disk, REPLACING, INSTALLING)
+}
+
+pub(crate) fn move_store_aside(disk: &dyn Disk) -> Result<(), StoreError> {
     let mut names = list_with_log(disk, "")?;
     names.retain(|name| is_store_file(name));
     names.sort_by_key(|name| identity_rank(name));
-    move_files(disk, &names, "", SET_ASIDE)?;
-    rename_mark(disk, REPLACING, INSTALLING)
+    move_files(disk, &names, "", SET_ASIDE)
 }
 
 /// Step 4.

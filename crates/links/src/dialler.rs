@@ -115,7 +115,9 @@ fn look_up(name: &str, waker: &StoreWaker) -> io::Result<Receiver<ResolvedName>>
 
 /// Blocks.
 pub(crate) fn resolve(name: &str) -> ResolvedName {
-    match name.to_socket_addrs() {
+    // A name may begin with a label: `rabbit2@host:25673`.
+    let address = name.split_once('@').map_or(name, |(_, address)| address);
+    match address.to_socket_addrs() {
         Ok(addresses) => Ok(addresses.take(ADDRESSES_MAX).collect()),
         Err(error) => {
             Err(LinkErrorKind::Unreachable

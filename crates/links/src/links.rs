@@ -98,6 +98,8 @@ pub struct Links {
     request_permit: Arc<()>,
     forward_permit: Arc<()>,
     notices: VecDeque<LinkNotice>,
+    /// See [`Links::take_claimant`].
+    claimant: Option<String>,
     /// Separate, so that strangers cannot suppress the reports about members.
     peer_reports: LinkReportThrottle,
     other_reports: LinkReportThrottle,
@@ -158,6 +160,7 @@ impl Links {
             request_permit: Arc::new(()),
             forward_permit: Arc::new(()),
             notices: VecDeque::new(),
+            claimant: None,
             peer_reports: LinkReportThrottle::default(),
             other_reports: LinkReportThrottle::default(),
             buffer: vec![0; READ_BYTES].into(),
@@ -169,6 +172,11 @@ impl Links {
     /// Where the port is open. Port 0 is replaced by the one that the system chose.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
+    }
+
+    /// A member that has proven the secret, and has dialled this node as a member although it has no cluster.
+    pub fn take_claimant(&mut self) -> Option<String> {
+        self.claimant.take()
     }
 
     /// Notes an event of the poll. Returns whether its token belongs to the links.

@@ -10,10 +10,11 @@ use api::question::{self, ListedRow, Question, TypedAnswer};
 use api::rabbitmq::{RabbitQueue, RabbitVhost};
 use api::request::{ChangeRequest, ControlRequest, ListRequest, ListedObjects};
 use cli::ServerOptions;
+use cli::local_config::{named_data_dir, rabbitmq_node};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::failure::{AskError, CtlError, ExitStatus};
+use super::failure::{AskError, CtlError, ExitStatus, only_local};
 use super::options::Options;
 use super::output::{Answer, Format, warn};
 use super::verbs::CtlVerb;
@@ -76,7 +77,18 @@ impl Call {
     pub fn data_dir(&self) -> Result<PathBuf, String> {
         let given = self.options.text("data_dir");
         let given = given.or(self.options.text("mnesia_dir")).map(PathBuf::from);
-        ServerOptions::local(given, None).data_dir()
+        let Some(name) = self.options.text("node").filter(|_| given.is_none()) else {
+            return ServerOptions::local(given, None).data_dir();
+        };
+        if let Some(named) = named_data_dir(name) {
+            return Ok(named);
+        }
+        // A configured directory may belong to any name, but not the directory of another name.
+        let found = ServerOptions::local(None, None).data_dir()?;
+        match rabbitmq_node() {
+            Ok(own) if own.data_dir() == found => Err(only_local(&own.name())),
+            Ok(_) | Err(_) => Ok(found),
+        }
     }
 
     /// The rows and the result as JSON, for commands that only print them.

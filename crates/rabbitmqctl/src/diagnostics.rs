@@ -214,6 +214,16 @@ fn failed(text: String) -> CtlError {
 fn is_running(call: &Call) -> Result<Answer, CtlError> {
     call.status()?;
     let node = call.node();
+    if super::clustering::is_stopped(call) {
+        let text = format!(
+            "RabbitMQ on node {node} is not running or has not fully booted yet \
+ (check with is_booting)"
+        );
+        return match call.verb.name {
+            "check_running" => Err(CtlError::new(ExitStatus::Unavailable, &text)),
+            _ => Ok(Answer::Text(text)),
+        };
+    }
     let text = format!("RabbitMQ on node {node} is fully booted and running");
     Ok(Answer::Text(text))
 }

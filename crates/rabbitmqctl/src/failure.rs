@@ -50,12 +50,23 @@ impl CtlError {
         CtlError::new(ExitStatus::Unavailable, &text)
     }
 
+    /// `given` is not the node that the command has reached.
+    pub fn other_node(given: &str, reached: &str) -> CtlError {
+        CtlError::no_node(given, &only_local(reached))
+    }
+
     pub fn no_node(node: &str, reason: &str) -> CtlError {
         let text = format!(
             "Error: unable to perform an operation on node '{node}'. The reason follows.\n\n{reason}"
         );
         CtlError::plain(ExitStatus::Unavailable, text)
     }
+}
+
+pub(super) fn only_local(own: &str) -> String {
+    format!(
+        "the node here is {own}; run the command on the machine of the node that it is meant for"
+    )
 }
 
 /// What is wrong with a command line.

@@ -11,13 +11,14 @@
 //! Results, errors and the lines that announce them are RabbitMQ's, because scripts match them. Help,
 //! explanations and advice are our own.
 //!
-//! Caveats: commands that change a cluster are refused, and `--node` is only a name in
-//! texts. Erlang's own formats are not supported.
+//! Caveats: commands reach only nodes on this machine. `--node` chooses among those that `troika rabbitmq-server`
+//! has started, and is otherwise only a name in texts. Only `cluster_status` has Erlang's format.
 
 // These macros panic if the stream is closed: see `terminal`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod call;
+mod clustering;
 mod columns;
 mod connections;
 mod definitions;
@@ -175,7 +176,12 @@ fn parse(verb: &'static CtlVerb, words: &[String]) -> Result<Call, UsageError> {
         return Err(format!("Invalid options for this command:\n{invalid}").into());
     }
     options.arguments.remove(0);
-    let format = options.text("formatter").map(Format::parse);
+    let format = options
+        .text("formatter")
+        .map(|name| match (verb.name, name) {
+            ("cluster_status", "erlang") => Ok(Format::Erlang),
+            _ => Format::parse(name),
+        });
     let format = format.transpose()?.unwrap_or(verb.format);
     let call = Call {
         verb,

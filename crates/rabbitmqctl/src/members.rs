@@ -23,8 +23,14 @@ pub(super) fn names(
 ) -> Vec<String> {
     match &status.cluster {
         None => vec![call.node().to_owned()],
+        Some(cluster) if !cluster.is_member() => vec![call.node().to_owned()],
         Some(cluster) => cluster.rabbitmq_names(is_wanted),
     }
+}
+
+/// Connected, and not stopped by `stop_app`.
+pub(super) fn is_running(member: &MemberRow) -> bool {
+    member.is_connected && !member.has_alarm("stopped")
 }
 
 /// The alarms of the other members: their names, and `memory` or `disk`.
@@ -84,7 +90,7 @@ pub(super) fn quorum_critical(call: &Call) -> Result<Answer, CtlError> {
     }
 }
 
-/// A row for each member. The first columns are its name, its state and its membership; the others stay empty.
+/// A row for each member. The first columns are its name, its state and its membership. The others have what is known.
 pub(super) fn quorum_rows(cluster: &ClusterStatus, columns: Vec<&'static str>) -> Answer {
     let row = |member: &MemberRow| {
         let name = rabbitmq_name(&member.name);
@@ -94,8 +100,16 @@ pub(super) fn quorum_rows(cluster: &ClusterStatus, columns: Vec<&'static str>) -
             member.rabbitmq_membership(),
         ]
         .map(Value::from);
-        let values = known.into_iter().chain(std::iter::repeat(Value::Null));
-        values.take(columns.len()).map(Cell::Value).collect()
+        let is_own = member.name == cluster.name;
+        let number = |column: &&str| match *column {
+            "Last Log Index" if is_own => cluster.last_index.into(),
+            "Last Applied" if is_own => cluster.applied_index.into(),
+            "Commit Index" if is_own => cluster.commit_index.into(),
+            "Term" if is_own || member.is_leader => cluster.term.into(),
+            _ => Value::Null,
+        };
+        let numbers = columns.iter().skip(known.len()).map(number);
+        known.into_iter().chain(numbers).map(Cell::Value).collect()
     };
     let rows = cluster.members.iter().map(row).collect();
     Answer::Rows { columns, rows }

@@ -17,6 +17,8 @@ pub(super) enum Format {
     PrettyTable,
     Csv,
     Json,
+    /// A term, as RabbitMQ before 3.8 prints it.
+    Erlang,
 }
 
 impl Format {
@@ -34,7 +36,7 @@ impl Format {
     pub fn is_machine_readable(self) -> bool {
         match self {
             Format::Csv | Format::Json => true,
-            Format::Table | Format::PrettyTable => false,
+            Format::Table | Format::PrettyTable | Format::Erlang => false,
         }
     }
 }
@@ -217,7 +219,7 @@ fn print_lines(columns: &[&str], rows: Vec<Vec<String>>, format: Format, is_head
                 say!("{}", cells.join(","));
             }
         }
-        Format::Table | Format::Json => {
+        Format::Table | Format::Json | Format::Erlang => {
             if is_headed {
                 say!("{}", header.join("\t"));
             }

@@ -46,21 +46,15 @@ const fn of_attempts(name: &'static str) -> CtlVerb {
     })
 }
 
-pub(super) static VERBS: [CtlVerb; 17] = [
-    of_clusters("force_boot", ""),
-    of_clusters("force_reset", ""),
+pub(super) static VERBS: [CtlVerb; 11] = [
+    refused("force_boot", "", |call| {
+        refuse(
+            call,
+            "is not needed for any order of starts. If a majority \
+             is lost for good, see `troika cluster force-recover`",
+        )
+    }),
     of_clusters("force_standalone_khepri_boot", ""),
-    of_clusters(
-        "forget_cluster_node",
-        "[--offline] <existing_cluster_member_node>",
-    ),
-    of_clusters(
-        "join_cluster",
-        "[--disc|--ram] <existing_cluster_member_node>",
-    ),
-    of_clusters("reset", ""),
-    of_clusters("start_app", ""),
-    of_clusters("stop_app", ""),
     of_clusters("update_cluster_nodes", "<seed_node>"),
     of_erlang("exec", "<expression> [--offline]"),
     of_encryption("decode", "value passphrase"),

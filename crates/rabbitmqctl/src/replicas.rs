@@ -1,6 +1,7 @@
 //! `rabbitmq-queues` and `rabbitmq-streams`: the replicas of queues. Each member of a cluster has one
 //! of every queue, and a single node the only one.
 
+use api::node::rabbitmq_name;
 use serde_json::Value;
 
 use super::call::Call;
@@ -155,7 +156,10 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
         "[--vhost <vhost>] <queue> <node>",
         |call| {
             expect_stream(call, "delete replicas from a", "queue")?;
-            Err(refused("Cannot delete the last member of a stream"))
+            Err(refused(match call.status()?.cluster {
+                Some(_) => EVERYWHERE,
+                None => "Cannot delete the last member of a stream",
+            }))
         },
     )
     .arguments(2, 2)
@@ -164,7 +168,7 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
         "restart_stream",
         "[--vhost <vhost>] <stream> [--preferred-leader-node <node>]",
         |call| match call.queue_type()?.as_deref() {
-            Some("stream") => Ok(Answer::value(call, call.node())),
+            Some("stream") => Ok(Answer::value(call, &leader(call))),
             Some(other) => {
                 let text = format!("{{:not_supported_for_type, :rabbit_{other}_queue}}");
                 Err(refused(&text))
@@ -180,9 +184,9 @@ pub(super) static STREAMS: [CtlVerb; 6] = [
         "[--vhost <vhost>] <stream> <node>",
         |call| {
             expect_stream(call, "transfer leadership of a", "queue")?;
-            match call.argument(1) == call.node() {
-                true => Ok(Answer::value(call, call.node())),
-                false => Err(refused("unknown_member")),
+            match call.argument(1) == leader(call) {
+                true => Ok(Answer::value(call, call.argument(1))),
+                false => Err(already_leads(call)),
             }
         },
     )
@@ -330,12 +334,9 @@ pub(super) static DIAGNOSTICS: [CtlVerb; 2] = [
 ];
 
 /// Streams have no coordinator here. The node does its work.
-pub(super) static COORDINATOR: [CtlVerb; 1] = [verb("coordinator_status", "", |call| {
-    call.status()?;
-    Ok(status(call, &QUORUM_FIELDS))
-})
-.formatted(Format::PrettyTable)
-.banner(|_| "Status of stream coordinator ...".to_owned())];
+pub(super) static COORDINATOR: [CtlVerb; 1] = [verb("coordinator_status", "", quorum_status)
+    .formatted(Format::PrettyTable)
+    .banner(|_| "Status of stream coordinator ...".to_owned())];
 
 /// Commands of all tools that know streams.
 pub(super) static STATUS: [CtlVerb; 1] = [verb(
@@ -346,7 +347,7 @@ pub(super) static STATUS: [CtlVerb; 1] = [verb(
         match call.options.is_set("tracking") {
             // Consumers store their offsets themselves.
             true => Ok(Answer::Done),
-            false => Ok(status(call, &STREAM_FIELDS)),
+            false => stream_status(call),
         }
     },
 )
@@ -401,6 +402,26 @@ fn quorum_status(call: &Call) -> Result<Answer, CtlError> {
     })
 }
 
+fn stream_status(call: &Call) -> Result<Answer, CtlError> {
+    let Some(cluster) = call.status()?.cluster else {
+        return Ok(status(call, &STREAM_FIELDS));
+    };
+    let columns: Vec<_> = STREAM_FIELDS.iter().map(|(name, _)| *name).collect();
+    let connected = cluster.members.iter().filter(|member| member.is_connected);
+    let rows = connected.map(|member| {
+        let role = if member.is_leader {
+            "writer"
+        } else {
+            "replica"
+        };
+        let known = [role, &rabbitmq_name(&member.name)].map(Value::from);
+        let values = known.into_iter().chain(std::iter::repeat(Value::Null));
+        values.take(columns.len()).map(Cell::Value).collect()
+    });
+    let rows = rows.collect();
+    Ok(Answer::Rows { columns, rows })
+}
+
 /// The row of the node that is asked.
 fn status(call: &Call, fields: &[StatusField]) -> Answer {
     let value = |(_, value): &StatusField| value.map_or(Value::Null, |value| value(call));
@@ -453,8 +474,14 @@ fn removing(call: &Call) -> String {
     format!("Removing a replica of queue {queue} on node {node}...")
 }
 
+/// The node that leads all queues.
+fn leader(call: &Call) -> String {
+    let leader = call.status().ok().and_then(|status| status.cluster?.leader);
+    leader.map_or_else(|| call.node().to_owned(), |name| rabbitmq_name(&name))
+}
+
 fn already_leads(call: &Call) -> CtlError {
-    refused(match call.argument(1) == call.node() {
+    refused(match call.argument(1) == leader(call) {
         true => "The target node is already the leader of this queue",
         false if is_member(call, call.argument(1)) => {
             "one node leads all queues: see `troika cluster lead`"

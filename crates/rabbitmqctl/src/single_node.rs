@@ -183,11 +183,11 @@ fn count(call: &Call) -> Result<u64, UsageError> {
     }
 }
 
-/// A single node gets no others, so it waits for nothing.
+/// On a single node, it waits for nothing.
 fn await_nodes(call: &Call) -> Result<Answer, CtlError> {
     let wanted = count(call).unwrap_or(u64::MAX);
     let has_them = |cluster: &ClusterStatus| {
-        cluster.rabbitmq_names(|member| member.is_connected).len() as u64 >= wanted
+        cluster.rabbitmq_names(members::is_running).len() as u64 >= wanted
     };
     match members::wait_until(call, AWAIT_S, has_them)?.unwrap_or(wanted == 1) {
         true => Ok(Answer::Done),

@@ -1,8 +1,10 @@
 //! `status` and `cluster_status`.
 
+use std::collections::BTreeMap;
 use std::thread;
 
 use api::answer::ServerStatus;
+use api::cluster::MemberRow;
 use api::features::FEATURE_FLAGS;
 use api::node::rabbitmq_name;
 use api::rabbitmq::{NoFields, NoItems};
@@ -13,9 +15,11 @@ use super::failure::CtlError;
 use super::features::{CtlFeatureFlag, feature_flags};
 use super::listeners::{ListenerRow, listener_lines, listeners};
 use super::members;
-use super::output::Answer;
+use super::output::{Answer, Format};
 use super::runtime::unit;
 
+const UNDER_MAINTENANCE: &str = "marked for maintenance";
+const IN_SERVICE: &str = "not under maintenance";
 const PRODUCT: &str = "Troika";
 /// How the memory is measured.
 const STRATEGY: &str = "rss";
@@ -67,7 +71,7 @@ struct CtlClusterStatus<'a> {
     ram_nodes: NoItems,
     running_nodes: Vec<String>,
     versions: OfNode<'a, CtlProduct<'a>>,
-    maintenance_status: OfNode<'a, &'static str>,
+    maintenance_status: BTreeMap<String, &'static str>,
     alarms: Vec<&'static str>,
     partitions: NoFields,
     listeners: OfNode<'a, Vec<ListenerRow<'a>>>,
@@ -212,8 +216,8 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
     let listeners = listeners(call, &status);
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
     let maintenance = match status.is_suspended {
-        true => "marked for maintenance",
-        false => "not under maintenance",
+        true => UNDER_MAINTENANCE,
+        false => IN_SERVICE,
     };
     let mut basics = vec![format!("Cluster name: {cluster}")];
     // A node knows the cores, the version and the listeners of no other.
@@ -228,7 +232,31 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
         ),
     });
     let disk_nodes = members::names(call, &status, |_| true);
-    let running_nodes = members::names(call, &status, |member| member.is_connected);
+    let mut running_nodes = members::names(call, &status, members::is_running);
+    if status.is_suspended && super::clustering::is_stopped(call) {
+        running_nodes.retain(|name| name != node);
+    }
+    if call.format == Format::Erlang {
+        return Ok(Answer::Text(cluster_term(
+            call,
+            &status,
+            &disk_nodes,
+            &running_nodes,
+        )));
+    }
+    let of_members = |own: &'static str| -> BTreeMap<String, &'static str> {
+        let others = status.cluster.iter().flat_map(|cluster| cluster.others());
+        let state =
+            |member: &MemberRow| match (members::is_running(member), member.has_alarm("suspended"))
+            {
+                (false, _) => "unknown",
+                (true, true) => UNDER_MAINTENANCE,
+                (true, false) => IN_SERVICE,
+            };
+        let others = others.map(|member| (rabbitmq_name(&member.name), state(member)));
+        others.chain([(node.to_owned(), own)]).collect()
+    };
+    let maintenance = of_members(maintenance);
     let mut all_alarms = alarms(&status);
     all_alarms.extend(
         members::alarms_of_others(&status)
@@ -250,7 +278,10 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
         ),
         section(
             "Maintenance status",
-            vec![format!("Node: {node}, status: {maintenance}")],
+            maintenance
+                .iter()
+                .map(|(node, state)| format!("Node: {node}, status: {state}"))
+                .collect(),
         ),
         section(
             "Alarms",
@@ -273,10 +304,38 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
         ram_nodes: [],
         running_nodes,
         versions: OfNode(node, product),
-        maintenance_status: OfNode(node, maintenance),
+        maintenance_status: maintenance,
         alarms: all_alarms,
         partitions: NoFields {},
         listeners: OfNode(node, listeners),
     };
     Ok(Answer::report(sections.join("\n").trim_end(), &object))
+}
+
+/// The status of the cluster as an Erlang term.
+fn cluster_term(call: &Call, status: &ServerStatus, all: &[String], running: &[String]) -> String {
+    let atom =
+        |name: &String| match name.contains(['-', '.']) || !name.starts_with(char::is_lowercase) {
+            true => format!("'{name}'"),
+            false => name.clone(),
+        };
+    let list = |names: &[String]| names.iter().map(atom).collect::<Vec<_>>().join(",");
+    let own = alarms(status)
+        .into_iter()
+        .map(|it| (call.node().to_owned(), it));
+    let raised: Vec<_> = own.chain(members::alarms_of_others(status)).collect();
+    let of_node = |name: &String| {
+        let raised = raised.iter().filter(|(node, _)| node == name);
+        let resources: Vec<_> = raised.map(|(_, resource)| *resource).collect();
+        format!("{{{},[{}]}}", atom(name), resources.join(","))
+    };
+    let alarms: Vec<_> = running.iter().map(of_node).collect();
+    format!(
+        "[{{nodes,[{{disc,[{}]}}]}},\n {{running_nodes,[{}]}},\n {{cluster_name,<<{:?}>>}},\n {{partitions,[]}},\n \
+         {{alarms,[{}]}}]",
+        list(all),
+        list(running),
+        status.cluster_name,
+        alarms.join(",")
+    )
 }

@@ -7,9 +7,9 @@ use super::failure::{CtlError, UsageError};
 use super::options::Switch;
 use super::output::{Answer, Format};
 use super::{
-    RabbitmqTool, connections, definitions, diagnostics, eval, features, lifecycle, lists, log,
-    node, parameters, peek, permissions, plugins, policies, queues, refused, replicas, report,
-    resources, runtime, single_node, upgrade, users, vhosts,
+    RabbitmqTool, clustering, connections, definitions, diagnostics, eval, features, lifecycle,
+    lists, log, node, parameters, peek, permissions, plugins, policies, queues, refused, replicas,
+    report, resources, runtime, single_node, upgrade, users, vhosts,
 };
 
 pub(super) struct CtlVerb {
@@ -31,7 +31,7 @@ pub(super) struct CtlVerb {
     pub run: fn(&Call) -> Result<Answer, CtlError>,
 }
 
-static CTL: [&[CtlVerb]; 18] = [
+static CTL: [&[CtlVerb]; 19] = [
     &lists::VERBS,
     &queues::VERBS,
     &connections::VERBS,
@@ -44,6 +44,7 @@ static CTL: [&[CtlVerb]; 18] = [
     &report::VERBS,
     &single_node::VERBS,
     &lifecycle::VERBS,
+    &clustering::VERBS,
     &definitions::VERBS,
     &node::VERBS,
     &log::CHANGES,

@@ -155,6 +155,22 @@ impl ResourceMonitor {
         self.measured = Alarms::NONE;
     }
 
+    /// What an operator has changed, compared with the configuration.
+    pub fn changes(&self, config: &ServerConfig) -> Vec<AlarmChange> {
+        use AlarmChange::{Force, Limit};
+        use AlarmResource::{Disk, Memory};
+        let (now, configured) = (self.limits, AlarmLimits::of(config));
+        let changes = [
+            (now.memory_bytes != configured.memory_bytes)
+                .then_some(Limit(Memory, now.memory_bytes)),
+            (now.disk_free_bytes != configured.disk_free_bytes)
+                .then_some(Limit(Disk, now.disk_free_bytes)),
+            self.forced.memory.then_some(Force(Memory, true)),
+            self.forced.disk.then_some(Force(Disk, true)),
+        ];
+        changes.into_iter().flatten().collect()
+    }
+
     pub fn change(&mut self, change: AlarmChange) {
         let mut limits = self.limits;
         match change {

@@ -22,6 +22,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod access;
+pub mod affiliation;
 pub mod alarm;
 pub mod apply_changes;
 pub mod audit;
@@ -69,7 +70,8 @@ pub mod usage;
 pub mod users;
 pub mod vhosts;
 
-pub use cluster_node::member_kind;
+pub use affiliation::cluster_secret;
+pub use cluster_node::join_settings;
 pub use engine_settings::engine_settings;
 pub use error::ServerError;
 pub use parts::ServerParts;

@@ -29,6 +29,7 @@ use broker::topology::Topology;
 use config::ServerConfig;
 use gateway::internal_event::InternalEvent;
 
+use crate::affiliation::NodeTransition;
 use crate::alarm::ResourceMonitor;
 use crate::audit::AuditLog;
 use crate::local_client::LocalClient;
@@ -67,6 +68,7 @@ pub struct LoopView<'a> {
     /// What the next lead begins with.
     pub config: &'a mut ServerConfig,
     pub audit: &'a mut AuditLog,
+    pub(crate) transition: &'a mut NodeTransition,
 }
 
 type MailboxQuery = Box<dyn FnOnce(&mut LoopView<'_>) -> Box<dyn Any + Send> + Send>;
@@ -119,6 +121,7 @@ pub struct ControlMailbox {
     sessions: ControlSessions,
     local_clients: Vec<LocalClient>,
     answers: Vec<PendingAnswer>,
+    pub(crate) transition: NodeTransition,
 }
 
 /// The sessions in which other threads give commands, with the receivers of their events.
@@ -160,6 +163,7 @@ pub fn mailbox(waker: Arc<Waker>, node: Arc<NodeIdentity>) -> (ControlHandle, Co
         sessions: ControlSessions::default(),
         local_clients: Vec::new(),
         answers: Vec::new(),
+        transition: NodeTransition::default(),
     };
     (handle, mailbox)
 }
@@ -295,6 +299,7 @@ impl ControlMailbox {
                 local_clients: &mut self.local_clients,
                 config,
                 audit,
+                transition: &mut self.transition,
             });
             self.answers
                 .extend(reply.map(|reply| PendingAnswer { reply, answer }));

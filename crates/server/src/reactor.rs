@@ -29,6 +29,7 @@ mod lead;
 mod lingering;
 mod local_clients;
 mod member;
+mod operated;
 mod ports;
 mod proxied;
 mod relayed;
@@ -69,6 +70,7 @@ use drops::ReportedDrops;
 use exhaustions::ReportedExhaustions;
 use handshakes::HandshakeLimits;
 use lead::LeadPhase;
+pub(crate) use operated::OperatedState;
 pub use ports::PortClosures;
 use routing::ClientRouting;
 

@@ -7,8 +7,9 @@ use std::time::Instant;
 use broker::topology::Topology;
 use config::foreign::KeyOutcome;
 use config::networks::Network;
-use config::{ListenerName, ListenersConfig, ServerConfig};
+use config::{ClusterConfig, ListenerName, ListenersConfig, ServerConfig};
 
+use crate::error::ServerError;
 use crate::remote_logins::RemoteLogins;
 use crate::signals::Signals;
 
@@ -37,6 +38,21 @@ pub(crate) fn starting(config: &ServerConfig) {
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
+}
+
+pub(crate) fn joinable(section: &ClusterConfig) {
+    let (name, secret) = (section.name(), section.secret_source());
+    tracing::info!("this node is single; nodes with the secret in {secret} can join it at {name}");
+}
+
+/// Logs why a single node has no port for a cluster, and returns the reason.
+pub(crate) fn unjoinable(section: &ClusterConfig, error: &ServerError) -> String {
+    let why = match error {
+        ServerError::Secret(error) => format!("{}: {error}", section.secret_source()),
+        other => other.to_string(),
+    };
+    tracing::warn!("this node serves alone, and can neither join nor be joined: {why}");
+    why
 }
 
 /// Logs the users, and which are restricted to this machine.

@@ -1,16 +1,17 @@
 //! Runs the whole server in a process of its own.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use config::ServerConfig;
+use config::{ListenerName, ServerConfig};
 use store::Disk;
 use terminal::output;
 
 use crate::cluster_node::Reopening;
 use crate::error::ServerError;
 use crate::parts::ServerParts;
-use crate::reactor::ReactorRequests;
+use crate::reactor::{OperatedState, ReactorRequests};
 use crate::server_log::ServerLog;
 use crate::signals::Signals;
 use crate::start::Server;
@@ -25,12 +26,14 @@ struct ServingProcess {
     log: Arc<ServerLog>,
     signals: Signals,
     has_been_ready: bool,
+    addresses: Vec<(ListenerName, SocketAddr)>,
+    operated: OperatedState,
 }
 
 /// Locks ports and data directory, recovers, prints the ready line, and serves clients until SIGTERM or SIGINT.
 /// SIGHUP reloads the configuration. The caller has the log written to `log`. All persistent files use `disk`.
 ///
-/// A node that becomes a member of a cluster closes everything in between, and opens it again.
+/// A node that becomes a member of a cluster, or is reset, closes everything in between, and opens it again.
 pub fn serve(
     disk: Arc<dyn Disk>,
     config: &ServerConfig,
@@ -43,17 +46,24 @@ pub fn serve(
         log,
         signals: Signals::install().map_err(ServerError::Signals)?,
         has_been_ready: false,
+        addresses: Vec::new(),
+        operated: OperatedState::default(),
     };
     report::starting(config);
     let within = |fault: ServerError| fault.within(&config.data_dir.0);
     let mut damage = None;
     loop {
         let was_stopped = || process.signals.received().is_some();
-        let acquire = match process.has_been_ready {
-            true => StartupLock::acquire_again,
-            false => StartupLock::acquire,
+        let lock = match process.has_been_ready {
+            true => StartupLock::acquire_again(
+                Arc::clone(&disk),
+                config,
+                &process.addresses,
+                &was_stopped,
+            ),
+            false => StartupLock::acquire(Arc::clone(&disk), config, &was_stopped),
         };
-        let Some(lock) = acquire(Arc::clone(&disk), config, &was_stopped)? else {
+        let Some(lock) = lock? else {
             report::stopping(&process.signals);
             return Ok(());
         };
@@ -82,7 +92,9 @@ impl ServingProcess {
             ..ReactorRequests::default()
         });
         let (parts, log) = (self.parts.clone(), Arc::clone(&self.log));
-        let open = || Server::open_claimed(lock, &self.config, parts, requests, log, damage);
+        let operated = std::mem::take(&mut self.operated);
+        let open =
+            || Server::open_claimed(lock, &self.config, parts, requests, log, damage, operated);
         let mut server = signals.run_interruptible(open)?;
         let _readable = signals
             .register(&server.registry)
@@ -93,8 +105,13 @@ impl ServingProcess {
         }
         let outcome = server.reactor.run();
         self.config = server.reactor.config().clone();
+        self.addresses = server.addresses().collect();
+        self.operated = server.reactor.operated_state();
         match outcome {
             Ok(None) => {}
+            Ok(Some(reopening)) if self.config.cluster.is_none() => {
+                return server.reactor.shut_down().map(|()| Some(reopening));
+            }
             // A directory that is about to be founded or replaced needs no checkpoint.
             Ok(Some(reopening)) => return Ok(Some(reopening)),
             Err(error) => return Ok(Some(Reopening::JoinAnew(error.into_damage(&self.config)?))),

@@ -19,6 +19,7 @@ use gateway::internal_event::RecordReaders;
 use store::{FileDisk, LockedDisk, StoreWaker};
 
 use crate::access::AccessRules;
+use crate::affiliation::{self, JoinPort};
 use crate::audit::{AuditLog, RecentChanges};
 use crate::cluster_node::{ClusterNode, NodeSurroundings};
 use crate::connection_table::ConnectionTable;
@@ -31,7 +32,7 @@ use crate::node_config::rehearse;
 use crate::parts::{HttpPort, ServerParts, ServiceContext};
 use crate::password_checker::PasswordChecker;
 use crate::pending_logins::PendingLogins;
-use crate::reactor::{LINKS, LeadSettings, Reactor, ReactorRequests, waker};
+use crate::reactor::{LINKS, LeadSettings, OperatedState, Reactor, ReactorRequests, waker};
 use crate::remote_logins::RemoteLogins;
 use crate::server_log::ServerLog;
 use crate::startup_lock::StartupLock;
@@ -48,6 +49,7 @@ pub struct Server {
     handle: ServerHandle,
     pub(crate) registry: mio::Registry,
     _services: Box<dyn Any>,
+    _join_port: Option<JoinPort>,
     /// The engine of a member that joins anew does not hold the lock.
     _disk: Arc<LockedDisk>,
 }
@@ -91,7 +93,15 @@ impl Server {
         let disk = Arc::new(FileDisk::new(config.data_dir.0.as_path()));
         let lock = StartupLock::try_acquire(disk, config)?;
         let log = Arc::default();
-        Server::open_claimed(lock, config, parts, Arc::default(), log, None)
+        Server::open_claimed(
+            lock,
+            config,
+            parts,
+            Arc::default(),
+            log,
+            None,
+            OperatedState::default(),
+        )
     }
 
     /// Like [`Server::open`], with ports and data directory already locked. `damage` says why a member
@@ -103,14 +113,17 @@ impl Server {
         requests: Arc<ReactorRequests>,
         log: Arc<ServerLog>,
         mut damage: Option<String>,
+        operated: OperatedState,
     ) -> Result<Server, ServerError> {
         let StartupLock {
             ports,
             disk,
             unlocked,
         } = lock;
+        joining::complete(disk.clone())?;
+        let config = &affiliation::configuration(config, &*disk)?;
         let http_count = ports.iter().filter(|port| port.name.is_http()).count();
-        let cluster_files = config.cluster.as_ref().map_or(0, |_| CLUSTER_FILES);
+        let cluster_files = config.cluster_section().map_or(0, |_| CLUSTER_FILES);
         let descriptors = DescriptorBudget::claim(ports.len() + cluster_files, http_count)?;
         descriptors.report(config.limits.connections);
         let tls = ServerTls::open(&config.tls)?;
@@ -127,11 +140,11 @@ impl Server {
             requests: Arc::clone(&requests),
             waker: Arc::clone(&waker),
         };
-        let node = Arc::new(match &config.cluster {
+        let node = Arc::new(match config.cluster_section() {
             Some(cluster) => NodeIdentity::member(&cluster.name()),
             None => NodeIdentity::single(),
         });
-        let (control, mailbox) = mailbox(Arc::clone(&waker), Arc::clone(&node));
+        let (control, mut mailbox) = mailbox(Arc::clone(&waker), Arc::clone(&node));
         let woken = Arc::clone(&waker);
         // Fails only if the reactor has ended.
         let wake = Arc::new(move || drop(woken.wake()));
@@ -142,7 +155,7 @@ impl Server {
                 config,
                 cluster,
                 parts: &parts,
-                disk: unlocked,
+                disk: Arc::clone(&unlocked),
                 handle: control.clone(),
                 registry: &registry,
                 tokens: LINKS,
@@ -151,6 +164,24 @@ impl Server {
             ClusterNode::start(around, &engine, damage)
         });
         let cluster = cluster.transpose()?;
+        let transition = &mut mailbox.transition;
+        transition.read_definitions = parts.read_definitions;
+        if let Some(cluster) = &cluster {
+            transition.joiner = Ok(Arc::clone(&cluster.joiner));
+        }
+        let join_port = config
+            .joinable
+            .as_ref()
+            .filter(|_| cluster::IS_BUILT)
+            .and_then(|section| {
+                let port = JoinPort::open(config, section, unlocked, control.clone());
+                let port = port.map_err(|error| report::unjoinable(section, &error));
+                transition.joiner = port
+                    .as_ref()
+                    .map(|port| Arc::clone(&port.joiner))
+                    .map_err(String::clone);
+                port.inspect(|_| report::joinable(section)).ok()
+            });
         let anonymous = users::anonymous(config);
         if cluster.is_none() {
             report::anonymous(&anonymous.networks);
@@ -204,6 +235,7 @@ impl Server {
             requests,
             reloader,
         );
+        reactor.restore(operated);
         let is_single = config.cluster.is_none();
         if is_single {
             reactor.begin_first_lead()?;
@@ -241,6 +273,7 @@ impl Server {
             handle,
             registry,
             _services: services,
+            _join_port: join_port,
             _disk: disk,
         })
     }
@@ -284,7 +317,6 @@ fn open_engine(
     clock: &mut Clock,
     damage: &mut Option<String>,
 ) -> Result<BrokerEngine, ServerError> {
-    joining::complete(disk.clone())?;
     let settings = engine_settings(config);
     let check = |stored: &Topology| {
         rehearse(stored, config, parts.check_definitions).map_err(|error| error.to_string())

@@ -8,6 +8,7 @@
 //! would create an empty one beside the real one.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ use std::time::{Duration, Instant};
 use api::answer::UserRow;
 use api::client::ControlClient;
 use api::question;
-use config::ServerConfig;
+use config::{ListenerName, ServerConfig};
 use store::{Disk, LockedDisk, ReadOnlyDisk};
 use terminal::output;
 
@@ -78,18 +79,19 @@ impl StartupLock {
         check(config)?;
         match config.standby {
             true => stand_by(&disk, config, is_over),
-            false => start(&disk, config, RELEASE_GAP_MAX, is_over),
+            false => start(&disk, config, &[], RELEASE_GAP_MAX, is_over),
         }
     }
 
     /// Like [`StartupLock::acquire`], after this process has closed both. Other threads close the HTTP ports,
-    /// which can take a while.
+    /// which can take a while. Ports that the system has chosen stay those of `before`.
     pub fn acquire_again(
         disk: Arc<dyn Disk>,
         config: &ServerConfig,
+        before: &[(ListenerName, SocketAddr)],
         is_over: &dyn Fn() -> bool,
     ) -> Result<Option<StartupLock>, ServerError> {
-        start(&disk, config, PROCESS_EXIT_MAX, is_over)
+        start(&disk, config, before, PROCESS_EXIT_MAX, is_over)
     }
 }
 
@@ -135,7 +137,7 @@ pub(crate) fn check_users(
     config: &ServerConfig,
     has_others: impl FnOnce() -> bool,
 ) -> Result<(), ServerError> {
-    match listeners::reachable(&config.listeners)?.filter(|_| config.cluster.is_none()) {
+    match listeners::reachable(&config.listeners)?.filter(|_| config.cluster_section().is_none()) {
         Some(at) if !users::admit_others(config) && !has_others() => {
             Err(ServerError::UnprotectedListener { at })
         }
@@ -146,9 +148,15 @@ pub(crate) fn check_users(
 fn start(
     disk: &Arc<dyn Disk>,
     config: &ServerConfig,
+    before: &[(ListenerName, SocketAddr)],
     ports_wait: Duration,
     is_over: &dyn Fn() -> bool,
 ) -> Result<Option<StartupLock>, ServerError> {
+    let mut config = config.clone();
+    for (name, at) in before {
+        config.listeners.choose_port(*name, at.port());
+    }
+    let config = &config;
     let reserve = || listeners::reserve(&config.listeners);
     let reserve_unless_ending = || match reserve() {
         // Most likely the server that uses the data directory has the ports: when it ends, both are

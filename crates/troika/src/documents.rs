@@ -67,7 +67,8 @@ fn words(command: &str) -> Vec<String> {
 
 /// Why there is no such command. An incomplete one is right: the text names only its verb.
 fn mistake(command: &str) -> Option<String> {
-    let error = Cli::try_parse_from(words(command)).err()?;
+    let words = words(command).into_iter().map(Into::into).collect();
+    let error = Cli::try_parse_from(crate::rabbitmq_server::with_usual_words(words)).err()?;
     let is_wrong = matches!(
         error.kind(),
         ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument | ErrorKind::InvalidValue

@@ -12,6 +12,7 @@ mod documents;
 mod import;
 mod inspect;
 mod memory;
+mod rabbitmq_server;
 #[cfg(test)]
 mod reference;
 mod serve;
@@ -97,6 +98,7 @@ enum Verb {
     Bench(Box<bench::BenchOptions>),
     Completion(completion::CompletionOptions),
     Inspect(inspect::InspectOptions),
+    RabbitmqServer(rabbitmq_server::RabbitmqServerOptions),
     /// Run a command of RabbitMQ's tool: `troika rabbitmqctl list_queues`
     #[command(disable_help_flag = true)]
     Rabbitmqctl(ToolArguments),
@@ -133,7 +135,8 @@ fn main() -> ExitCode {
         let words = words.map(|word| word.to_string_lossy().into_owned());
         return rabbitmqctl::run(tool, &words.collect::<Vec<_>>());
     }
-    let words = serve::with_implied_command(std::env::args_os().collect());
+    let words = rabbitmq_server::with_usual_words(std::env::args_os().collect());
+    let words = serve::with_implied_command(words);
     let words = cli::with_options_last(words);
     match run(Cli::parse_from(words)) {
         Ok(exit_code) => exit_code,
@@ -158,6 +161,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         }
         None => cli::diagnose(&cli.server)?,
         Some(Verb::Serve(flags)) => serve::serve(&flags)?,
+        Some(Verb::RabbitmqServer(options)) => rabbitmq_server::run(&options)?,
         Some(Verb::HashPassword) => cli::password::hash_password()?,
         Some(Verb::Certificates(options)) => certificates::certificates(&options)?,
         Some(Verb::Status(options)) => cli::status(&options)?,

@@ -23,7 +23,7 @@ use crate::memory;
 pub struct ServeOptions {
     /// Configuration file, or a rabbitmq.conf [default: troika.toml, if it exists]
     #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub config: Option<PathBuf>,
     /// Data directory; created if it does not exist [default: troika-data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -92,7 +92,7 @@ impl ServeOptions {
         }
     }
 
-    fn overrides(&self) -> Result<Vec<ConfigOverride>, String> {
+    pub fn overrides(&self) -> Result<Vec<ConfigOverride>, String> {
         let ports = [
             ("listeners.amqp", self.amqp_port),
             ("listeners.openwire", self.openwire_port),
@@ -173,13 +173,17 @@ pub fn with_implied_command(mut words: Vec<OsString>) -> Vec<OsString> {
 
 /// Runs the server until it is stopped.
 pub fn serve(flags: &ServeOptions) -> Result<(), String> {
-    memory::limit();
     let config = ServerConfig::load(
         flags.config.as_deref(),
         cli::local_config::environment(),
         flags.overrides()?,
     )
     .map_err(|error| error.to_string())?;
+    serve_configured(&config)
+}
+
+pub fn serve_configured(config: &ServerConfig) -> Result<(), String> {
+    memory::limit();
     let level = log_level(&config.log.level);
     let (filter, level_handle) = reload::Layer::new(level);
     let log = Arc::new(ServerLog::default());
@@ -197,7 +201,7 @@ pub fn serve(flags: &ServeOptions) -> Result<(), String> {
         let _ = level_handle.reload(log_level(level));
     });
     let disk = Arc::new(FileDisk::new(config.data_dir.0.as_path()));
-    server::serve(disk, &config, troika::server_parts(), log).map_err(|error| error.to_string())
+    server::serve(disk, config, troika::server_parts(), log).map_err(|error| error.to_string())
 }
 
 fn log_level(name: &str) -> LevelFilter {

@@ -17,6 +17,14 @@ impl Node {
         self.shards[ShardId::LOG].state.stored_contents()
     }
 
+    /// The messages in the queues and partitions of a shard, and the delayed ones. Visits them all.
+    pub fn message_count(&self, shard: ShardId) -> u64 {
+        let contents = self.shards[shard].state.stored_contents();
+        let queued = contents.queues.iter().map(|(_, range)| range.messages);
+        let logged = contents.partitions.iter().map(|(_, range)| range.messages);
+        queued.chain(logged).sum::<u64>() + contents.kept
+    }
+
     /// The owner of an index page; `None` if the page is no longer used.
     pub fn page_owner(&self, slot: PageSlot) -> Option<PageOwner> {
         self.shards[ShardId::LOG].state.page_owner(slot)

@@ -120,6 +120,38 @@ impl Replica {
         }
     }
 
+    /// Asks the leader to remove this member, which then becomes [`Standing::Removed`](crate::Standing::Removed).
+    /// The request lasts for ten times T. The only voter first gives a vote to a member that has
+    /// caught up.
+    pub fn ask_to_leave(&mut self) -> Result<(), MemberRefusal> {
+        // Its removal is committed, and the leader is about to say so.
+        let Some(own) = self.members.member(self.number) else {
+            return Ok(());
+        };
+        if self.leader().is_none() {
+            return Err(MemberRefusal::NotLeader(None));
+        }
+        let is_only_voter = self
+            .members
+            .voters()
+            .all(|voter| voter.number == own.number);
+        let has_heir = is_only_voter && self.promotable().any(Member::has_data);
+        if !has_heir && self.without(self.number).is_none() {
+            let mut others = self
+                .members
+                .voters()
+                .filter(|voter| voter.number != own.number);
+            return Err(match is_only_voter || others.any(Member::has_data) {
+                true => MemberRefusal::NoMajorityLeft(own.name.clone()),
+                false => MemberRefusal::NoDataLeft(own.name.clone()),
+            });
+        }
+        self.is_status_due |= !self.is_leaving();
+        self.has_news = true;
+        self.leaving_until = self.now + self.timeout() * LEAVING_TIMEOUTS;
+        Ok(())
+    }
+
     fn leave(&mut self) -> Result<(), MemberRefusal> {
         let successor = self.best_successor().ok_or(MemberRefusal::NoSuccessor)?;
         self.leaving_until = self.now + self.timeout() * LEAVING_TIMEOUTS;
@@ -224,19 +256,25 @@ impl Replica {
         }
     }
 
-    fn next_promotion(&self) -> Option<Membership> {
+    fn promotable(&self) -> impl Iterator<Item = &Member> {
         let is_ready = |member: &&Member| {
             !member.is_voter
                 && member.kind != MemberKind::Learner
                 && self.is_caught_up(member.number)
                 && self.members.voters().all(|voter| voter.name != member.name)
         };
-        let ready = || self.members.members.iter().filter(is_ready);
+        self.members.members.iter().filter(is_ready)
+    }
+
+    fn next_promotion(&self) -> Option<Membership> {
         // The witness is last, so that no confirm of a new cluster has one copy.
-        let chosen = ready().min_by_key(|member| !member.has_data())?.number;
-        // Each of two voters can stop the other: the second gets its vote only with the third.
-        if self.members.voters().count() == 1 {
-            ready().nth(1)?;
+        let chosen = self.promotable().min_by_key(|member| !member.has_data())?;
+        let is_heir = self.is_leaving() && chosen.has_data();
+        let chosen = chosen.number;
+        // Each of two voters can stop the other: the second gets its vote only with the third, or to
+        // succeed the first.
+        if self.members.voters().count() == 1 && !is_heir {
+            self.promotable().nth(1)?;
         }
         let mut next = self.members.clone();
         for member in &mut next.members {

@@ -258,3 +258,26 @@ fn one_member_holds_the_machine_version_back_and_notes_reach_only_newer_programs
     restart(&mut world, 0, 2, 2);
     assert!((0..3).all(|place| world.replica(place).machine_version() == 2));
 }
+
+#[test]
+fn members_leave_one_by_one_and_the_only_voter_has_an_heir() {
+    let has_left =
+        |place| move |world: &ReplicaWorld| world.status(place).role == ReplicaRole::Removed;
+    for order in [[0, 1], [2, 0], [1, 2]] {
+        let mut world = ReplicaWorld::formed(21, 3);
+        for place in order {
+            world
+                .operate(place, |replica| replica.ask_to_leave())
+                .unwrap();
+            world.within(T * 6, "the removal", has_left(place));
+            world.confirms_within(T * 4);
+        }
+    }
+    let mut world = ReplicaWorld::empty(22, 3);
+    world.found();
+    world.machines[2].joins_as = None;
+    world.confirms_nothing(T * 4);
+    world.operate(0, |replica| replica.ask_to_leave()).unwrap();
+    world.within(T * 6, "the removal", has_left(0));
+    assert_eq!(world.status(1).role, ReplicaRole::Leader);
+}

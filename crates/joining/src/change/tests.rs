@@ -115,6 +115,26 @@ fn a_directory_has_all_old_files_or_all_of_the_copy_after_a_crash_at_any_step() 
 }
 
 #[test]
+fn a_reset_leaves_all_files_or_none_after_a_crash_at_any_step() {
+    let (own, hash) = (
+        ("", &["changes.log"][..], "own"),
+        ("", &OWN_FILES[1..2], "hash"),
+    );
+    let member = ("", &["affiliation"][..], "member\nb:1\n");
+    let before = directory(&[own, hash, member, ("", &OLD, "old")]);
+    for then in [Some(Affiliation::Outside), None] {
+        let after = directory(&[own, ("set-aside", &OLD, "old")]);
+        then.iter().for_each(|then| then.write(&after).unwrap());
+        let reset = || DirectoryChange::reset(then.clone());
+        after_each_crash(&before, reset, |disk, is_applied| {
+            let found = contents(disk);
+            let is_old = found == contents(&before) && !is_applied;
+            assert!(found == contents(&after) || is_old, "{found:?}");
+        });
+    }
+}
+
+#[test]
 fn only_the_newest_old_data_is_kept() {
     let older = ("set-aside", &["log/0000000077.log", "node"][..], "older");
     let disk = directory(&[older, ("", &OLD, "old"), (DRAFT, &NEW, "new")]);

@@ -18,6 +18,7 @@ fn requests() -> Vec<JoinRequest> {
     let (file, offset, bytes_max) = (1, 2, 3);
     vec![
         JoinRequest::Introduce,
+        JoinRequest::Found,
         JoinRequest::BeginCopy { cluster },
         JoinRequest::Read {
             file,

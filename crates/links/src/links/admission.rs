@@ -96,6 +96,11 @@ impl Links {
         header: Vec<u8>,
         emit: &mut dyn FnMut(LinkEvent<'_>),
     ) -> Result<(), LinkError> {
+        if let (None, Some(_), LinkPurpose::Lane { .. }) =
+            (self.identity.cluster, hello.from.cluster, &hello.purpose)
+        {
+            self.claimant = Some(hello.from.name.clone());
+        }
         self.identity.check(&hello)?;
         match (role, hello.purpose) {
             (LinkRole::Outgoing { peer, lane }, LinkPurpose::Lane { .. }) => {

@@ -8,7 +8,7 @@
 mod codes;
 mod copies;
 mod operator_requests;
-mod own_data;
+pub(crate) mod own_data;
 mod peer_requests;
 mod relays;
 mod roles;
@@ -23,28 +23,29 @@ use config::{ClusterConfig, ServerConfig};
 use engine::clock::since_boot;
 use engine::{BrokerEngine, EngineRole};
 use gateway::frontend::Alarms;
-use joining::{DirectoryChange, JoinSettings, Joiner};
+use joining::{Affiliation, DirectoryChange, JoinConsent, JoinSettings, Joiner};
 use links::{LinkErrorKind, LinkEvent, LinkIdentity, LinkLane, LinkSecret, Links};
 use mio::event::Event;
 use mio::{Registry, Waker};
 use store::{Disk, LogTime};
 
+use crate::affiliation::{KnownPeers, cluster_secret};
 use crate::background_job::BackgroundJob;
 use crate::error::ServerError;
 use crate::mailbox::{ControlHandle, NodeRole};
 use crate::parts::ServerParts;
+use crate::reactor::PortClosures;
 use crate::shared_settings::{DefinitionsAccess, SettingsKeeper};
 use operator_requests::UnfinishedChange;
-use peer_requests::PeerRequests;
+pub(crate) use peer_requests::PeerRequests;
 use relays::NodeRelays;
 pub(crate) use relays::{RelayProspect, RelayTarget};
-pub use roles::member_kind;
+use roles::member_kind;
 
 /// The own clock is reported this often, and a node that waits updates its role.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
-const REMOVED: &str =
-    "the cluster has forgotten it; to join again, stop it and empty its data directory";
+const REMOVED: &str = "the cluster has forgotten it; to join again, stop it and empty its data directory, or reset it";
 
 /// Why the server closes its data directory and opens it again.
 pub(crate) enum Reopening {
@@ -79,7 +80,9 @@ pub(crate) struct ClusterNode {
     links: Option<Links>,
     /// Of the peers that `links` knows.
     peers_version: Option<u64>,
-    joiner: Arc<Joiner>,
+    pub joiner: Arc<Joiner>,
+    /// `None` if `cluster.nodes` says whom to ask.
+    known_peers: Option<KnownPeers>,
     /// Runs while this node is no member.
     search: Option<BackgroundJob<Option<DirectoryChange>>>,
     /// Why this node joins anew.
@@ -104,10 +107,20 @@ impl ClusterNode {
         damage: Option<String>,
     ) -> Result<ClusterNode, ServerError> {
         let (config, cluster) = (around.config, around.cluster);
-        let secret = LinkSecret::read(&cluster.secret_file)?;
+        let secret = cluster_secret(cluster)?;
         let links = match damage {
             Some(_) => None,
-            None => Some(listen(&around, secret.clone(), engine)?),
+            None => {
+                let (identity, tokens) = (identity(cluster, engine), around.tokens.clone());
+                Some(listen(
+                    cluster,
+                    secret.clone(),
+                    identity,
+                    around.registry,
+                    tokens,
+                    &around.waker,
+                )?)
+            }
         };
         let kind = member_kind(cluster.role);
         if let Some(alarm) = engine
@@ -116,19 +129,25 @@ impl ClusterNode {
         {
             tracing::error!("{alarm}");
         }
-        let joiner = Arc::new(Joiner::new(JoinSettings {
-            data_dir: config.data_dir.0.clone(),
-            disk: Arc::clone(&around.disk),
-            name: cluster.name(),
-            nodes: cluster.node_names(),
-            kind,
-            secret,
-            election_timeout: cluster.election_timeout(),
-            copy_bytes_per_second: cluster.copy_bytes_per_second,
-        }));
+        let joiner = Arc::new(Joiner::new(join_settings(
+            config,
+            cluster,
+            Arc::clone(&around.disk),
+        )?));
+        let affiliation = Affiliation::read(&*around.disk)?;
+        let consent = affiliation
+            .as_ref()
+            .map_or(JoinConsent::Nothing, Affiliation::consent);
+        let known_peers = (affiliation.is_some() || cluster.nodes.is_empty())
+            .then(|| KnownPeers::new(Arc::clone(&around.disk), affiliation));
         let waits = engine.role() == EngineRole::Waits;
-        let has_data =
-            waits && own_data::exists(engine.node(), config, around.parts.read_definitions);
+        let has_data = waits
+            && own_data::is_in_the_way(
+                engine.node(),
+                config,
+                around.parts.read_definitions,
+                consent,
+            );
         let (handle, waker) = (around.handle.clone(), Arc::clone(&around.waker));
         let settings = SettingsKeeper::new(DefinitionsAccess::of(around.parts), handle, waker);
         let peer_requests = PeerRequests::new(Arc::clone(&joiner), around.handle, has_data);
@@ -150,6 +169,7 @@ impl ClusterNode {
             links,
             peers_version: None,
             joiner,
+            known_peers,
             search: search.transpose().map_err(ServerError::Thread)?,
             damage,
             other_cluster: None,
@@ -254,16 +274,18 @@ impl ClusterNode {
         &mut self,
         engine: &mut BrokerEngine,
         alarms: Alarms,
-        is_suspended: bool,
+        closures: &PortClosures,
         boot: Duration,
     ) {
         let report = &mut self.reported;
-        let state = (alarms.any(), alarms.disk, is_suspended);
+        let state = (alarms.any(), alarms.disk, closures.is_suspended);
         let before = (report.has_alarm, report.is_disk_short, report.is_suspended);
-        if state == before && boot < self.report_due {
+        if state == before && is_stopped(report) == closures.is_stopped && boot < self.report_due {
             return;
         }
         (report.has_alarm, report.is_disk_short, report.is_suspended) = state;
+        let note = Vec::from_iter(closures.is_stopped.then_some(1));
+        report.notes.set(NoteTag::Stopped, note);
         report.settings = self.settings.report();
         let copies = copies::note(&self.joiner.sent_copies());
         report.notes.set(NoteTag::Copies, copies);
@@ -272,6 +294,9 @@ impl ClusterNode {
         engine.with_replica(|replica, _| replica.set_report(report.clone(), boot));
         self.report_due = boot + REPORT_INTERVAL;
         self.delete_set_aside(engine);
+        if let Some((peers, replica)) = self.known_peers.as_mut().zip(engine.replica()) {
+            peers.update(replica);
+        }
     }
 
     fn delete_set_aside(&mut self, engine: &BrokerEngine) {
@@ -353,31 +378,66 @@ impl Drop for ClusterNode {
     }
 }
 
-fn listen(
-    around: &NodeSurroundings<'_>,
-    secret: LinkSecret,
-    engine: &BrokerEngine,
-) -> Result<Links, ServerError> {
-    let cluster = around.cluster;
+fn is_stopped(report: &MemberReport) -> bool {
+    report
+        .notes
+        .get(NoteTag::Stopped)
+        .is_some_and(|note| !note.is_empty())
+}
+
+/// What commands have stored in the data directory overrides `cluster.nodes`.
+pub fn join_settings(
+    config: &ServerConfig,
+    cluster: &ClusterConfig,
+    disk: Arc<dyn Disk>,
+) -> Result<JoinSettings, ServerError> {
+    let nodes = match Affiliation::read(&*disk)? {
+        None => cluster.node_names(),
+        // A node that is not in its list founds no cluster.
+        Some(stored) => stored
+            .peers()
+            .iter()
+            .filter(|it| **it != cluster.name())
+            .cloned()
+            .collect(),
+    };
+    Ok(JoinSettings {
+        data_dir: config.data_dir.0.clone(),
+        disk,
+        name: cluster.name(),
+        nodes,
+        kind: member_kind(cluster.role),
+        secret: cluster_secret(cluster)?,
+        election_timeout: cluster.election_timeout(),
+        copy_bytes_per_second: cluster.copy_bytes_per_second,
+    })
+}
+
+fn identity(cluster: &ClusterConfig, engine: &BrokerEngine) -> LinkIdentity {
     let mut identity = LinkIdentity::outsider(cluster.name());
     if let Some(replica) = engine.replica() {
         identity.cluster = Some(replica.cluster());
         identity.number = replica.number().0;
         identity.id = replica.id();
     }
-    let waker = Arc::clone(&around.waker);
+    identity
+}
+
+pub(crate) fn listen(
+    cluster: &ClusterConfig,
+    secret: LinkSecret,
+    identity: LinkIdentity,
+    registry: &Registry,
+    tokens: Range<usize>,
+    waker: &Arc<Waker>,
+) -> Result<Links, ServerError> {
+    let waker = Arc::clone(waker);
     // Fails only if the reactor has ended.
     let wake = Arc::new(move || drop(waker.wake()));
     let links = cluster.listen_addresses().and_then(|addresses| {
-        let (timeout, tokens) = (cluster.election_timeout(), around.tokens.clone());
+        let timeout = cluster.election_timeout();
         Links::listen(
-            &addresses,
-            secret,
-            identity,
-            timeout,
-            around.registry,
-            tokens,
-            wake,
+            &addresses, secret, identity, timeout, registry, tokens, wake,
         )
     });
     let port = cluster.listen_port();

@@ -1,20 +1,43 @@
 //! Whether a node that is in no cluster has data: anything that its own configuration and definitions file did not
 //! create. Such a node founds the cluster, and never replaces its directory with a copy.
 
+use broker::id::ShardId;
 use broker::node::Node;
 use broker::topology::{Topology, TopologyChange, UserOrigin, UserSpec};
 use config::ServerConfig;
 use gateway::rocketmq::is_internal_group;
+use joining::JoinConsent;
 
 use crate::node_config::try_out;
 use crate::parts::ReadDefinitions;
 use crate::users::is_built_in;
 use crate::vhosts;
 
-pub(super) fn exists(node: &Node, config: &ServerConfig, definitions: ReadDefinitions) -> bool {
+/// Whether the node has data that it may not give up.
+pub(crate) fn is_in_the_way(
+    node: &Node,
+    config: &ServerConfig,
+    definitions: ReadDefinitions,
+    consent: JoinConsent,
+) -> bool {
+    match consent {
+        JoinConsent::Nothing => exists(node, config, definitions),
+        JoinConsent::Definitions => messages(node) > 0,
+        JoinConsent::Messages => false,
+    }
+}
+
+pub(crate) fn messages(node: &Node) -> u64 {
+    ShardId::ALL
+        .map(|shard| node.message_count(shard))
+        .iter()
+        .sum()
+}
+
+fn exists(node: &Node, config: &ServerConfig, definitions: ReadDefinitions) -> bool {
     let (contents, topology) = (node.stored_contents(), node.topology());
     let mut partitions = contents.partitions.iter();
-    contents.kept > 0
+    messages(node) > 0
         || partitions.any(|(_, stored)| stored.next.0 > 0)
         || (has_objects(topology, config) && !is_all_defined(topology, config, definitions))
 }

@@ -17,7 +17,7 @@ use crate::reactor::ServerEventLoop;
 /// Further connections are closed; their nodes ask again.
 const THREADS_MAX: usize = 16;
 
-pub(super) struct PeerRequests {
+pub(crate) struct PeerRequests {
     joiner: Arc<Joiner>,
     node: ServerAsNode,
     threads: Vec<JoinHandle<()>>,
@@ -42,7 +42,7 @@ impl PeerRequests {
         }
     }
 
-    pub fn node(&self) -> ServerAsNode {
+    pub(super) fn node(&self) -> ServerAsNode {
         self.node.clone()
     }
 
@@ -91,6 +91,10 @@ impl LocalNode for ServerAsNode {
                 members: replica.membership().members.clone(),
             }))
         })?
+    }
+
+    fn found(&self) -> Result<(), String> {
+        crate::affiliation::found(&self.handle)
     }
 
     fn begin_copy(&self) -> Result<(u64, Vec<BackupFile>), String> {

@@ -8,7 +8,7 @@ use engine::BrokerEngine;
 use engine::clock::since_boot;
 use links::LinkErrorKind;
 
-use super::{ClusterNode, codes, copies, roles};
+use super::{ClusterNode, codes, copies, is_stopped, roles};
 
 const FOUNDS_ALONE: &str = "cluster.nodes names only this node: if it loses its data, it founds a second cluster; \
     list all members there, and restart it";
@@ -150,6 +150,7 @@ impl ClusterNode {
             ("memory", report.has_alarm && !report.is_disk_short),
             ("disk", report.is_disk_short || status.is_disk_full),
             ("suspended", report.is_suspended),
+            ("stopped", is_stopped(&report)),
         ];
         let alarms = alarms.into_iter().filter(|(_, is_raised)| *is_raised);
         MemberRow {

@@ -18,12 +18,7 @@ impl Reactor {
             return Ok(());
         };
         let (engine, boot) = (&mut self.event_loop.engine, since_boot());
-        cluster.report(
-            engine,
-            self.monitor.alarms(),
-            self.closures.is_suspended,
-            boot,
-        );
+        cluster.report(engine, self.monitor.alarms(), &self.closures, boot);
         cluster.receive(engine, boot);
         let offers = std::mem::take(&mut cluster.relays.offers);
         let dialled = std::mem::take(&mut cluster.relays.dialled);
@@ -106,6 +101,9 @@ impl Reactor {
 
     /// Why the server must close its data directory and open it again.
     pub(super) fn take_reopening(&mut self) -> Option<Reopening> {
+        if self.mailbox.transition.reopening.is_some() {
+            return self.mailbox.transition.reopening.take();
+        }
         let cluster = self.cluster.as_mut()?;
         cluster.take_reopening(&self.event_loop.engine)
     }

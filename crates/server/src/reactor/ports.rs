@@ -21,6 +21,8 @@ const PORT_RETRY: Duration = Duration::from_secs(1);
 pub struct PortClosures {
     /// An operator has closed all ports.
     pub is_suspended: bool,
+    /// And the connections, too. Only then is the node reset.
+    pub is_stopped: bool,
     /// This node neither serves nor relays, and does not expect to soon.
     pub is_without_lead: bool,
     /// The ports are open during an election, but new clients wait.
@@ -58,8 +60,11 @@ impl PortClosures {
 }
 
 impl Reactor {
-    /// Accepts connections from now on, or fails.
+    /// Accepts connections from now on, unless the node is suspended, or fails.
     pub fn open_ports(&mut self) -> Result<(), ServerError> {
+        if self.closures.is_suspended {
+            return Ok(());
+        }
         for mut port in std::mem::take(&mut self.closed_ports) {
             self.add_listener(port.open()?)?;
         }

@@ -7,7 +7,6 @@ use std::time::{Duration, UNIX_EPOCH};
 use clap::Args;
 use config::{ConfiguredRole, ServerConfig};
 use joining::{JoinError, JoinSettings, RecoveryPoint};
-use links::LinkSecret;
 use serde_json::json;
 use server::shared_settings::changed_by_founding;
 use store::FileDisk;
@@ -43,9 +42,17 @@ pub(super) fn force_recover(options: &ForceRecoverOptions) -> Result<(), String>
         return Err("--json cannot ask for confirmation: add --dry-run or --yes".into());
     }
     let mut config = cli::local_config::server_config(options.config.as_deref())?;
-    if let Some(data_dir) = &options.data_dir {
-        config.data_dir.0.clone_from(data_dir);
+    let data_dir = options
+        .data_dir
+        .clone()
+        .unwrap_or(config.data_dir.0.clone());
+    // Only a node that `troika rabbitmq-server` starts is a member without the section.
+    if config.cluster_section().is_none() && data_dir.join(joining::AFFILIATION).exists() {
+        let node = Some(cli::local_config::rabbitmq_node()?);
+        config = cli::local_config::load(node, options.config.as_deref(), Vec::new())?;
     }
+    config.data_dir.0 = data_dir;
+    let config = config.in_cluster();
     let settings = join_settings(&config)?;
     let failed = |error: JoinError| error.within(&settings.data_dir).to_string();
     let mut point = joining::recovery_point(&settings).map_err(failed)?;
@@ -90,16 +97,8 @@ pub(super) fn force_recover(options: &ForceRecoverOptions) -> Result<(), String>
 fn join_settings(config: &ServerConfig) -> Result<JoinSettings, String> {
     let missing = "the configuration has no [cluster]: name the node's file with --config, or set its variables";
     let cluster = config.cluster.as_ref().ok_or(missing)?;
-    Ok(JoinSettings {
-        data_dir: config.data_dir.0.clone(),
-        disk: Arc::new(FileDisk::for_owner(&config.data_dir.0)),
-        name: cluster.name(),
-        nodes: cluster.node_names(),
-        kind: server::member_kind(cluster.role),
-        secret: LinkSecret::read(&cluster.secret_file).map_err(|error| error.to_string())?,
-        election_timeout: cluster.election_timeout(),
-        copy_bytes_per_second: cluster.copy_bytes_per_second,
-    })
+    let disk = Arc::new(FileDisk::for_owner(&config.data_dir.0));
+    server::join_settings(config, cluster, disk).map_err(|error| error.to_string())
 }
 
 fn describe(name: &str, point: &RecoveryPoint, changed: Option<&[&str]>) {

@@ -32,6 +32,7 @@ mod password;
 mod ports;
 mod process;
 mod rabbitmq_conf;
+mod rabbitmq_server;
 mod rabbitmqctl;
 mod read_back;
 mod relay;

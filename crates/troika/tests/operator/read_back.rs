@@ -216,7 +216,10 @@ fn the_commands_of_puppet_are_answered() {
     }
     let plugins_dir = "rabbitmqctl eval 'application:get_env(rabbit, plugins_dir).'";
     assert_eq!(answer(plugins_dir), "| undefined");
-    assert!(answer("rabbitmqctl join_cluster rabbit@other --disc").contains("is for clusters"));
+    assert!(
+        answer("rabbitmqctl join_cluster rabbit@other --disc")
+            .contains("not started for a cluster")
+    );
     assert!(answer("rabbitmqctl status --unit mib").contains(" mib\n"));
 }
 

@@ -1,0 +1,322 @@
+//! The defaults of `troika rabbitmq-server`: name, cookie, ports and data directory, from RabbitMQ's variables. Every
+//! other source of settings overrides them.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use toml::{Table, Value};
+
+use super::{CLUSTER_PORT, ConfigError, NodeAddress, SecretKey};
+
+const COOKIE_FILE: &str = ".erlang.cookie";
+/// The home of the user `rabbitmq` in RabbitMQ's packages and image.
+const RABBITMQ_HOME: &str = "/var/lib/rabbitmq";
+const RABBITMQ_SETTINGS: &str = "/etc/rabbitmq";
+/// Of 26 letters each: 150 bits.
+const COOKIE_LETTERS: usize = 32;
+const DEFAULT_LABEL: &str = "rabbit";
+const AMQP_PORT: u16 = 5672;
+/// How far these ports are above that of AMQP.
+const MANAGEMENT_DISTANCE: u16 = 10_000;
+const LINKS_DISTANCE: u16 = CLUSTER_PORT - AMQP_PORT;
+const START_ARGUMENTS: &str = "RABBITMQ_SERVER_START_ARGS";
+/// These are never reported as without effect.
+const READ_VARIABLES: [&str; 8] = [
+    "RABBITMQ_NODENAME",
+    "RABBITMQ_ERLANG_COOKIE",
+    "RABBITMQ_DIST_PORT",
+    "RABBITMQ_NODE_IP_ADDRESS",
+    "RABBITMQ_USE_LONGNAME",
+    "RABBITMQ_MNESIA_BASE",
+    "RABBITMQ_LOG_BASE",
+    "RABBITMQ_PID_FILE",
+];
+
+/// A node as RabbitMQ's variables describe it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RabbitmqNode {
+    /// The two parts of `rabbit@host`.
+    label: String,
+    host: String,
+    home: Option<PathBuf>,
+    /// Has a data directory for each name.
+    base: PathBuf,
+    cookie: Option<SecretKey>,
+    bind: String,
+    amqp_port: u16,
+    links_port: Option<u16>,
+    management_port: Option<u16>,
+}
+
+/// The name of this machine, as it is set: with or without a domain.
+pub fn host_name() -> String {
+    let name = fs::read_to_string("/proc/sys/kernel/hostname");
+    let name = name.or_else(|_| std::env::var("HOSTNAME"));
+    name.map_or("localhost".into(), |name| name.trim().to_lowercase())
+}
+
+impl RabbitmqNode {
+    /// `host` is [`host_name`].
+    pub fn of(environment: &[(String, String)], host: &str) -> Result<RabbitmqNode, ConfigError> {
+        let variable = |name: &str| {
+            let found = environment.iter().find(|(known, _)| known == name);
+            found.map(|(_, value)| &**value).filter(|it| !it.is_empty())
+        };
+        let port = |name: &str| {
+            let wrong = |_| ConfigError::Value(format!("{name} must be a port, from 0 to 65535"));
+            variable(name)
+                .map(|it| it.parse().map_err(wrong))
+                .transpose()
+        };
+        let host = match variable("RABBITMQ_USE_LONGNAME") {
+            Some("true") => host,
+            _ => host.split('.').next().unwrap_or(host),
+        };
+        let home = variable("HOME").map(PathBuf::from);
+        let state = home.as_deref().unwrap_or(Path::new(RABBITMQ_HOME));
+        let base = variable("RABBITMQ_MNESIA_BASE").map(|base| Path::new(base).join("troika"));
+        let amqp_port: u16 = port("RABBITMQ_NODE_PORT")?.unwrap_or(AMQP_PORT);
+        let beside = amqp_port.checked_add(LINKS_DISTANCE);
+        let node = RabbitmqNode {
+            label: DEFAULT_LABEL.into(),
+            host: host.into(),
+            base: base.unwrap_or_else(|| state.join(".local/state/troika")),
+            home,
+            cookie: variable("RABBITMQ_ERLANG_COOKIE").map(|it| SecretKey(it.into())),
+            bind: variable("RABBITMQ_NODE_IP_ADDRESS")
+                .unwrap_or("0.0.0.0")
+                .into(),
+            amqp_port,
+            links_port: port("RABBITMQ_DIST_PORT")?.or(beside),
+            management_port: variable(START_ARGUMENTS).and_then(management_port),
+        };
+        Ok(node.named(variable("RABBITMQ_NODENAME").unwrap_or(DEFAULT_LABEL)))
+    }
+
+    /// The node `name` or `name@host`, with this one's other settings.
+    pub fn named(&self, name: &str) -> RabbitmqNode {
+        let (label, host) = name.split_once('@').unwrap_or((name, &self.host));
+        RabbitmqNode {
+            label: label.into(),
+            host: host.to_lowercase(),
+            ..self.clone()
+        }
+    }
+
+    /// `rabbit@host`
+    pub fn name(&self) -> String {
+        format!("{}@{}", self.label, self.host)
+    }
+
+    pub fn label(&self) -> &str {
+        &self.label
+    }
+
+    pub fn host(&self) -> &str {
+        &self.host
+    }
+
+    /// Unless the configuration names one.
+    pub fn data_dir(&self) -> PathBuf {
+        self.base.join(self.name().replace('/', "_"))
+    }
+
+    fn cookie_files(&self) -> impl Iterator<Item = PathBuf> {
+        let homes = self.home.as_deref().into_iter();
+        let homes = homes.chain([Path::new(RABBITMQ_HOME)]);
+        homes.map(|home| home.join(COOKIE_FILE))
+    }
+
+    /// The first that exists, else the first.
+    pub fn cookie_file(&self) -> PathBuf {
+        let existing = self.cookie_files().find(|file| file.exists());
+        let chosen = existing.or_else(|| self.cookie_files().next());
+        chosen.expect("there is a file in RabbitMQ's home")
+    }
+
+    /// Creates a cookie in the first place that allows it, unless there is one. Returns whether it has.
+    pub fn create_cookie(&self) -> bool {
+        self.cookie.is_none()
+            && !self.cookie_file().exists()
+            && self.cookie_files().any(|it| write_cookie(&it).is_ok())
+    }
+
+    pub(super) fn cookie(&self) -> Option<SecretKey> {
+        self.cookie.clone()
+    }
+
+    /// Whether the variable is read here, and not with `rabbitmq.conf`.
+    pub(super) fn reads(&self, variable: &str, has_conf: bool) -> bool {
+        READ_VARIABLES.contains(&variable)
+            || (variable == "RABBITMQ_NODE_PORT" && !has_conf)
+            || (variable == START_ARGUMENTS && self.management_port.is_some())
+    }
+
+    /// Where RabbitMQ has its `rabbitmq.conf`, if that folder exists.
+    pub(super) fn settings_folder() -> Option<PathBuf> {
+        Some(PathBuf::from(RABBITMQ_SETTINGS)).filter(|folder| folder.is_dir())
+    }
+
+    /// Adds to a configuration what it does not set itself, and returns warnings. A container has its ports to
+    /// itself.
+    pub(super) fn fill(&self, table: &mut Table, is_image: bool) -> Vec<String> {
+        let text = |path: PathBuf| Value::from(path.to_string_lossy().into_owned());
+        let port = |port: u16| Value::Integer(port.into());
+        table.entry("data_dir").or_insert(text(self.data_dir()));
+        let is_standby = table.get("standby") == Some(&Value::Boolean(true));
+        let mut set = |section: &str, key: &str, value: Value| {
+            if let Value::Table(section) = table.entry(section).or_insert(Table::new().into()) {
+                section.entry(key).or_insert(value);
+            }
+        };
+        set("listeners", "bind", self.bind.clone().into());
+        set("listeners", "amqp", port(self.amqp_port));
+        if let Some(chosen) = self.management_port {
+            set("listeners", "management", port(chosen));
+        }
+        if self.amqp_port != AMQP_PORT && !is_image {
+            let beside = self.amqp_port.checked_add(MANAGEMENT_DISTANCE);
+            set("listeners", "management", port(beside.unwrap_or(0)));
+            // Another node on this machine may have the usual ports.
+            for key in [
+                "openwire",
+                "nameserver",
+                "remoting",
+                "metrics",
+                "activemq_api",
+            ] {
+                set("listeners", key, port(0));
+            }
+        }
+        match self.address() {
+            Ok(_) if is_standby => Vec::new(),
+            Ok(address) => {
+                set("cluster", "advertise", address.to_string().into());
+                set("cluster", "secret_file", text(self.cookie_file()));
+                Vec::new()
+            }
+            Err(why) => vec![format!("{} cannot join a cluster: {why}", self.name())],
+        }
+    }
+
+    fn address(&self) -> Result<NodeAddress, String> {
+        let port = self.links_port.ok_or("set RABBITMQ_DIST_PORT")?;
+        format!("{}:{port}", self.name()).parse()
+    }
+}
+
+/// Reads `-rabbitmq_management listener [{port,15673}]`.
+fn management_port(arguments: &str) -> Option<u16> {
+    let (_, rest) = arguments.split_once("-rabbitmq_management ")?;
+    let (_, rest) = rest.split_once("{port,")?;
+    rest.split_once('}')?.0.trim().parse().ok()
+}
+
+/// Of nodes that start at the same time, one writes the file, and no other sees a part of it.
+fn write_cookie(file: &Path) -> io::Result<()> {
+    let mut random = [0; 2 * COOKIE_LETTERS];
+    getrandom::fill(&mut random).map_err(|error| io::Error::other(error.to_string()))?;
+    let pairs = random.as_chunks::<2>().0.iter();
+    let letters: Vec<u8> = pairs
+        .map(|pair| b'A' + (u16::from_le_bytes(*pair) % 26) as u8)
+        .collect();
+    let draft = file.with_extension(format!("cookie.{}", std::process::id()));
+    let mut options = OpenOptions::new();
+    let mut out = options
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&draft)?;
+    let written = out.write_all(&letters).and_then(|()| out.sync_all());
+    let linked = written.and_then(|()| fs::hard_link(&draft, file));
+    fs::remove_file(&draft)?;
+    linked.or_else(|error| if file.exists() { Ok(()) } else { Err(error) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ServerConfig;
+
+    fn load(home: &Path, variables: &str) -> ServerConfig {
+        let pairs = variables.split(';').filter_map(|it| it.split_once('='));
+        let home_variable = ("HOME", home.to_str().unwrap());
+        let pairs = pairs.chain([home_variable, ("TROIKA__RABBITMQ__FILE", home_variable.1)]);
+        let environment: Vec<(String, String)> = pairs.map(|(a, b)| (a.into(), b.into())).collect();
+        let node = RabbitmqNode::of(&environment, "node1.example.org").unwrap();
+        ServerConfig::load_as(Some(node), None, environment, []).unwrap()
+    }
+
+    #[test]
+    fn rabbitmqs_variables_give_name_and_ports() {
+        let home = tempfile::tempdir().unwrap();
+        let second = "RABBITMQ_NODE_PORT=5673;RABBITMQ_NODENAME=rabbit2";
+        let own_management = format!(
+            "{second};RABBITMQ_SERVER_START_ARGS=-rabbitmq_management listener [{{port,15680}}]"
+        );
+        for (variables, name, ports) in [
+            ("", "node1:25672", (5672, 15672, 61616)),
+            (
+                "RABBITMQ_USE_LONGNAME=true",
+                "node1.example.org:25672",
+                (5672, 15672, 61616),
+            ),
+            (
+                "RABBITMQ_NODENAME=hare@B;RABBITMQ_DIST_PORT=7",
+                "hare@b:7",
+                (5672, 15672, 61616),
+            ),
+            (second, "rabbit2@node1:25673", (5673, 15673, 0)),
+            (&own_management, "rabbit2@node1:25673", (5673, 15680, 0)),
+            (
+                "TROIKA__CLUSTER__ADVERTISE=c;TROIKA__LISTENERS__AMQP=1",
+                "c:25672",
+                (1, 15672, 61616),
+            ),
+        ] {
+            let config = load(home.path(), variables);
+            assert_eq!(config.cluster, None, "{variables}");
+            assert_eq!(config.joinable.as_ref().unwrap().name(), name);
+            let is = &config.listeners;
+            assert_eq!((is.amqp, is.management, is.openwire), ports, "{variables}");
+            assert!(config.data_dir.0.starts_with(home.path()));
+            let told = format!("{:?}", config.foreign.keys);
+            assert!(!told.contains("WithoutEffect"), "{told}");
+            let member = config.in_cluster();
+            assert_eq!(member.read_again().unwrap().cluster, member.cluster);
+        }
+    }
+
+    #[test]
+    fn a_node_that_cannot_be_in_a_cluster_is_a_plain_single_one() {
+        let home = tempfile::tempdir().unwrap();
+        for variables in [
+            "RABBITMQ_NODE_PORT=50000",
+            "RABBITMQ_NODENAME=a b",
+            "TROIKA__STANDBY=true",
+        ] {
+            assert_eq!(load(home.path(), variables).cluster_section(), None);
+        }
+    }
+
+    #[test]
+    fn a_cookie_is_written_once_and_the_variable_is_not_shown() {
+        let home = tempfile::tempdir().unwrap();
+        let file = home.path().join(COOKIE_FILE);
+        write_cookie(&file).unwrap();
+        let cookie = fs::read(&file).unwrap();
+        assert!(cookie.len() == COOKIE_LETTERS && cookie.iter().all(u8::is_ascii_uppercase));
+        write_cookie(&file).unwrap();
+        assert_eq!(fs::read(&file).unwrap(), cookie);
+        assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1);
+        let config = load(home.path(), "RABBITMQ_ERLANG_COOKIE=sesame");
+        assert!(!format!("{:?}", config.effective_settings()).contains("sesame"));
+        let section = config.joinable.unwrap();
+        assert_eq!(
+            (section.secret_file, section.cookie.unwrap().0),
+            (file, "sesame".into())
+        );
+    }
+}
