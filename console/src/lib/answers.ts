@@ -124,6 +124,10 @@ export interface ClusterCounters {
   copy_received_bytes: number;
   /** Of files that were copied for new members. */
   copy_sent_bytes: number;
+  /** Those at which the members were not all equal. */
+  digest_mismatches: number;
+  /** Digests that it has compared with another member's. */
+  digests: number;
   /** In which this node was a candidate. */
   elections: number;
   leader_changes: number;
@@ -158,6 +162,8 @@ export interface ClusterStatus {
   leader: string | null;
   /** The last ones that this node has seen, the oldest first. */
   leader_changes: LeaderChangeRow[];
+  /** The one in effect. Programs without it cannot run a member. 0 until this node is a member. */
+  machine_version: number;
   /** With this node. */
   members: MemberRow[];
   /** Of the node that answers. */
@@ -172,6 +178,8 @@ export interface ClusterStatus {
   relies_on_witness: boolean;
   role: ClusterRole;
   term: number;
+  /** Why the newest machine version of the members' programs is not in effect, as sentences. */
+  upgrade_waits_for: string[];
 }
 
 export type ComponentValue = Record<string, number> | PolicyRule;
@@ -341,6 +349,9 @@ export interface Diagnosis {
 }
 
 export type DiagnosisStatus = "ok" | "warning" | "critical";
+
+/** How the state of a member compares with that of the others. */
+export type DigestState = "equal" | "unknown" | "differs" | "disputed";
 
 export interface DisplacedPolicies {
   exchanges: DisplacedPolicy[];
@@ -676,6 +687,7 @@ export interface MemberRow {
   alarms: string[];
   /** How far its clock is ahead of that of the node that answers. */
   clock_offset_ms: number | null;
+  digest: DigestState;
   /** Whether the shared settings in its file are not those in effect. */
   file_differs: boolean | null;
   /** Whether the node that answers has a link to it, or is this member. */
@@ -689,11 +701,15 @@ export interface MemberRow {
   lag_entries: number | null;
   /** Why it lags, or why it is not connected. */
   lag_reason: string | null;
+  /** The newest one that its program has. */
+  machine_version: number | null;
   name: string;
   /** The index of the entry that added it. A member that replaces another has the same name and a new number. */
   number: number;
   /** The clients that it passes to the leader. Only the leader counts them. */
   relayed_connections: number;
+  /** Of its program, when it was last heard. */
+  version: string | null;
 }
 
 export type MemberRowKind = "data" | "learner" | "witness";

@@ -44,6 +44,10 @@ pub struct ClusterStatus {
     pub commit_index: u64,
     pub applied_index: u64,
     pub election_timeout_ms: u32,
+    /// The one in effect. Programs without it cannot run a member. 0 until this node is a member.
+    pub machine_version: u32,
+    /// Why the newest machine version of the members' programs is not in effect, as sentences.
+    pub upgrade_waits_for: Vec<String>,
     /// The leader has an alarm, or the voters without one are no majority. `alarms` says so, too.
     pub publishers_blocked: bool,
     /// This node is a witness: `last_index` is the last entry that it was told of, and it applies none.
@@ -106,6 +110,11 @@ pub struct MemberRow {
     pub file_differs: Option<bool>,
     /// The clients that it passes to the leader. Only the leader counts them.
     pub relayed_connections: u64,
+    /// Of its program, when it was last heard.
+    pub version: Option<String>,
+    /// The newest one that its program has.
+    pub machine_version: Option<u32>,
+    pub digest: DigestState,
     /// `memory`, `disk` or `suspended`.
     pub alarms: Vec<String>,
 }
@@ -166,6 +175,32 @@ pub struct CopyRow {
     pub total_bytes: u64,
 }
 
+/// How the state of a member compares with that of the others.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum DigestState {
+    /// The node that answers has compared none of its digests. A witness has none.
+    #[default]
+    Unknown,
+    Equal,
+    /// From the majority. It joins anew.
+    Differs,
+    /// From another member, and no majority says which is right.
+    Disputed,
+}
+
+impl DigestState {
+    pub fn name(self) -> &'static str {
+        match self {
+            DigestState::Unknown => "unknown",
+            DigestState::Equal => "equal",
+            DigestState::Differs => "differs",
+            DigestState::Disputed => "disputed",
+        }
+    }
+}
+
 /// Since this node was started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -174,6 +209,10 @@ pub struct ClusterCounters {
     /// In which this node was a candidate.
     pub elections: u64,
     pub leader_changes: u64,
+    /// Digests that it has compared with another member's.
+    pub digests: u64,
+    /// Those at which the members were not all equal.
+    pub digest_mismatches: u64,
     /// Measured commits of this node's leads.
     pub commits: u64,
     /// The sum of their times from the proposal on, in microseconds.

@@ -208,9 +208,22 @@ fn policy(message_ttl_ms: u64) -> TopologyChange {
     })
 }
 
+/// Of a whole round, with the size that a leader asks for.
+fn longest_slice(node: &Node) -> Duration {
+    let (mut start, size, mut longest) = ([0; 4], 1 << 15, Duration::ZERO);
+    loop {
+        let slice = broker::node::StateSlice { start, size };
+        longest = longest.max(timed(|| start = node.slice_digest(slice).next));
+        if start == [0; 4] {
+            return longest;
+        }
+    }
+}
+
 fn round(queues: usize, messages: usize) -> Vec<(&'static str, Duration)> {
     let mut pair = MeasuredPair::filled(queues, messages);
     let mut times = vec![("checkpoint", pair.checkpoint())];
+    times.push(("a slice for a digest", longest_slice(&pair.leader)));
     let eviction = timed(|| pair.leader.first_live_index(Index(1)));
     times.push(("search for settled entries", eviction));
     times.push(("skip time", timed(|| pair.leader.time_skipped(1))));

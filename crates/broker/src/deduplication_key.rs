@@ -15,6 +15,16 @@ pub struct DeduplicationKey([u8; Self::BYTES]);
 impl DeduplicationKey {
     const BYTES: usize = 16;
 
+    /// Ordered like the keys.
+    pub(crate) fn words(self) -> [u64; 2] {
+        let number = u128::from_be_bytes(self.0);
+        [(number >> 64) as u64, number as u64]
+    }
+
+    pub(crate) fn from_words([high, low]: [u64; 2]) -> DeduplicationKey {
+        DeduplicationKey((u128::from(high) << 64 | u128::from(low)).to_be_bytes())
+    }
+
     /// Numbers are equal if their values are, whatever their width. Numbers and texts are different.
     /// `None` for a value that equals no other.
     pub fn of(value: Value<'_>) -> Option<DeduplicationKey> {

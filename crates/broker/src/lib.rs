@@ -53,4 +53,5 @@ pub mod properties;
 pub mod record;
 pub mod refusal;
 pub mod shard_state;
+mod state_slice;
 pub mod topology;

@@ -56,7 +56,16 @@ pub enum ClusterVerb {
     },
 }
 
-const COLUMNS: [&str; 6] = ["member", "role", "connected", "lag", "clock", "notes"];
+const COLUMNS: [&str; 8] = [
+    "member",
+    "role",
+    "connected",
+    "lag",
+    "clock",
+    "version",
+    "digest",
+    "notes",
+];
 
 pub fn cluster(verb: ClusterVerb) -> Result<(), CommandFailure> {
     let (command, server) = match verb {
@@ -138,6 +147,7 @@ pub fn print_cluster(status: &ClusterStatus) {
         rows[1..].sort();
         table_below(&rows);
         say!("next failure: {}", shown_text(&status.next_failure));
+        print_machine_version(status);
     }
     for alarm in status
         .alarms
@@ -154,6 +164,16 @@ pub fn print_cluster(status: &ClusterStatus) {
             shown_text(change.leader.as_deref().unwrap_or("no node")),
             shown_text(&change.reason)
         );
+    }
+}
+
+fn print_machine_version(status: &ClusterStatus) {
+    // An older server does not tell it.
+    if status.machine_version > 0 {
+        say!("machine version: {}", status.machine_version);
+    }
+    for obstacle in &status.upgrade_waits_for {
+        say!("the upgrade waits: {}", shown_text(obstacle));
     }
 }
 
@@ -180,6 +200,7 @@ fn cells(member: &MemberRow) -> Vec<String> {
         .chain(alarms)
         .chain(differs)
         .collect();
+    let version = member.version.as_ref().zip(member.machine_version);
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     vec![
         shown_text(&member.name),
@@ -187,6 +208,8 @@ fn cells(member: &MemberRow) -> Vec<String> {
         if member.is_connected { "yes" } else { "no" }.to_owned(),
         or_dash(member.lag_entries.map(|entries| entries.to_string())),
         or_dash(member.clock_offset_ms.map(|ms| format!("{ms:+} ms"))),
+        or_dash(version.map(|(program, machine)| format!("{} ({machine})", shown_text(program)))),
+        member.digest.name().to_owned(),
         shown_text(&notes.join("; ")),
     ]
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use store::{AppendError, LogEntry, LogIndex, LogShard, LogTime};
 
 use crate::bytes::BadBytes;
+use crate::digest::DigestRequest;
 use crate::membership::{MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, MemberKind, MemberNumber};
 use crate::notes::ReportNotes;
 
@@ -28,6 +29,10 @@ pub struct ReplicaSettings {
     pub machine_version: u32,
     /// While this member belongs to the cluster, no leader raises the machine version above this.
     pub machine_version_max: u32,
+    /// The least time between two digest entries.
+    pub digest_interval: Duration,
+    /// The [size](DigestRequest::size) of their slices, in the owner's unit.
+    pub digest_size: u32,
     /// This many bytes of the newest entries stay whole, for members that return. The owner passes
     /// at most a tenth of the disk.
     pub whole_bytes_max: u64,
@@ -45,6 +50,8 @@ impl ReplicaSettings {
             seed,
             machine_version: MACHINE_VERSION_FIRST,
             machine_version_max: u32::MAX,
+            digest_interval: election_timeout.saturating_mul(2),
+            digest_size: 1 << 15,
             whole_bytes_max: 8 << 30,
             in_flight_bytes_max: 16 << 20,
             gathered_bytes_max: 64 << 10,
@@ -127,6 +134,8 @@ pub enum JoinAnewReason {
     },
     #[error("the log cannot be read: {0}")]
     Damaged(String),
+    #[error("its state differs from that of the majority at entry {}", index.number())]
+    StateDiffers { index: LogIndex },
 }
 
 /// An entry that consensus has put into the log during a lead.
@@ -134,6 +143,7 @@ pub enum JoinAnewReason {
 pub struct OwnEntry {
     pub index: LogIndex,
     pub time: LogTime,
+    pub digest: Option<DigestRequest>,
 }
 
 /// The clocks of the connected voters.

@@ -44,6 +44,7 @@
 
 mod api;
 mod bytes;
+mod digest;
 mod membership;
 mod notes;
 mod status;
@@ -65,6 +66,7 @@ pub use api::{
 };
 pub use bytes::BadBytes;
 pub use consensus::IS_BUILT;
+pub use digest::{DigestRequest, DigestVerdict, ROUND_START, SliceStart};
 pub use membership::{
     MEMBER_NAME_BYTES_MAX, MEMBERS_MAX, Member, MemberKind, MemberNumber, Membership,
     founding_entry,

@@ -15,6 +15,8 @@ pub(crate) const NOTES_MAX: usize = 12;
 /// The numbers are on the wire, and are never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoteTag {
+    /// Its last digests. The replica sets it.
+    Digests = 16,
     /// Where clients reach the member.
     ClientAddresses = 1,
     /// The role in its configuration.

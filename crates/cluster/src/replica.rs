@@ -1,5 +1,6 @@
 //! One member's part in the cluster: its state, its start, and its turn.
 
+mod digests;
 mod election;
 mod following;
 mod handover;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use store::{Completion, EntryStamp, LogEntry, LogIndex, MemberRecord, Rng, Store, Term};
 
+use self::digests::MemberDigests;
 use self::election::ElectionTimer;
 use self::lead::{Leadership, OwnerLead};
 use self::peers::PeerState;
@@ -92,6 +94,7 @@ pub struct Replica {
     /// The commit index at each of the last ticks, oldest first.
     commit_marks: VecDeque<LogIndex>,
     tickets: ReadTickets,
+    digests: MemberDigests,
     counters: ReplicaCounters,
     #[cfg(test)]
     pub(crate) planted: Option<crate::simulation::PlantedFault>,
@@ -169,6 +172,7 @@ impl Replica {
             outgoing: Vec::new(),
             tickets: ReadTickets::new(random.next_u64()),
             timer: ElectionTimer::new(settings.election_timeout, previous_timeout, random, now),
+            digests: MemberDigests::default(),
             leadership: None,
             lead: OwnerLead::None,
             own_entries: Vec::new(),
@@ -386,11 +390,16 @@ impl Replica {
 
     /// Runs at each tick, and after news. None of this is needed for each entry.
     fn review(&mut self, store: &mut Store) {
+        self.compare_digests();
+        if self.silence.is_some() {
+            return;
+        }
         self.note_change_done();
         self.note_alarms();
         self.answer_own_ticket();
         self.hand_over_if_worse();
         self.change_cluster(store);
+        self.request_digest(store);
         self.send_heartbeats();
         self.send_status();
     }

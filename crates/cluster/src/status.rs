@@ -6,6 +6,7 @@ use std::time::Duration;
 use store::{LogIndex, LogTime, Term};
 
 use crate::api::MemberReport;
+use crate::digest::DigestVerdict;
 use crate::membership::{Member, MemberNumber};
 
 #[derive(Clone, Debug)]
@@ -40,6 +41,9 @@ pub struct ReplicaStatus {
     /// From proposal to commit, of one entry at a time: the sum, and the number of these entries.
     pub commit_latency_sum: Duration,
     pub commit_latency_count: u64,
+    /// The digests that this member has compared with another's, and those among them that were not all equal.
+    pub digests_compared: u64,
+    pub digest_mismatches: u64,
     /// All members, including this one.
     pub members: Vec<MemberStatus>,
     /// The last 16 changes of the leader, oldest first.
@@ -80,6 +84,7 @@ pub struct MemberStatus {
     pub machine_version: Option<u32>,
     /// The newest one that its operator allows. `None` also for a program of machine version 1.
     pub accepted_machine_version: Option<u32>,
+    pub digest: DigestVerdict,
     /// Its last report.
     pub report: Option<MemberReport>,
 }

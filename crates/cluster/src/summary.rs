@@ -252,6 +252,11 @@ impl LogSummary {
         &self.memberships[self.memberships.partition_point(|run| run.0 <= index)..]
     }
 
+    /// That of the last entry, committed or not.
+    pub fn machine_version(&self) -> u32 {
+        self.machine_version_at(self.last.index)
+    }
+
     pub(crate) fn machine_version_at(&self, index: LogIndex) -> u32 {
         value_at(&self.versions, index).map_or(MACHINE_VERSION_FIRST, |run| run.1)
     }

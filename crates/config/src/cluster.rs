@@ -46,6 +46,8 @@ pub struct ClusterConfig {
     pub listen: Option<ClusterListenAddress>,
     /// Limits what this node sends to a new member that copies its files.
     pub copy_bytes_per_second: u64,
+    /// Holds the machine version of the whole cluster back, so that nodes can return to an older program.
+    pub machine_version_max: Option<u32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, Serialize)]
@@ -69,6 +71,7 @@ impl Default for ClusterConfig {
             election_timeout_ms: 1500,
             listen: None,
             copy_bytes_per_second: 64 << 20,
+            machine_version_max: None,
         }
     }
 }
@@ -172,6 +175,9 @@ impl ClusterConfig {
         }
         if self.copy_bytes_per_second == 0 {
             return Err("cluster.copy_bytes_per_second must not be 0".into());
+        }
+        if self.machine_version_max == Some(0) {
+            return Err("cluster.machine_version_max must be at least 1".into());
         }
         let port = self.listen_port();
         match listeners.open().find(|(_, other)| *other == port) {
@@ -442,6 +448,7 @@ mod tests {
             ("cluster.election_timeout_ms", "2", "from 50 to 60000"),
             ("cluster.election_timeout_ms", "2s", "a whole number"),
             ("cluster.copy_bytes_per_second", "0", "must not be 0"),
+            ("cluster.machine_version_max", "0", "at least 1"),
             (
                 "cluster.listen",
                 "0.0.0.0:5672",

@@ -7,7 +7,7 @@ use toml::{Table, Value};
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 77] = [
+pub(super) const KEYS: [&str; 78] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -17,6 +17,7 @@ pub(super) const KEYS: [&str; 77] = [
     "cluster.election_timeout_ms",
     "cluster.listen",
     "cluster.copy_bytes_per_second",
+    "cluster.machine_version_max",
     "listeners.bind",
     "listeners.amqp",
     "listeners.openwire",
@@ -251,6 +252,7 @@ impl ConfigValueKind {
             | "listeners.openwires" => ConfigValueKind::Port,
             "tls.cert_login_san_index"
             | "cluster.election_timeout_ms"
+            | "cluster.machine_version_max"
             | "cluster.copy_bytes_per_second" => ConfigValueKind::Number,
             _ if ["amqp.", "limits.", "compaction.", "retention."]
                 .iter()

@@ -440,6 +440,7 @@ impl Engine for BrokerEngine {
             "only handling a batch creates log entries"
         );
         if let Some(member) = &mut self.member {
+            member.collect_digest(&mut self.node);
             member.stepped(self.node.applied(), &mut self.effects.events);
         }
         for load in std::mem::take(&mut self.effects.loads) {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use broker::event::Effects;
 use broker::id::{Index, Millis};
-use broker::node::NodeConfig;
+use broker::node::{MACHINE_VERSION, NodeConfig};
 use cluster::{Replica, ReplicaError};
 use store::{CheckedStore, Disk, LockedDisk, LogIndex, NodeId, StoreOptions};
 
@@ -62,7 +62,7 @@ impl BrokerEngine {
         let mut settings = settings.clone();
         if let Some(replica) = &mut settings.cluster {
             replica.seed = getrandom::u64()?;
-            replica.machine_version = cluster::MACHINE_VERSION_SECOND;
+            replica.machine_version = MACHINE_VERSION;
             replica.whole_bytes_max = sizes::whole_bytes(replica.whole_bytes_max, disk_bytes);
         }
         BrokerEngine::open_with(&settings, disk, options, clock, check)

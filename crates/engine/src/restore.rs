@@ -1,8 +1,8 @@
 //! Restores a node from a checkpoint and the log entries after it. Reads only.
 
 use broker::id::{Index, Millis};
-use broker::node::{Node, NodeConfig};
-use cluster::LogSummary;
+use broker::node::{MACHINE_VERSION, Node, NodeConfig};
+use cluster::{LogSummary, ReplicaError};
 use store::{CheckedStore, LogEntry, LogEntryKind, LogIndex};
 
 use crate::EngineError;
@@ -55,6 +55,10 @@ pub(crate) fn started(
     }
     // Later entries show that earlier ones are committed, so a member reads the log twice.
     if member.is_some() {
+        let version = restored.summary.machine_version();
+        if version > MACHINE_VERSION {
+            return Err(ReplicaError::NewerMachine(version).into());
+        }
         restored.node.set_replicated();
         let committed = restored.summary.committed();
         let mut entries = checked.replay();

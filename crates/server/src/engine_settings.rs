@@ -26,7 +26,10 @@ pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
 
 /// The engine draws the seed.
 fn replica_settings(config: &ClusterConfig) -> ReplicaSettings {
-    ReplicaSettings::new(engine::SHARD, config.election_timeout(), 0)
+    ReplicaSettings {
+        machine_version_max: config.machine_version_max.unwrap_or(u32::MAX),
+        ..ReplicaSettings::new(engine::SHARD, config.election_timeout(), 0)
+    }
 }
 
 /// The limits for objects of all protocols.

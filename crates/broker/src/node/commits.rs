@@ -24,7 +24,7 @@ impl Node {
         );
         shard.next = index.next();
         shard.time = shard.time.max(time);
-        shard.skipped = Some(index);
+        shard.skipped = Some((index, time));
     }
 
     /// Lets the skipped entries be applied without [`Node::handle`]. `true`: there were some, and this lead
@@ -74,10 +74,10 @@ impl Shard {
     /// Call it only after the republished messages have their entry. They expect the index that was next
     /// when they were decided, so that index must not be applied without them.
     pub(super) fn await_skipped(&mut self) {
-        if let Some(index) = self.skipped.take() {
+        if let Some((index, time)) = self.skipped.take() {
             self.pending.push_back(PendingEntry {
                 index: Some(index),
-                time: self.time,
+                time,
                 heads: [].into(),
                 facts: Vec::new(),
                 must_sync: true,

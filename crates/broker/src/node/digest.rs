@@ -7,7 +7,7 @@
 //! does not change it.
 //!
 //! Caveat: a digest visits the whole state at once. It is for tests and tools, not for a turn of a
-//! server with many queues.
+//! server with many queues. Members compare [slices](Node::slice_digest).
 
 use std::fmt;
 
@@ -25,10 +25,13 @@ use crate::id::ShardId;
 /// * the predeclared addresses;
 /// * which options of a queue decide about its index entries, and how expiry and sizes are stored there;
 /// * the levels of the timer wheel;
-/// * the limits of producers and de-duplication keys, and which of them are evicted.
+/// * the limits of producers and de-duplication keys, and which of them are evicted;
+/// * from version 2 on, the bytes and the ends of [slices](Node::slice_digest).
+///
+/// Versions 1 and 2 apply batches alike.
 ///
 /// `tests/golden` has a recorded log of each version, and a test pins its digest.
-pub const MACHINE_VERSION: u32 = 1;
+pub const MACHINE_VERSION: u32 = 2;
 
 /// A SHA-256 hash of the durable state of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -58,6 +58,7 @@ mod republisher;
 mod retention;
 mod routing;
 mod shard;
+mod slice_digest;
 mod spill;
 mod timers;
 mod undelivered;
@@ -93,6 +94,8 @@ pub use publisher_pace::PublisherPace;
 use republisher::Republisher;
 use retention::RetentionProgress;
 use shard::{PendingEntry, Shard};
+use slice_digest::RequestedDigest;
+pub use slice_digest::{SliceDigest, StateSlice};
 use timers::TimerProgress;
 use undelivered::UndeliveredRemovals;
 use waiting_room::WaitingRoom;
@@ -155,6 +158,7 @@ pub struct Node {
     dead_letters: DeadLetterCounters,
     /// For a record of what was lost.
     orphaned: Vec<OrphanedMessages>,
+    requested_digest: RequestedDigest,
 }
 
 /// The parts of a node that outlive a lead.
@@ -209,6 +213,7 @@ impl Node {
             refused: RefusedMessages::default(),
             paced: PacedSessions::default(),
             orphaned: Vec::new(),
+            requested_digest: RequestedDigest::default(),
         }
     }
 
@@ -308,6 +313,9 @@ impl Node {
         now: Millis,
         effects: &mut Effects,
     ) {
+        if source == ShardId::LOG {
+            self.digest_before(pending.index);
+        }
         for fact in &pending.facts {
             match fact {
                 Fact::Topology(change) => {

@@ -34,8 +34,9 @@ pub struct Shard {
     pub(super) awaits_commits: bool,
     pub(super) pending: VecDeque<PendingEntry>,
     pub(super) next: Index,
-    /// The last log entry, if it is one of consensus and not among the pending ones.
-    pub(super) skipped: Option<Index>,
+    /// The last log entry, if it is one of consensus and not among the pending ones. Its time can be below
+    /// `time`, which also advances without an entry.
+    pub(super) skipped: Option<(Index, Millis)>,
     /// The time of the last log entry; never decreases.
     pub(super) time: Millis,
     /// Producer sequence numbers that are decided but not applied.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::id::NamespaceId;
+use crate::state_slice::{SliceFlow, SliceKey, SliceWriter};
 
 /// Names an address by a hash: a held message is released by name, whether the address still exists
 /// or not. It is stored in the log, so it must not change.
@@ -56,6 +57,14 @@ impl HeldMessages {
             out.put_number(u64::from(*key));
             out.put_number(*count);
         }
+    }
+
+    pub fn slice(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {
+        let last = HolderKey(u32::try_from(from[0]).unwrap_or(u32::MAX));
+        let mut counts = self.0.range(..=last).rev();
+        counts.try_for_each(|(key, count)| {
+            out.item([key.0.into(), 0, 0], |out| out.put_number(*count))
+        })
     }
 
     pub fn decode(reader: &mut ByteReader<'_>) -> Result<HeldMessages, Undecodable> {

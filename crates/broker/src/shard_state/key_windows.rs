@@ -4,7 +4,7 @@
 //! together; the oldest keys leave first. A key expires by the time of the log.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use super::{QueueState, ShardState};
@@ -13,6 +13,7 @@ use crate::command_batch::MessageHead;
 use crate::deduplication_key::{DeduplicationKey, KeyInQueue, put_key, read_key};
 use crate::id::{Millis, Position, QueueId};
 use crate::properties::{Properties, Value};
+use crate::state_slice::{SliceFlow, SliceKey, SliceWriter, key_within};
 use crate::topology::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 
 /// The maximum number of keys in all windows. At the limit, windows do not grow any more. A key takes
@@ -180,6 +181,24 @@ impl KeyWindows {
         }
     }
 
+    /// By key, because a restart changes the serial numbers. Each key names the one that arrived after it.
+    pub fn slice(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {
+        for (queue, window) in self.windows.range(..=QueueId(from[0])).rev() {
+            let [_, last @ ..] = key_within(queue.0, from);
+            let last = DeduplicationKey::from_words(last);
+            for (key, serial) in window.serials.range(..=last).rev() {
+                let [high, low] = key.words();
+                out.item([queue.0, high, low], |out| {
+                    for (_, stored) in window.keys.range(*serial..).take(2) {
+                        put_key(out, stored.key, stored.expires);
+                        out.put_option(stored.position, |out, at| out.put_number(at.0));
+                    }
+                })?;
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
     pub fn decode(reader: &mut ByteReader<'_>) -> Result<KeyWindows, Undecodable> {
         let mut read = KeyWindows::default();
         for _ in 0..reader.count()? {
@@ -306,7 +325,7 @@ mod tests {
         let limits = (KEYS_MAX, DeduplicationSpec::KEYS_MAX);
         assert_eq!(
             (crate::node::MACHINE_VERSION, limits),
-            (1, (4 << 20, 1 << 20))
+            (2, (4 << 20, 1 << 20))
         );
     }
 

@@ -21,6 +21,7 @@ mod producers;
 mod queue;
 mod rebuild;
 mod release_counts;
+mod slices;
 mod spilled;
 mod stored_contents;
 #[cfg(test)]

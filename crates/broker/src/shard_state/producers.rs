@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::ProducerSequence;
 use crate::id::Millis;
+use crate::state_slice::{SliceFlow, SliceKey, SliceWriter};
 
 /// The producers of one user. All users together have twice as many.
 const PRODUCERS_MAX: usize = 8192;
@@ -71,6 +72,14 @@ impl ProducerSequences {
             out.put_number(*sequence);
             out.put_number(time.0);
         }
+    }
+
+    pub(super) fn slice(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {
+        out.counted(from, self.last.values(), |(sequence, time, name), out| {
+            out.put_str(name);
+            out.put_number(*sequence);
+            out.put_number(time.0);
+        })
     }
 
     pub fn decode(reader: &mut ByteReader<'_>) -> Result<ProducerSequences, Undecodable> {

@@ -203,6 +203,14 @@ impl QueueState {
         counts.filter(|(_, releases)| *releases > 0)
     }
 
+    /// The counted releases up to `last`, descending.
+    pub(super) fn releases_down_from(
+        &self,
+        last: Position,
+    ) -> impl Iterator<Item = (&Position, &ReleaseCounts)> {
+        self.release_counts.range(..=last).rev()
+    }
+
     pub(super) fn restore_releases(&mut self, position: Position, releases: u32) {
         self.release_counts.entry(position).or_default().releases = releases;
     }

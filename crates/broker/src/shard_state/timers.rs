@@ -140,6 +140,17 @@ impl Bucket {
         self.start().plus(u64::from(entry.aux()))
     }
 
+    /// Ordered like the buckets.
+    pub(super) fn key(self) -> [u64; 2] {
+        [self.level.into(), self.number]
+    }
+
+    /// Only for comparisons: such a bucket need not be valid.
+    pub(super) fn at_key([level, number]: [u64; 2]) -> Bucket {
+        let level = u8::try_from(level).unwrap_or(u8::MAX);
+        Bucket { level, number }
+    }
+
     pub(super) fn encode(self, out: &mut Vec<u8>) {
         out.put_u8(self.level);
         out.put_number(self.number);
@@ -234,6 +245,11 @@ impl Timers {
 
     pub(super) fn all(&self) -> impl Iterator<Item = (Bucket, &IndexPages)> + '_ {
         self.buckets.iter().map(|(bucket, pages)| (*bucket, pages))
+    }
+
+    /// The buckets up to `last`, descending.
+    pub(super) fn down_from(&self, last: Bucket) -> impl Iterator<Item = (&Bucket, &IndexPages)> {
+        self.buckets.range(..=last).rev()
     }
 
     pub(super) fn all_mut(&mut self) -> impl Iterator<Item = (Bucket, &mut IndexPages)> + '_ {

@@ -60,6 +60,7 @@ mod removal_plan;
 mod reservation;
 mod route;
 mod scope;
+mod slices;
 mod spec;
 mod text_limits;
 mod user;

@@ -98,7 +98,7 @@ impl Topology {
         self.orphans.targets.contains_key(&target)
     }
 
-    fn is_live(&self, binding: &Binding) -> bool {
+    pub(super) fn is_live(&self, binding: &Binding) -> bool {
         let spec = &binding.spec;
         !self.has_orphans()
             || !(self.is_removed(spec.target) || self.orphans.sources.contains_key(&spec.source))

@@ -2,7 +2,8 @@
 
 use broker::command_batch::{AckMode, Command, DeliveryOutcome, Destination, Positions};
 use broker::event::{Event, ShardEntry};
-use broker::id::{ConsumerId, Index, Position, QueueId, SessionId, ShardId};
+use broker::id::{ConsumerId, Index, Millis, Position, QueueId, SessionId, ShardId};
+use broker::node::StateSlice;
 use broker::record::{Envelope, Language};
 use broker::topology::TopologyChange;
 
@@ -29,18 +30,22 @@ fn publish_transient(test: &mut TestNode, id: QueueId) {
 
 /// Appends an entry of consensus.
 fn skip(test: &mut TestNode) -> Index {
+    skip_at(test, test.now)
+}
+
+fn skip_at(test: &mut TestNode, time: Millis) -> Index {
     let index = test.entries.last().unwrap().index.next();
     test.entries.push(ShardEntry {
         shard: ShardId::LOG,
         index,
-        time: test.now,
+        time,
         records: Vec::new(),
         essential: true,
         heads: [].into(),
         facts: Vec::new(),
         must_sync: true,
     });
-    test.node.skip(index, test.now);
+    test.node.skip(index, time);
     index
 }
 
@@ -114,4 +119,43 @@ fn the_end_of_a_lead_drops_what_is_not_applied() {
     test.node.cease_lead();
     assert!(test.node.has_followed());
     assert_eq!(test.node.applied(), applied);
+}
+
+/// Otherwise the next leader's entries could be older than this member's state, and get other timers there.
+#[test]
+fn an_entry_of_consensus_is_applied_with_its_own_time() {
+    let (mut test, _) = member(1);
+    let logged = test.entries.last().unwrap().time;
+    test.now = test.now.plus(1000);
+    let (namespace, again) = (test.namespace, TopologyChange::DeclareQueue(queue("q")));
+    let answer = test.done(SESSION, |token| Command::change(token, namespace, again));
+    assert!(answer.is_some(), "it logs nothing");
+    let index = skip_at(&mut test, logged);
+    test.run();
+    commit(&mut test);
+    assert_eq!(
+        (test.node.applied(), test.node.applied_time()),
+        (index, logged)
+    );
+}
+
+#[test]
+fn a_leader_takes_a_digest_between_the_entries_around_its_request() {
+    let (start, size) = ([0; 4], 1000);
+    let slice = StateSlice { start, size };
+    let expected = {
+        let (mut test, id) = member(1);
+        publish_transient(&mut test, id);
+        commit(&mut test);
+        test.node.slice_digest(slice)
+    };
+    let (mut test, id) = member(1);
+    publish_transient(&mut test, id);
+    let index = skip(&mut test);
+    test.node.request_digest(index, slice);
+    publish_transient(&mut test, id);
+    assert_eq!(test.node.take_digest(), None);
+    commit(&mut test);
+    assert_eq!(test.node.take_digest(), Some((index, slice, expected)));
+    assert_ne!(test.node.slice_digest(slice), expected);
 }

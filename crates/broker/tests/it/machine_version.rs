@@ -1,8 +1,8 @@
 //! Pins the rules by which log entries are applied. If a test here fails, members with this build and
-//! with an earlier one would reach different states: keep the old rule for [`MACHINE_VERSION`] 1, and
-//! add a version.
+//! with an earlier one would reach different states: keep the old rule for the existing versions, and
+//! add one.
 //!
-//! `tests/golden/machine-1.hex` is a recorded log. `TROIKA_WRITE_FIXTURE=1` records the log of a new
+//! `tests/golden/machine-N.hex` is a recorded log of each version. `TROIKA_WRITE_FIXTURE=1` records the log of a new
 //! version from [`log_entries`]; it never replaces a file.
 
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use broker::deduplication_key::{DeduplicationKey, KeyInQueue};
 use broker::event::PageSlot;
 use broker::id::{ConsumerGroupId, Durability, Index, Millis, NamespaceId, Position, QueueId};
 use broker::index_entry::{EntryFlags, IndexEntry};
-use broker::node::{MACHINE_VERSION, Node, StateDigest};
+use broker::node::{MACHINE_VERSION, Node, StateDigest, StateSlice};
 use broker::position_set::PositionSet;
 use broker::properties::Value;
 use broker::shard_state::{Bucket, Fact, ReleaseCounts, SettleReason, TransactionDecision};
@@ -24,9 +24,20 @@ use broker::topology::{
 };
 
 use super::golden::{self, JOBS, PARTITION, PLAIN, config, head};
-use super::test_node::START;
+use super::test_node::{START, round};
 
-const RECORDED: &str = "07e05450a187e5d8571d0f2a5112c114739560adad402393b48d02630027cc69";
+/// By version, from 1.
+const RECORDED: [&str; MACHINE_VERSION as usize] = [
+    "07e05450a187e5d8571d0f2a5112c114739560adad402393b48d02630027cc69",
+    "b0af0de1c1ec7fc0bcbee4fe8d27f40e7b30cbaa1a0451eaf6ed855061a63524",
+];
+/// The number of slices of version 2's log, and the sum of their hashes, for each of [`SLICE_SIZES`].
+const SLICED: [(usize, u128); 3] = [
+    (609, 8199547279299220164185782085806234556),
+    (14, 318212651986530740405489151408121336696),
+    (1, 98291325869637390634711214530500734365),
+];
+const SLICE_SIZES: [u32; 3] = [1, 100, 1 << 15];
 const WITH_PRODUCERS: &str = "c0a5c736916fb45fef6e5417c2227c7a88b0299959f99aa0e9a70ffcf7adbc95";
 
 const RANKED: QueueId = QueueId(20);
@@ -171,6 +182,21 @@ fn log_entries() -> Vec<EntryParts> {
         },
     ];
     log.push((vec![keyed(WINDOW, 10, None)], facts));
+    // Version 2: what only slices encode in a way of their own.
+    let facts = vec![
+        Fact::Topology(TopologyFact::SharedSettingsSet("{}".into())),
+        Fact::Topology(TopologyFact::NamespaceSet {
+            id: NamespaceId(2),
+            spec: NamespaceSpec::new("gone"),
+        }),
+        Fact::Topology(TopologyFact::PermissionSet(PermissionSpec {
+            namespace: NamespaceId(2),
+            ..PermissionSpec::new("ann")
+        })),
+        Fact::Topology(TopologyFact::NamespaceClosed { id: NamespaceId(2) }),
+        settled(RANKED, 0),
+    ];
+    log.push((vec![], facts));
     log
 }
 
@@ -204,10 +230,13 @@ fn apply(node: &mut Node, index: u64, entry: &[u8]) {
         .unwrap();
 }
 
-fn recorded() -> Vec<Vec<u8>> {
-    let name = format!("tests/golden/machine-{MACHINE_VERSION}.hex");
+fn recorded(version: u32) -> Vec<Vec<u8>> {
+    let name = format!("tests/golden/machine-{version}.hex");
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(name);
-    if std::env::var_os("TROIKA_WRITE_FIXTURE").is_some() && !path.exists() {
+    if std::env::var_os("TROIKA_WRITE_FIXTURE").is_some()
+        && version == MACHINE_VERSION
+        && !path.exists()
+    {
         let mut bytes = Vec::new();
         log_entries()
             .iter()
@@ -262,22 +291,40 @@ impl ReplayingNode {
 
 #[test]
 fn the_recorded_log_has_its_digest_from_every_checkpoint() {
-    let log = recorded();
-    let whole = ReplayingNode::after(&log).digests();
-    assert_eq!(whole.1.to_string(), RECORDED);
+    for (version, pinned) in (1..).zip(RECORDED) {
+        let log = recorded(version);
+        let whole = ReplayingNode::after(&log).digests();
+        assert_eq!(whole.1.to_string(), pinned, "version {version}");
+        for checkpointed in 0..=log.len() {
+            let mut node = ReplayingNode::after(&log[..checkpointed]);
+            node.restart();
+            log[checkpointed..]
+                .iter()
+                .for_each(|entry| node.apply(entry));
+            assert_eq!(node.digests(), whole, "restored at {checkpointed}");
+        }
+    }
+}
+
+#[test]
+fn the_recorded_log_has_its_slices_from_every_checkpoint() {
+    let log = recorded(2);
     for checkpointed in 0..=log.len() {
         let mut node = ReplayingNode::after(&log[..checkpointed]);
         node.restart();
         log[checkpointed..]
             .iter()
             .for_each(|entry| node.apply(entry));
-        assert_eq!(node.digests(), whole, "restored at {checkpointed}");
+        let rounds = SLICE_SIZES.map(|size| round(&node.node, size));
+        let sums =
+            rounds.map(|hashes| (hashes.len(), hashes.into_iter().fold(0, u128::wrapping_add)));
+        assert_eq!(sums, SLICED, "restored at {checkpointed}");
     }
 }
 
 #[test]
 fn the_same_producers_are_evicted() {
-    let mut node = ReplayingNode::after(&recorded());
+    let mut node = ReplayingNode::after(&recorded(1));
     for user in ["ann", "bob", "cid"] {
         let producers = (0..8200).map(|id| Fact::Producer {
             name: ProducerSequence::name_of(user, &id).into(),
@@ -292,12 +339,18 @@ fn the_same_producers_are_evicted() {
 
 #[test]
 fn each_part_of_the_state_changes_the_digest() {
-    let log = recorded();
-    let before = ReplayingNode::after(&log).node.digest();
+    let log = recorded(MACHINE_VERSION);
+    let digests = |node: &Node| (node.digest(), SLICE_SIZES.map(|size| round(node, size)));
+    let before = digests(&ReplayingNode::after(&log).node);
+    let expect_different = |one: (StateDigest, [Vec<u128>; 3]),
+                            other: &(StateDigest, [Vec<u128>; 3])| {
+        assert_ne!(one.0, other.0);
+        assert!(one.1.iter().zip(&other.1).all(|(one, other)| one != other));
+    };
     let after = |entry: EntryParts| {
         let mut node = ReplayingNode::after(&log);
         node.apply(&encode(&entry));
-        node.node.digest()
+        digests(&node.node)
     };
     assert_eq!(after((vec![], vec![])), before, "an empty entry");
     for destination in [
@@ -305,12 +358,12 @@ fn each_part_of_the_state_changes_the_digest() {
         Destination::Partition(PARTITION),
         Destination::Timer(START.plus(50)),
     ] {
-        assert_ne!(after((vec![head(destination)], vec![])), before);
+        expect_different(after((vec![head(destination)], vec![])), &before);
     }
     let other_key = |number| after((vec![keyed(WINDOW, number, None)], vec![]));
-    assert_ne!(other_key(20), other_key(21));
+    expect_different(other_key(20), &other_key(21));
     let other_position = |position| after((vec![], vec![settled(JOBS, position)]));
-    assert_ne!(other_position(100), other_position(101));
+    expect_different(other_position(100), &other_position(101));
     for fact in [
         Fact::Marked {
             queue: JOBS,
@@ -343,8 +396,22 @@ fn each_part_of_the_state_changes_the_digest() {
         },
         Fact::Finished { transaction: 5 },
         Fact::Topology(TopologyFact::UserRemoved { name: "ann".into() }),
+        Fact::Topology(TopologyFact::SharedSettingsSet("[]".into())),
+        Fact::Topology(TopologyFact::ParameterRemoved { name: "n".into() }),
+        Fact::Topology(TopologyFact::NamespaceClosed { id: NamespaceId(1) }),
+        Fact::Topology(TopologyFact::PolicySet(PolicySpec::new(
+            "p",
+            PolicyLayer::User,
+            "^r",
+        ))),
+        Fact::Topology(TopologyFact::PermissionSet(PermissionSpec::new("bob"))),
+        Fact::Topology(TopologyFact::GroupRemoved {
+            id: ConsumerGroupId(1),
+        }),
+        Fact::Topology(queue(STREAM, QueueType::Stream, QueueOptions::default())),
     ] {
-        assert_ne!(after((vec![], vec![fact.clone()])), before, "{fact:?}");
+        println!("{fact:?}");
+        expect_different(after((vec![], vec![fact])), &before);
     }
 }
 
@@ -369,5 +436,46 @@ fn page_boundaries_do_not_change_the_digest() {
     early.restart();
     assert_eq!(early.pages.len() as u64, QUEUES);
     early.apply(&log[1]);
-    assert_eq!(early.digests(), ReplayingNode::after(&log).digests());
+    let whole = ReplayingNode::after(&log);
+    assert_eq!(early.digests(), whole.digests());
+    assert_eq!(round(&early.node, 333), round(&whole.node, 333));
+}
+
+#[test]
+fn a_long_queue_takes_many_slices_and_a_round_does_not_chase_its_growth() {
+    let declared = queue(PLAIN, QueueType::Classic, QueueOptions::default());
+    let messages = || vec![head(Destination::Queue(PLAIN)); 2500];
+    let log = [vec![Fact::Topology(declared)], vec![]].map(|facts| encode(&(messages(), facts)));
+    let gap_at = |position| {
+        let mut node = ReplayingNode::after(&log);
+        node.apply(&encode(&(vec![], vec![settled(PLAIN, position)])));
+        round(&node.node, 1000)
+    };
+    assert_eq!(gap_at(1).len(), 6);
+    for position in (1..4998).step_by(83) {
+        assert_ne!(gap_at(position), gap_at(position + 1), "{position}");
+    }
+    let (mut node, mut start, size) = (ReplayingNode::after(&log), [0; 4], 1000);
+    for _ in 0..6 {
+        start = node.node.slice_digest(StateSlice { start, size }).next;
+        node.apply(&encode(&(messages(), vec![])));
+    }
+    assert_eq!(start, [0; 4]);
+}
+
+#[test]
+fn every_start_names_a_slice() {
+    let node = ReplayingNode::after(&recorded(MACHINE_VERSION)).node;
+    let words = [0, 1, 2, 20, 1 << 32, u64::MAX];
+    for part in (0..20).chain([u64::MAX]) {
+        for at in 0..words.len().pow(3) {
+            let [a, b, c] = [1, 6, 36].map(|step| words[at / step % 6]);
+            let (start, size) = ([part, a, b, c], 0);
+            let next = node.slice_digest(StateSlice { start, size }).next;
+            assert!(
+                next == [0; 4] || next[0] > part || next < start,
+                "{start:?}"
+            );
+        }
+    }
 }

@@ -606,8 +606,14 @@ impl TestNode {
         let live = self.node.digest_with_index(read);
         assert!(live.is_ok());
         let checkpoint = self.checkpoint.as_ref().map(|(state, _)| state.as_slice());
+        // Only a member has slices while it leads.
+        let is_member = self.node.topology().is_replicated();
+        let mut slices = is_member.then(|| round(&self.node, 999));
         for state in [None].into_iter().chain(checkpoint.map(Some)) {
-            assert_eq!(self.replayed(state).digest_with_index(read), live);
+            let replayed = self.replayed(state);
+            assert_eq!(replayed.digest_with_index(read), live);
+            let own = round(&replayed, 999);
+            assert_eq!(slices.get_or_insert_with(|| own.clone()), &own);
         }
     }
 
@@ -662,4 +668,12 @@ pub struct HeldMessage {
     pub session: SessionId,
     pub queue: QueueId,
     pub position: Position,
+}
+
+/// The hashes of all slices of the state.
+pub fn round(node: &Node, size: u32) -> Vec<u128> {
+    let slice = |start| node.slice_digest(broker::node::StateSlice { start, size });
+    let next = |last: &broker::node::SliceDigest| (last.next != [0; 4]).then(|| slice(last.next));
+    let slices = std::iter::successors(Some(slice([0; 4])), next);
+    slices.map(|digest| digest.hash).collect()
 }

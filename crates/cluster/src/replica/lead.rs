@@ -8,6 +8,7 @@ use super::handover::LeadHandover;
 use super::replication::FollowerFlow;
 use super::{Replica, SilenceReason};
 use crate::api::{BadPeerMessage, OwnEntry, ProposeError, Standing};
+use crate::digest::DigestRequest;
 use crate::membership::{Member, MemberKind, MemberNumber, own_entry};
 use crate::message::{EntryPosition, LeaderHeartbeat, PeerMessage};
 use crate::status::ElectionReason;
@@ -170,10 +171,24 @@ impl Replica {
                 own(LogEntryKind::MachineVersion, &version.to_le_bytes())
             }
         };
+        self.log_own_entry(entry, meaning, store);
+    }
+
+    pub(super) fn log_own_entry(
+        &mut self,
+        entry: LogEntry,
+        meaning: EntryMeaning,
+        store: &mut Store,
+    ) {
+        let own = OwnEntry {
+            index: entry.index(),
+            time: entry.time(),
+            digest: DigestRequest::of_entry(&entry),
+        };
         let logged = self.log(entry, meaning, AppendDurability::Awaited, store);
         self.writes.is_commit_due = true;
         if logged.is_ok() && self.lead == OwnerLead::Running {
-            self.own_entries.push(OwnEntry { index, time });
+            self.own_entries.push(own);
         }
     }
 

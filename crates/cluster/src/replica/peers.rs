@@ -73,6 +73,7 @@ impl Replica {
             Lane::Entries => self.entries_lane_changed(peer),
             Lane::Control if is_up => {
                 self.is_status_due = true;
+                self.want_digest_round();
                 self.heartbeat_soon();
             }
             Lane::Control => {}

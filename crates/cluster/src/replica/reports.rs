@@ -12,6 +12,7 @@ use crate::api::{
 };
 use crate::membership::{Member, MemberNumber};
 use crate::message::{PeerMessage, PeerStatus};
+use crate::notes::NoteTag;
 use crate::status::{
     ElectionReason, LagReason, LeaderChange, MemberStatus, ReplicaRole, ReplicaStatus,
 };
@@ -159,6 +160,8 @@ impl Replica {
             leaders_seen: self.counters.leaders_seen,
             commit_latency_sum: self.counters.commit_latency_sum,
             commit_latency_count: self.counters.commit_latency_count,
+            digests_compared: self.digests.compared,
+            digest_mismatches: self.digests.mismatches,
             members,
             leader_changes: self.counters.leader_changes.iter().cloned().collect(),
         }
@@ -200,6 +203,7 @@ impl Replica {
             election_timeout: status.map(|status| status.timeout),
             machine_version: status.map(|status| status.machine_version),
             accepted_machine_version: status.and_then(|status| status.accepted_version),
+            digest: self.digest_verdict(member.number),
             report: status.map(|status| status.report.clone()),
         }
     }
@@ -222,11 +226,11 @@ impl Replica {
     }
 
     fn own_status(&self) -> PeerStatus {
+        let mut report = self.report.clone();
+        report.wall_clock = self.own_clock();
+        report.notes.set(NoteTag::Digests, self.digests_note());
         PeerStatus {
-            report: MemberReport {
-                wall_clock: self.own_clock(),
-                ..self.report.clone()
-            },
+            report,
             timeout: self.timeout(),
             machine_version: self.settings.machine_version,
             accepted_version: Some(self.settings.accepted_machine_version()),

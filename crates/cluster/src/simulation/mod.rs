@@ -13,6 +13,7 @@ mod network;
 mod node;
 mod world;
 
+mod digests;
 mod kills;
 mod leaders;
 mod members;

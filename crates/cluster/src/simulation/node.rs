@@ -12,8 +12,8 @@ use store::{
 use super::judge::ClusterJudge;
 use super::{PlantedFault, SHARD, T};
 use crate::{
-    Lane, LogSummary, MemberKind, MemberNumber, MemberReport, Replica, ReplicaSettings, Standing,
-    founding_entry,
+    DigestRequest, Lane, LogSummary, MemberKind, MemberNumber, MemberReport, Replica,
+    ReplicaSettings, Standing, founding_entry,
 };
 
 pub const CLUSTER: u128 = 77;
@@ -21,6 +21,8 @@ pub const WINDOW_BYTES: usize = 4 << 10;
 pub const RECORD_BYTES_MAX: u64 = 6 << 10;
 /// A turn applies at most this many entries.
 const APPLY_MAX: usize = 32;
+/// A round of digests has this many.
+pub const SLICES: u64 = 3;
 
 pub struct ReplicaHost {
     pub name: String,
@@ -37,6 +39,8 @@ pub struct ReplicaHost {
     pub keeps_messages: bool,
     /// Its clock runs this many thousandths of the true time.
     pub clock_rate: u32,
+    /// Not 0: one slice of its state differs.
+    pub skew: u64,
     pub wall_offset: Duration,
     pub is_paused: bool,
     pub is_disk_stalled: bool,
@@ -88,11 +92,13 @@ impl ReplicaHost {
             settings: ReplicaSettings {
                 in_flight_bytes_max: WINDOW_BYTES,
                 gathered_bytes_max: WINDOW_BYTES / 8,
+                digest_interval: Duration::MAX,
                 ..ReplicaSettings::new(SHARD, T, 0)
             },
             report: MemberReport::default(),
             checkpoint_bytes: 16 << 10,
             keeps_messages: false,
+            skew: 0,
             clock_rate: 950 + random.below(101) as u32,
             wall_offset: Duration::from_secs(1_000_000),
             is_paused: false,
@@ -238,7 +244,7 @@ impl ReplicaHost {
             assert_eq!(own.index, process.next_index);
             process.next_index = own.index.next();
         }
-        let has_more = process.apply(judge);
+        let has_more = process.apply(self.skew, judge);
         process.follow_standing(now, self.report.wall_clock, judge);
         let consumed = (!self.keeps_messages).then_some(process.applied);
         process.write_checkpoint(consumed.unwrap_or_default(), self.report.wall_clock);
@@ -247,7 +253,7 @@ impl ReplicaHost {
 }
 
 impl SimProcess {
-    fn apply(&mut self, judge: &mut ClusterJudge) -> bool {
+    fn apply(&mut self, skew: u64, judge: &mut ClusterJudge) -> bool {
         for _ in 0..APPLY_MAX {
             // A leader applies what it has decided, without a look at the log.
             let (next, durable) = (self.applied.next(), self.replica.durable());
@@ -263,6 +269,13 @@ impl SimProcess {
             (self.digest, self.applied) = (judge.apply(self.digest, &entry), next);
             self.replica.applied(next);
             assert_eq!(self.replica.applied_stamp(), entry.stamp());
+            if let Some(request) = DigestRequest::of_entry(&entry) {
+                let slice = request.start[0];
+                let hash = self.digest ^ if slice == 1 { skew } else { 0 };
+                let following = [(slice + 1) % SLICES, 0, 0, 0];
+                self.replica
+                    .digest_taken(next, request, hash.into(), following);
+            }
         }
         true
     }

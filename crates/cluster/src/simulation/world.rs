@@ -399,6 +399,7 @@ impl ReplicaWorld {
     pub fn wipe(&mut self, place: usize) {
         self.crash(place, CrashLoss::Nothing);
         self.machines[place].disk = SimDisk::new();
+        self.machines[place].skew = 0;
         self.machines[place].joins_as = Some(self.random.next_u64().into());
     }
 

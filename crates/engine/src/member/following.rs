@@ -1,7 +1,7 @@
 //! A member that does not lead: it applies committed entries, and keeps its memory and its log small.
 
 use broker::id::Millis;
-use cluster::Standing;
+use cluster::{DigestRequest, Standing};
 
 use super::{LeadChange, member_of};
 use crate::{BrokerEngine, EngineError, restore};
@@ -10,6 +10,8 @@ use crate::{BrokerEngine, EngineError, restore};
 const APPLIED_BYTES_MAX: usize = 2 << 20;
 /// An entry counts as at least this many bytes.
 const ENTRY_BYTES_MIN: usize = 1 << 10;
+/// A digest counts as this many more.
+const DIGEST_BYTES: usize = APPLIED_BYTES_MAX / 4;
 
 impl BrokerEngine {
     pub(super) fn drive_follower(
@@ -41,6 +43,10 @@ impl BrokerEngine {
         {
             restore::apply(&mut self.node, &entry)?;
             member.replica.applied(entry.index());
+            if let Some(request) = DigestRequest::of_entry(&entry) {
+                member.digest_now(&self.node, entry.index(), request);
+                applied_bytes += DIGEST_BYTES;
+            }
             let bytes = entry.memory_bytes();
             applied_bytes += bytes.max(ENTRY_BYTES_MIN);
             self.bytes_until_eviction = self.bytes_until_eviction.saturating_sub(bytes);

@@ -6,6 +6,7 @@ use broker::id::{Index, Millis};
 use cluster::{ProposeError, Standing};
 use store::{AppendDurability, LogEntry, LogIndex, Store};
 
+use super::digests::slice_of;
 use super::{EngineMember, LeadChange, member_of};
 use crate::{BrokerEngine, EngineError};
 
@@ -84,8 +85,11 @@ impl BrokerEngine {
             return Some(LeadChange::Ceased);
         }
         for entry in own_entries {
-            self.node
-                .skip(Index(entry.index.number()), Millis(entry.time.0));
+            let index = Index(entry.index.number());
+            self.node.skip(index, Millis(entry.time.0));
+            if let Some(request) = entry.digest {
+                self.node.request_digest(index, slice_of(request));
+            }
             member.has_work = true;
         }
         let durable = Index(member.replica.durable().number());

@@ -17,6 +17,7 @@
 //! Caveat: during a handover the leader still confirms, but it drops new commands. For their clients that is
 //! the beginning of a crash: the lead then delivers nothing more, and ends even if the handover fails.
 
+mod digests;
 mod following;
 mod leading;
 

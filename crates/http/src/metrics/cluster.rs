@@ -1,6 +1,6 @@
 //! The metrics of a node in a cluster. Every node has its own.
 
-use api::cluster::{ClusterRole, ClusterStatus, MemberRow};
+use api::cluster::{ClusterRole, ClusterStatus, DigestState, MemberRow};
 
 use super::text::MetricKind::{Counter, Gauge};
 use super::text::{MetricsText, ScrapeResult};
@@ -17,6 +17,8 @@ pub(super) fn write(status: &ClusterStatus, out: &mut MetricsText<'_>) -> Scrape
     out.sample(&[("role", status.role.name())], 1.0)?;
     let counters = &status.counters;
     let spare = status.spare_voters().map_or(-1.0, |spare| spare as f64);
+    let mut digests = status.members.iter().map(|member| member.digest);
+    let is_disputed = digests.any(|digest| digest == DigestState::Disputed);
     let seconds = |microseconds: u64| microseconds as f64 / MICROSECONDS;
     for (name, kind, help, value) in [
         (
@@ -73,6 +75,30 @@ pub(super) fn write(status: &ClusterStatus, out: &mut MetricsText<'_>) -> Scrape
             Counter,
             "Leaders that this node has seen",
             counters.leader_changes as f64,
+        ),
+        (
+            "machine_version",
+            Gauge,
+            "Machine version in effect",
+            status.machine_version.into(),
+        ),
+        (
+            "digests_total",
+            Counter,
+            "Digests that this node has compared with another member's",
+            counters.digests as f64,
+        ),
+        (
+            "digest_mismatches_total",
+            Counter,
+            "Those at which the members were not all equal",
+            counters.digest_mismatches as f64,
+        ),
+        (
+            "digest_disputed",
+            Gauge,
+            "1 while members differ and no majority says which is right, else 0",
+            is_disputed.into(),
         ),
         (
             "measured_commits_total",

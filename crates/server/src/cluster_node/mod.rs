@@ -5,6 +5,7 @@
 //!
 //! Invariant: a member whose log cannot continue has no links until it has a new id.
 
+mod agreement;
 mod codes;
 mod copies;
 mod operator_requests;

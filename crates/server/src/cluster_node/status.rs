@@ -90,6 +90,7 @@ impl ClusterNode {
         let members = replica.members.iter();
         status.members = members.map(|member| self.row(member, replica)).collect();
         roles::add_witnessing(status, replica);
+        super::agreement::add(status, replica);
         let now = self.reported.wall_clock.0;
         let changes = replica.leader_changes.iter().map(|change| LeaderChangeRow {
             seconds_ago: now.saturating_sub(change.time.0) / 1000,
@@ -168,6 +169,7 @@ impl ClusterNode {
             file_differs: None,
             relayed_connections: self.relays.clients_of(member.number.0) as u64,
             alarms: alarms.map(|(name, _)| name.to_owned()).collect(),
+            ..MemberRow::default()
         }
     }
 }

@@ -38,6 +38,15 @@ impl PageBits {
         PAGE_ENTRIES
     }
 
+    /// The last clear bit before `end`.
+    pub fn last_clear(&self, end: usize) -> Option<usize> {
+        (0..end.div_ceil(64)).rev().find_map(|word| {
+            let inside = u64::MAX >> ((word + 1) * 64).saturating_sub(end);
+            let highest = (!self.0[word] & inside).checked_ilog2()?;
+            Some(word * 64 + highest as usize)
+        })
+    }
+
     pub fn encode(&self, out: &mut Vec<u8>) {
         for word in self.0 {
             out.put_number(word);

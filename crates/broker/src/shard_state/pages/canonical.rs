@@ -1,5 +1,6 @@
 //! The encoding of pages for digests: it does not depend on their boundaries.
 
+use super::bits::PageBits;
 use super::{IndexPage, IndexPages, entries_from};
 use crate::bytes::{ByteWriter, Undecodable};
 use crate::event::PageSlot;
@@ -14,6 +15,34 @@ impl IndexPages {
         let first = self.next_live_range(Position(0));
         let ranges = std::iter::successors(first, |last| self.next_live_range(last.end));
         PositionSet::from_sorted(ranges).encode(out);
+    }
+
+    /// The first live position, the next one, and the number of live ones. Reads no entry.
+    pub(in crate::shard_state) fn encode_summary(&self, out: &mut Vec<u8>) {
+        out.put_number(self.next_live(Position(0)).unwrap_or(self.next()).0);
+        out.put_number(self.next().0);
+        out.put_number(self.live);
+    }
+
+    /// The live positions up to `last`, descending. Reads no entry.
+    pub(in crate::shard_state) fn live_down_from(
+        &self,
+        last: Position,
+    ) -> impl Iterator<Item = Position> {
+        let tail = (self.tail_first, self.tail.len(), self.tail_settled);
+        let closed = self.closed.range(..=last).rev().map(|(first, page)| {
+            let settled = page.settled.as_deref().copied().unwrap_or_default();
+            (*first, usize::from(page.length), settled)
+        });
+        let pages = [tail].into_iter().chain(closed);
+        pages.flat_map(
+            move |(first, length, settled): (Position, usize, PageBits)| {
+                let end = last.0.saturating_add(1).saturating_sub(first.0);
+                let highest = settled.last_clear(end.min(length as u64) as usize);
+                let live = std::iter::successors(highest, move |at| settled.last_clear(*at));
+                live.map(move |at| Position(first.0 + at as u64))
+            },
+        )
     }
 
     /// The live entries in the order of their positions.

@@ -23,16 +23,17 @@ use crate::{BrokerEngine, EngineError, EngineRole, EngineSettings, SHARD};
 
 const SESSION: SessionId = SessionId(1);
 
-/// Founds a cluster on this disk, and declares the queue.
-fn cluster_on(disk: SimDisk) -> SimCluster {
+/// Founds a cluster on this disk, and declares the queue. Its log has no digest entries.
+pub(super) fn cluster_on(disk: SimDisk) -> SimCluster {
     let no_frontends = |_| Frontends::default();
-    let mut cluster = SimCluster::new(
+    let mut cluster = SimCluster::founded(
         super::ALL_DATA,
         1,
         disk,
         InjectedBug::NoBug,
         no_frontends,
         START,
+        false,
     )
     .unwrap();
     cluster.has_no_faults = true;
@@ -44,7 +45,7 @@ fn cluster_on(disk: SimDisk) -> SimCluster {
 }
 
 /// Runs until the clients' lead is idle, and returns the number of its confirms.
-fn run(cluster: &mut SimCluster) -> SimResult<usize> {
+pub(super) fn run(cluster: &mut SimCluster) -> SimResult<usize> {
     while cluster.turn(Alarms::NONE)? {}
     Ok(take_confirms(cluster))
 }
@@ -60,13 +61,13 @@ fn queue(engine: &BrokerEngine) -> QueueId {
     scope.queue("q").expect("declared").id
 }
 
-fn messages(engine: &BrokerEngine) -> u64 {
+pub(super) fn messages(engine: &BrokerEngine) -> u64 {
     let report = engine.node().queue_report(queue(engine));
     report.expect("declared").status.ready
 }
 
 /// Transient messages.
-fn publish(cluster: &mut SimCluster, count: usize) {
+pub(super) fn publish(cluster: &mut SimCluster, count: usize) {
     let process = cluster.event_loop();
     let destinations = [Destination::Queue(queue(&process.engine))];
     for _ in 0..count {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use broker::id::Index;
 use broker::node::StateDigest;
-use store::Term;
+use store::{LogIndex, Term};
 
 use super::super::failure::{SimResult, ensure};
 use super::MEMBERS;
@@ -24,6 +24,11 @@ pub(super) struct ClusterChecks {
     /// The index at which each machine was last compared.
     compared: [Index; MEMBERS],
     pub comparisons: u64,
+    /// The first hash that a member had for a digest entry.
+    slices: BTreeMap<LogIndex, u128>,
+    /// The last digest entry at which each machine was compared.
+    sliced: [LogIndex; MEMBERS],
+    pub slice_comparisons: u64,
     /// Leaves a planted bug to the judge of the clients.
     pub ignores_digests: bool,
 }
@@ -39,11 +44,26 @@ impl ClusterChecks {
 
     /// Compares the state of a machine at some of its indexes.
     pub fn applied(&mut self, at: usize, engine: &BrokerEngine) -> SimResult {
+        self.compare_slices(at, engine)?;
         let index = engine.node().applied();
         match index.0.is_multiple_of(DIGEST_INTERVAL) && index != self.compared[at] {
             true => self.compare(at, engine),
             false => Ok(()),
         }
+    }
+
+    /// Also those that the members never compare, because they are apart or have restarted.
+    fn compare_slices(&mut self, at: usize, engine: &BrokerEngine) -> SimResult {
+        for (index, hash) in engine.replica().expect("a member").digests() {
+            let first = self.slices.insert(index, hash);
+            ensure(
+                first.is_none_or(|it| it == hash) || self.ignores_digests,
+                || format!("the slice of machine {at} differs at {index:?}"),
+            )?;
+            self.slice_comparisons += u64::from(first.is_some() && index > self.sliced[at]);
+            self.sliced[at] = self.sliced[at].max(index);
+        }
+        Ok(())
     }
 
     /// Equal indexes have equal states, on all members and after every start.

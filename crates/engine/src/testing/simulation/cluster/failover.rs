@@ -88,6 +88,9 @@ impl SimCluster {
         if self.checks.comparisons > 0 {
             self.counters.count("equal digests");
         }
+        for _ in 0..std::mem::take(&mut self.checks.slice_comparisons) {
+            self.counters.count("equal slices");
+        }
         Ok(())
     }
 

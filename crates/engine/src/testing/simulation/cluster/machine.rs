@@ -54,6 +54,8 @@ impl SimMachine {
             whole_bytes_max: 8 << (10 + 2 * rng.below(4)),
             in_flight_bytes_max: 4 << (10 + 2 * rng.below(4)),
             gathered_bytes_max: 1 << 10,
+            machine_version: broker::node::MACHINE_VERSION,
+            digest_interval: Duration::MAX,
             ..ReplicaSettings::new(SHARD, T, 0)
         };
         SimMachine {
@@ -79,6 +81,16 @@ impl SimMachine {
             idle_disk_ticks: 0,
             reported: None,
         }
+    }
+
+    /// As a leader it asks for digests far more often than a server does, and for smaller slices.
+    pub fn ask_for_digests(&mut self, rng: &mut Rng) {
+        let settings = self.settings.cluster.as_mut().expect("a member");
+        // A long round without pauses would leave no moment at which all have applied everything.
+        let choices = [(0, 1 << 15), (0, 1000), (10, 500), (50, 100), (50, 7)];
+        let (interval_ms, size) = choices[rng.below(5) as usize];
+        (settings.digest_interval, settings.digest_size) =
+            (Duration::from_millis(interval_ms), size);
     }
 
     /// What its own clock shows at this true time.

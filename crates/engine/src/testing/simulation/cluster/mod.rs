@@ -18,6 +18,7 @@
 
 mod cases;
 mod checks;
+mod divergence;
 mod failover;
 mod faults;
 mod joining;
@@ -28,7 +29,7 @@ mod tests;
 use std::time::Duration;
 
 use broker::id::Millis;
-use cluster::MemberKind;
+use cluster::{JoinAnewReason, MemberKind, Standing};
 use gateway::frontend::Alarms;
 use store::{LogIndex, Rng};
 
@@ -38,7 +39,7 @@ use super::failure::{SimFailure, SimResult, ensure};
 use super::frontends::pipes::SimPipes;
 use super::node::{InjectedBug, NewFrontends};
 use super::small_limits::set_small_limits;
-use crate::{EngineError, EngineRole, LeadChange, SHARD};
+use crate::{EngineError, LeadChange, SHARD};
 use checks::{ClusterChecks, check_leases};
 use machine::SimMachine;
 use network::{LANES, SimNetwork};
@@ -90,6 +91,20 @@ impl SimCluster {
         new_frontends: NewFrontends,
         now: Millis,
     ) -> SimResult<SimCluster> {
+        // Digests would remove a member with a planted bug before the checks see it.
+        let has_digests = bug == InjectedBug::NoBug;
+        SimCluster::founded(layout, seed, disk, bug, new_frontends, now, has_digests)
+    }
+
+    fn founded(
+        layout: [MemberKind; MEMBERS],
+        seed: u64,
+        disk: store::SimDisk,
+        bug: InjectedBug,
+        new_frontends: NewFrontends,
+        now: Millis,
+        has_digests: bool,
+    ) -> SimResult<SimCluster> {
         let mut rng = Rng(seed ^ 0xc1 << 56);
         let machine =
             |at: usize| SimMachine::new(format!("machine-{at}:25672"), layout[at], seed, &mut rng);
@@ -109,9 +124,8 @@ impl SimCluster {
             new_frontends,
         };
         cluster.checks.ignores_digests = bug == InjectedBug::CommitsAlone;
-        for machine in cluster.machines.iter_mut().filter(|_| layout != ALL_DATA) {
-            let replica = machine.settings.cluster.as_mut().expect("a member");
-            replica.machine_version = cluster::MACHINE_VERSION_SECOND;
+        for machine in cluster.machines.iter_mut().filter(|_| has_digests) {
+            machine.ask_for_digests(&mut cluster.rng);
         }
         cluster.machines[0].disk = disk;
         cluster.found()?;
@@ -210,7 +224,12 @@ impl SimCluster {
             true => process.engine.checkpoint(now),
             false => process.engine.checkpoint_if_due(now),
         }
-        if process.engine.role() == EngineRole::MustJoinAnew {
+        let replica = process.engine.replica().expect("a member");
+        if let Standing::MustJoinAnew(reason) = replica.standing(Duration::ZERO) {
+            let differs = matches!(reason, JoinAnewReason::StateDiffers { .. });
+            ensure(!differs || self.checks.ignores_digests, || {
+                format!("machine {at} joins anew: {reason}")
+            })?;
             self.counters.count("member below the floor");
             self.wipe(at);
         }

@@ -13,7 +13,7 @@ const SEEDS: Range<u64> = 0..8;
 const REGRESSION_SEEDS: [u64; 1] = [1779];
 
 /// Events that a default run must contain.
-const EXPECTED: [&str; 21] = [
+const EXPECTED: [&str; 22] = [
     "AMQP confirm",
     "OpenWire commit",
     "RocketMQ read",
@@ -24,6 +24,7 @@ const EXPECTED: [&str; 21] = [
     "cut of both ways",
     "cut of one way",
     "equal digests",
+    "equal slices",
     "isolated leader",
     "known end of a process",
     "lead ended with uncommitted entries",
