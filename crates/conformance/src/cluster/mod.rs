@@ -26,6 +26,7 @@ mod relays;
 mod requirements;
 mod status;
 mod two_machines;
+mod upgrade;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -58,6 +59,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         operations::SCENARIOS,
         relays::SCENARIOS,
         two_machines::SCENARIOS,
+        upgrade::SCENARIOS,
     ];
     all.into_iter().flatten()
 }

@@ -97,7 +97,7 @@ impl SimCluster {
     }
 
     fn founded(
-        layout: [MemberKind; MEMBERS],
+        layout: ClusterLayout,
         seed: u64,
         disk: store::SimDisk,
         bug: InjectedBug,

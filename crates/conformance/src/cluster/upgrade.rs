@@ -1,0 +1,238 @@
+//! Rolling upgrades under the load of all clients: followers first, one node at a time.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::nodes::{NODES, TestCluster, expect};
+use super::status::SeenCluster;
+use super::{ALL_CLIENTS, ClusterCase, ClusterTrial, at_path};
+use crate::cache::CacheEntry;
+use crate::{paths, process};
+
+/// The last commit whose program has only machine version 1.
+const PREVIOUS_COMMIT: &str = "7ddd63be";
+/// Names a binary of that commit, which is then not built.
+const PREVIOUS_VARIABLE: &str = "TROIKA_PREVIOUS_BINARY";
+
+const HOLD: &str = "machine_version_max = 1\n";
+const REFUSAL: &str = "the log uses machine version 2, which this program lacks";
+
+pub const SCENARIOS: &[ClusterCase] = &[
+    ClusterCase {
+        clients: ALL_CLIENTS,
+        ..ClusterCase::new("upgrade of a held machine version", from_held)
+    },
+    ClusterCase {
+        clients: ALL_CLIENTS,
+        is_long: true,
+        ..ClusterCase::new("upgrade from the previous program", from_previous)
+    },
+];
+
+fn from_held(trial: &mut ClusterTrial) -> Result<String, String> {
+    for node in NODES {
+        configure(&trial.cluster, node, HOLD)?;
+    }
+    trial.found_with_load()?;
+    trial.cluster.make_leader(0)?;
+    for node in [2, 1, 0] {
+        let name = trial.cluster.nodes[node].name.clone();
+        wait_for_obstacle(
+            &mut trial.cluster,
+            &format!("{name} has cluster.machine_version_max = 1"),
+        )?;
+        restart(trial, node, None, "")?;
+    }
+    wait_for_equal_digests(trial)
+}
+
+fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
+    let (old, new) = (previous_binary()?, trial.cluster.nodes[0].binary.clone());
+    for node in NODES {
+        trial.cluster.nodes[node].binary = old.clone();
+    }
+    trial.found_with_load()?;
+    trial.cluster.make_leader(0)?;
+    // Each program follows the other, and reads what the other has written.
+    restart(trial, 2, Some(&new), "")?;
+    lead(trial, 2)?;
+    let name = trial.cluster.nodes[0].name.clone();
+    wait_for_obstacle(
+        &mut trial.cluster,
+        &format!("{name} runs a program without machine version 2"),
+    )?;
+    restart(trial, 2, Some(&old), "")?;
+    lead(trial, 2)?;
+    restart(trial, 1, Some(&new), "")?;
+    // Each program copies a cluster that has both.
+    for binary in [&old, &new] {
+        trial.cluster.kill(2);
+        trial.cluster.nodes[2].wipe()?;
+        trial.cluster.nodes[2].binary = binary.clone();
+        trial.cluster.start(2)?;
+        trial.wait_for_recovery()?;
+    }
+    lead(trial, 1)?;
+    // With the setting, even the last node can go back.
+    restart(trial, 0, Some(&new), HOLD)?;
+    wait_for_obstacle(&mut trial.cluster, "machine_version_max = 1")?;
+    restart(trial, 0, Some(&old), "")?;
+    lead(trial, 0)?;
+    restart(trial, 0, Some(&new), "")?;
+    wait_for_equal_digests(trial)?;
+    // The version is first in the log after a checkpoint, and then in a checkpoint.
+    for is_killed in [true, false] {
+        expect_refusal(trial, 1, is_killed, &old)?;
+    }
+    wait_for_equal_digests(trial)
+}
+
+/// `more` goes into `[cluster]`.
+fn configure(cluster: &TestCluster, node: usize, more: &str) -> Result<(), String> {
+    let machine = &cluster.nodes[node];
+    machine.configure(&cluster.member_names(), "")?;
+    let path = machine.dir.join("troika.toml");
+    let text = std::fs::read_to_string(&path).map_err(at_path(&path))?;
+    let text = text.replace("[cluster]\n", &format!("[cluster]\n{more}"));
+    std::fs::write(&path, text).map_err(at_path(&path))
+}
+
+/// It must remain the same member.
+fn restart(
+    trial: &mut ClusterTrial,
+    node: usize,
+    binary: Option<&Path>,
+    more: &str,
+) -> Result<(), String> {
+    let cluster = &mut trial.cluster;
+    let voters = cluster.wait_until_whole()?.voters();
+    cluster.nodes[node].stop()?;
+    if let Some(binary) = binary {
+        cluster.nodes[node].binary = binary.into();
+    }
+    configure(cluster, node, more)?;
+    cluster.start(node)?;
+    expect_voters(trial, &voters)
+}
+
+fn expect_voters(trial: &mut ClusterTrial, voters: &[u64]) -> Result<(), String> {
+    let whole = trial.cluster.wait_until_whole()?;
+    expect(
+        whole.voters() == voters,
+        format!("a member was replaced: {}", whole.0),
+    )?;
+    trial.keep_more()?;
+    trial.wait_for_recovery()
+}
+
+fn lead(trial: &mut ClusterTrial, node: usize) -> Result<(), String> {
+    trial.cluster.make_leader(node)?;
+    trial.keep_more()?;
+    trial.wait_for_clients().map(drop)
+}
+
+/// Waits until some node shows machine version 1, and this reason.
+fn wait_for_obstacle(cluster: &mut TestCluster, words: &str) -> Result<(), String> {
+    cluster.wait(&format!("the upgrade waits: {words}"), |cluster| {
+        let texts = cluster
+            .nodes
+            .iter()
+            .map(|node| node.operate(&["cluster", "status"]));
+        let texts = texts.collect::<Result<Vec<_>, _>>()?;
+        let shows = |text: &String| text.contains("machine version: 1") && text.contains(words);
+        expect(texts.iter().any(shows), texts.join("\n"))
+    })
+}
+
+fn wait_for_equal_digests(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial
+        .cluster
+        .wait("all have machine version 2 and equal digests", |cluster| {
+            cluster.nodes.iter().try_for_each(|node| {
+                let seen = SeenCluster::by(node)?;
+                let is_equal = |member: &serde_json::Value| {
+                    member["digest"] == "equal" && member["machine_version"] == 2
+                };
+                let is_done = seen.0["machine_version"] == 2
+                    && seen.0["upgrade_waits_for"] == serde_json::json!([])
+                    && seen.0["counters"]["digests"].as_u64() >= Some(2)
+                    && seen.members().iter().all(is_equal);
+                expect(is_done, &seen.0)
+            })
+        })?;
+    for node in &trial.cluster.nodes {
+        let log = node.log();
+        for words in ["the state of", "is malformed"] {
+            expect(
+                !log.contains(words),
+                format!("the log of {} says \"{words}\"", node.name),
+            )?;
+        }
+    }
+    Ok(String::new())
+}
+
+/// The old program must end with a clear error, and leave a directory with which the member continues.
+fn expect_refusal(
+    trial: &mut ClusterTrial,
+    node: usize,
+    is_killed: bool,
+    old: &Path,
+) -> Result<(), String> {
+    let cluster = &mut trial.cluster;
+    let voters = cluster.wait_until_whole()?.voters();
+    match is_killed {
+        true => cluster.kill(node),
+        false => cluster.nodes[node].stop()?,
+    }
+    let machine = &cluster.nodes[node];
+    let mut serve = Command::new("timeout");
+    serve.arg("60").arg(old).args(["serve", "--config"]);
+    let ended = process::output(&mut machine.inside(serve.arg(machine.dir.join("troika.toml"))));
+    let is_refused = ended.as_ref().is_err_and(|text| text.contains(REFUSAL));
+    expect(
+        is_refused,
+        format!("the old program does not refuse: {ended:?}"),
+    )?;
+    cluster.start(node)?;
+    expect_voters(trial, &voters)
+}
+
+/// Built once from the repository's history.
+fn previous_binary() -> Result<PathBuf, String> {
+    if let Some(path) = std::env::var_os(PREVIOUS_VARIABLE).map(PathBuf::from) {
+        return path.canonicalize().map_err(at_path(&path));
+    }
+    let entry = CacheEntry::foreign("previous-troika", PREVIOUS_COMMIT);
+    let dir = entry.fill(|dir| {
+        let (archive, source) = (dir.join("source.tar"), dir.join("source"));
+        let mut git = Command::new("git");
+        git.current_dir(paths::root())
+            .args(["archive", "--prefix=source/", "--output"]);
+        process::output(git.arg(&archive).arg(PREVIOUS_COMMIT)).map_err(|reason| {
+            format!("{reason}; fetch the whole history, or set {PREVIOUS_VARIABLE}")
+        })?;
+        process::output(
+            Command::new("tar")
+                .current_dir(dir)
+                .arg("-xf")
+                .arg(&archive),
+        )?;
+        let mut cargo = Command::new("cargo");
+        cargo
+            .current_dir(&source)
+            .args(["build", "--locked", "--bin", "troika"]);
+        // It takes minutes, and may be silent.
+        let built = cargo.args(["--quiet", "--target-dir", "target"]).status();
+        let built = built.map_err(at_path(&source))?;
+        expect(
+            built.success(),
+            format!("{PREVIOUS_COMMIT} is not built: {built}"),
+        )?;
+        std::fs::rename(source.join("target/debug/troika"), dir.join("troika"))
+            .and_then(|()| std::fs::remove_dir_all(&source))
+            .and_then(|()| std::fs::remove_file(&archive))
+            .map_err(at_path(dir))
+    })?;
+    Ok(dir.join("troika"))
+}
