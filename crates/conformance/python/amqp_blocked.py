@@ -31,7 +31,7 @@ def publishers_are_blocked_until_consumers_have_drained(s):
     publisher, told = watched(s)
     channel = publisher.channel()
     queue = s.name("blocked")
-    channel.queue_declare(queue, durable=False)
+    channel.queue_declare(queue, durable=False, auto_delete=True)
     counting = s.open().channel()
     published = 0
     while not told:

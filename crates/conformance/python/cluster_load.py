@@ -6,6 +6,7 @@ The harness's `cluster/load.rs` describes the dialogue.
 import contextlib
 import datetime
 import itertools
+import random
 import sys
 import threading
 import time
@@ -53,7 +54,7 @@ class Flow:
 
     @contextlib.contextmanager
     def connect(self):
-        connection = pika.BlockingConnection(self.addresses)
+        connection = pika.BlockingConnection(random.sample(self.addresses, len(self.addresses)))
         try:
             yield connection
         finally:

@@ -98,6 +98,8 @@ pub struct Case {
     pub client_location: ClientLocation,
     /// Runs only with `--long`.
     pub is_long: bool,
+    /// Its server is a follower in a cluster of three.
+    pub is_through_follower: bool,
 }
 
 /// Where the programs of a case run.
@@ -122,6 +124,7 @@ impl Case {
             setup: ServerSetup::Ordinary,
             client_location: ClientLocation::Local,
             is_long: false,
+            is_through_follower: false,
         }
     }
 
@@ -165,6 +168,7 @@ impl Case {
             self.kind,
             CaseKind::Guide(_) | CaseKind::Hostile | CaseKind::Cluster(_)
         ) && self.environment.is_empty()
+            && !self.is_through_follower
             && self.setup == ServerSetup::Ordinary
             && self.client_location == ClientLocation::Local
     }

@@ -9,6 +9,7 @@
 //! | `c ID` | publisher | confirmed |
 //! | `n ID` | publisher | refused |
 //! | `c ID PARTITION OFFSET` | RocketMQ producer | stored at this offset, by the server's answer |
+//! | `c ID`, `n ID` | RocketMQ's transactional producer | its transaction has committed, or rolled back |
 //! | `t TX FIRST COUNT` | transacted sender | about to commit these ids |
 //! | `C TX` | transacted sender | the commit was answered |
 //! | `r TX FIRST COUNT` | transacted sender | about to roll these ids back |
@@ -336,6 +337,60 @@ pub fn partitions(name: &str, published: &str, consumed: &str, drained: &str) ->
         violations,
         format!("{name}: {confirmed} confirmed, {read} read"),
     )
+}
+
+/// Checks an ordered consumer of the topic that `drained` has: it may go back, but it skips nothing, up to the end.
+pub fn ordered(name: &str, consumed: &str, drained: &str) -> CheckResult {
+    let name = format!("{name}, ordered");
+    let places = |text| -> HashMap<(u64, u64), u64> {
+        let place = |(_, numbers): (char, Vec<u64>)| match numbers[..] {
+            [id, partition, offset] => Some(((partition, offset), id)),
+            _ => None,
+        };
+        words(text).filter_map(place).collect()
+    };
+    let (stored, seen) = (places(drained), places(consumed));
+    let mut violations = Vec::new();
+    let (read, _) = reads(&name, consumed, &stored, &mut violations);
+    let missed = stored.keys().filter(|place| !seen.contains_key(place));
+    if let Some((partition, offset)) = missed.min() {
+        violations.push(format!("{name}: {partition}:{offset} never came"));
+    }
+    if read == 0 {
+        violations.push(format!("{name}: nothing was read, so nothing was proven"));
+    }
+    check_result(violations, format!("{name}: {read} read"))
+}
+
+/// Checks the topic of a transactional producer: it has each committed message once, no other, and no gap.
+pub fn half_messages(name: &str, decided: &str, drained: &str) -> CheckResult {
+    let commits = words(decided).filter(|(kind, _)| *kind == 'c');
+    let committed: BTreeSet<u64> = commits.flat_map(|(_, numbers)| numbers).collect();
+    let (mut violations, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut next: HashMap<u64, u64> = HashMap::new();
+    for (_, numbers) in words(drained) {
+        let [id, partition, offset] = numbers[..] else {
+            continue;
+        };
+        if next.insert(partition, offset + 1).unwrap_or(0) != offset {
+            violations.push(format!("{name}: a gap is before {partition}:{offset}"));
+        }
+        if !committed.contains(&id) {
+            violations.push(format!("{name}: {id} was not committed and is visible"));
+        }
+        if !seen.insert(id) {
+            violations.push(format!("{name}: {id} is doubled"));
+        }
+    }
+    for id in committed.difference(&seen) {
+        violations.push(format!("{name}: {id} was committed and is lost"));
+    }
+    if committed.is_empty() {
+        violations.push(format!(
+            "{name}: nothing was committed, so nothing was proven"
+        ));
+    }
+    check_result(violations, format!("{name}: {} committed", committed.len()))
 }
 
 /// Checks what a consumer read from the `stored` messages. Returns the number of messages, and of answered commits.

@@ -23,7 +23,8 @@
 //! `troika-forgetful`, of crate `forgetful`, is the same server on a disk where a kill loses the same
 //! data as a power failure.
 //!
-//! The scenarios of [`cluster`] have three servers on a network of their own.
+//! The scenarios of [`cluster`] have three servers on a network of their own. Those for a single server run
+//! once more through a follower ([`scenarios::follower`]).
 //!
 //! With `--peer`, the same scenarios run against a running original broker, which shows that they
 //! are correct. Caveat: the caller must provide the command that restarts a peer.

@@ -3,24 +3,35 @@
 //!
 //! Needs root and `ip`. The namespaces are removed on drop.
 
+mod slow_link;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::fd::AsFd;
 use std::process::Command;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::process;
+use slow_link::{DELAY_MIN, SlowLink};
 
 /// The server's address for its clients.
 pub const SERVER: &str = "10.77.0.1";
+/// With its loopback addresses.
+pub const SERVER_ADDRESSES: &str = "localhost,10.77.0.1";
 const CLIENT: &str = "10.77.0.2";
 
+/// The kernel's numbers for the states of a socket.
+pub const LISTENING: &str = "0A";
+pub const ESTABLISHED: &str = "01";
+
+const CLOSED_PORT: u16 = 9;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The namespace of the server and that of its clients.
@@ -56,10 +67,11 @@ impl NamespacePair {
 
 /// Machines on a bridge. Each has a number below 250.
 pub struct BridgedNetwork {
+    slow_links: BTreeMap<usize, SlowLink>,
     machines: BTreeMap<usize, NetworkNamespace>,
     /// Sender and receiver of the packets that are lost.
     cuts: BTreeSet<(usize, usize)>,
-    bridge: NetworkNamespace,
+    bridge: Arc<NetworkNamespace>,
 }
 
 impl BridgedNetwork {
@@ -69,7 +81,8 @@ impl BridgedNetwork {
         Ok(BridgedNetwork {
             machines: BTreeMap::new(),
             cuts: BTreeSet::new(),
-            bridge,
+            slow_links: BTreeMap::new(),
+            bridge: Arc::new(bridge),
         })
     }
 
@@ -91,9 +104,9 @@ impl BridgedNetwork {
         self.machines[&machine].run(program)
     }
 
-    /// [`probe`] on this machine.
+    /// The HTTP status of a health check of this machine.
     pub fn probe(&self, machine: usize, port: u16, path: &str) -> Result<u16, String> {
-        self.machines[&machine].probe(port, path)
+        self.machines[&machine].enter(|| probe(port, path))
     }
 
     /// Loses the packets of one direction, without an error for the sender: they get a hardware address that no
@@ -104,6 +117,24 @@ impl BridgedNetwork {
         self.machines[&from].ip(&format!(
             "neighbour replace {to} dev cable lladdr 02:00:00:00:00:00 nud permanent"
         ))
+    }
+
+    /// Delays all packets of a machine, and loses some. Checks from another machine that they come, and not sooner.
+    pub fn slow_down(&mut self, machine: usize, observer: usize) -> Result<(), String> {
+        let link = SlowLink::new(self.bridge.clone(), machine)?;
+        self.slow_links.insert(machine, link);
+        self.machines[&observer].enter(|| {
+            let began = Instant::now();
+            let answer = TcpStream::connect((BridgedNetwork::address(machine), CLOSED_PORT));
+            match (answer.map_err(|error| error.kind()), began.elapsed()) {
+                (Err(io::ErrorKind::ConnectionRefused), time) if time >= DELAY_MIN => Ok(()),
+                other => Err(format!("a slow link answers with {other:?}")),
+            }
+        })
+    }
+
+    pub fn speed_up(&mut self, machine: usize) {
+        self.slow_links.remove(&machine);
     }
 
     /// Ends all cuts.
@@ -146,8 +177,8 @@ impl NetworkNamespace {
         process::through(&["ip", "netns", "exec", &self.name], &program)
     }
 
-    /// A namespace is a property of a thread.
-    fn probe(&self, port: u16, path: &str) -> Result<u16, String> {
+    /// Does the work on a thread in this namespace.
+    fn enter<T: Send>(&self, work: impl FnOnce() -> Result<T, String> + Send) -> Result<T, String> {
         let enter = || -> io::Result<()> {
             let namespace = File::open(format!("/run/netns/{}", self.name))?;
             let kind = Some(LinkNameSpaceType::Network);
@@ -155,14 +186,23 @@ impl NetworkNamespace {
         };
         let inside = || {
             enter().map_err(|error| format!("{}: {error}", self.name))?;
-            probe(port, path)
+            work()
         };
         thread::scope(|scope| scope.spawn(inside).join().expect("no panic"))
     }
 }
 
-/// The HTTP status of a health check on the loopback address. It is asked too often to start a program for it.
-pub fn probe(port: u16, path: &str) -> Result<u16, String> {
+/// Whether the namespace of a process has a socket whose address ends like this in `/proc/net/tcp`.
+pub fn has_socket(process: u32, local_end: &str, state: &str) -> bool {
+    let table = fs::read_to_string(format!("/proc/{process}/net/tcp")).unwrap_or_default();
+    table.lines().any(|line| {
+        let fields: Vec<&str> = line.split_whitespace().take(4).collect();
+        matches!(fields[..], [_, local, _, found] if local.ends_with(local_end) && found == state)
+    })
+}
+
+/// A health check is asked too often to start a program for it.
+fn probe(port: u16, path: &str) -> Result<u16, String> {
     let ask = || -> io::Result<String> {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_read_timeout(Some(PROBE_TIMEOUT))?;

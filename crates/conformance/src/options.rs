@@ -1,6 +1,7 @@
 //! Command-line options of the harness.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::server::{PeerBroker, ServerPorts};
 use crate::{hostile, random, stall};
@@ -23,8 +24,10 @@ pub struct ConformanceOptions {
     pub rounds_forgetful: u32,
     /// Rounds in which the disk or the memory becomes full.
     pub rounds_full: u32,
-    /// Random faults in a cluster, after each fault has occurred once.
+    /// Rounds of random faults in a cluster, which only `--long` runs.
     pub rounds_cluster: u32,
+    /// Ends them earlier.
+    pub duration_cluster: Duration,
     /// Chooses those faults; default: the time.
     pub seed: u64,
     /// The options of the hostile clients.
@@ -50,7 +53,7 @@ const ROUNDS_FULL: u32 = 1;
 /// Rounds of each kind with `--long`.
 const ROUNDS_LONG: u32 = 100;
 const ROUNDS_FULL_LONG: u32 = 10;
-const ROUNDS_CLUSTER_LONG: u32 = 200;
+const ROUNDS_CLUSTER: u32 = 1000;
 
 pub const USAGE: &str =
     "usage: conformance [--troika PATH] [--filter TEXT] [--jobs N] [--long] [--rounds N] [--list]
@@ -68,7 +71,11 @@ impl ConformanceOptions {
             rounds: ROUNDS,
             rounds_forgetful: ROUNDS_FORGETFUL,
             rounds_full: ROUNDS_FULL,
-            rounds_cluster: 0,
+            rounds_cluster: ROUNDS_CLUSTER,
+            duration_cluster: variable("TROIKA_CLUSTER_MINUTES")?
+                .map_or(Duration::MAX, |minutes: u64| {
+                    Duration::from_secs(minutes.saturating_mul(60))
+                }),
             seed: variable("TROIKA_CLUSTER_SEED")?.unwrap_or_else(random::new_seed),
             hostile: hostile::SHORT,
             list: false,
@@ -94,7 +101,6 @@ impl ConformanceOptions {
                     options.rounds = ROUNDS_LONG;
                     options.rounds_forgetful = ROUNDS_LONG;
                     options.rounds_full = ROUNDS_FULL_LONG;
-                    options.rounds_cluster = ROUNDS_CLUSTER_LONG;
                     options.hostile = hostile::LONG;
                 }
                 "--list" => options.list = true,

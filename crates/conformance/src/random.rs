@@ -15,6 +15,10 @@ impl SplitMix {
         SplitMix(seed)
     }
 
+    pub fn choose<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.between(0, all.len() as u64) as usize]
+    }
+
     /// A number in `low..high`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);

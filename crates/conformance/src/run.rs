@@ -74,6 +74,9 @@ pub fn all(options: &ConformanceOptions) -> Result<CaseTotals, String> {
             failed: 0,
         });
     }
+    if options.is_long && cases.iter().any(|case| case.is_through_follower) {
+        println!("{}", scenarios::follower::left_out());
+    }
     toolchain::install_tools(&prerequisites(&cases))?;
     let binary = match &options.peer {
         Some(_) => PathBuf::new(),
@@ -291,29 +294,29 @@ fn one(
 
 fn troika(binary: &Path, dir: &Path, case: &Case) -> Result<ServerUnderTest, String> {
     let mut environment = case.environment.to_vec();
-    match case.setup {
-        ServerSetup::Ordinary | ServerSetup::Asked => {
-            let server = match case.client_location {
-                ClientLocation::Local => TroikaProcess::fresh(binary, dir, environment),
-                ClientLocation::Remote(configuration)
-                | ClientLocation::ServerMachine(configuration) => {
-                    TroikaProcess::remote(binary, dir, environment, configuration)
-                }
-            };
-            return server.map(ServerUnderTest::Troika);
-        }
-        ServerSetup::Encrypted => {
-            let server = TroikaProcess::encrypted(binary, dir, environment);
-            return server.map(ServerUnderTest::Troika);
-        }
+    let server = match case.setup {
+        ServerSetup::Ordinary | ServerSetup::Asked => match case.client_location {
+            ClientLocation::Local => TroikaProcess::fresh(binary, dir, environment),
+            ClientLocation::Remote(configuration)
+            | ClientLocation::ServerMachine(configuration) => {
+                TroikaProcess::remote(binary, dir, environment, configuration)?
+            }
+        },
+        ServerSetup::Encrypted => TroikaProcess::encrypted(binary, dir, environment)?,
         ServerSetup::Pair => {
             return TroikaProcess::pair(binary, dir, environment).map(ServerUnderTest::Pair);
         }
-        ServerSetup::Forgetful => {}
-        ServerSetup::IgnoresSyncs => environment.push(("FORGETFUL_LIES", "1")),
-    }
-    TroikaProcess::fresh(&server::forgetful_binary()?, dir, environment)
-        .map(ServerUnderTest::Troika)
+        ServerSetup::Forgetful | ServerSetup::IgnoresSyncs => {
+            let lies = case.setup == ServerSetup::IgnoresSyncs;
+            environment.extend(lies.then_some(("FORGETFUL_LIES", "1")));
+            TroikaProcess::fresh(&server::forgetful_binary()?, dir, environment)
+        }
+    };
+    let started = match case.is_through_follower {
+        true => server.started_as_follower(),
+        false => server.started(),
+    };
+    started.map(ServerUnderTest::Troika)
 }
 
 /// The suffix for the names of one case. A peer keeps queues from earlier runs, so there it must be
@@ -410,7 +413,7 @@ mod tests {
         let options = ConformanceOptions::parse(std::iter::empty()).unwrap();
         let suites: VecDeque<Case> = scenarios::cases()
             .into_iter()
-            .filter(|case| case.suite().is_some())
+            .filter(|case| case.suite().is_some() && !case.is_through_follower)
             .collect();
         let (total, first) = (suites.len(), suites[0].suite().unwrap().package);
         let runner = CaseRunner::new(&options, PathBuf::new(), total);

@@ -1,5 +1,7 @@
 //! The server under test: a `troika` process, or a peer that is already running.
 
+mod follower;
+
 use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
@@ -8,7 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{Mutex, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
 use rustix::process::Signal;
@@ -135,7 +137,7 @@ impl ServerUnderTest {
     /// `None` if clients use the loopback address.
     pub fn network(&self) -> Option<&NamespacePair> {
         match self {
-            ServerUnderTest::Troika(troika) => troika.network.as_ref(),
+            ServerUnderTest::Troika(troika) => troika.network.as_deref(),
             ServerUnderTest::Pair(_) | ServerUnderTest::Peer(_) => None,
         }
     }
@@ -159,9 +161,7 @@ impl ServerUnderTest {
         let ServerUnderTest::Troika(troika) = self else {
             return Err("only a single Troika server can be asked".into());
         };
-        let mut command = Command::new(&troika.binary);
-        command.args(words).arg("--data-dir");
-        process::output(command.arg(troika.dir.join("data")))
+        troika.operate(words)
     }
 
     /// Writes an executable file that runs `troika rabbitmqctl` for this server.
@@ -267,24 +267,30 @@ pub struct TroikaProcess {
     log: &'static str,
     ports: ServerPorts,
     environment: Vec<(&'static str, &'static str)>,
-    network: Option<NamespacePair>,
+    network: Option<Arc<NamespacePair>>,
+    /// The other nodes of its cluster, if it is a [`follower`].
+    others: Vec<TroikaProcess>,
     child: Option<ChildProcess>,
     output: mpsc::Receiver<String>,
 }
 
 impl TroikaProcess {
-    /// Starts a new server in `dir` and waits until all its listeners are open.
+    /// A new server in `dir`.
     pub fn fresh(
         binary: &Path,
         dir: &Path,
         environment: Vec<(&'static str, &'static str)>,
-    ) -> Result<TroikaProcess, String> {
-        let mut troika = TroikaProcess::new(binary, dir, environment, "stderr");
-        troika.start()?;
-        Ok(troika)
+    ) -> TroikaProcess {
+        TroikaProcess::new(binary, dir, environment, "stderr")
     }
 
-    /// Starts a new server in its own network namespace. It listens on the default ports of all
+    /// Starts it, and waits until all its listeners are open.
+    pub fn started(mut self) -> Result<TroikaProcess, String> {
+        self.start()?;
+        Ok(self)
+    }
+
+    /// A new server in its own network namespace. It listens on the default ports of all
     /// addresses, with this `troika.toml`.
     pub fn remote(
         binary: &Path,
@@ -297,12 +303,11 @@ impl TroikaProcess {
         environment.push(("TROIKA__LISTENERS__BIND", "0.0.0.0"));
         let mut troika = TroikaProcess::new(binary, dir, environment, "stderr");
         troika.ports = ServerPorts::WELL_KNOWN;
-        troika.network = Some(NamespacePair::new()?);
-        troika.start()?;
+        troika.network = Some(Arc::new(NamespacePair::new()?));
         Ok(troika)
     }
 
-    /// Starts a new server that has a certificate. The directory `tls` in `dir` has those of its
+    /// A new server that has a certificate. The directory `tls` in `dir` has those of its
     /// clients, and `tls/strangers` has some of an unknown authority.
     pub fn encrypted(
         binary: &Path,
@@ -315,7 +320,7 @@ impl TroikaProcess {
             issue.arg("certificates").arg(&directory);
             process::output(issue.args(["--client", "ann", "--client", "eve"]))?;
         }
-        let mut troika = TroikaProcess::new(binary, dir, environment, "stderr");
+        let troika = TroikaProcess::new(binary, dir, environment, "stderr");
         let file = dir.join("troika.toml");
         let tls = tls.display();
         let ServerPorts {
@@ -348,7 +353,6 @@ tags = ["management"]
 "#
         );
         fs::write(&file, configuration).map_err(|error| format!("{}: {error}", file.display()))?;
-        troika.start()?;
         Ok(troika)
     }
 
@@ -358,7 +362,7 @@ tags = ["management"]
         dir: &Path,
         environment: Vec<(&'static str, &'static str)>,
     ) -> Result<[TroikaProcess; 2], String> {
-        let running = TroikaProcess::fresh(binary, dir, environment.clone())?;
+        let running = TroikaProcess::fresh(binary, dir, environment.clone()).started()?;
         let mut standby = TroikaProcess::new(binary, dir, environment, "stderr-2");
         standby.stand_by()?;
         Ok([running, standby])
@@ -377,6 +381,7 @@ tags = ["management"]
             ports: ServerPorts::free(),
             environment,
             network: None,
+            others: Vec::new(),
             child: None,
             output: mpsc::channel().1,
         }
@@ -384,7 +389,16 @@ tags = ["management"]
 
     fn start(&mut self) -> Result<(), String> {
         self.launch(&[])?;
-        self.wait_for(READY)
+        match self.others.is_empty() {
+            true => self.wait_for(READY),
+            false => self.wait_for_relay(),
+        }
+    }
+
+    fn operate(&self, words: &[&str]) -> Result<String, String> {
+        let mut command = Command::new(&self.binary);
+        command.args(words).arg("--data-dir");
+        process::output(command.arg(self.dir.join("data")))
     }
 
     fn stand_by(&mut self) -> Result<(), String> {
@@ -466,6 +480,7 @@ tags = ["management"]
 
     fn is_alive(&mut self) -> bool {
         self.child.as_mut().is_some_and(ChildProcess::is_running)
+            && self.others.iter_mut().all(TroikaProcess::is_alive)
     }
 
     fn complaint(&self) -> String {

@@ -31,8 +31,10 @@ var draining atomic.Bool
 type flow struct {
 	queue string
 	hosts []string
-	pause time.Duration
-	next  int
+	// The hosts while the load drains.
+	lastHosts []string
+	pause     time.Duration
+	next      int
 }
 
 type work func(channel *amqp.Channel, record *os.File) error
@@ -47,6 +49,7 @@ func load() {
 	var publishers sync.WaitGroup
 	for _, way := range strings.Split(scenario.Arg("ways", ""), ",") {
 		f := &flow{queue: "go-" + way, hosts: strings.Split(scenario.Arg(way, ""), ","), pause: pause, next: 1}
+		f.lastHosts = strings.Split(scenario.Arg(way+"_drain", scenario.Arg(way, "")), ",")
 		publishers.Add(1)
 		go func() {
 			f.repeat("published", f.publish)
@@ -80,7 +83,11 @@ func write(file *os.File, words ...interface{}) {
 func (f *flow) repeat(role string, body work) {
 	record, failures := f.open(role), f.open(role+".errors")
 	for ; ; time.Sleep(f.pause) {
-		for _, host := range f.hosts {
+		hosts := f.hosts
+		if draining.Load() {
+			hosts = f.lastHosts
+		}
+		for _, host := range hosts {
 			err := f.attempt(host, body, record)
 			if err == nil {
 				return

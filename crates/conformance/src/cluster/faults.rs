@@ -1,32 +1,14 @@
-//! The faults, and the scenario that runs them in turn against one cluster with all clients.
+//! The faults, and a round of one or two of them. [`super::rounds`] chooses the rounds.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::load::{self, ClientWay};
+use super::ClusterTrial;
 use super::machine::{ELECTION_TIMEOUT, ServerProgram};
-use super::nodes::{CLIENTS, NODES, PROXY, expect, others};
+use super::nodes::{CLIENTS, PROXY, expect};
 use super::status::SeenCluster;
-use super::{ClusterCase, ClusterTrial, shown_times};
-use crate::case::ServerSetup;
-use crate::network::BridgedNetwork;
-use crate::random::SplitMix;
 use crate::stall::{STALL_LIMIT, StallClock};
-
-pub const SCENARIOS: &[ClusterCase] = &[
-    ClusterCase {
-        setup: ServerSetup::Forgetful,
-        clients: load::ALL_CLIENTS,
-        ways: &[ClientWay::List, ClientWay::Proxy],
-        ..ClusterCase::new("faults", all_faults)
-    },
-    ClusterCase {
-        clients: &[load::ROCKETMQ, load::GO],
-        ways: &[ClientWay::Proxy],
-        ..ClusterCase::new("for clients that reach only the proxy", only_the_proxy)
-    },
-];
 
 /// Longer than the retention of topics, and than the life of the kept messages.
 const CLOCK_DAYS: i32 = 30;
@@ -36,11 +18,18 @@ const FILLING_MEGABYTES: u64 = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum NodeFault {
+    FullDisk,
+    ClockAhead,
+    ClockBehind,
+    /// All its packets are delayed, and some are lost.
+    Slow,
     Kill,
     /// SIGTERM.
     Stop,
     /// SIGSTOP.
     Pause,
+    FlippedByte,
+    Wipe,
     /// It reaches only the clients.
     CutOff,
     /// It reaches nothing.
@@ -49,174 +38,163 @@ pub enum NodeFault {
     Mute,
     /// Their packets to it are lost.
     Deaf,
-    /// It reaches only one of the other nodes. A follower loses its leader.
+    /// It does not reach one of the other nodes. A follower loses its leader.
     HalfCut,
-    FullDisk,
-    FlippedByte,
-    Wipe,
-    ClockAhead,
-    ClockBehind,
     /// Of all nodes.
     PowerFailure,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum FaultTarget {
+    /// For a second fault, it may be the successor. If no other node leads by then, it is a follower.
     Leader,
+    /// For a second fault, not the node of the first.
     Follower,
+    /// The node of the first fault.
+    Same,
 }
 
-/// When a fault ends.
-#[derive(Clone, Copy)]
+/// When the faults of a round end.
+#[derive(Clone, Copy, Debug)]
 pub enum FaultLength {
-    /// When all clients have gone on, and the other nodes have had time to notice it.
+    /// When the other nodes have had time to notice them. If they leave a majority, all clients must go on first.
     Whole,
     /// After this time, which may be in the middle of an election.
     Brief(Duration),
 }
 
-use FaultTarget::{Follower, Leader};
 use NodeFault::*;
 
-/// Each fault once. A node that was killed or stopped starts on a forgetful disk, ready for the power failure.
-const TOUR: [(NodeFault, FaultTarget); 17] = [
-    (Kill, Leader),
-    (Kill, Follower),
-    (Stop, Leader),
-    (PowerFailure, Leader),
-    (Pause, Leader),
-    (Pause, Follower),
-    (CutOff, Leader),
-    (Mute, Leader),
-    (Deaf, Follower),
-    (ClockAhead, Leader),
-    (ClockBehind, Follower),
-    (FlippedByte, Leader),
-    (FlippedByte, Follower),
-    (Wipe, Leader),
-    (Wipe, Follower),
-    (FullDisk, Leader),
-    (FullDisk, Follower),
-];
-
-const ALL_FAULTS: [NodeFault; 14] = [
-    Kill,
-    Stop,
-    Pause,
-    CutOff,
-    Isolated,
-    Mute,
-    Deaf,
-    HalfCut,
-    FullDisk,
-    FlippedByte,
-    Wipe,
-    ClockAhead,
-    ClockBehind,
-    PowerFailure,
-];
-
-fn all_faults(trial: &mut ClusterTrial) -> Result<String, String> {
-    let seed = trial.seed;
-    let mut random = SplitMix::new(seed);
-    let mut rounds = Vec::from(TOUR.map(|(fault, target)| (fault, target, FaultLength::Whole)));
-    rounds.extend((0..trial.rounds).map(|_| random_round(&mut random)));
-    trial.found_with_load()?;
-    let mut times: BTreeMap<_, Vec<Duration>> = BTreeMap::new();
-    for (round, (fault, target, length)) in rounds.iter().copied().enumerate() {
-        let shown = format!(
-            "round {}, {fault:?} of a {target:?}, seed {seed}",
-            round + 1
-        );
-        trial.cluster.tell(&shown);
-        let time =
-            strike(trial, fault, target, length).map_err(|reason| format!("{shown}: {reason}"))?;
-        times.entry((fault, target)).or_default().extend(time);
+impl NodeFault {
+    /// A fault cannot follow one of a higher rank. The first ones need a cluster that serves.
+    pub fn rank(self) -> u8 {
+        match self {
+            FullDisk => 0,
+            ClockAhead | ClockBehind => 1,
+            Slow => 2,
+            Kill | Stop | Pause | FlippedByte | Wipe => 3,
+            CutOff | Isolated | Mute | Deaf | HalfCut => 3,
+            PowerFailure => 4,
+        }
     }
-    let mut note = format!(
-        "\n    {} rounds, seed {seed}; all clients had gone on after:",
-        rounds.len()
-    );
-    for ((fault, target), times) in times {
-        note += &format!("\n    {fault:?} of a {target:?}: {}", shown_times(&times));
+
+    pub fn moves_clock(self) -> bool {
+        matches!(self, ClockAhead | ClockBehind)
     }
-    Ok(note)
+
+    /// Whether the node still counts for a majority.
+    fn is_mild(self) -> bool {
+        self.moves_clock() || self == Slow
+    }
 }
 
-fn random_round(random: &mut SplitMix) -> (NodeFault, FaultTarget, FaultLength) {
-    let fault = ALL_FAULTS[random.between(0, ALL_FAULTS.len() as u64) as usize];
-    let target = [Leader, Leader, Follower][random.between(0, 3) as usize];
-    let length = match random.between(0, 2) {
-        0 => FaultLength::Whole,
-        _ => FaultLength::Brief(ELECTION_TIMEOUT * random.between(0, 300) as u32 / 100),
-    };
-    (fault, target, length)
+#[derive(Clone, Debug)]
+pub struct FaultRound {
+    /// In the order in which they begin.
+    pub faults: Vec<(NodeFault, FaultTarget)>,
+    /// Between their beginnings, and between their ends.
+    pub gap: Duration,
+    pub length: FaultLength,
+    pub ends_in_reverse: bool,
+    /// Chooses among the followers.
+    pub choice: usize,
+    /// Whether an operator adds something before, and looks for all of it after. That is a third of a round's work.
+    pub has_operator: bool,
 }
 
-/// RocketMQ's routes must name the proxy then.
-fn only_the_proxy(trial: &mut ClusterTrial) -> Result<String, String> {
-    let proxy = BridgedNetwork::address(PROXY);
-    trial
-        .cluster
-        .configure_all(&format!("[broker]\nadvertised_host = \"{proxy}\"\n"))?;
-    trial.cluster.separate(CLIENTS, &NODES)?;
-    trial.found_with_load()?;
-    let leader = trial.cluster.wait_for_leader()?;
-    trial.cluster.kill(leader);
-    let time = trial.wait_for_clients()?;
-    Ok(format!(", clients went on after {}", shown_times(&[time])))
-}
-
-/// One round in a whole cluster, which is whole again afterwards. Returns the time until all clients had gone on, if
-/// the fault has waited for that.
+/// A round of one fault.
 pub fn strike(
     trial: &mut ClusterTrial,
     fault: NodeFault,
     target: FaultTarget,
     length: FaultLength,
 ) -> Result<Option<Duration>, String> {
-    let body = trial.keep_more()?;
-    if fault == PowerFailure {
-        run_everywhere(trial, ServerProgram::Forgetful)?;
-    } else if fault == FullDisk {
-        // A forgetful disk learns only at a sync that the file system below it is full.
-        run_everywhere(trial, ServerProgram::Ordinary)?;
-    } else if fault == FlippedByte {
-        // The damaged entry is then not the last one, which a crash may have torn.
-        trial.keep_more()?;
-        trial.cluster.wait_until_whole()?;
-    }
-    let leader = trial.cluster.wait_for_leader()?;
-    let [node, neighbour] = match target {
-        Leader => [leader, others(leader)[0]],
-        Follower => [others(leader)[0], leader],
-    };
-    trial
-        .cluster
-        .tell(&format!("{fault:?} of {}", trial.cluster.nodes[node].name));
-    let mut round = FaultRound {
-        trial,
-        node,
-        length,
-    };
-    let time = match fault {
-        Kill | Stop => round.restart(fault),
-        Pause => round.pause(),
-        CutOff | Isolated | Mute | Deaf | HalfCut => round.partition(fault, neighbour),
-        FullDisk => round.fill_disk(),
-        FlippedByte => round.flip_byte(&body),
-        Wipe => round.wipe(),
-        ClockAhead => round.move_clock(CLOCK_DAYS),
-        ClockBehind => round.move_clock(-CLOCK_DAYS),
-        PowerFailure => round.cut_power(),
-    }?;
-    trial.wait_for_recovery()?;
-    Ok(time)
+    let round = FaultRound::new(&[(fault, target)]);
+    FaultRound { length, ..round }.run(trial)
 }
 
-/// Restarts the nodes that run the other program, one at a time.
+impl FaultRound {
+    pub fn new(faults: &[(NodeFault, FaultTarget)]) -> FaultRound {
+        FaultRound {
+            faults: faults.into(),
+            gap: Duration::ZERO,
+            length: FaultLength::Whole,
+            ends_in_reverse: false,
+            choice: 0,
+            has_operator: true,
+        }
+    }
+
+    /// The cluster is whole before and after. Returns the time until all clients had gone on, if the round has
+    /// waited for that.
+    pub fn run(&self, trial: &mut ClusterTrial) -> Result<Option<Duration>, String> {
+        let mut scene = self.prepare(trial)?;
+        let mut struck: Vec<(NodeFault, usize)> = Vec::new();
+        for (fault, target) in self.faults.iter().copied() {
+            let first = struck.first().map(|(_, node)| *node);
+            if first.is_some() {
+                thread::sleep(self.gap);
+            }
+            let node = scene.choose(target, first, self.choice);
+            scene.begin(fault, node)?;
+            struck.push((fault, node));
+        }
+        let time = scene.endure(&struck, self.length)?;
+        if self.ends_in_reverse {
+            struck.reverse();
+        }
+        for (number, (fault, node)) in struck.iter().enumerate() {
+            thread::sleep(self.gap * number as u32);
+            scene.end(*fault, *node)?;
+        }
+        for (fault, node) in struck {
+            scene.clean_up(fault, node)?;
+        }
+        trial.cluster.wait_until_whole()?;
+        if self.has_operator {
+            trial.check_kept()?;
+        }
+        trial.load.wait_for_all_nodes(&mut trial.cluster)?;
+        Ok(time)
+    }
+
+    fn has(&self, wanted: NodeFault) -> bool {
+        self.faults.iter().any(|(fault, _)| *fault == wanted)
+    }
+
+    fn prepare<'a>(&self, trial: &'a mut ClusterTrial) -> Result<FaultScene<'a>, String> {
+        let body = match self.has_operator || self.has(FlippedByte) {
+            true => trial.keep_more()?,
+            false => String::new(),
+        };
+        // A forgetful disk learns only at a sync that the file system below it is full.
+        let program = match self.has(FullDisk) {
+            true => ServerProgram::Ordinary,
+            false => ServerProgram::Forgetful,
+        };
+        if self.has(FullDisk) || self.has(PowerFailure) {
+            run_everywhere(trial, program)?;
+        }
+        let mut before = None;
+        if self.has(FlippedByte) {
+            // The damaged entry is then not the last one, which a crash may have torn.
+            trial.keep_more()?;
+            before = Some(trial.cluster.wait_until_whole()?);
+        }
+        Ok(FaultScene {
+            leader: trial.cluster.wait_for_leader()?,
+            trial,
+            program,
+            body,
+            before,
+            has_ballast: false,
+        })
+    }
+}
+
+/// Restarts the members that run the other program, one at a time.
 fn run_everywhere(trial: &mut ClusterTrial, program: ServerProgram) -> Result<(), String> {
-    for node in NODES {
+    for node in trial.cluster.members.clone() {
         let machine = &mut trial.cluster.nodes[node];
         if machine.program != program {
             machine.stop()?;
@@ -227,64 +205,134 @@ fn run_everywhere(trial: &mut ClusterTrial, program: ServerProgram) -> Result<()
     trial.load.wait_for_answers(&mut trial.cluster)
 }
 
-struct FaultRound<'a> {
+/// What a round acts on.
+struct FaultScene<'a> {
     trial: &'a mut ClusterTrial,
-    node: usize,
-    length: FaultLength,
+    /// The last one that was seen.
+    leader: usize,
+    /// What nodes start with.
+    program: ServerProgram,
+    /// Of the message in which a byte is flipped, and the members before that.
+    body: String,
+    before: Option<SeenCluster>,
+    has_ballast: bool,
 }
 
-type RoundResult = Result<Option<Duration>, String>;
+impl FaultScene<'_> {
+    fn choose(&mut self, target: FaultTarget, first: Option<usize>, choice: usize) -> usize {
+        if first.is_some() {
+            self.leader = self.trial.cluster.leader().unwrap_or(self.leader);
+        }
+        let mut followers = self.others(self.leader);
+        followers.retain(|node| Some(*node) != first);
+        match (target, first) {
+            (FaultTarget::Same, Some(first)) => first,
+            (FaultTarget::Leader, _) if first != Some(self.leader) => self.leader,
+            _ => followers[choice % followers.len()],
+        }
+    }
 
-impl FaultRound<'_> {
-    fn endure(&mut self) -> RoundResult {
+    fn others(&self, node: usize) -> Vec<usize> {
+        let members = self.trial.cluster.members.iter().copied();
+        members.filter(|other| *other != node).collect()
+    }
+
+    fn begin(&mut self, fault: NodeFault, node: usize) -> Result<(), String> {
+        let others = self.others(node);
+        let cluster = &mut self.trial.cluster;
+        cluster.tell(&format!("{fault:?} of {}", cluster.nodes[node].name));
+        match fault {
+            FullDisk => self.fill_disk(node)?,
+            ClockAhead | ClockBehind => {
+                let sign = if fault == ClockAhead { 1 } else { -1 };
+                cluster.nodes[node].move_clock(sign * CLOCK_DAYS)?;
+                self.wait_for_clocks(true)?;
+            }
+            Slow => cluster.network.slow_down(node, CLIENTS)?,
+            Kill => cluster.kill(node),
+            Stop => cluster.nodes[node].stop()?,
+            Pause => cluster.nodes[node].pause(),
+            FlippedByte => {
+                cluster.kill(node);
+                cluster.nodes[node].flip_byte(&self.body)?;
+            }
+            Wipe => {
+                cluster.kill(node);
+                cluster.nodes[node].wipe()?;
+            }
+            CutOff => cluster.separate(node, &others)?,
+            Isolated => cluster.separate(node, &[&others[..], &[CLIENTS, PROXY]].concat())?,
+            Mute => (others.iter()).try_for_each(|to| cluster.network.cut(node, *to))?,
+            Deaf => (others.iter()).try_for_each(|from| cluster.network.cut(*from, node))?,
+            HalfCut if node == self.leader => cluster.separate(node, &others[..1])?,
+            HalfCut => cluster.separate(node, &[self.leader])?,
+            PowerFailure => cluster.kill_all(),
+        }
+        Ok(())
+    }
+
+    fn endure(
+        &mut self,
+        struck: &[(NodeFault, usize)],
+        length: FaultLength,
+    ) -> Result<Option<Duration>, String> {
         let began = Instant::now();
-        let (time, length) = match self.length {
-            FaultLength::Whole => (Some(self.trial.wait_for_clients()?), 2 * ELECTION_TIMEOUT),
+        let grave = || struck.iter().filter(|(fault, _)| !fault.is_mild());
+        let failed: BTreeSet<usize> = grave().map(|(_, node)| *node).collect();
+        let has_power = grave().all(|(fault, _)| *fault != PowerFailure);
+        let (time, length) = match length {
+            FaultLength::Whole if has_power && failed.len() < 2 => {
+                let time = self.trial.wait_for_clients()?;
+                if struck.iter().any(|(fault, _)| fault.moves_clock()) {
+                    self.trial.check_kept()?;
+                }
+                (Some(time), 2 * ELECTION_TIMEOUT)
+            }
+            FaultLength::Whole => (None, 4 * ELECTION_TIMEOUT),
             FaultLength::Brief(length) => (None, length),
         };
         thread::sleep(length.saturating_sub(began.elapsed()));
-        self.trial.cluster.tell("the fault ends");
         Ok(time)
     }
 
-    fn restart(&mut self, fault: NodeFault) -> RoundResult {
+    /// Does not wait for the cluster, which may still have the other fault. Two partitions end together.
+    fn end(&mut self, fault: NodeFault, node: usize) -> Result<(), String> {
+        let cluster = &mut self.trial.cluster;
+        cluster.tell(&format!("{fault:?} ends"));
         match fault {
-            Stop => self.trial.cluster.nodes[self.node].stop()?,
-            _ => self.trial.cluster.kill(self.node),
+            FullDisk => cluster.nodes[node].free_disk()?,
+            ClockAhead | ClockBehind => cluster.nodes[node].move_clock(0)?,
+            Slow => cluster.network.speed_up(node),
+            Kill | Stop | FlippedByte | Wipe => self.start(node)?,
+            Pause => cluster.nodes[node].resume(),
+            CutOff | Isolated | Mute | Deaf | HalfCut => cluster.network.heal()?,
+            PowerFailure => {
+                let members = cluster.members.clone();
+                members.into_iter().try_for_each(|node| self.start(node))?;
+            }
         }
-        let time = self.endure()?;
-        self.trial.cluster.nodes[self.node].start(ServerProgram::Forgetful)?;
-        Ok(time)
+        Ok(())
     }
 
-    fn pause(&mut self) -> RoundResult {
-        self.trial.cluster.nodes[self.node].pause();
-        let time = self.endure()?;
-        self.trial.cluster.nodes[self.node].resume();
-        Ok(time)
+    fn start(&mut self, node: usize) -> Result<(), String> {
+        let machine = &mut self.trial.cluster.nodes[node];
+        match machine.is_awake() {
+            true => Ok(()),
+            false => machine.start(self.program),
+        }
     }
 
-    fn partition(&mut self, fault: NodeFault, neighbour: usize) -> RoundResult {
-        let (cluster, node) = (&mut self.trial.cluster, self.node);
-        let [one, other] = others(node);
+    fn clean_up(&mut self, fault: NodeFault, node: usize) -> Result<(), String> {
         match fault {
-            Mute => [one, other]
-                .iter()
-                .try_for_each(|to| cluster.network.cut(node, *to)),
-            Deaf => [one, other]
-                .iter()
-                .try_for_each(|from| cluster.network.cut(*from, node)),
-            HalfCut => cluster.separate(node, &[neighbour]),
-            Isolated => cluster.separate(node, &[one, other, CLIENTS, PROXY]),
-            _ => cluster.separate(node, &[one, other]),
-        }?;
-        let time = self.endure()?;
-        self.trial.cluster.network.heal()?;
-        Ok(time)
+            FullDisk => self.trial.cluster.drop_ballast(),
+            ClockAhead | ClockBehind => self.wait_for_clocks(false),
+            FlippedByte => self.wait_for_new_member(node),
+            _ => Ok(()),
+        }
     }
 
-    fn fill_disk(&mut self) -> RoundResult {
-        let (cluster, node) = (&mut self.trial.cluster, self.node);
+    fn fill_disk(&mut self, node: usize) -> Result<(), String> {
+        let cluster = &mut self.trial.cluster;
         cluster.wait("the leader knows of the full disk", |cluster| {
             // The node frees what it can.
             cluster.nodes[node].fill_disk()?;
@@ -292,22 +340,18 @@ impl FaultRound<'_> {
             let alarms = view.member(&cluster.nodes[node].name)["alarms"].to_string();
             expect(alarms.contains("disk"), &view.0)
         })?;
-        cluster.add_ballast(FILLING_MEGABYTES)?;
-        let time = self.endure()?;
-        self.trial.cluster.nodes[node].free_disk()?;
-        self.trial.cluster.drop_ballast()?;
-        Ok(time)
+        // The second full disk blocks publishers.
+        match std::mem::replace(&mut self.has_ballast, true) {
+            true => Ok(()),
+            false => cluster.add_ballast(FILLING_MEGABYTES),
+        }
     }
 
     /// The node must not serve the damaged message, but join anew.
-    fn flip_byte(&mut self, body: &str) -> RoundResult {
-        let (node, name) = (self.node, self.trial.cluster.nodes[self.node].name.clone());
+    fn wait_for_new_member(&mut self, node: usize) -> Result<(), String> {
+        let name = self.trial.cluster.nodes[node].name.clone();
         let number = |view: &SeenCluster| view.member(&name)["number"].as_u64();
-        let before = number(&self.trial.cluster.wait_until_whole()?);
-        self.trial.cluster.kill(node);
-        self.trial.cluster.nodes[node].flip_byte(body)?;
-        let time = self.endure()?;
-        self.trial.cluster.start(node)?;
+        let before = self.before.as_ref().and_then(number);
         // A start does not read what a checkpoint covers. The node then finds the damage when it leads.
         let mut clock = StallClock::new(STALL_LIMIT);
         while number(&self.trial.cluster.wait_until_whole()?) == before {
@@ -315,28 +359,11 @@ impl FaultRound<'_> {
             self.trial.cluster.make_leader(node)?;
             self.trial.check_kept()?;
         }
-        Ok(time)
+        Ok(())
     }
 
-    fn wipe(&mut self) -> RoundResult {
-        self.trial.cluster.kill(self.node);
-        self.trial.cluster.nodes[self.node].wipe()?;
-        let time = self.endure()?;
-        self.trial.cluster.start(self.node)?;
-        Ok(time)
-    }
-
-    fn move_clock(&mut self, days: i32) -> RoundResult {
-        self.set_clock(days)?;
-        let time = self.endure()?;
-        self.trial.check_kept()?;
-        self.set_clock(0)?;
-        Ok(time)
-    }
-
-    /// Returns when the leader has seen the change.
-    fn set_clock(&mut self, days: i32) -> Result<(), String> {
-        self.trial.cluster.nodes[self.node].move_clock(days)?;
+    /// Waits until the leader sees that a clock is wrong, or that none is.
+    fn wait_for_clocks(&mut self, is_one_wrong: bool) -> Result<(), String> {
         self.trial.cluster.wait("the clock has moved", |cluster| {
             let view = cluster.leader_view()?;
             let followers = view
@@ -346,13 +373,7 @@ impl FaultRound<'_> {
             let offsets = followers.map(|member| Some(member["clock_offset_ms"].as_i64()?.abs()));
             let offsets: Vec<i64> = offsets.collect::<Option<_>>().ok_or(view.0.to_string())?;
             let differs = offsets.iter().any(|offset| *offset > 86_400_000);
-            expect(differs == (days != 0), &view.0)
+            expect(differs == is_one_wrong, &view.0)
         })
-    }
-
-    fn cut_power(&mut self) -> RoundResult {
-        self.trial.cluster.kill_all();
-        self.trial.cluster.start_all()?;
-        self.trial.wait_for_clients().map(Some)
     }
 }

@@ -5,6 +5,9 @@
 //! named `FLOW-WAY`. They write the records that [`delivery_check`] reads, and their failures to files that end in
 //! `.errors`.
 //!
+//! The Go program also has a way for each node, with only that host. Its queue must drain even if the node is gone, so
+//! it gets all hosts for that, as `node1_drain=A,B,C`.
+//!
 //! After a line on its input, a program ends its publishers and prints `READY`; after a second line it ends.
 //!
 //! An application would repeat what was not confirmed, and the broker could not know the copy. These programs go on
@@ -15,7 +18,8 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use super::nodes::{NODES, PROXY, TestCluster, expect};
+use super::machine::MachineRole;
+use super::nodes::{PROXY, TestCluster, expect};
 use super::{at_path, proxy};
 use crate::case::ProgramLanguage;
 use crate::delivery_check::{self, CheckResult, DeliveryOrder};
@@ -25,11 +29,21 @@ use crate::program::{self, RunningProgram};
 
 const PAUSE_MS: u32 = 100;
 
-/// How clients find the leader.
+/// How clients find a node.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ClientWay {
     List,
     Proxy,
+    /// Each node has clients that dial no other. Only [`GO`] does this, which costs least.
+    EachNode,
+}
+
+/// One way of one load.
+struct LoadWay {
+    name: String,
+    hosts: String,
+    /// For [`ClientWay::EachNode`].
+    node: Option<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,6 +51,23 @@ enum FlowKind {
     Queue,
     Transactions,
     Partitions,
+    /// A second consumer of the same topic, with locks.
+    Ordered,
+    /// It has no consumer until the end.
+    HalfMessages,
+}
+
+impl FlowKind {
+    /// Those that get answers all the time.
+    fn roles(self) -> &'static [&'static str] {
+        match self {
+            FlowKind::Queue | FlowKind::Transactions | FlowKind::Partitions => {
+                &["published", "consumed"]
+            }
+            FlowKind::Ordered => &[],
+            FlowKind::HalfMessages => &["published"],
+        }
+    }
 }
 
 /// One program of the load; the fields are those of [`crate::case::Program`].
@@ -61,52 +92,62 @@ pub const ROCKETMQ: LoadClient = LoadClient {
     flows: &[("rocketmq", FlowKind::Partitions)],
 };
 
-pub const ALL_CLIENTS: &[LoadClient] = &[
-    ROCKETMQ,
+const JMS: LoadClient = LoadClient {
+    language: ProgramLanguage::Java,
+    program: "cluster.Jms",
+    set: "openwire-5.18",
+    flows: &[("jms", FlowKind::Queue), ("jmstx", FlowKind::Transactions)],
+};
+
+const AMQP: LoadClient = LoadClient {
+    language: ProgramLanguage::Java,
+    program: "cluster.Amqp",
+    set: "amqp-5",
+    flows: &[
+        ("amqp", FlowKind::Queue),
+        ("amqptx", FlowKind::Transactions),
+    ],
+};
+
+const PIKA: LoadClient = LoadClient {
+    language: ProgramLanguage::Python,
+    program: "cluster_load",
+    set: "",
+    flows: &[("pika", FlowKind::Queue)],
+};
+
+pub const ALL_CLIENTS: &[LoadClient] = &[ROCKETMQ, JMS, AMQP, PIKA, GO];
+
+/// With the flows whose end waits for the broker's checks and the client's time-outs: half a minute or more.
+pub const LONG_CLIENTS: &[LoadClient] = &[
     LoadClient {
-        language: ProgramLanguage::Java,
-        program: "cluster.Jms",
-        set: "openwire-5.18",
-        flows: &[("jms", FlowKind::Queue), ("jmstx", FlowKind::Transactions)],
-    },
-    LoadClient {
-        language: ProgramLanguage::Java,
-        program: "cluster.Amqp",
-        set: "amqp-5",
         flows: &[
-            ("amqp", FlowKind::Queue),
-            ("amqptx", FlowKind::Transactions),
+            ("rocketmq", FlowKind::Partitions),
+            ("rocketmq", FlowKind::Ordered),
+            ("rocketmqtx", FlowKind::HalfMessages),
         ],
+        ..ROCKETMQ
     },
-    LoadClient {
-        language: ProgramLanguage::Python,
-        program: "cluster_load",
-        set: "",
-        flows: &[("pika", FlowKind::Queue)],
-    },
+    JMS,
+    AMQP,
+    PIKA,
     GO,
 ];
 
-impl ClientWay {
-    fn name(self) -> &'static str {
-        match self {
-            ClientWay::List => "list",
-            ClientWay::Proxy => "proxy",
-        }
-    }
-
-    fn hosts(self) -> String {
-        match self {
-            ClientWay::List => NODES.map(BridgedNetwork::address).join(","),
-            ClientWay::Proxy => BridgedNetwork::address(PROXY),
-        }
+impl LoadClient {
+    fn goes(&self, way: &LoadWay) -> bool {
+        way.node.is_none() || matches!(self.language, ProgramLanguage::Go)
     }
 }
 
 pub struct ClusterLoad {
+    /// For the next start.
+    pub pause_ms: u32,
     records: PathBuf,
     clients: &'static [LoadClient],
-    ways: &'static [ClientWay],
+    kinds: &'static [ClientWay],
+    renewals: u32,
+    ways: Vec<LoadWay>,
     programs: Vec<RunningProgram>,
     proxy: Option<ChildProcess>,
 }
@@ -115,35 +156,62 @@ impl ClusterLoad {
     pub fn new(
         dir: &Path,
         clients: &'static [LoadClient],
-        ways: &'static [ClientWay],
+        kinds: &'static [ClientWay],
     ) -> ClusterLoad {
         ClusterLoad {
+            pause_ms: PAUSE_MS,
             records: dir.join("records"),
             clients,
-            ways,
+            kinds,
+            renewals: 0,
+            ways: Vec::new(),
             programs: Vec::new(),
             proxy: None,
         }
     }
 
+    fn plan_ways(&self, cluster: &TestCluster, all_hosts: &str) -> Vec<LoadWay> {
+        let way = |name: &str, hosts: &str, node| LoadWay {
+            name: match self.renewals {
+                0 => name.into(),
+                number => format!("{name}_{number}"),
+            },
+            hosts: hosts.into(),
+            node,
+        };
+        let ways = self.kinds.iter().flat_map(|kind| match kind {
+            ClientWay::List => vec![way("list", all_hosts, None)],
+            ClientWay::Proxy => vec![way("proxy", &BridgedNetwork::address(PROXY), None)],
+            ClientWay::EachNode => (cluster.nodes.iter().enumerate())
+                .map(|(node, machine)| way(&machine.host, &machine.address, Some(node)))
+                .collect(),
+        });
+        ways.collect()
+    }
+
     pub fn start(&mut self, cluster: &TestCluster) -> Result<(), String> {
         fs::create_dir_all(&self.records).map_err(at_path(&self.records))?;
-        if self.ways.contains(&ClientWay::Proxy) {
+        if self.kinds.contains(&ClientWay::Proxy) && self.proxy.is_none() {
             self.proxy = Some(proxy::start(cluster)?);
         }
-        let names: Vec<&str> = self.ways.iter().map(|way| way.name()).collect();
+        let all_hosts = Vec::from_iter(cluster.nodes.iter().map(|node| node.address.as_str()));
+        let all_hosts = all_hosts.join(",");
+        self.ways = self.plan_ways(cluster, &all_hosts);
         for client in self.clients {
             let mut command =
                 program::command(client.language, client.program, client.set, &cluster.dir)?;
+            let mut names = Vec::new();
+            for way in self.ways.iter().filter(|way| client.goes(way)) {
+                names.push(way.name.as_str());
+                command.arg(format!("{}={}", way.name, way.hosts));
+                command.args(way.node.map(|_| format!("{}_drain={all_hosts}", way.name)));
+            }
+            let has_slow_flows = (client.flows.iter()).any(|(_, kind)| *kind == FlowKind::Ordered);
             command
                 .arg(format!("ways={}", names.join(",")))
-                .args(
-                    self.ways
-                        .iter()
-                        .map(|way| format!("{}={}", way.name(), way.hosts())),
-                )
+                .arg(format!("slow_flows={has_slow_flows}"))
                 .arg(format!("records={}", self.records.display()))
-                .arg(format!("pause_ms={PAUSE_MS}"));
+                .arg(format!("pause_ms={}", self.pause_ms));
             let command = cluster.at_clients(&command);
             self.programs
                 .push(RunningProgram::start(command, program::ends_a_step)?);
@@ -151,21 +219,63 @@ impl ClusterLoad {
         Ok(())
     }
 
-    fn flows(&self) -> Vec<(String, FlowKind)> {
-        let flows = self.clients.iter().flat_map(|client| client.flows);
-        let named = flows.flat_map(|(flow, kind)| {
-            self.ways
-                .iter()
-                .map(move |way| (format!("{flow}-{}", way.name()), *kind))
-        });
-        named.collect()
+    /// Deletes the topics and the records of a load that has finished. The next one gets other names.
+    pub fn renew(&mut self, cluster: &mut TestCluster) -> Result<(), String> {
+        for (flow, kind, _) in self.flows() {
+            if matches!(kind, FlowKind::Partitions | FlowKind::HalfMessages) {
+                cluster.wait(&format!("{flow} is deleted"), |cluster| {
+                    let answer = cluster.at_leader(&["topic", "delete", &flow]);
+                    let topics = cluster.at_leader(&["topic", "list", "--json"])?;
+                    expect(
+                        !topics.contains(&format!("\"{flow}\"")),
+                        format!("{answer:?}"),
+                    )
+                })?;
+            }
+        }
+        self.renewals += 1;
+        fs::remove_dir_all(&self.records).map_err(at_path(&self.records))
     }
 
-    /// Waits until each publisher and each consumer has recorded another answer of the broker.
+    /// With the only node that a flow dials, if it has one.
+    fn flows(&self) -> Vec<(String, FlowKind, Option<usize>)> {
+        let mut all = Vec::new();
+        for client in self.clients {
+            for (flow, kind) in client.flows {
+                let ways = self.ways.iter().filter(|way| client.goes(way));
+                all.extend(ways.map(|way| (format!("{flow}-{}", way.name), *kind, way.node)));
+            }
+        }
+        all
+    }
+
+    /// Waits until each publisher and each consumer has recorded another answer of the broker, except for those that
+    /// dial only one node.
     pub fn wait_for_answers(&mut self, cluster: &mut TestCluster) -> Result<(), String> {
+        self.wait_for_answers_at(cluster, &[])
+    }
+
+    /// The same, and for the clients of each member that takes any.
+    pub fn wait_for_all_nodes(&mut self, cluster: &mut TestCluster) -> Result<(), String> {
+        let mut nodes = cluster.members.clone();
+        nodes.retain(|node| cluster.nodes[*node].role != MachineRole::Witness);
+        self.wait_for_answers_at(cluster, &nodes)
+    }
+
+    /// The same, and for the clients of these nodes.
+    pub fn wait_for_answers_at(
+        &mut self,
+        cluster: &mut TestCluster,
+        nodes: &[usize],
+    ) -> Result<(), String> {
+        if self.programs.is_empty() {
+            return Ok(());
+        }
         let mut waiting = Vec::new();
-        for (flow, _) in self.flows() {
-            for role in ["published", "consumed"] {
+        let mut flows = self.flows();
+        flows.retain(|(_, _, node)| node.is_none_or(|node| nodes.contains(&node)));
+        for (flow, kind, _) in flows {
+            for role in kind.roles() {
                 let name = format!("{flow}.{role}");
                 let length = fs::metadata(self.records.join(&name)).map_or(0, |file| file.len());
                 waiting.push((name, length));
@@ -208,9 +318,9 @@ impl ClusterLoad {
         self.programs
             .iter_mut()
             .try_for_each(RunningProgram::until_ready)?;
-        for way in self.ways {
+        for way in &self.ways {
             cluster.wait("the queues are empty", |cluster| {
-                let messages = cluster.messages(&format!("-{}", way.name()))?;
+                let messages = cluster.messages(&format!("-{}", way.name))?;
                 expect(messages == 0, format!("they have {messages} messages"))
             })?;
         }
@@ -218,10 +328,8 @@ impl ClusterLoad {
             program.send_line("stop");
             expect(program.finish(), program.tail())?;
         }
-        let verdicts = self
-            .flows()
-            .into_iter()
-            .map(|(flow, kind)| self.judge(&flow, kind));
+        let flows = self.flows().into_iter();
+        let verdicts = flows.map(|(flow, kind, _)| self.judge(&flow, kind));
         delivery_check::summarize(verdicts.collect())
     }
 
@@ -230,18 +338,20 @@ impl ClusterLoad {
             let path = self.records.join(format!("{flow}.{role}"));
             fs::read_to_string(&path).map_err(|error| vec![at_path(&path)(error)])
         };
-        let (published, consumed, order) = (
-            read("published")?,
-            read("consumed")?,
-            DeliveryOrder::FirstAsSent,
-        );
+        let (published, order) = (read("published")?, DeliveryOrder::FirstAsSent);
         match kind {
-            FlowKind::Queue => delivery_check::queue(flow, &published, &consumed, order),
+            FlowKind::Queue => delivery_check::queue(flow, &published, &read("consumed")?, order),
             FlowKind::Transactions => {
-                delivery_check::transactions(flow, &published, &consumed, order)
+                delivery_check::transactions(flow, &published, &read("consumed")?, order)
             }
             FlowKind::Partitions => {
-                delivery_check::partitions(flow, &published, &consumed, &read("drained")?)
+                delivery_check::partitions(flow, &published, &read("consumed")?, &read("drained")?)
+            }
+            FlowKind::Ordered => {
+                delivery_check::ordered(flow, &read("ordered")?, &read("drained")?)
+            }
+            FlowKind::HalfMessages => {
+                delivery_check::half_messages(flow, &published, &read("drained")?)
             }
         }
     }

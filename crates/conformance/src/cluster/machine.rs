@@ -13,7 +13,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::at_path;
-use crate::network::BridgedNetwork;
+use crate::network::{self, BridgedNetwork};
 use crate::process::{self, ChildProcess};
 use crate::program::{self, RunningProgram};
 use crate::server;
@@ -267,22 +267,19 @@ impl NodeMachine {
     }
 
     pub fn listens(&self, port: u16) -> bool {
-        self.has_socket(port, "0A")
+        network::has_socket(
+            self.holder.id(),
+            &format!(":{port:04X}"),
+            network::LISTENING,
+        )
     }
 
     pub fn has_client(&self, port: u16) -> bool {
-        self.has_socket(port, "01")
-    }
-
-    /// `state` is the kernel's number for it.
-    fn has_socket(&self, port: u16, state: &str) -> bool {
-        let table =
-            fs::read_to_string(format!("/proc/{}/net/tcp", self.holder.id())).unwrap_or_default();
-        let port = format!(":{port:04X}");
-        table.lines().any(|line| {
-            let fields: Vec<&str> = line.split_whitespace().take(4).collect();
-            matches!(fields[..], [_, local, _, found] if local.ends_with(&port) && found == state)
-        })
+        network::has_socket(
+            self.holder.id(),
+            &format!(":{port:04X}"),
+            network::ESTABLISHED,
+        )
     }
 
     /// The harness's path of a file on the disk.

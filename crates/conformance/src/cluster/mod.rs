@@ -1,11 +1,11 @@
 //! Scenarios with a cluster of three real servers.
 //!
 //! Each node is a [`machine`] with its own network namespace, small disk and clock; [`nodes`] joins them on a bridge.
-//! Real clients ([`load`]) reach them by a list of addresses or through HAProxy ([`proxy`]), and an operator adds
+//! Real clients ([`load`]) dial one node, a list of addresses or HAProxy ([`proxy`]), and an operator adds
 //! users, policies and messages ([`kept`]). At the end of each scenario, all that was confirmed must be there.
 //!
-//! [`faults`] runs all faults against one cluster with all clients. [`requirements`] has one scenario for each promise
-//! about failures, and [`operations`] those for an operator's tasks and mistakes.
+//! [`rounds`] runs all [`faults`] and [`member_changes`] against one cluster with all clients. [`requirements`] has one
+//! scenario for each promise about failures, and [`operations`] those for an operator's tasks and mistakes.
 //!
 //! Invariants:
 //! - Times are reported, and never asserted. A machine that starves a node causes an election at any moment, so no
@@ -19,11 +19,13 @@ mod faults;
 mod kept;
 mod load;
 mod machine;
+mod member_changes;
 mod nodes;
 mod operations;
 mod proxy;
 mod relays;
 mod requirements;
+mod rounds;
 mod status;
 mod two_machines;
 mod upgrade;
@@ -48,13 +50,15 @@ pub struct ClusterCase {
     pub is_long: bool,
     clients: &'static [LoadClient],
     ways: &'static [ClientWay],
+    /// What it needs besides these.
+    needs: &'static [ScenarioNeed],
     /// Begins with three machines on which nothing runs. Returns what it has measured.
     body: fn(&mut ClusterTrial) -> Result<String, String>,
 }
 
 pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
     let all = [
-        faults::SCENARIOS,
+        rounds::SCENARIOS,
         requirements::SCENARIOS,
         operations::SCENARIOS,
         relays::SCENARIOS,
@@ -76,6 +80,7 @@ impl ClusterCase {
             is_long: false,
             clients: &[load::GO],
             ways: &[ClientWay::List],
+            needs: &[],
             body,
         }
     }
@@ -84,6 +89,7 @@ impl ClusterCase {
         let tools = [system::IP, system::NSENTER, system::MOUNT, system::CURL];
         let mut all = Vec::from(tools.map(ScenarioNeed::Tool));
         all.push(ScenarioNeed::Faketime);
+        all.extend(self.needs);
         if self.ways.contains(&ClientWay::Proxy) {
             all.push(ScenarioNeed::Haproxy);
         }
@@ -103,6 +109,7 @@ impl ClusterCase {
             cluster: TestCluster::new(binary, dir)?,
             kept: KeptObjects::default(),
             rounds: options.rounds_cluster,
+            duration: options.duration_cluster,
             seed: options.seed,
         };
         let verdict = (self.body)(&mut trial).and_then(|note| Ok(note + &trial.finish()?));
@@ -115,8 +122,9 @@ struct ClusterTrial {
     load: ClusterLoad,
     cluster: TestCluster,
     kept: KeptObjects,
-    /// The number of random faults, and what chooses them.
+    /// The limits of the random rounds, and what chooses them.
     rounds: u32,
+    duration: Duration,
     seed: u64,
 }
 
@@ -161,7 +169,7 @@ impl ClusterTrial {
     fn wait_for_recovery(&mut self) -> Result<(), String> {
         self.cluster.wait_until_whole()?;
         self.check_kept()?;
-        self.load.wait_for_answers(&mut self.cluster)
+        self.load.wait_for_all_nodes(&mut self.cluster)
     }
 
     fn finish(&mut self) -> Result<String, String> {

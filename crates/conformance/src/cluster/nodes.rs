@@ -26,7 +26,7 @@ pub const AMQP_PORT: u16 = ServerPorts::WELL_KNOWN.amqp;
 
 /// The pause between two attempts doubles, so that a long wait leaves the processor to the nodes.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(25);
-const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(400);
 
 const SHOWN_LINES_MAX: usize = 15;
 
@@ -99,6 +99,15 @@ impl TestCluster {
             format!("/health/{check}"),
         );
         self.nodes[node].is_awake() && self.network.probe(node, port, &path) == Ok(200)
+    }
+
+    /// The first member that is a learner or a witness.
+    pub fn special_member(&self) -> Option<(usize, MachineRole)> {
+        let mut roles = self
+            .members
+            .iter()
+            .map(|node| (*node, self.nodes[*node].role));
+        roles.find(|(_, role)| *role != MachineRole::Voter)
     }
 
     pub fn member_names(&self) -> Vec<&str> {

@@ -11,12 +11,22 @@ use crate::toolchain::ScenarioNeed;
 
 const CONFIGURATION: &str = "deploy/cluster/haproxy.cfg";
 
-/// The names of the nodes in it.
-const HOSTS: [&str; 3] = ["node-a", "node-b", "node-c"];
+/// The names of the nodes in it, and of a fourth one.
+const HOSTS: [&str; 4] = ["node-a", "node-b", "node-c", "node-d"];
 
 pub fn start(cluster: &TestCluster) -> Result<ChildProcess, String> {
     let source = paths::root().join(CONFIGURATION);
-    let mut text = fs::read_to_string(&source).map_err(at_path(&source))?;
+    let mut text = String::new();
+    for line in fs::read_to_string(&source)
+        .map_err(at_path(&source))?
+        .lines()
+    {
+        text += &format!("{line}\n");
+        if cluster.nodes.len() > 3 && line.contains(" node-c:") {
+            let fourth = line.replace(" c node-c:", " d node-d:").replace("/c", "/d");
+            text += &format!("{fourth}\n");
+        }
+    }
     for (host, node) in HOSTS.iter().zip(&cluster.nodes) {
         text = text.replace(&format!(" {host}:"), &format!(" {}:", node.address));
     }

@@ -1,56 +1,72 @@
 //! One scenario for each promise about failures. The simulation checks the time limits of these promises; here the
-//! times are reported.
+//! times are reported. Each node has clients that dial no other, and a cluster has recovered when all of them go on.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::faults::{FaultLength, FaultTarget, NodeFault, strike};
+use super::load::{self, ClientWay};
 use super::machine::{ELECTION_TIMEOUT, ServerProgram};
 use super::nodes::{AMQP_PORT, NODES, TestCluster, expect, others};
 use super::status::SeenCluster;
 use super::{ClusterCase, ClusterTrial, shown_times};
-use crate::case::ServerSetup;
+use crate::case::{ProgramLanguage, ServerSetup};
+use crate::program::{self, RunningProgram};
 
 pub const SCENARIOS: &[ClusterCase] = &[
-    ClusterCase::new(
+    at_all_nodes(
         "any partition, also one-way, heals without a command",
         partitions,
     ),
-    ClusterCase::new(
+    at_all_nodes(
         "no node founds or serves alone, in any start order",
         start_orders,
     ),
     ClusterCase {
         setup: ServerSetup::Forgetful,
-        ..ClusterCase::new(
+        ..at_all_nodes(
             "a power failure of all nodes loses nothing confirmed",
             power_failures,
         )
     },
-    ClusterCase::new(
+    at_all_nodes(
         "a cut-off node confirms nothing, ends its clients and closes its ports",
         cut_off,
     ),
-    ClusterCase::new("a forgotten node stays out", forgotten),
-    ClusterCase::new(
+    at_all_nodes("a forgotten node stays out", forgotten),
+    at_all_nodes(
         "lag has a reason and falls, and catching up does not stop traffic",
         lag,
     ),
-    ClusterCase::new(
+    at_all_nodes(
         "a node serves only after applying all that is committed",
         applies_first,
     ),
-    ClusterCase::new("confirms resume after a kill of the leader", kills),
-    ClusterCase::new("one full or dead follower blocks nobody", weak_follower),
-    ClusterCase::new(
+    ClusterCase {
+        clients: &[load::ROCKETMQ],
+        ..ClusterCase::new("no node gives other routes than the leader", routes)
+    },
+    at_all_nodes("confirms resume after a kill of the leader", kills),
+    at_all_nodes("one full or dead follower blocks nobody", weak_follower),
+    at_all_nodes(
         "with all disks full there is a leader, and consumers drain it",
         all_disks_full,
     ),
-    ClusterCase::new(
+    at_all_nodes(
         "membership changes are safe during faults",
         faults_while_joining,
     ),
 ];
+
+const fn at_all_nodes(
+    name: &'static str,
+    body: fn(&mut ClusterTrial) -> Result<String, String>,
+) -> ClusterCase {
+    ClusterCase {
+        ways: &[ClientWay::List, ClientWay::EachNode],
+        ..ClusterCase::new(name, body)
+    }
+}
 
 fn went_on(times: &[Duration]) -> Result<String, String> {
     Ok(format!(", clients went on after {}", shown_times(times)))
@@ -73,27 +89,32 @@ fn power_failures(trial: &mut ClusterTrial) -> Result<String, String> {
     Ok(String::new())
 }
 
+/// The leader, and then a follower, whose clients are relayed.
 fn cut_off(trial: &mut ClusterTrial) -> Result<String, String> {
     trial.found_with_load()?;
-    let cluster = &mut trial.cluster;
-    let node = cluster.wait_for_leader()?;
-    cluster.separate(node, &others(node))?;
-    let began = Instant::now();
-    let sent = cluster.nodes[node].operate(&["send", "queue://kept", "--body", "never"]);
-    expect(sent.is_err(), "the node has confirmed a message")?;
-    let is_shut = |cluster: &TestCluster| {
-        expect(
-            !cluster.nodes[node].has_client(AMQP_PORT),
-            "it has a client",
-        )?;
-        expect(!cluster.nodes[node].listens(AMQP_PORT), "it listens")
-    };
-    cluster.wait("the node ends its clients and closes its ports", is_shut)?;
-    let time = shown_times(&[began.elapsed()]);
-    cluster.watch("the node stays shut", is_shut)?;
-    trial.wait_for_clients()?;
-    trial.cluster.network.heal()?;
-    trial.wait_for_recovery()?;
+    let mut times = Vec::new();
+    for (after_leader, body) in [(0, "never"), (1, "unanswered")] {
+        trial.load.wait_for_all_nodes(&mut trial.cluster)?;
+        let cluster = &mut trial.cluster;
+        let node = (cluster.wait_for_leader()? + after_leader) % 3;
+        cluster.separate(node, &others(node))?;
+        let began = Instant::now();
+        let sent = cluster.nodes[node].operate(&["send", "queue://kept", "--body", body]);
+        expect(sent.is_err(), "the node has confirmed a message")?;
+        let is_shut = |cluster: &TestCluster| {
+            let machine = &cluster.nodes[node];
+            expect(!machine.has_client(AMQP_PORT), "it has a client")?;
+            expect(!machine.listens(AMQP_PORT), "it listens")?;
+            expect(!cluster.passes(node, "ready"), "it is ready")
+        };
+        cluster.wait("the node ends its clients and closes its ports", is_shut)?;
+        times.push(shown_times(&[began.elapsed()]));
+        cluster.watch("the node stays shut", is_shut)?;
+        trial.load.wait_for_answers_at(cluster, &others(node))?;
+        trial.cluster.network.heal()?;
+        trial.wait_for_recovery()?;
+    }
+    // The follower's request may still reach the leader when the network is back.
     let messages = trial
         .cluster
         .operate(&["queue", "peek", "kept", "--limit", "1000"])?;
@@ -101,7 +122,10 @@ fn cut_off(trial: &mut ClusterTrial) -> Result<String, String> {
         !messages.contains("never"),
         "an entry that no majority had is in the queue",
     )?;
-    Ok(format!(", shut after {time}"))
+    Ok(format!(
+        ", shut after {}",
+        times.join("; a follower after ")
+    ))
 }
 
 /// The scenario with all faults has the other partitions.
@@ -259,6 +283,63 @@ fn applies_first(trial: &mut ClusterTrial) -> Result<String, String> {
     Ok(String::new())
 }
 
+/// A topic gets more queues while a follower is down, and again while the leader is cut off. From then on, no name
+/// server may give the old ones.
+fn routes(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found()?;
+    let cluster = &mut trial.cluster;
+    let (set, dir) = (load::ROCKETMQ.set, &cluster.dir);
+    let mut command = program::command(ProgramLanguage::Java, "cluster.Routes", set, dir)?;
+    let hosts = NODES.map(|node| cluster.nodes[node].address.as_str());
+    command.arg(format!("hosts={}", hosts.join(",")));
+    let mut asker = RunningProgram::start(cluster.at_clients(&command), program::ends_a_step)?;
+    asker.until_ready()?;
+    let declare = ["topic", "declare", "routed", "--queues"];
+    cluster.operate(&[&declare[..], &["2"]].concat())?;
+    compare_routes(cluster, &mut asker, 2, 3)?;
+
+    let node = others(cluster.wait_for_leader()?)[0];
+    cluster.kill(node);
+    cluster.operate(&[&declare[..], &["3"]].concat())?;
+    cluster.add_ballast(4)?;
+    cluster.start(node)?;
+    compare_routes(cluster, &mut asker, 3, 3)?;
+
+    let node = cluster.wait_for_leader()?;
+    cluster.separate(node, &others(node))?;
+    cluster.operate(&[&declare[..], &["4"]].concat())?;
+    compare_routes(cluster, &mut asker, 4, 2)?;
+    cluster.network.heal()?;
+    compare_routes(cluster, &mut asker, 4, 3)?;
+    Ok(String::new())
+}
+
+/// Asks all name servers until so many answer. Every answer on the way must be the same, with so many queues.
+fn compare_routes(
+    cluster: &mut TestCluster,
+    asker: &mut RunningProgram,
+    queues: usize,
+    answers: usize,
+) -> Result<(), String> {
+    cluster.wait("the name servers answer", |_| {
+        asker.output.clear();
+        asker.send_line("routed");
+        if let Err(reason) = asker.until_ready() {
+            return Ok(Err(reason));
+        }
+        let lines = asker
+            .output
+            .iter()
+            .filter(|line| line.starts_with("route "));
+        let routes: Vec<&str> = lines.filter_map(|line| line.rsplit(' ').next()).collect();
+        let is_right = |route: &&str| route.split(',').count() == queues && *route == routes[0];
+        if !routes.iter().all(is_right) {
+            return Ok(Err(format!("not {queues} queues:\n{}", asker.tail())));
+        }
+        expect(routes.len() == answers, asker.tail()).map(Ok)
+    })?
+}
+
 fn kills(trial: &mut ClusterTrial) -> Result<String, String> {
     trial.found_with_load()?;
     let mut times = Vec::new();
@@ -288,6 +369,9 @@ fn weak_follower(trial: &mut ClusterTrial) -> Result<String, String> {
         trial.cluster.drop_ballast()?;
     }
     let dead = trial.wait_for_clients()?;
+    trial
+        .load
+        .wait_for_answers_at(&mut trial.cluster, &others(node))?;
     trial.cluster.start(node)?;
     trial.wait_for_recovery()?;
     went_on(&Vec::from_iter(full.into_iter().chain([dead])))

@@ -182,3 +182,33 @@ fn only_an_unanswered_request_can_take_effect_late_in_a_partition() {
     let found = violation(partitions("t", "s 1\nc 2 0 0", late, drained));
     assert!(found.contains("1 is out of order"), "{found}");
 }
+
+#[test]
+fn an_ordered_consumer_may_go_back_but_skips_nothing() {
+    let drained = "d 1 0 0\nd 2 0 1\nd 3 0 2";
+    assert!(ordered("t", &format!("d 1 0 0\nd 2 0 1\n{drained}"), drained).is_ok());
+    for (consumed, expected) in [
+        ("d 1 0 0\nd 3 0 2\nd 2 0 1", "was skipped"),
+        ("d 1 0 0\nd 2 0 1", "0:2 never came"),
+        ("d 1 0 0\nd 9 0 1\nd 3 0 2", "changed its message"),
+        ("", "nothing was proven"),
+    ] {
+        let found = violation(ordered("t", consumed, drained));
+        assert!(found.contains(expected), "{found} lacks {expected}");
+    }
+}
+
+#[test]
+fn each_violation_of_half_messages_is_found() {
+    assert!(half_messages("t", "c 1\nn 2\nc 3", "d 3 0 0\nd 1 0 1").is_ok());
+    for (decided, drained, expected) in [
+        ("c 1\nc 2", "d 1 0 0", "2 was committed and is lost"),
+        ("c 1\nn 2", "d 1 0 0\nd 2 1 0", "2 was not committed"),
+        ("c 1", "d 1 0 0\nd 1 0 1", "1 is doubled"),
+        ("c 1", "d 1 0 1", "a gap"),
+        ("n 1", "", "nothing was proven"),
+    ] {
+        let found = violation(half_messages("t", decided, drained));
+        assert!(found.contains(expected), "{found} lacks {expected}");
+    }
+}

@@ -2,6 +2,7 @@
 
 mod access;
 mod cross_protocol;
+pub mod follower;
 #[cfg(test)]
 mod tests;
 
@@ -186,6 +187,7 @@ const SLOW_DISK: &[(&str, &str)] = &[("FORGETFUL_SYNC_MS", "500")];
 
 /// The beginnings of the names of the longest cases, from a minute down to ten seconds.
 const LONGEST: &[&str] = &[
+    "cluster rounds",
     "cluster faults",
     "console",
     "guides",
@@ -209,6 +211,7 @@ const LONGEST: &[&str] = &[
 /// All cases. The longest come first, so that a run does not end with a single busy job.
 pub fn cases() -> Vec<Case> {
     let mut cases = by_subject();
+    cases.extend(follower::cases());
     cases.sort_by_key(|case| {
         let rank = LONGEST
             .iter()

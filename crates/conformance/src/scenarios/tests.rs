@@ -34,6 +34,9 @@ fn every_program_on_disk_is_run() {
         "boot.Listeners".into(),
         "hog".into(),
         "cluster.Load".into(),
+        "cluster.HalfMessages".into(),
+        "cluster.OrderedConsumer".into(),
+        "cluster.Routes".into(),
     ]);
     run.extend(
         cluster::ALL_CLIENTS
@@ -127,6 +130,16 @@ fn the_longest_cases_exist() {
             cases.iter().any(|case| case.name.starts_with(start)),
             "{start}"
         );
+    }
+}
+
+#[test]
+fn the_lists_for_followers_name_scenarios() {
+    let quick = follower::cases().filter(|case| !case.is_long);
+    assert_eq!(quick.count(), follower::QUICK.len());
+    for (start, _) in follower::SINGLE_ONLY {
+        let mut all = by_subject().into_iter();
+        assert!(all.any(|case| case.name.starts_with(start)), "{start}");
     }
 }
 

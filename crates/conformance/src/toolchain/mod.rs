@@ -42,6 +42,8 @@ const PROMETHEUS: &str = "unpack prometheus";
 const HAPROXY: &str = r#"needed=$(apt-cache depends --recurse --important haproxy)
 unpack haproxy $(echo "$needed" | grep -E '^lib(lua|opentracing|jemalloc|pcre2)')
 ln -s usr/lib/*-linux-* libraries"#;
+const VDE: &str = "unpack vde-switch vde-wirefilter libvdeplug2
+ln -s usr/lib/*-linux-* libraries";
 const FAKETIME: &str = "unpack libfaketime
 ln -s usr/lib/*/faketime/libfaketimeMT.so.1 libfaketime.so";
 /// Erlang's launchers have the path of its files. They take it from a variable instead.
@@ -82,6 +84,8 @@ pub enum ScenarioNeed {
     Haproxy,
     /// A directory with `libfaketime.so`, which moves the clock of a process.
     Faketime,
+    /// The files of Debian's packages with `vde_switch` and `wirefilter`.
+    Vde,
 }
 
 type Installation = Arc<OnceLock<Result<PathBuf, String>>>;
@@ -107,7 +111,8 @@ impl ScenarioNeed {
             ScenarioNeed::Prometheus
             | ScenarioNeed::Rabbitmq
             | ScenarioNeed::Haproxy
-            | ScenarioNeed::Faketime => Vec::new(),
+            | ScenarioNeed::Faketime
+            | ScenarioNeed::Vde => Vec::new(),
         }
     }
 
@@ -126,6 +131,7 @@ impl ScenarioNeed {
             ScenarioNeed::Rabbitmq => debian_packages("rabbitmq", RABBITMQ),
             ScenarioNeed::Haproxy => debian_packages("haproxy", HAPROXY),
             ScenarioNeed::Faketime => debian_packages("faketime", FAKETIME),
+            ScenarioNeed::Vde => debian_packages("vde", VDE),
         }
     }
 }

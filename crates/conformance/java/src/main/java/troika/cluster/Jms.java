@@ -132,7 +132,8 @@ public final class Jms {
 
   /**
    * Records settlements, except for the first after an interruption. The client can report success for that one
-   * although no broker has it: it drops the acknowledgement, or commits a transaction that has lost it.
+   * although nothing is settled: it forgets what it had delivered and sends no acknowledgement, or it names deliveries
+   * of the old connection, which the broker ignores. docs/protocols/openwire.md describes both.
    */
   private static final class Settlements extends DefaultTransportListener {
     private final AtomicInteger interruptions = new AtomicInteger();

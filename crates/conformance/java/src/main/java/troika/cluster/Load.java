@@ -77,6 +77,10 @@ final class Load {
     return Long.parseLong(new String(body, StandardCharsets.UTF_8).trim());
   }
 
+  boolean has(String option) {
+    return Boolean.parseBoolean(scenario.arg(option));
+  }
+
   void pause() throws InterruptedException {
     Thread.sleep(Long.parseLong(scenario.arg("pause_ms")));
   }

@@ -1,0 +1,108 @@
+//! Delay and loss between one machine and the bridge, without `netem`, which not every kernel has.
+//!
+//! The machine's cable moves to a bridge of its own. Two tap devices join the bridges, each with a `vde_switch`, and
+//! `wirefilter` is the wire between these.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use super::NetworkNamespace;
+use crate::program::{self, ProgramEvent, RunningProgram};
+use crate::stall::{STALL_LIMIT, StallClock};
+use crate::toolchain::ScenarioNeed;
+
+/// In each direction, a packet takes at least this long, and at most three times as long.
+pub const DELAY_MIN: Duration = Duration::from_millis(10);
+const LOSS_PERCENT: &str = "2";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The link is fast again on drop.
+pub(super) struct SlowLink {
+    bridge: Arc<NetworkNamespace>,
+    machine: usize,
+    /// Not in the scenario's directory, since the path of a socket is limited to 108 bytes.
+    sockets: PathBuf,
+    /// They end with their input, so also when the harness is killed.
+    programs: Vec<RunningProgram>,
+}
+
+impl SlowLink {
+    pub(super) fn new(bridge: Arc<NetworkNamespace>, machine: usize) -> Result<SlowLink, String> {
+        let sockets = std::env::temp_dir().join(format!("{}-{machine}", bridge.name));
+        fs::create_dir(&sockets).map_err(|error| format!("{}: {error}", sockets.display()))?;
+        let mut link = SlowLink {
+            bridge,
+            machine,
+            sockets,
+            programs: Vec::new(),
+        };
+        let own = format!("own{machine}");
+        link.bridge.ip(&format!("link add {own} up type bridge"))?;
+        let near = link.add_switch(&format!("near{machine}"), "switch")?;
+        let far = link.add_switch(&format!("far{machine}"), &own)?;
+        let delay = format!("{}+{}", 2 * DELAY_MIN.as_millis(), DELAY_MIN.as_millis());
+        let ends = format!("{near}:{far}");
+        let wire = link.start(
+            "wirefilter",
+            &["-v", &ends, "-d", &delay, "-l", LOSS_PERCENT],
+        )?;
+        loop {
+            match wire.next_event() {
+                ProgramEvent::Line(line) if line.contains("starting") => break,
+                ProgramEvent::Line(_) => {}
+                ProgramEvent::Ended { .. } => return Err(wire.tail()),
+            }
+        }
+        link.bridge
+            .ip(&format!("link set port{machine} master {own}"))?;
+        Ok(link)
+    }
+
+    /// Returns the directory of its sockets.
+    fn add_switch(&mut self, tap: &str, bridge: &str) -> Result<String, String> {
+        self.bridge.ip(&format!("tuntap add {tap} mode tap"))?;
+        self.bridge
+            .ip(&format!("link set {tap} up master {bridge}"))?;
+        let dir = self.sockets.join(tap);
+        let shown = dir.display().to_string();
+        let switch = self.start("vde_switch", &["--hub", "--sock", &shown, "--tap", tap])?;
+        let mut clock = StallClock::new(STALL_LIMIT);
+        while !dir.join("ctl").exists() {
+            if !switch.is_running() || clock.has_expired() {
+                switch.abandon("vde_switch has no socket");
+                return Err(switch.tail());
+            }
+            thread::sleep(POLL_INTERVAL);
+        }
+        Ok(shown)
+    }
+
+    fn start(&mut self, name: &str, words: &[&str]) -> Result<&mut RunningProgram, String> {
+        let files = ScenarioNeed::Vde.installed()?;
+        let mut command = Command::new(files.join("usr/bin").join(name));
+        command.env("LD_LIBRARY_PATH", files.join("libraries"));
+        command.args(words);
+        let program = RunningProgram::start(self.bridge.run(command), program::ends_a_step)?;
+        self.programs.push(program);
+        Ok(self.programs.last_mut().expect("one was added"))
+    }
+}
+
+impl Drop for SlowLink {
+    fn drop(&mut self) {
+        let machine = self.machine;
+        let _ = self
+            .bridge
+            .ip(&format!("link set port{machine} master switch"));
+        self.programs.clear();
+        for device in ["near", "far", "own"] {
+            let _ = self.bridge.ip(&format!("link delete {device}{machine}"));
+        }
+        let _ = fs::remove_dir_all(&self.sockets);
+    }
+}

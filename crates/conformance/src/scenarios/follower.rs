@@ -1,0 +1,64 @@
+//! The scenarios for a single server once more, through a follower of a cluster.
+
+use std::collections::BTreeMap;
+
+use crate::case::{Case, CaseKind, ServerSetup};
+
+const PREFIX: &str = "follower: ";
+
+/// These run without `--long`, too: each protocol, TLS and a foreign suite.
+pub const QUICK: &[&str] = &[
+    "amqp_basics",
+    "amqp.Encrypted amqp-5",
+    "openwire.AckModes openwire-5.18",
+    "rocketmq.Sending rocketmq-5.3",
+    "suite amqp",
+];
+
+/// The beginnings of the names of scenarios that assert what only a single server does, with the reason.
+pub const SINGLE_ONLY: &[(&str, &str)] = &[];
+
+/// Why a scenario cannot run through a follower.
+fn obstacle(case: &Case) -> Option<&'static str> {
+    match (&case.kind, case.setup) {
+        (CaseKind::Guide(_) | CaseKind::Hostile, _) => Some("start their own servers"),
+        (CaseKind::NeverLose(_) | CaseKind::Full(_), _) => Some("crash or fill the only server"),
+        (_, ServerSetup::Pair) => Some("need a standby"),
+        _ => {
+            let mut listed = SINGLE_ONLY.iter();
+            let found = listed.find(|(start, _)| case.name.starts_with(start));
+            found.map(|(_, reason)| *reason)
+        }
+    }
+}
+
+fn for_single_server() -> impl Iterator<Item = Case> {
+    let all = super::by_subject().into_iter();
+    all.filter(|case| !matches!(case.kind, CaseKind::Cluster(_)))
+}
+
+pub fn cases() -> impl Iterator<Item = Case> {
+    let suitable = for_single_server().filter(|case| obstacle(case).is_none());
+    suitable.map(|case| Case {
+        name: format!("{PREFIX}{}", case.name),
+        is_long: !QUICK.contains(&case.name.as_str()),
+        is_through_follower: true,
+        ..case
+    })
+}
+
+/// How many scenarios do not run through a follower, for each reason.
+pub fn left_out() -> String {
+    let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
+    for reason in for_single_server().filter_map(|case| obstacle(&case)) {
+        *counts.entry(reason).or_default() += 1;
+    }
+    let total: u32 = counts.values().sum();
+    let lines = counts
+        .iter()
+        .map(|(reason, count)| format!("\n    {count} {reason}"));
+    format!(
+        "{total} scenarios do not run through a follower:{}",
+        String::from_iter(lines)
+    )
+}
