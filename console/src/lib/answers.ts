@@ -162,10 +162,14 @@ export interface ClusterStatus {
   leader: string | null;
   /** The last ones that this node has seen, the oldest first. */
   leader_changes: LeaderChangeRow[];
+  /** On a follower: those that only the leader has. */
+  leaders_alarms: string[];
   /** The one in effect. Programs without it cannot run a member. 0 until this node is a member. */
   machine_version: number;
   /** With this node. */
   members: MemberRow[];
+  /** The leader's name, if a follower has `members`, `leader_changes` and `next_failure` from it. Links and clocks are then as the leader sees them. */
+  members_seen_by?: string;
   /** Of the node that answers. */
   name: string;
   /** What would happen if one more node failed: [`ClusterStatus::assess_next_failure`]. */
@@ -1287,7 +1291,7 @@ export interface RabbitLoginAttempts {
   protocol: string;
 }
 
-/** Only the node that answers has statistics. */
+/** Only a node that runs has statistics. */
 export type RabbitMember = RabbitNode | RabbitPeer;
 
 export interface RabbitMemory {
@@ -1426,7 +1430,7 @@ export interface RabbitPasswordHash {
   ok: string;
 }
 
-/** Another member of the cluster, with what it has reported to the leader. */
+/** A member that tells no statistics, with what it has reported to the leader. */
 export interface RabbitPeer {
   being_drained: boolean;
   disk_free_alarm: boolean;
@@ -1520,12 +1524,18 @@ export interface RabbitQueue {
   online?: string[];
   operator_policy: string | null;
   owner_pid?: string | null;
-  /** Only for `rabbitmqctl`, like `owner_pid` and `typed_arguments`. */
+  /** Only for `rabbitmqctl`, like the fields below. */
   pid?: string;
   policy: string | null;
   /** Of streams: their consumers by node. */
   readers?: Record<string, number>;
+  /** Of classic queues of a cluster with an `ha-mode` policy: the other members that are connected. */
+  slave_nodes?: string[];
+  slave_pids?: string[];
   state: string;
+  /** Those of them that do not lag. */
+  synchronised_slave_nodes?: string[];
+  synchronised_slave_pids?: string[];
   /** `classic`, `quorum` or `stream`. */
   type: string;
   typed_arguments?: unknown[];
@@ -1578,12 +1588,18 @@ export interface RabbitQueueDetails {
   online?: string[];
   operator_policy: string | null;
   owner_pid?: string | null;
-  /** Only for `rabbitmqctl`, like `owner_pid` and `typed_arguments`. */
+  /** Only for `rabbitmqctl`, like the fields below. */
   pid?: string;
   policy: string | null;
   /** Of streams: their consumers by node. */
   readers?: Record<string, number>;
+  /** Of classic queues of a cluster with an `ha-mode` policy: the other members that are connected. */
+  slave_nodes?: string[];
+  slave_pids?: string[];
   state: string;
+  /** Those of them that do not lag. */
+  synchronised_slave_nodes?: string[];
+  synchronised_slave_pids?: string[];
   /** `classic`, `quorum` or `stream`. */
   type: string;
   typed_arguments?: unknown[];

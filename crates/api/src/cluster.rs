@@ -9,7 +9,7 @@ use crate::node::rabbitmq_name;
 use crate::question::{NoRow, Question};
 use crate::request::{AlarmResource, ControlRequest};
 
-/// Every node tells its status. Only the leader executes the others.
+/// Every node tells its status. The leader executes the others.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "action", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ClusterCommand {
@@ -60,8 +60,14 @@ pub struct ClusterStatus {
     pub members: Vec<MemberRow>,
     /// The files that members send to new nodes at this moment.
     pub copies: Vec<CopyRow>,
+    /// The leader's name, if a follower has `members`, `leader_changes` and `next_failure` from it. Links and clocks
+    /// are then as the leader sees them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub members_seen_by: Option<String>,
     /// What an operator must see to, as sentences. Those of a member are in its row.
     pub alarms: Vec<String>,
+    /// On a follower: those that only the leader has.
+    pub leaders_alarms: Vec<String>,
     /// The last ones that this node has seen, the oldest first.
     pub leader_changes: Vec<LeaderChangeRow>,
     /// What would happen if one more node failed: [`ClusterStatus::assess_next_failure`].
@@ -266,6 +272,11 @@ impl MemberRow {
         self.kind != MemberRowKind::Witness
     }
 
+    /// Whether it has data, and no lag. Only the leader knows.
+    pub fn is_in_sync(&self) -> bool {
+        self.has_data() && self.is_connected && self.lag_reason.is_none()
+    }
+
     pub fn has_alarm(&self, name: &str) -> bool {
         self.alarms.iter().any(|alarm| alarm == name)
     }
@@ -316,6 +327,23 @@ impl ClusterStatus {
         names.sort();
         names.dedup();
         names
+    }
+
+    /// Whether the node that answers leads, and no other member has all its messages.
+    pub fn is_only_copy(&self) -> bool {
+        self.role == ClusterRole::Leader && !self.others().any(MemberRow::is_in_sync)
+    }
+
+    /// Why the cluster serves no client, as far as the node that answers knows.
+    pub fn outage(&self) -> Option<String> {
+        let mut text = match (self.is_member(), &self.leader) {
+            (false, _) => "this node is no member of a cluster",
+            (true, None) => "this node knows no leader of its cluster",
+            (true, Some(_)) => return None,
+        }
+        .to_owned();
+        text.extend(self.progress.iter().map(|why| format!(": {why}")));
+        Some(text)
     }
 
     /// Whether the others would be no majority without the node that answers.

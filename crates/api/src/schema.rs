@@ -14,7 +14,9 @@ mod typescript;
 use std::marker::PhantomData;
 
 use crate::rabbitmq::NoItems;
-use crate::{answer, bodies, definitions, message_request, object_request, rabbitmq, report};
+use crate::{
+    answer, bodies, cluster, definitions, message_request, object_request, rabbitmq, report,
+};
 
 /// An object with the schema of each type, by name.
 pub const SCHEMAS: &str = include_str!("schema/schemas.json");
@@ -105,6 +107,9 @@ named! {
         AuditRow, CertificateRow, ChangeOutcome, DeadLetterRow, DestinationRow, Diagnosis,
         Explanation, FoundMessages, GroupRow, LogExcerpt, MessageRow, PolicyPreview, RightsRow,
         SettingRow, ShownGroup, ShownTopic, TopicRow, TransferOutcome,
+    }
+    cluster::{
+        ClusterStatus,
     }
     definitions::{
         ApproximatedImport, ImportPreview,

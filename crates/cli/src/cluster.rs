@@ -15,7 +15,7 @@ use crate::failure::CommandFailure;
 
 #[derive(Subcommand)]
 pub enum ClusterVerb {
-    /// Show the leader and the members, as this node sees them
+    /// Show the leader and the members
     Status {
         #[command(flatten)]
         watch: WatchOption,
@@ -35,14 +35,14 @@ pub enum ClusterVerb {
         #[command(flatten)]
         server: ServerOptions,
     },
-    /// Remove a member for good; run it on the leader
+    /// Remove a member for good
     Forget {
         /// As in `troika cluster status`; the port 25672 can be left out
         name: String,
         #[command(flatten)]
         server: ServerOptions,
     },
-    /// Make another member the leader; run it on the leader. All clients must connect again
+    /// Make another member the leader. All clients must connect again
     Lead {
         /// As in `troika cluster status`; the port 25672 can be left out
         name: String,
@@ -146,6 +146,12 @@ pub fn print_cluster(status: &ClusterStatus) {
         rows.extend(status.members.iter().map(cells));
         rows[1..].sort();
         table_below(&rows);
+        if status.leader.is_some()
+            && status.role != ClusterRole::Leader
+            && status.members_seen_by.is_none()
+        {
+            say!("the leader has not answered; this is what this node knows");
+        }
         say!("next failure: {}", shown_text(&status.next_failure));
         print_machine_version(status);
     }
@@ -155,6 +161,9 @@ pub fn print_cluster(status: &ClusterStatus) {
         .filter(|alarm| status.progress.as_ref() != Some(alarm))
     {
         say!("alarm: {}", shown_text(alarm));
+    }
+    for alarm in &status.leaders_alarms {
+        say!("alarm on the leader: {}", shown_text(alarm));
     }
     for change in &status.leader_changes {
         say!(

@@ -5,12 +5,13 @@ use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow};
 use api::json::to_json;
 use config::NodeAddress;
 use serde_json::{Value, json};
-use server::mailbox::{ClusterAnswer, ClusterRequest, ControlHandle, NodeRole};
+use server::mailbox::{ClusterAnswer, ClusterRequest, NodeRole};
 
 use crate::error::ControlError;
+use crate::service::ControlState;
 
 pub(super) fn answer(
-    handle: &ControlHandle,
+    state: &ControlState,
     command: &ClusterCommand,
 ) -> Result<Value, ControlError> {
     let name = |text: &str| {
@@ -18,30 +19,41 @@ pub(super) fn answer(
         address.map(|address| address.to_string())
     };
     let request = match command {
-        ClusterCommand::Status => ClusterRequest::Status,
+        ClusterCommand::Status => match state.cluster_view()? {
+            Some(status) => return Ok(to_json(&status)),
+            // A single node refuses it.
+            None => ClusterRequest::Status,
+        },
         ClusterCommand::Forget { member } => ClusterRequest::Forget(name(member)?),
         ClusterCommand::Lead { member } => ClusterRequest::Lead(name(member)?),
-        ClusterCommand::ApplyConfig => ClusterRequest::ApplyConfig,
+        ClusterCommand::ApplyConfig => match state.handle.role().leader() {
+            Some(leader) => return Err(whose_file(leader)),
+            None => ClusterRequest::ApplyConfig,
+        },
     };
-    match handle.cluster(request)? {
+    match state.handle.cluster(request)? {
         ClusterAnswer::Status(status) => Ok(to_json(&*status)),
         ClusterAnswer::Done => Ok(json!({})),
         ClusterAnswer::Refused(why) => Err(ControlError::Refused(why)),
     }
 }
 
+fn whose_file(leader: &str) -> ControlError {
+    ControlError::Refused(format!(
+        "this node does not lead; the leader is {leader}. To apply the leader's file, run this command there; to \
+         apply this node's file, first make it the leader with `troika cluster lead`"
+    ))
+}
+
 /// Why no client is served, as far as this node knows.
 pub(super) fn outage(status: &ClusterStatus, role: &NodeRole) -> Option<Finding> {
-    let mut text = match (status.is_member(), &status.leader) {
-        (false, _) => "this node is no member of a cluster",
-        (true, None) => "this node knows no leader of its cluster",
-        (true, Some(leader)) if *leader == status.name && !role.serves() => {
-            "this node is elected, but does not serve yet"
-        }
-        (true, Some(_)) => return None,
-    }
-    .to_owned();
-    text.extend(status.progress.iter().map(|why| format!(": {why}")));
+    let is_elected = status.leader.as_ref() == Some(&status.name) && !role.serves();
+    let text = status.outage().or_else(|| {
+        let mut text =
+            is_elected.then(|| "this node is elected, but does not serve yet".to_owned())?;
+        text.extend(status.progress.iter().map(|why| format!(": {why}")));
+        Some(text)
+    })?;
     Some(Finding::new(FindingCode::NoLeader, text))
 }
 

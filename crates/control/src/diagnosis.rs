@@ -17,22 +17,22 @@ use broker::topology::Topology;
 use engine::clock::since_1970;
 use engine::megabytes;
 use gateway::frontend::Protocol;
+use serde::{Deserialize, Serialize};
 use server::mailbox::{ControlHandle, InAnyRole, NodeRole, TakeTopology};
-use server::remote_logins::RemoteLogins;
 use server::tls::ServerTls;
 
 use super::queries::{FindNamespace, TakeOverview};
 use super::{cluster, lists};
 use crate::error::ControlError;
 use crate::rabbitmq::objects::milliseconds;
-use pauses::SettlementPauses;
+use crate::service::ControlState;
 
 const FINDINGS_MAX: usize = 20;
 /// Programs that renew certificates do it earlier.
 const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 86_400);
 
 /// What a finding means for clients. The worst is the first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 enum Harm {
     /// No client, or no publisher, can work.
     ClientsBlocked,
@@ -44,26 +44,25 @@ enum Harm {
     Later,
 }
 
+#[derive(Serialize, Deserialize)]
 struct RankedFinding {
     harm: Harm,
     row: Finding,
 }
 
-pub(super) fn diagnose(
-    handle: &ControlHandle,
-    tls: &ServerTls,
-    data_dir: &Path,
-    pauses: &SettlementPauses,
-    logins: &RemoteLogins,
-) -> Result<Diagnosis, ControlError> {
-    let of_lead = match of_lead(handle, pauses, logins) {
-        Err(ControlError::Unavailable(_)) if handle.role() != NodeRole::Single => {
-            LeadFindings::default()
-        }
-        other => other?,
+pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> {
+    let handle = &state.handle;
+    let of_lead = match state.leaders_findings() {
+        Some(of_leader) => of_leader.unwrap_or_else(LeadFindings::missing),
+        None => match of_lead(state) {
+            Err(ControlError::Unavailable(_)) if handle.role() != NodeRole::Single => {
+                LeadFindings::default()
+            }
+            other => other?,
+        },
     };
     let mut found = of_lead.found;
-    if let Some(status) = handle.cluster_status()? {
+    if let Some(status) = state.cluster_view()? {
         let ranked = |harm| move |row| RankedFinding { harm, row };
         found.extend(cluster::outage(&status, &handle.role()).map(ranked(Harm::ClientsBlocked)));
         let harm = match status.publishers_blocked {
@@ -72,8 +71,8 @@ pub(super) fn diagnose(
         };
         found.extend(cluster::warnings(&status).into_iter().map(ranked(harm)));
     }
-    found.extend(certificates(tls));
-    found.extend(blocked(handle, data_dir)?);
+    found.extend(certificates(&state.tls));
+    found.extend(blocked(handle, &state.data_dir)?);
     sort(&mut found);
     let status = match found.first().map(|worst| worst.harm) {
         Some(Harm::ClientsBlocked) => DiagnosisStatus::Critical,
@@ -89,19 +88,29 @@ pub(super) fn diagnose(
 }
 
 /// What only a node that leads can tell.
-#[derive(Default)]
-struct LeadFindings {
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct LeadFindings {
     found: Vec<RankedFinding>,
     /// Queues and groups that are not named.
     others: usize,
     default_passwords: Vec<String>,
 }
 
-fn of_lead(
-    handle: &ControlHandle,
-    pauses: &SettlementPauses,
-    logins: &RemoteLogins,
-) -> Result<LeadFindings, ControlError> {
+impl LeadFindings {
+    /// The leader has not told them.
+    fn missing(why: ControlError) -> LeadFindings {
+        let text = format!("queues and groups are not checked: {}", why.into_text());
+        let row = Finding::new(FindingCode::ClusterAtRisk, text);
+        let harm = Harm::Later;
+        LeadFindings {
+            found: vec![RankedFinding { harm, row }],
+            ..LeadFindings::default()
+        }
+    }
+}
+
+pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError> {
+    let (handle, pauses, logins) = (&state.handle, &*state.pauses, &state.remote_logins);
     let topology = handle.ask(TakeTopology)?;
     let (mut found, unnamed) = queues::find(handle, &topology, pauses)?;
     found.extend(groups(handle, &topology)?);

@@ -4,11 +4,13 @@ use api::client::ControlClientError;
 use api::missing::{MissingObject, ObjectKind};
 use api::request::AnswerLine;
 use broker::refusal::{Refusal, ResourceKind};
+use serde::{Deserialize, Serialize};
 use server::mailbox::LoopEnded;
 use server::mailbox::session::WORDS;
 
-/// Why a request failed.
-#[derive(Clone, PartialEq, Eq, Debug)]
+/// Why a request failed. The leader sends it to the member that has forwarded the request.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum ControlError {
     Refused(String),
     /// An object that the request names does not exist.

@@ -4,6 +4,7 @@
 //! through the server's [`mailbox`](server::mailbox). Requests and answers are those of crate [`api`].
 //!
 //! - [`service`]: answers requests, at the local socket and for the HTTP API. [`error`]: refusals.
+//! - `forwarding`: which requests a follower passes to the leader, and how.
 //! - [`queries`]: the queries. Each looks at a limited number of objects.
 //! - [`lists`] and [`rows`]: lists with filter, sort and page, made of many small queries.
 //! - `status`: for `troika status`. `details`: one object with its parts.
@@ -42,6 +43,7 @@ mod details;
 mod diagnosis;
 pub mod error;
 mod execute;
+mod forwarding;
 mod group_offsets;
 mod groups;
 pub mod kinds;

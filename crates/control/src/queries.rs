@@ -354,6 +354,16 @@ pub struct Overview {
     pub protocols: Vec<(Protocol, ClientCounters)>,
 }
 
+impl Overview {
+    /// Without those of other members, which `alarms` has while they block publishers.
+    pub fn own_alarms(&self) -> Alarms {
+        Alarms {
+            memory: self.alarms_since.memory.is_some(),
+            disk: self.alarms_since.disk.is_some(),
+        }
+    }
+}
+
 const PROTOCOLS: [Protocol; 3] = [Protocol::Amqp, Protocol::Openwire, Protocol::Rocketmq];
 
 impl LoopQuery for TakeOverview {

@@ -14,15 +14,14 @@ use api::json::to_json;
 use api::node::NodeIdentity;
 use api::question::{ListTotal, Question, TypedAnswer};
 use api::rabbitmq::RabbitEnvironment;
-use api::request::{
-    AnswerLine, ChangeRequest, ControlRequest, ERROR_KINDS, FieldNames, ListRequest, ListedObjects,
-};
+use api::request::{AnswerLine, ControlRequest, ERROR_KINDS, FieldNames, ListedObjects};
 use api::socket;
 use config::ListenerName;
 use rustix::event::{PollFd, PollFlags, poll};
 use serde::Serialize;
 use serde_json::{Value, json};
 use server::audit::RecentChanges;
+use server::forwarding::Forwarding;
 use server::mailbox::{ControlHandle, NodeRole};
 use server::parts::ServiceContext;
 use server::remote_logins::RemoteLogins;
@@ -38,6 +37,7 @@ use super::{
     users,
 };
 use crate::error::ControlError;
+use crate::forwarding::RequestPlace;
 use crate::rabbitmq;
 
 /// More connections are closed at once.
@@ -64,6 +64,8 @@ pub struct ControlService {
 #[derive(Clone)]
 pub struct ControlState {
     pub handle: ControlHandle,
+    /// `None` if requests do not go to another member.
+    pub forwarding: Option<Arc<Forwarding>>,
     pub data_dir: PathBuf,
     pub listeners: Vec<(ListenerName, SocketAddr)>,
     /// The version that AMQP clients see.
@@ -139,6 +141,7 @@ impl ControlState {
         let data_dir = &config.data_dir.0;
         ControlState {
             handle: context.handle.clone(),
+            forwarding: context.forwarding.clone(),
             data_dir: std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.clone()),
             listeners: context.addresses.to_vec(),
             rabbitmq_version: config.amqp.version.clone(),
@@ -215,8 +218,11 @@ impl ControlState {
         request: &ControlRequest,
         emit: EmitRow<'_>,
     ) -> Result<Value, ControlError> {
-        if is_about_node(request) {
+        if RequestPlace::of(request) == RequestPlace::Node {
             return self.execute(request, emit);
+        }
+        if let Some((forwarding, _)) = self.to_leader() {
+            return self.forward(forwarding, request, emit);
         }
         let within_lead = ControlState {
             handle: self.handle.within_lead()?,
@@ -238,12 +244,12 @@ impl ControlState {
 
     fn execute(&self, request: &ControlRequest, emit: EmitRow<'_>) -> Result<Value, ControlError> {
         match request {
-            ControlRequest::Status => result(status::status(self)),
+            ControlRequest::Status => Ok(to_json(&self.with_leaders_totals(status::status(self)?))),
             ControlRequest::Node => Ok(to_json(&self.identity())),
             ControlRequest::Affiliation(command) => {
                 crate::affiliation::answer(&self.handle, command)
             }
-            ControlRequest::Cluster(command) => cluster::answer(&self.handle, command),
+            ControlRequest::Cluster(command) => cluster::answer(self, command),
             ControlRequest::List(request) => {
                 let (handle, defaults) = (&self.handle, &self.default_parameters);
                 let total = match (request.fields, request.what) {
@@ -307,13 +313,7 @@ impl ControlState {
                 operations::record(&self.handle, change, messages, begun);
                 outcome.map(|done| done.json)
             }
-            ControlRequest::Diagnose => result(diagnosis::diagnose(
-                &self.handle,
-                &self.tls,
-                &self.data_dir,
-                &self.pauses,
-                &self.remote_logins,
-            )),
+            ControlRequest::Diagnose => result(diagnosis::diagnose(self)),
             ControlRequest::Explain(request) => result(explain::explain(&self.handle, request)),
             ControlRequest::Peek(request) => result(show::peek(&self.handle, request, emit)),
             ControlRequest::Find(request) => result(show::find(&self.handle, request, emit)),
@@ -337,33 +337,6 @@ impl ControlState {
             }
         }
     }
-}
-
-/// Whether a node that does not lead answers it, too. Any other request belongs to one lead.
-fn is_about_node(request: &ControlRequest) -> bool {
-    matches!(
-        request,
-        ControlRequest::Status
-            | ControlRequest::Node
-            | ControlRequest::Diagnose
-            | ControlRequest::ReadLog { .. }
-            | ControlRequest::ReadAudit
-            | ControlRequest::Backup(_)
-            | ControlRequest::Cluster(_)
-            | ControlRequest::Affiliation(_)
-            | ControlRequest::List(ListRequest {
-                what: ListedObjects::Settings | ListedObjects::Certificates,
-                ..
-            })
-            | ControlRequest::Change(
-                ChangeRequest::SetAlarmLimit { .. }
-                    | ChangeRequest::ForceAlarm { .. }
-                    | ChangeRequest::SuspendListeners
-                    | ChangeRequest::ResumeListeners
-                    | ChangeRequest::CloseClients { .. }
-                    | ChangeRequest::SetLogLevel { .. }
-            )
-    )
 }
 
 fn result<Done: Serialize>(

@@ -4,6 +4,7 @@ use control::rabbitmq::arguments;
 use serde_json::{Map, Value};
 
 use super::body;
+use super::members;
 use super::reply::ApiError;
 use super::request::ApiRequest;
 
@@ -26,7 +27,7 @@ impl Declaration {
         }
         let fields = request.fields(&[], &[own, &["arguments", "node"]].concat())?;
         if let Some(node) = fields.get("node").and_then(Value::as_str)
-            && node != request.node.name()
+            && !members::is_member(request, node)?
         {
             let text = format!("Node {node} is not a cluster member");
             return Err(ApiError::bad_request(text));

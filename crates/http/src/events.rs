@@ -1,15 +1,17 @@
 //! Tells open pages of the console when there is something new, so that they need not ask for it.
 //!
 //! An event has no content: pages then load what they show. There is one with each sample of the
-//! statistics, and one soon after each change of the topology.
+//! statistics, and one soon after each change of the topology. A follower takes no samples, and has their events all
+//! the same.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::schema::EventStream;
 use futures_util::stream::{self, Stream};
 use gateway::user_shares::UserShares;
+use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::interval;
@@ -17,6 +19,7 @@ use tokio::time::interval;
 use super::node::ApiNode;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
+use super::statistics;
 
 /// The largest share of a user in the pages that are told. Each keeps a connection, and others must
 /// find one.
@@ -89,19 +92,20 @@ pub(super) fn lines(page: OpenPage) -> impl Stream<Item = Result<&'static str, I
 
 pub(super) async fn watch_topology(node: Arc<ApiNode>) {
     let mut ticks = interval(WATCH_INTERVAL);
-    let mut version = 0;
+    let (mut version, mut told) = (0, Instant::now());
     loop {
         ticks.tick().await;
         if node.events.news.receiver_count() == 0 {
             continue;
         }
-        let asked = Arc::clone(&node);
-        let topology = spawn_blocking(move || asked.topology()).await;
-        // Fails while this server does not lead.
+        let handle = node.control.handle.clone();
+        let is_due = !handle.role().serves() && told.elapsed() >= statistics::INTERVAL;
+        let topology = spawn_blocking(move || handle.ask(InAnyRole(TakeTopology))).await;
+        // Fails only if the server is stopping.
         if let Ok(Ok(topology)) = topology
-            && topology.version() != version
+            && (topology.version() != version || is_due)
         {
-            version = topology.version();
+            (version, told) = (topology.version(), Instant::now());
             node.events.notify();
         }
     }

@@ -2,15 +2,21 @@
 
 use std::time::Duration;
 
+use api::answer::VhostRow;
+use api::cluster::ClusterStatus;
 use api::names::checked_protocol;
 use api::node::rabbitmq_name;
+use api::question;
 use api::rabbitmq::{ExpiringListener, HealthCheck, MissingListeners, RabbitAlarm};
-use api::request::AlarmResource;
-use control::queries::TakeOverview;
+use api::request::{AlarmResource, ListRequest, ListedObjects};
+use control::queries::{Overview, TakeOverview};
 use control::rabbitmq::tls;
 use engine::clock::since_1970;
+use server::mailbox::{InAnyRole, NodeRole};
 
+use super::members;
 use super::node::ApiListener;
+use super::probes::is_serving;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 
@@ -24,21 +30,69 @@ fn reply(check: HealthCheck) -> ApiResult<HealthCheck> {
     Ok(ApiReply::health(&check))
 }
 
-/// Checks that every server passes that answers and leads: the request has asked for its topology.
+fn unless(failure: Option<impl Into<String>>) -> ApiResult<HealthCheck> {
+    reply(failure.map_or_else(HealthCheck::default, HealthCheck::failed))
+}
+
+/// Of this node. A follower answers the checks that are about it.
+fn overview(request: &ApiRequest) -> Result<Overview, ApiError> {
+    Ok(request.handle.ask(InAnyRole(TakeOverview))?)
+}
+
+/// Passes if the request has reached a node that leads: it has asked for the topology, which needs a majority.
 pub(super) fn of_running(_: &ApiRequest) -> ApiResult<HealthCheck> {
     passed()
 }
 
 /// Clients can connect.
 pub(super) fn of_serving(request: &ApiRequest) -> ApiResult<HealthCheck> {
-    match request.handle.ask(TakeOverview)?.ports.reason() {
-        None => passed(),
-        Some(reason) => reply(HealthCheck::failed(reason)),
+    unless(is_serving(&request.node).err())
+}
+
+/// Proxies choose a member of a cluster by this, so it must take clients. A single node need only answer.
+pub(super) fn of_member(request: &ApiRequest) -> ApiResult<HealthCheck> {
+    match request.handle.role() {
+        NodeRole::Single => passed(),
+        _ => of_serving(request),
     }
 }
 
+/// The leader hears the member in the path. A single node has any name.
+pub(super) fn of_named(request: &ApiRequest) -> ApiResult<HealthCheck> {
+    let Some(cluster) = request.handle.cluster_status()? else {
+        return passed();
+    };
+    let running = cluster.rabbitmq_names(members::is_running);
+    let is_running = running.iter().any(|name| name == request.path("node"));
+    unless((!is_running).then_some("nodedown"))
+}
+
+/// Clients of this node can use a virtual host.
+pub(super) fn aliveness(request: &ApiRequest) -> ApiResult<HealthCheck> {
+    let name = request.path("vhost");
+    let exists = match request.forwarding {
+        None => request.scope().is_some(),
+        Some(_) => {
+            let similar = request.ask(&question::list::<VhostRow>(ListRequest {
+                name: Some(name.to_owned()),
+                ..ListRequest::all(ListedObjects::Vhosts)
+            }))?;
+            similar.rows.iter().any(|vhost| vhost.name == name)
+        }
+    };
+    match exists {
+        true => of_member(request),
+        false => Err(ApiError::no_object()),
+    }
+}
+
+/// This node is a member, and a new cluster has the voters that it waits for.
+pub(super) fn cluster_size(request: &ApiRequest) -> ApiResult<HealthCheck> {
+    unless(request.handle.cluster_status()?.and_then(|it| it.progress))
+}
+
 fn open_listeners(request: &ApiRequest) -> Result<impl Iterator<Item = ApiListener>, ApiError> {
-    let ports = request.handle.ask(TakeOverview)?.ports;
+    let ports = overview(request)?.ports;
     let listeners = request.node.listeners();
     Ok(listeners.filter(move |listener| ports.is_open(listener.name, listener.port)))
 }
@@ -65,7 +119,7 @@ pub(super) fn local_alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
 }
 
 fn own_alarms_and(request: &ApiRequest, others: Vec<RabbitAlarm>) -> ApiResult<HealthCheck> {
-    let alarms = request.handle.ask(TakeOverview)?.alarms;
+    let alarms = overview(request)?.own_alarms();
     let names = [
         (AlarmResource::Memory, alarms.memory),
         (AlarmResource::Disk, alarms.disk),
@@ -88,16 +142,27 @@ fn own_alarms_and(request: &ApiRequest, others: Vec<RabbitAlarm>) -> ApiResult<H
 }
 
 pub(super) fn quorum(request: &ApiRequest) -> ApiResult<HealthCheck> {
-    reply(match request.handle.cluster_status()? {
-        None => HealthCheck {
+    let failure = "the other voters are no majority";
+    of_cluster(request, ClusterStatus::is_critical, failure)
+}
+
+pub(super) fn mirrors(request: &ApiRequest) -> ApiResult<HealthCheck> {
+    let failure = "no other member has all messages of this node";
+    of_cluster(request, ClusterStatus::is_only_copy, failure)
+}
+
+fn of_cluster(
+    request: &ApiRequest,
+    has_failed: fn(&ClusterStatus) -> bool,
+    failure: &str,
+) -> ApiResult<HealthCheck> {
+    match request.control().cluster_view()? {
+        Some(cluster) => unless(has_failed(&cluster).then_some(failure)),
+        None => reply(HealthCheck {
             reason: Some("single node cluster".into()),
             ..HealthCheck::default()
-        },
-        Some(cluster) if cluster.is_critical() => {
-            HealthCheck::failed("the other voters are no majority")
-        }
-        Some(_) => HealthCheck::default(),
-    })
+        }),
+    }
 }
 
 pub(super) fn port_listener(request: &ApiRequest) -> ApiResult<HealthCheck> {

@@ -6,6 +6,8 @@
 //! - [`body`]: JSON in requests, within a limit of memory.
 //! - [`request`], [`reply`]: what operations get and return. [`login`], [`sessions`]: who asks.
 //!   [`requested_change`]: what they were refused. [`warnings`]: what had no effect.
+//! - [`admission`]: checks the user of a request. [`forwarding`]: passes a follower's requests to the leader.
+//!   [`members`]: what the nodes of a cluster tell about themselves.
 //! - [`console`]: the files of the console's page, which uses this API only. [`events`]: when it
 //!   should ask again.
 //! - [`guides`]: the documentation as web pages.
@@ -13,7 +15,7 @@
 //! - [`client_refusal`]: the errors of requests that declare, publish and get as a client of the user.
 //! - [`activemq`]: ActiveMQ's HTTP API, at a port of its own.
 //! - [`statistics`]: rates and history. [`metrics`]: for Prometheus.
-//! - [`probes`]: `/health/live` and `/health/ready`.
+//! - [`probes`]: `/health/live`, `/health/ready` and `/health/leader`.
 //! - All others are the operations, by kind of object. Names and fields of objects come from
 //!   [`rabbitmq`](control::rabbitmq), which `troika rabbitmqctl` uses, too.
 //!
@@ -30,6 +32,7 @@
 
 mod activemq;
 mod administration;
+mod admission;
 mod bindings;
 mod body;
 mod client_refusal;
@@ -42,11 +45,13 @@ mod destinations;
 mod events;
 mod exchanges;
 mod features;
+mod forwarding;
 mod guides;
 mod health;
 mod limits;
 mod list;
 mod login;
+mod members;
 mod messages;
 mod metrics;
 mod node;

@@ -69,14 +69,6 @@ pub(super) struct ApiUser {
 }
 
 impl ApiUser {
-    /// For operations that need no credentials.
-    pub fn nobody() -> ApiUser {
-        ApiUser {
-            name: String::new(),
-            tags: Vec::new(),
-        }
-    }
-
     fn has_any_tag(&self, wanted: &[&str]) -> bool {
         self.tags.iter().any(|tag| wanted.contains(&&**tag))
     }

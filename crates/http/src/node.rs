@@ -4,23 +4,27 @@ use std::path::Path;
 use std::sync::Arc;
 
 use api::node::NodeIdentity;
-use api::rabbitmq::RabbitListener;
 use broker::topology::Topology;
 use config::{BrokerConfig, ListenerName, ServerConfig};
 use control::service::ControlState;
 use rustix::process::{Resource, getrlimit};
+use server::forwarding::Forwarding;
 use server::mailbox::{ControlAuthor, LoopEnded, TakeTopology};
 use server::password_checker::PasswordChecker;
-use server::usage::ResourceUsage;
 
 use super::events::ConsoleEvents;
 use super::login::Logins;
+use super::members::MemberSurvey;
 use super::request::HttpPeer;
 use super::sessions::ConsoleSessions;
 use super::statistics::Statistics;
 
 pub(super) struct ApiNode {
+    /// It forwards nothing.
     pub control: ControlState,
+    /// `None` on a single node.
+    pub forwarding: Option<Arc<Forwarding>>,
+    pub members: MemberSurvey,
     pub logins: Logins,
     pub sessions: ConsoleSessions,
     pub events: ConsoleEvents,
@@ -42,17 +46,6 @@ pub(super) struct ApiListener {
 }
 
 impl ApiListener {
-    pub fn row(&self, node: &NodeIdentity) -> RabbitListener {
-        RabbitListener {
-            node: node.name.clone(),
-            protocol: self.protocol,
-            ip_address: self.address.to_string(),
-            port: self.port,
-            socket_opts: [],
-            tls: self.has_tls(),
-        }
-    }
-
     pub fn has_tls(&self) -> bool {
         TLS_PROTOCOLS.contains(&self.protocol)
     }
@@ -66,7 +59,9 @@ impl ApiNode {
     ) -> ApiNode {
         let remote_logins = Arc::clone(&control.remote_logins);
         ApiNode {
-            control,
+            forwarding: control.forwarding.clone(),
+            control: control.without_forwarding(),
+            members: MemberSurvey::default(),
             logins: Logins::new(passwords, remote_logins),
             sessions: ConsoleSessions::default(),
             events: ConsoleEvents::default(),
@@ -120,11 +115,6 @@ impl ApiNode {
         let mut rows: Vec<_> = rows.collect();
         rows.sort_by_key(|row| row.protocol);
         rows.into_iter()
-    }
-
-    /// Memory of the process, and the disk with the data.
-    pub fn usage(&self) -> ResourceUsage {
-        ResourceUsage::measure(&self.control.data_dir)
     }
 
     /// The limit of open files.

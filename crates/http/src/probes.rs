@@ -1,5 +1,5 @@
 //! Whether the server lives, and whether clients should use it, for whatever starts and restarts it.
-//! Probes need no credentials. Only the leader of a cluster serves clients, so `ready` and `leader` agree.
+//! Probes need no credentials. Each node of a cluster answers for itself.
 //!
 //! Caveat: while the server reads its log at a start, its ports are closed.
 
@@ -11,8 +11,8 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::Response;
 use axum::routing::get;
-use control::queries::{TakeOverview, TakeTime};
-use server::mailbox::InAnyRole;
+use control::queries::{Overview, TakeOverview, TakeTime};
+use server::mailbox::{InAnyRole, LoopEnded};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -33,8 +33,8 @@ pub(super) fn add(router: Router, node: &Arc<ApiNode>) -> Router {
     };
     router
         .route("/health/live", answer(is_alive))
-        .route("/health/ready", answer(is_ready))
-        .route("/health/leader", answer(is_serving))
+        .route("/health/ready", answer(is_serving))
+        .route("/health/leader", answer(is_leading))
 }
 
 /// The event loop answers, whatever the cluster does.
@@ -44,22 +44,24 @@ fn is_alive(node: &ApiNode) -> Result<(), String> {
     Ok(())
 }
 
-/// The server serves or relays clients. An alarm does not count: it blocks publishers only.
-fn is_ready(node: &ApiNode) -> Result<(), String> {
-    let overview = node.control.handle.ask(InAnyRole(TakeOverview));
-    let ports = overview.map_err(|ended| ended.to_string())?.ports;
-    ports.reason().map_or(Ok(()), |why| Err(why.into()))
+/// The server serves or relays clients, and its ports are open. An alarm does not count: it blocks publishers only.
+pub(super) fn is_serving(node: &ApiNode) -> Result<(), String> {
+    let handle = &node.control.handle;
+    let overview = match handle.role().serves() {
+        // Waits while a leader has no lease.
+        true => handle.ask(TakeOverview),
+        false => handle.ask(InAnyRole(TakeOverview)),
+    };
+    ports_are_open(overview)
 }
 
-/// The server leads and its ports are open.
-fn is_serving(node: &ApiNode) -> Result<(), String> {
-    match node.control.handle.ask(TakeOverview) {
-        Ok(overview) => overview
-            .ports
-            .reason()
-            .map_or(Ok(()), |why| Err(why.into())),
-        Err(ended) => Err(ended.to_string()),
-    }
+fn is_leading(node: &ApiNode) -> Result<(), String> {
+    ports_are_open(node.control.handle.ask(TakeOverview))
+}
+
+fn ports_are_open(overview: Result<Overview, LoopEnded>) -> Result<(), String> {
+    let reason = overview.map_err(|ended| ended.to_string())?.ports.reason();
+    reason.map_or(Ok(()), |why| Err(why.into()))
 }
 
 async fn respond(node: Arc<ApiNode>, probe: Probe) -> Response<Body> {

@@ -110,6 +110,7 @@ fn rows(
     for (queue, row) in queues.iter().zip(&mut rows) {
         if let Some(row) = row {
             (row.pid, row.owner_pid, row.typed_arguments) = (None, None, None);
+            (row.slave_pids, row.synchronised_slave_pids) = (None, None);
             let statistics = &request.node.statistics;
             statistics.add_queue_rates(queue.id, row);
             if let Some(samples) = samples {
@@ -180,9 +181,12 @@ pub(super) fn purge(request: &ApiRequest) -> ApiResult {
     Ok(ApiReply::done())
 }
 
-/// RabbitMQ 3 had actions for mirrored queues. None is left.
+/// RabbitMQ 3 had actions for mirrored queues. Members of a cluster catch up without them.
 pub(super) fn act(request: &ApiRequest) -> ApiResult {
     find(request)?;
     let fields = request.fields(&["action"], &[])?;
-    Err(ApiError::bad_request(json!(["unknown", fields["action"]])))
+    match fields["action"].as_str() {
+        Some("sync" | "cancel_sync") if request.node.forwarding.is_some() => Ok(ApiReply::done()),
+        _ => Err(ApiError::bad_request(json!(["unknown", fields["action"]]))),
+    }
 }

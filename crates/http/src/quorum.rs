@@ -6,7 +6,7 @@ use broker::topology::{Queue, QueueType};
 use serde_json::{Value, json};
 use server::mailbox::NodeRole;
 
-use super::overview::check_node;
+use super::members::check_node;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 
@@ -33,7 +33,8 @@ fn replicas(request: &ApiRequest) -> Result<Vec<RabbitReplica>, ApiError> {
         membership: "voter",
     };
     let cluster = request.handle.cluster_status()?.unwrap_or_default();
-    let others = cluster.others().map(|member| RabbitReplica {
+    let others = cluster.others().filter(|member| member.has_data());
+    let others = others.map(|member| RabbitReplica {
         node: rabbitmq_name(&member.name),
         state: member.rabbitmq_state(),
         membership: member.rabbitmq_membership(),

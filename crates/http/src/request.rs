@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::body;
 use super::client_refusal::refused_change;
+use super::forwarding::RequestOrigin;
 use super::login::ApiUser;
 use super::node::ApiNode;
 use super::reply::ApiError;
@@ -21,11 +22,13 @@ use control::amqp_session::LocalUser;
 use control::object_change::ObjectChange;
 use control::service::ControlState;
 use gateway::frontend::{Peer, Protocol};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use server::forwarding::Forwarding;
 use server::mailbox::{ControlAuthor, ControlHandle};
 
 /// Both ends of the HTTP connection.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct HttpPeer {
     pub remote: SocketAddr,
     pub local: SocketAddr,
@@ -33,6 +36,9 @@ pub(super) struct HttpPeer {
     pub is_encrypted: bool,
     /// Users that are restricted to loopback may log in.
     pub is_local: bool,
+    /// The connection is at another member.
+    #[serde(skip)]
+    pub is_forwarded: bool,
 }
 
 impl HttpPeer {
@@ -42,6 +48,7 @@ impl HttpPeer {
             local,
             is_encrypted,
             is_local: remote.ip().to_canonical().is_loopback(),
+            is_forwarded: false,
         }
     }
 
@@ -86,15 +93,21 @@ pub(super) struct RequestHead {
     pub path: Vec<(String, String)>,
     pub query: Vec<(String, String)>,
     pub headers: HeaderMap,
+    /// `None` if the client has dialled this node.
+    pub origin: Option<RequestOrigin>,
 }
 
 pub(super) struct ApiRequest {
     pub node: Arc<ApiNode>,
-    /// For the lead in which the user was admitted.
+    /// For the lead in which the user was admitted, unless a follower answers.
     pub handle: ControlHandle,
-    /// As of the beginning of the request.
+    /// Only if a follower answers.
+    pub forwarding: Option<Arc<Forwarding>>,
+    /// As of the beginning of the request. That of a follower may be stale.
     pub topology: Topology,
     pub user: ApiUser,
+    /// The user's stored hash.
+    pub password_hash: String,
     pub head: RequestHead,
     pub body: Bytes,
     pub warnings: RequestWarnings,
@@ -271,6 +284,7 @@ impl ApiRequest {
         };
         ControlState {
             handle: self.handle.by(author),
+            forwarding: self.forwarding.clone(),
             ..self.node.control.clone()
         }
     }

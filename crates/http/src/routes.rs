@@ -6,8 +6,8 @@ use super::login::Permitted::{
 use super::operation::{RunOperation, TypedOperation};
 use super::{
     administration, bindings, connections, definitions, destinations, events, exchanges, features,
-    health, limits, messages, openapi, overview, parameters, policies, queues, quorum, rights,
-    sessions, topics, troika, users, vhosts,
+    health, limits, members, messages, openapi, overview, parameters, policies, queues, quorum,
+    rights, sessions, topics, troika, users, vhosts,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,11 +18,24 @@ pub(super) enum ApiMethod {
     Delete,
 }
 
+/// The node of a cluster that answers a request which arrives at a follower.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum AnsweredBy {
+    Leader,
+    /// The follower only if the leader does not answer.
+    LeaderElseNode,
+    /// The follower, after the leader has checked the user.
+    Node,
+    /// The same, and without a leader for a session of the console.
+    NodeAlone,
+}
+
 pub(super) struct ApiOperation {
     pub method: ApiMethod,
     pub permitted: Permitted,
     /// Whether the audit log has it if it is refused.
     pub is_change: bool,
+    pub answered_by: AnsweredBy,
     pub run: RunOperation,
     pub summary: &'static str,
 }
@@ -67,20 +80,30 @@ const fn operation(
         method,
         permitted,
         is_change: !matches!(method, ApiMethod::Get),
+        answered_by: AnsweredBy::Leader,
         run,
         summary,
     }
 }
 
+impl ApiOperation {
+    const fn by(self, answered_by: AnsweredBy) -> ApiOperation {
+        ApiOperation {
+            answered_by,
+            ..self
+        }
+    }
+}
+
 macro_rules! routes {
-    ($($path:literal: $($method:ident($permitted:expr, $run:path, $summary:literal)),+;)*) => {
+    ($($path:literal: $($method:ident($permitted:expr, $run:path, $summary:literal) $(by $node:ident)?),+;)*) => {
         &[$(ApiRoute {
             path: $path,
             operations: &[$($method(
                 $permitted,
                 RunOperation::of(&$run, |request| TypedOperation::run($run, request)),
                 $summary,
-            )),+],
+            )$(.by(AnsweredBy::$node))?),+],
         }),*]
     };
 }
@@ -91,23 +114,23 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/cluster-name":
         get(Management, parameters::cluster_name, "The name of the cluster"),
         put(Administrator, parameters::put_cluster_name, "Names the cluster");
-    "/version": get(Anyone, overview::version, "The version of RabbitMQ whose API this is");
+    "/version": get(Anyone, overview::version, "The version of RabbitMQ whose API this is") by Node;
     "/whoami": get(Management, users::whoami, "The user of the request");
     "/login": ask(Anyone, users::log_in, "Checks the name and password of a form");
-    "/config/effective": get(Administrator, overview::settings, "The settings in use, as text");
+    "/config/effective": get(Administrator, overview::settings, "The settings in use, as text") by Node;
     "/extensions": get(Management, overview::extensions, "Extensions of the console: none");
-    "/openapi.json": get(Anyone, openapi::document, "This description");
-    "/nodes": get(Monitoring, overview::nodes, "All nodes");
-    "/nodes/{node}": get(Monitoring, overview::node, "A node with its memory, disk and alarms");
-    "/nodes/{node}/memory": get(Monitoring, overview::memory, "The memory of a node, in bytes");
+    "/openapi.json": get(Anyone, openapi::document, "This description") by Node;
+    "/nodes": get(Monitoring, members::nodes, "All nodes");
+    "/nodes/{node}": get(Monitoring, members::node, "A node with its memory, disk and alarms");
+    "/nodes/{node}/memory": get(Monitoring, members::memory, "The memory of a node, in bytes");
     "/nodes/{node}/memory/relative":
-        get(Monitoring, overview::relative_memory, "The memory of a node, in percent");
+        get(Monitoring, members::relative_memory, "The memory of a node, in percent");
     "/auth/attempts/{node}":
-        get(Monitoring, overview::login_attempts, "Logins at the API"),
-        delete(Administrator, overview::reset_login_attempts, "Sets the count of logins to 0");
+        get(Monitoring, members::login_attempts, "Logins at the API"),
+        delete(Administrator, members::reset_login_attempts, "Sets the count of logins to 0");
     "/auth/attempts/{node}/source":
-        get(Monitoring, overview::login_attempts_by_source, "Logins by source: none are counted"),
-        delete(Administrator, overview::reset_login_attempts, "Sets the count of logins to 0");
+        get(Monitoring, members::login_attempts_by_source, "Logins by source: none are counted"),
+        delete(Administrator, members::reset_login_attempts, "Sets the count of logins to 0");
     "/auth/hash_password/{password}":
         get(Administrator, users::hash_password, "A salted hash of a password");
     "/reset": delete(Administrator, overview::reset_statistics, "Forgets all statistics");
@@ -280,27 +303,29 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/deprecated-features/used":
         get(Management, features::deprecated_in_use, "Those of them that are in use");
 
-    "/aliveness-test/{vhost}": get(Vhost, health::of_vhost, "Whether a virtual host works");
-    "/healthchecks/node": get(Management, health::of_running, "Whether the node works");
-    "/healthchecks/node/{node}": get(Management, health::of_running, "Whether a node works");
+    "/aliveness-test/{vhost}": get(Vhost, health::aliveness, "Whether a virtual host works") by Node;
+    "/healthchecks/node": get(Management, health::of_member, "Whether the node works") by Node;
+    "/healthchecks/node/{node}": get(Management, health::of_named, "Whether a node works");
     "/health/checks/alarms": get(Management, health::alarms, "No alarm blocks publishers");
-    "/health/checks/local-alarms": get(Management, health::local_alarms, "This node has no alarm");
+    "/health/checks/local-alarms": get(Management, health::local_alarms, "This node has no alarm") by Node;
     "/health/checks/port-listener/{port}":
-        get(Management, health::port_listener, "A port is open");
+        get(Management, health::port_listener, "A port is open") by Node;
     "/health/checks/protocol-listener/{protocols}":
-        get(Management, health::protocol_listener, "Protocols, separated by commas, are served");
-    "/health/checks/virtual-hosts": get(Management, health::of_running, "Virtual hosts run");
+        get(Management, health::protocol_listener, "Protocols, separated by commas, are served") by Node;
+    "/health/checks/virtual-hosts": get(Management, health::of_member, "Virtual hosts run") by Node;
     "/health/checks/node-is-quorum-critical":
-        get(Management, health::quorum, "Queues survive a stop of this node");
+        get(Management, health::quorum, "Queues survive a stop of this node") by Node;
+    "/health/checks/node-is-mirror-sync-critical":
+        get(Management, health::mirrors, "Another member has all messages of this node") by Node;
     "/health/checks/certificate-expiration/{within}/{unit}":
-        get(Management, health::certificates, "No certificate expires soon");
-    "/health/checks/is-in-service": get(Anyone, health::of_serving, "The node serves clients");
+        get(Management, health::certificates, "No certificate expires soon") by Node;
+    "/health/checks/is-in-service": get(Anyone, health::of_serving, "The node serves clients") by Node;
     "/health/checks/ready-to-serve-clients":
-        get(Anyone, health::of_serving, "The node serves clients");
+        get(Anyone, health::of_serving, "The node serves clients") by Node;
     "/health/checks/below-node-connection-limit":
         get(Anyone, health::connection_limit, "The node accepts connections");
     "/health/checks/reached-target-cluster-size":
-        get(Anyone, health::of_running, "All nodes are there");
+        get(Anyone, health::cluster_size, "All nodes are there") by Node;
     "/health/checks/metadata-store/initialized":
         get(Management, health::of_running, "The log was read");
     "/health/checks/metadata-store/initialized/with-data":
@@ -315,10 +340,10 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         get(Management, health::of_vhost, "These queues of a virtual host have a leader");
 
     "/troika/session":
-        get(Anyone, sessions::show, "Who is logged in at the console"),
-        ask(Management, sessions::open, "Logs in: returns a cookie, and a token for changes"),
-        delete(Management, sessions::close, "Logs out");
-    "/troika/events": get(Management, events::stream, "An event whenever there is something new");
+        get(Anyone, sessions::show, "Who is logged in at the console") by LeaderElseNode,
+        ask(Management, sessions::open, "Logs in: returns a cookie, and a token for changes") by Node,
+        delete(Management, sessions::close, "Logs out") by NodeAlone;
+    "/troika/events": get(Management, events::stream, "An event whenever there is something new") by NodeAlone;
     "/troika/destinations":
         get(Vhost, destinations::list, "Queues, exchanges, topics and groups in one list");
     "/troika/destinations/{vhost}":
@@ -350,14 +375,16 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/definitions/{vhost}/preview":
         ask(Administrator, definitions::preview, "The same for a virtual host");
     "/troika/settings":
-        get(Administrator, administration::settings, "The settings in use, and where each is set");
+        get(Administrator, administration::settings, "The settings in use, and where each is set") by Node;
     "/troika/certificates":
-        get(Administrator, administration::certificates, "Certificates, and when they expire");
-    "/troika/log": get(Administrator, administration::log, "The last lines of the log");
+        get(Administrator, administration::certificates, "Certificates, and when they expire") by Node;
+    "/troika/log": get(Administrator, administration::log, "The last lines of the log") by Node;
     "/troika/changes": get(Administrator, administration::changes, "Who changed what, and when");
     "/troika/report":
-        get(Administrator, administration::report, "The state of the server in one file, for a report");
-    "/troika/diagnosis": get(Monitoring, troika::diagnosis, "What is wrong");
+        get(Administrator, administration::report, "The state of the server in one file, for a report") by Node;
+    "/troika/cluster":
+        get(Monitoring, troika::cluster, "Who leads, and who lags; nothing on a single node") by NodeAlone;
+    "/troika/diagnosis": get(Monitoring, troika::diagnosis, "What is wrong") by Node;
     "/troika/explain/{vhost}": ask(Vhost, troika::explain, "How a message would be routed");
     "/troika/messages": get(Administrator, troika::find, "Messages that match, with their queues and topics");
     "/troika/messages/{vhost}/{name}":
@@ -371,7 +398,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         get(Vhost, troika::dead_letters, "The dead letters of a virtual host");
     "/troika/dead-letters/{vhost}/{name}/retry":
         post(Vhost, troika::retry, "Sends dead letters back to their queues, or to another one; 409 if some stay");
-    "/troika/control": post(Administrator, troika::control, "Executes a request of a troika command");
+    "/troika/control": post(Administrator, troika::control, "Executes a request of a troika command") by Node;
 };
 
 impl ApiMethod {

@@ -17,7 +17,6 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use server::mailbox::TakeTopology;
 use server::parts::ServiceContext;
 use server::tls::ServerTls;
 use socket2::SockRef;
@@ -31,18 +30,19 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::activemq;
+use super::admission::{AdmittedUser, UserCheck, admit};
 use super::console::EmbeddedFiles;
+use super::forwarding::{self, FORWARDS_MAX, ForwardSlots, ForwardTarget, RequestOrigin};
 use super::login::{ApiUser, Permitted};
 use super::metrics::{self, SCRAPES_MAX};
 use super::node::ApiNode;
 use super::open_connections::{ConnectionActivity, PortConnections};
-use super::reply::{ApiError, EncodedReply};
-use super::request::{ApiRequest, HttpPeer, RequestHead};
+use super::reply::{ApiError, ApiReply, EncodedReply};
+use super::request::{HttpPeer, RequestHead};
 use super::requested_change::RequestedChange;
 use super::routes::{ApiMethod, ApiOperation, ApiRoute, ROUTES};
 use super::slots::{FairSlots, NetworkSlots};
-use super::warnings::RequestWarnings;
-use super::{console, events, guides, probes, statistics};
+use super::{console, events, guides, members, probes, statistics};
 
 /// Threads of idle operations end after this time.
 const THREAD_IDLE_MAX: Duration = Duration::from_secs(10);
@@ -55,12 +55,12 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 /// RabbitMQ's limit.
 pub(super) const BODY_BYTES_MAX: usize = 20_000_000;
 /// A smaller body is read up to its limit first, or its client could miss the answer while it sends.
-const REFUSED_AT_ONCE_BYTES: u64 = 2 * BODY_BYTES_MAX as u64;
+pub(super) const REFUSED_AT_ONCE_BYTES: u64 = 2 * BODY_BYTES_MAX as u64;
 /// Of a request that needs no credentials: it has a name and a password.
 const LOGIN_BYTES_MAX: usize = 4096;
 /// Bodies up to this size are read before their request gets a place, so that a slow client holds none.
 const SMALL_BODY_BYTES: u64 = 64 << 10;
-const BODY_TIME_MAX: Duration = Duration::from_secs(60);
+pub(super) const BODY_TIME_MAX: Duration = Duration::from_secs(60);
 /// Requests other than GET that are read or executed at the same time.
 const BODIES_MAX: usize = 8;
 /// GET requests that are executed at the same time. They do not wait for those with a body, which
@@ -71,7 +71,8 @@ const LOOKUPS_MAX: usize = 12;
 const NEW_LOGINS_MAX: usize = 2;
 /// Threads for what is short and must not wait for operations: logins, samples and probes.
 const SPARE_THREADS: usize = 4;
-const THREADS_MAX: usize = BODIES_MAX + LOOKUPS_MAX + SCRAPES_MAX + NEW_LOGINS_MAX + SPARE_THREADS;
+const THREADS_MAX: usize =
+    BODIES_MAX + LOOKUPS_MAX + SCRAPES_MAX + NEW_LOGINS_MAX + FORWARDS_MAX + SPARE_THREADS;
 /// Delay before accepting again after the system refused a connection.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// While this node does not lead. A new leader's totals are empty until its first sample.
@@ -98,6 +99,7 @@ pub(super) struct Api {
     pub lookups: FairSlots,
     /// [`NEW_LOGINS_MAX`]
     new_logins: NetworkSlots,
+    pub forwards: ForwardSlots,
 }
 
 impl HttpService {
@@ -119,6 +121,7 @@ impl HttpService {
             bodies: FairSlots::new(BODIES_MAX),
             lookups: FairSlots::new(LOOKUPS_MAX),
             new_logins: NetworkSlots::new(NEW_LOGINS_MAX),
+            forwards: ForwardSlots::default(),
         });
         {
             let _inside = runtime.enter();
@@ -126,6 +129,10 @@ impl HttpService {
             let metrics = probes::add(metrics::router(&api.node), &api.node);
             let console = activemq::ConsolePort::find(&ports);
             let activemq = activemq::router(&api, console);
+            if let Some(links) = &api.node.forwarding {
+                forwarding::serve_members(links, management.clone(), activemq.clone());
+                members::serve_members(links, Arc::clone(&api.node));
+            }
             for port in ports {
                 let router = match port.name {
                     ListenerName::ActivemqApi => activemq.clone(),
@@ -277,22 +284,37 @@ impl Api {
         path: &RawPathParams,
         request: Request,
     ) -> Response<Body> {
-        let (parts, body) = request.into_parts();
-        let reply = match (parts.method.as_str(), route.find(parts.method.as_str())) {
+        let (parts, mut body) = request.into_parts();
+        let operation = route.find(parts.method.as_str());
+        let is_other_site = is_from_other_site(&parts.method, &parts.headers);
+        let mut check = UserCheck::Here;
+        if parts.method != Method::OPTIONS
+            && let Some(forwarding) = self.forwarding_of(&parts)
+        {
+            let operation = operation.filter(|_| !is_other_site);
+            match self
+                .ask_leader(forwarding, operation, &parts, &mut body)
+                .await
+            {
+                Ok(found) => check = found,
+                Err(response) => return response,
+            }
+        }
+        let reply = match (parts.method.as_str(), operation) {
             ("OPTIONS", _) => EncodedReply::options(&route.allowed()),
             (_, None) => {
                 let reason = StatusCode::METHOD_NOT_ALLOWED.to_string();
                 self.record_refused(route, &parts, reason).await;
                 EncodedReply::method_not_allowed(&route.allowed())
             }
-            _ if is_from_other_site(&parts.method, &parts.headers) => {
+            _ if is_other_site => {
                 let error = ApiError::other_site();
                 let reason = error.refusal().expect("not the server's fault");
                 self.record_refused(route, &parts, reason).await;
                 error.into_reply()
             }
             (_, Some(operation)) => {
-                let reply = self.run(operation, path, parts, body).await;
+                let reply = self.run(operation, path, parts, body, check).await;
                 reply.unwrap_or_else(ApiError::into_reply)
             }
         };
@@ -338,6 +360,7 @@ impl Api {
         path: &RawPathParams,
         parts: Parts,
         body: Body,
+        check: UserCheck,
     ) -> Result<EncodedReply, ApiError> {
         let path = path.iter();
         let head = RequestHead {
@@ -349,6 +372,7 @@ impl Api {
                 .into_owned()
                 .collect(),
             headers: parts.headers,
+            origin: parts.extensions.get::<RequestOrigin>().cloned(),
         };
         let is_by_user = operation.permitted != Permitted::Anyone;
         let change = (operation.is_change && is_by_user).then(|| RequestedChange {
@@ -358,16 +382,25 @@ impl Api {
             begun: Instant::now(),
         });
         let node = Arc::clone(&self.node);
-        let login = match operation.permitted {
-            Permitted::Anyone => None,
-            _ => self.new_login(&head.headers, &head.peer).await,
+        let login = match is_by_user && matches!(check, UserCheck::Here) {
+            true => self.new_login(&head.headers, &head.peer).await,
+            false => None,
         };
         let requested = change.clone();
         let admit = move || {
             let _login = login;
-            admit(node, operation, head, requested.as_ref())
+            admit(node, operation, head, requested.as_ref(), check)
         };
         let mut request = spawn_blocking(admit).await.map_err(failed)??;
+        let origin = request.head.origin.as_ref();
+        if origin.is_some_and(|origin| origin.target == ForwardTarget::Admission) {
+            let user = AdmittedUser {
+                name: request.user.name,
+                tags: request.user.tags,
+                password_hash: request.password_hash,
+            };
+            return Ok(ApiReply::json(&user).encoded());
+        }
         let slot = match (operation.method, operation.permitted) {
             // They are short. A body would have no meaning.
             (ApiMethod::Get, Permitted::Anyone) => Vec::new(),
@@ -455,49 +488,6 @@ pub(super) fn failed(_: tokio::task::JoinError) -> ApiError {
     ApiError::internal()
 }
 
-fn admit(
-    node: Arc<ApiNode>,
-    operation: &ApiOperation,
-    mut head: RequestHead,
-    change: Option<&RequestedChange>,
-) -> Result<ApiRequest, ApiError> {
-    let handle = node.control.handle.within_lead()?;
-    let topology = handle.ask(TakeTopology)?;
-    let user = match operation.permitted {
-        Permitted::Anyone => ApiUser::nobody(),
-        _ => {
-            let logins = &node.logins;
-            let user = match node
-                .sessions
-                .user(&head, operation.method, logins, &topology)?
-            {
-                Some(user) => user,
-                None => logins.authenticate(&head.headers, &topology, &head.peer)?,
-            };
-            let admitted = logins.admit(&user, &head.peer);
-            let vhost = head.path("vhost");
-            let permitted =
-                admitted.and_then(|()| user.check(operation.permitted, &topology, vhost));
-            if let (Some(change), Err(error)) = (change, &permitted) {
-                change.refused_by_api(&node, &user, head.peer, error);
-            }
-            permitted?;
-            user
-        }
-    };
-    // No operation needs the password.
-    head.headers.remove(AUTHORIZATION);
-    Ok(ApiRequest {
-        node,
-        handle,
-        topology,
-        user,
-        head,
-        body: Bytes::new(),
-        warnings: RequestWarnings::default(),
-    })
-}
-
 impl FairSlots {
     /// Reads a body, and waits for a place for its operation.
     pub async fn read(
@@ -524,8 +514,10 @@ async fn read(body: Body, bytes_max: usize) -> Result<Bytes, ApiError> {
     }
     match timeout(BODY_TIME_MAX, to_bytes(body, bytes_max)).await {
         Ok(read) => read.map_err(|_| too_large()),
-        Err(_) => Err(ApiError::bad_request(
-            "the request body did not arrive in time",
-        )),
+        Err(_) => Err(late_body()),
     }
+}
+
+pub(super) fn late_body() -> ApiError {
+    ApiError::bad_request("the request body did not arrive in time")
 }

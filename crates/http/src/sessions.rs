@@ -6,17 +6,22 @@
 //! A browser sends the cookie whatever page causes the request. So changes need the token of the
 //! session as well, which only a page of this server can read.
 //!
+//! In a cluster, a session stays on the node of the login, which sends its [`SessionLogin`] with each forwarded
+//! request.
+//!
 //! Caveat: sessions end with the server.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use api::rabbitmq::{ConsoleLogin, ConsoleUser};
-use axum::http::header::AUTHORIZATION;
+use axum::http::HeaderMap;
+use axum::http::header::{AUTHORIZATION, COOKIE};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use broker::topology::{Topology, UserSpec};
+use broker::topology::Topology;
+use serde::{Deserialize, Serialize};
 use server::fair_queue::displaced;
 
 use super::login::{ApiUser, Logins};
@@ -36,12 +41,16 @@ const SECRET_BYTES: usize = 24;
 #[derive(Default)]
 pub(super) struct ConsoleSessions(Mutex<HashMap<String, ConsoleSession>>);
 
-#[derive(Clone)]
-struct ConsoleSession {
-    user: Arc<str>,
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct SessionLogin {
+    user: String,
     /// As it was at the login.
-    password_hash: Arc<str>,
+    password_hash: String,
     token: String,
+}
+
+struct ConsoleSession {
+    login: SessionLogin,
     opened: Instant,
     used: Instant,
 }
@@ -50,7 +59,9 @@ impl ConsoleSession {
     fn is_valid(&self, now: Instant) -> bool {
         now.duration_since(self.used) < IDLE_MAX && now.duration_since(self.opened) < AGE_MAX
     }
+}
 
+impl SessionLogin {
     fn resume(
         &self,
         logins: &Logins,
@@ -73,7 +84,7 @@ impl ConsoleSessions {
     }
 
     /// Returns the id and the token of a new session.
-    fn open(&self, user: &UserSpec) -> Result<[String; 2], ApiError> {
+    fn open(&self, user: &str, password_hash: &str) -> Result<[String; 2], ApiError> {
         let [id, token] = [random_text()?, random_text()?];
         let now = Instant::now();
         let mut sessions = self.locked();
@@ -81,14 +92,16 @@ impl ConsoleSessions {
         if sessions.len() >= SESSIONS_MAX {
             let all = sessions
                 .iter()
-                .map(|(id, one)| (&one.user, 1, one.used, id));
+                .map(|(id, one)| (&one.login.user, 1, one.used, id));
             let oldest = displaced(all).cloned();
             oldest.and_then(|id| sessions.remove(&id));
         }
         let session = ConsoleSession {
-            user: Arc::clone(&user.name),
-            password_hash: Arc::clone(&user.password_hash),
-            token: token.clone(),
+            login: SessionLogin {
+                user: user.to_owned(),
+                password_hash: password_hash.to_owned(),
+                token: token.clone(),
+            },
             opened: now,
             used: now,
         };
@@ -96,14 +109,21 @@ impl ConsoleSessions {
         Ok([id, token])
     }
 
-    /// The session of a request, which is in use now.
-    fn find(&self, head: &RequestHead) -> Option<ConsoleSession> {
+    fn find(&self, head: &RequestHead) -> Option<SessionLogin> {
+        match &head.origin {
+            Some(origin) => origin.session.clone(),
+            None => self.find_own(&head.headers, &head.peer),
+        }
+    }
+
+    /// The session that a request has on this node, which is in use now.
+    pub fn find_own(&self, headers: &HeaderMap, peer: &HttpPeer) -> Option<SessionLogin> {
         let now = Instant::now();
         let mut sessions = self.locked();
-        let session = sessions.get_mut(session_id(head)?)?;
+        let session = sessions.get_mut(session_id(headers, peer)?)?;
         session.is_valid(now).then(|| {
             session.used = now;
-            session.clone()
+            session.login.clone()
         })
     }
 
@@ -138,9 +158,9 @@ fn cookie_name(peer: &HttpPeer) -> String {
     format!("troika-{}", peer.local.port())
 }
 
-fn session_id(head: &RequestHead) -> Option<&str> {
-    let name = cookie_name(&head.peer);
-    let mut cookies = head.header("cookie")?.split(';');
+fn session_id<'a>(headers: &'a HeaderMap, peer: &HttpPeer) -> Option<&'a str> {
+    let name = cookie_name(peer);
+    let mut cookies = headers.get(COOKIE)?.to_str().ok()?.split(';');
     cookies.find_map(|cookie| {
         let (found, value) = cookie.trim().split_once('=')?;
         (found == name).then_some(value)
@@ -183,15 +203,14 @@ pub(super) fn show(request: &ApiRequest) -> ApiResult<ConsoleLogin> {
 }
 
 pub(super) fn open(request: &ApiRequest) -> ApiResult<ConsoleLogin> {
-    let user = request.topology.user(&request.user.name);
-    let user = user.expect("the user has logged in");
-    let [id, token] = request.node.sessions.open(user)?;
+    let sessions = &request.node.sessions;
+    let [id, token] = sessions.open(&request.user.name, &request.password_hash)?;
     let reply = ApiReply::json(&shown(&request.user, &token));
     Ok(reply.with_cookie(&cookie(&request.head.peer, &id)))
 }
 
 pub(super) fn close(request: &ApiRequest) -> ApiResult {
-    if let Some(id) = session_id(&request.head) {
+    if let Some(id) = session_id(&request.head.headers, &request.head.peer) {
         request.node.sessions.locked().remove(id);
     }
     Ok(ApiReply::done().with_cookie(&cookie(&request.head.peer, "")))
@@ -204,7 +223,7 @@ mod tests {
     #[test]
     fn a_user_ends_no_session_of_another() {
         let sessions = ConsoleSessions::default();
-        let open = |user| sessions.open(&UserSpec::created(user)).ok().unwrap();
+        let open = |user| sessions.open(user, "").ok().unwrap();
         let [kept, _] = open("ann");
         let own: Vec<_> = (0..SESSIONS_MAX + 5).map(|_| open("bob")).collect();
         let left = sessions.locked();

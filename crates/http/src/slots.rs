@@ -67,9 +67,13 @@ pub(super) struct NetworkSlots {
 impl NetworkSlots {
     /// A network gets all places but one.
     pub fn new(count: usize) -> NetworkSlots {
+        NetworkSlots::with_share(count, count - 1)
+    }
+
+    pub fn with_share(count: usize, share: usize) -> NetworkSlots {
         NetworkSlots {
             all: Arc::new(Semaphore::new(count)),
-            share: count - 1,
+            share,
             networks: Mutex::default(),
         }
     }

@@ -8,6 +8,7 @@ use api::answer::{
     DeadLetterRow, Diagnosis, Explanation, FoundMessages, MessageRow, TransferOutcome,
 };
 use api::bodies::TransferFields;
+use api::cluster::ClusterStatus;
 use api::json::to_json;
 use api::message_request::{
     ExplainRequest, FindRequest, MessageSelection, PeekRequest, SelectedMessages,
@@ -36,6 +37,10 @@ const BODIES_BYTES_MAX: usize = 64 << 20;
 
 pub(super) fn diagnosis(request: &ApiRequest) -> ApiResult<Diagnosis> {
     Ok(ApiReply::json(&request.ask(&question::diagnose())?.result))
+}
+
+pub(super) fn cluster(request: &ApiRequest) -> ApiResult<Option<ClusterStatus>> {
+    Ok(ApiReply::optional(request.control().cluster_view()?))
 }
 
 pub(super) fn explain(

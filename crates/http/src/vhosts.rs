@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::body::{self, text};
 use super::list::{self, Listed, MakeRows};
+use super::members;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 use super::statistics::RequestedSamples;
@@ -171,7 +172,7 @@ fn set_protection(request: &ApiRequest, is_protected: bool) -> ApiResult {
 pub(super) fn start(request: &ApiRequest) -> ApiResult {
     request.scope().ok_or_else(ApiError::no_object)?;
     match request.path("node") {
-        node if node == request.node.name() => Ok(ApiReply::done()),
+        node if members::is_member(request, node)? => Ok(ApiReply::done()),
         other => Err(ApiError::bad_request(format!("Unknown node: {other}"))),
     }
 }

@@ -148,10 +148,35 @@ impl LinkStream {
     pub fn receive(&mut self, bytes_max: usize) -> Result<Vec<u8>, LinkError> {
         self.failure.clone().map_or(Ok(()), Err)?;
         let frame = self.flush().and_then(|()| self.read_frame(bytes_max));
-        frame.inspect_err(|why| {
-            self.channel.refuse(self.socket.get_mut(), why);
-            self.failure = Some(why.clone());
-        })
+        frame.inspect_err(|why| self.fail(why))
+    }
+
+    /// Like [`LinkStream::receive`], but silence for `time` is no error: it returns `None`.
+    pub fn receive_within(
+        &mut self,
+        bytes_max: usize,
+        time: Duration,
+    ) -> Result<Option<Vec<u8>>, LinkError> {
+        self.failure.clone().map_or(Ok(()), Err)?;
+        let usual = self.timeout;
+        self.set_timeout(time);
+        let frame = self.read_frame_or_silence(bytes_max);
+        self.set_timeout(usual);
+        frame.inspect_err(|why| self.fail(why))
+    }
+
+    /// Whether the connection is open, and nothing has arrived since the last frame. It does not wait.
+    pub fn is_idle(&self) -> bool {
+        let socket = self.socket.get_ref();
+        let peeked = socket.set_nonblocking(true).map(|()| socket.peek(&mut [0]));
+        let is_silent = matches!(peeked, Ok(Err(error)) if error.kind() == ErrorKind::WouldBlock);
+        let is_blocking = socket.set_nonblocking(false).is_ok();
+        is_silent && is_blocking && self.failure.is_none() && self.socket.buffer().is_empty()
+    }
+
+    fn fail(&mut self, why: &LinkError) {
+        self.channel.refuse(self.socket.get_mut(), why);
+        self.failure = Some(why.clone());
     }
 
     fn write_frame(&mut self, bytes: &[u8]) -> Result<(), LinkError> {
@@ -175,6 +200,11 @@ impl LinkStream {
     }
 
     fn read_frame(&mut self, bytes_max: usize) -> Result<Vec<u8>, LinkError> {
+        let frame = self.read_frame_or_silence(bytes_max)?;
+        frame.ok_or_else(|| silence(self.timeout))
+    }
+
+    fn read_frame_or_silence(&mut self, bytes_max: usize) -> Result<Option<Vec<u8>>, LinkError> {
         loop {
             let frame = self
                 .channel
@@ -183,11 +213,8 @@ impl LinkStream {
                     LinkFrameKind::Refusal => Err(wire::decode_refusal(payload)),
                     other => Err(other.unexpected()),
                 })?;
-            if let Some(frame) = frame {
+            if frame.is_some() || self.channel.read_from(&mut self.socket)?.is_none() {
                 return Ok(frame);
-            }
-            if self.channel.read_from(&mut self.socket)?.is_none() {
-                return Err(silence(self.timeout));
             }
         }
     }

@@ -136,10 +136,18 @@ impl Call {
         &self,
         objects: ListedObjects,
     ) -> Result<Vec<Row>, CtlError> {
-        let question = question::list(list_request(objects, Some(self.vhost())));
+        self.list_in(objects, self.vhost())
+    }
+
+    pub fn list_in<Row: ListedRow>(
+        &self,
+        objects: ListedObjects,
+        vhost: &str,
+    ) -> Result<Vec<Row>, CtlError> {
+        let question = question::list(list_request(objects, Some(vhost)));
         match self.ask(&question) {
             Ok(answer) => Ok(answer.rows),
-            Err(AskError::Missing(_)) => Err(CtlError::no_vhost(self.vhost())),
+            Err(AskError::Missing(_)) => Err(CtlError::no_vhost(vhost)),
             Err(error) => Err(self.failure(error)),
         }
     }

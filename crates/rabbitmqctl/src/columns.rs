@@ -10,7 +10,7 @@ use api::{field, fields};
 use serde_json::Value;
 
 use super::output::Cell;
-use ColumnSource::{Arguments, Computed, Renamed};
+use ColumnSource::{Arguments, Computed, Nodes, Renamed};
 
 /// What a command lists.
 pub(super) struct List {
@@ -38,6 +38,8 @@ enum ColumnSource {
     Renamed(&'static str),
     /// This field has names, types and values.
     Arguments(&'static str),
+    /// This list of nodes, or else the one node of the queue.
+    Nodes(&'static str),
     /// The cell is made from this field.
     Computed(&'static str, fn(&Value) -> Cell),
 }
@@ -53,6 +55,7 @@ pub(super) static LISTS: [List; 7] = [
             operator_policy, consumers, consumer_capacity, consumer_utilisation, memory, messages,
             messages_ready, messages_unacknowledged, messages_persistent, message_bytes,
             message_bytes_ready, message_bytes_unacknowledged, message_bytes_persistent,
+            slave_pids, synchronised_slave_pids,
         ),
         derived: &[
             ("arguments", Arguments(field!(RabbitQueue, typed_arguments))),
@@ -63,8 +66,8 @@ pub(super) static LISTS: [List; 7] = [
                 }),
             ),
             ("leader", Renamed(field!(RabbitQueue, node))),
-            ("members", Computed(field!(RabbitQueue, node), only_item)),
-            ("online", Computed(field!(RabbitQueue, node), only_item)),
+            ("members", Nodes(field!(RabbitQueue, members))),
+            ("online", Nodes(field!(RabbitQueue, online))),
         ],
         empty: "disk_reads disk_writes exclusive_consumer_pid exclusive_consumer_tag \
                 head_message_timestamp message_bytes_ram messages_ram messages_ready_ram \
@@ -202,6 +205,8 @@ impl List {
         match self.derived.iter().find(|(name, _)| *name == column) {
             Some(&(_, Renamed(field))) => Cell::Value(row[field].clone()),
             Some(&(_, Arguments(field))) => Cell::Arguments(row[field].clone()),
+            Some(&(_, Nodes(field))) if row[field].is_array() => Cell::Value(row[field].clone()),
+            Some(&(_, Nodes(_))) => only_item(&row[field!(RabbitQueue, node)]),
             Some(&(_, Computed(field, cell))) => cell(&row[field]),
             None if self.fields.contains(&column) => Cell::Value(row[column].clone()),
             None => Cell::Value(Value::Null),

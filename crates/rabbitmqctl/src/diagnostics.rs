@@ -3,10 +3,12 @@
 use std::net::TcpStream;
 use std::time::Duration;
 
+use api::cluster::ClusterStatus;
 use api::rabbitmq::NoItems;
 use serde::Serialize;
 
 use super::call::Call;
+use super::cluster_checks::{local_alarms, no_member, passed_unless, retired};
 use super::failure::{CtlError, ExitStatus};
 use super::listeners::{ListenerRow, listener_lines, listeners};
 use super::output::Answer;
@@ -52,8 +54,8 @@ pub(super) static VERBS: [CtlVerb; 14] = [
     ),
     of_running(
         "check_local_alarms",
-        |_| "RabbitMQ has retired this command; it does nothing.".to_owned(),
-        |call| passed(call, "Node NODE reported no local alarms"),
+        |call| retired(call, "the alarms"),
+        local_alarms,
     ),
     of_running(
         "check_alarms",
@@ -86,7 +88,13 @@ pub(super) static VERBS: [CtlVerb; 14] = [
                 call.node()
             )
         },
-        |call| passed(call, "Node NODE reported all vhosts as running"),
+        |call| {
+            passed_unless(
+                call,
+                ClusterStatus::outage,
+                "Node NODE reported all vhosts as running",
+            )
+        },
     ),
     of_running(
         "check_port_connectivity",
@@ -151,8 +159,9 @@ pub(super) static VERBS: [CtlVerb; 14] = [
         "check_if_metadata_store_is_initialized",
         initializing,
         |call| {
-            passed(
+            passed_unless(
                 call,
+                no_member,
                 "Metadata store on node NODE has completed its initialization",
             )
         },
@@ -161,8 +170,9 @@ pub(super) static VERBS: [CtlVerb; 14] = [
         "check_if_metadata_store_is_initialized_with_data",
         initializing,
         |call| {
-            passed(
+            passed_unless(
                 call,
+                no_member,
                 "Metadata store on node NODE has completed its initialization",
             )
         },

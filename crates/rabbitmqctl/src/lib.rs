@@ -18,6 +18,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod call;
+mod cluster_checks;
 mod clustering;
 mod columns;
 mod connections;

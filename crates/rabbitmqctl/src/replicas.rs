@@ -1,11 +1,16 @@
 //! `rabbitmq-queues` and `rabbitmq-streams`: the replicas of queues. Each member of a cluster has one
 //! of every queue, and a single node the only one.
 
+use api::cluster::ClusterStatus;
 use api::node::rabbitmq_name;
+use api::request::ListedObjects;
 use serde_json::Value;
 
 use super::call::Call;
-use super::diagnostics::{of_running, passed};
+use super::cluster_checks::{
+    list_mirroring, no_mirroring, only_copy, passed_unless, promotable, retired,
+};
+use super::diagnostics::of_running;
 use super::failure::{CtlError, ExitStatus, UsageError, quoted};
 use super::members::{is_member, quorum_critical, quorum_rows};
 use super::options::{Switch, SwitchKind, switch};
@@ -231,8 +236,9 @@ pub(super) static CHECKS: [CtlVerb; 8] = [
             format!("Checking if node {node} runs promotable replicas of any queues ...")
         },
         |call| {
-            passed(
+            passed_unless(
                 call,
+                promotable,
                 "Node NODE reported no queues with promotable replicas",
             )
         },
@@ -281,31 +287,23 @@ pub(super) static CHECKS: [CtlVerb; 8] = [
         )
     }),
     verb("check_if_node_is_mirror_sync_critical", "", |call| {
-        call.status()?;
-        Ok(Answer::ok("ok"))
+        passed_unless(call, only_copy, "ok")
     })
-    .banner(|_| "RabbitMQ has retired this command; it does nothing.".to_owned()),
+    .banner(|call| retired(call, "the mirrors")),
     verb(
         "check_if_cluster_has_classic_queue_mirroring_policy",
         "",
-        |call| {
-            call.status()?;
-            Ok(Answer::ok(
-                "Cluster reported no policies that enable classic queue mirroring",
-            ))
-        },
+        no_mirroring,
     )
     .banner(|_| "Checking if cluster has any classic queue mirroring policy ...".to_owned()),
-    verb(
-        "list_policies_with_classic_queue_mirroring",
-        "",
-        no_policies,
-    )
+    verb("list_policies_with_classic_queue_mirroring", "", |call| {
+        list_mirroring(call, ListedObjects::Policies)
+    })
     .banner(|_| "Listing policies with classic queue mirroring ...".to_owned()),
     verb(
         "list_operator_policies_with_classic_queue_mirroring",
         "",
-        no_policies,
+        |call| list_mirroring(call, ListedObjects::OperatorPolicies),
     )
     .banner(|_| "Listing operator policies with classic queue mirroring ...".to_owned()),
 ];
@@ -320,7 +318,7 @@ pub(super) static DIAGNOSTICS: [CtlVerb; 2] = [
         "[--vhost <vhost>] [--across-all-vhosts] <pattern>",
         |call| {
             let text = "Node NODE reported all quorum queue as having responsive leader replicas";
-            passed(call, text)
+            passed_unless(call, ClusterStatus::outage, text)
         },
     )
     .switches(&[switch("across_all_vhosts", SwitchKind::Flag)])
@@ -508,11 +506,6 @@ fn shrink(call: &Call) -> Result<Answer, CtlError> {
         true => refused("the only replica of a queue cannot be removed"),
         false => refused(&format!("{{:node_not_running, :{node}}}")),
     })
-}
-
-fn no_policies(call: &Call) -> Result<Answer, CtlError> {
-    call.status()?;
-    Ok(Answer::rows_or_blank(call, &["vhost", "name"], Vec::new()))
 }
 
 fn count(call: &Call, wanted: usize) -> Result<(), UsageError> {

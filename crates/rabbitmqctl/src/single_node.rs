@@ -5,6 +5,7 @@ use api::rabbitmq::NoItems;
 use serde::Serialize;
 
 use super::call::Call;
+use super::cluster_checks::{incomplete, require, retired};
 use super::failure::{CtlError, ExitStatus, UsageError};
 use super::lists::check_known;
 use super::members;
@@ -32,7 +33,10 @@ pub(super) static VERBS: [CtlVerb; 14] = [
     of_running("reconcile_vhosts", |_| {
         "The virtual hosts of a single node always agree.".to_owned()
     }),
-    of_running("node_health_check", |_| DEPRECATED.to_owned()),
+    verb("node_health_check", "[--timeout <timeout>]", |call| {
+        require(call, ClusterStatus::outage).map(|()| Answer::Done)
+    })
+    .banner(|call| retired(call, "the health")),
     verb("rename_cluster_node", "<oldnode1> <newnode1>", |_| {
         Ok(Answer::Done)
     })
@@ -54,7 +58,7 @@ pub(super) static VERBS: [CtlVerb; 14] = [
     })
     .banner(|_| "Listing channel interceptors ...".to_owned()),
     verb("has_reached_target_cluster_size", "", |call| {
-        call.status()?;
+        require(call, incomplete)?;
         let node = call.node();
         Ok(Answer::ok(&format!(
             "Target cluster size has been reached on node {node}"

@@ -37,6 +37,7 @@ mod entropy;
 pub mod error;
 pub mod fair_queue;
 mod foreign;
+pub mod forwarding;
 pub mod frontends;
 mod lead_setup;
 mod linger;

@@ -13,6 +13,7 @@ use gateway::frontend::Frontend;
 
 use crate::audit::RecentChanges;
 use crate::error::ServerError;
+use crate::forwarding::Forwarding;
 use crate::lead_setup::LoadDefinitions;
 use crate::mailbox::ControlHandle;
 use crate::password_checker::PasswordChecker;
@@ -54,6 +55,8 @@ pub struct ServiceContext<'a> {
     pub addresses: &'a [(ListenerName, SocketAddr)],
     pub http_ports: Vec<HttpPort>,
     pub handle: ControlHandle,
+    /// `None` on a single node.
+    pub forwarding: Option<Arc<Forwarding>>,
     pub log: Arc<ServerLog>,
     pub changes: Arc<RecentChanges>,
     pub tls: Arc<ServerTls>,

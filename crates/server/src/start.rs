@@ -39,8 +39,8 @@ use crate::startup_lock::StartupLock;
 use crate::tls::ServerTls;
 use crate::{reload, report, users};
 
-/// File descriptors for the links of a cluster, and for copies.
-const CLUSTER_FILES: usize = 128;
+/// File descriptors for the links of a cluster, for copies, and for forwarded requests.
+const CLUSTER_FILES: usize = 128 + links::FORWARDS_MAX;
 
 /// A server that listens. Clients are served while [`Server::run`] runs.
 pub struct Server {
@@ -182,6 +182,7 @@ impl Server {
                     .map_err(String::clone);
                 port.inspect(|_| report::joinable(section)).ok()
             });
+        let forwarding = cluster.as_ref().map(|node| Arc::clone(&node.forwarding));
         let anonymous = users::anonymous(config);
         if cluster.is_none() {
             report::anonymous(&anonymous.networks);
@@ -257,6 +258,7 @@ impl Server {
             addresses: &addresses,
             http_ports,
             handle: control,
+            forwarding,
             log,
             changes,
             tls,

@@ -23,6 +23,7 @@ pub fn server_parts() -> ServerParts {
 
 fn start_services(context: ServiceContext<'_>) -> Result<Box<dyn Any>, ServerError> {
     let state = ControlState::new(&context);
+    state.serve_members();
     // Not every data directory can have a socket.
     let control = ControlService::start(state.clone());
     if let Err(error) = &control {

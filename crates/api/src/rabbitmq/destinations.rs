@@ -50,6 +50,12 @@ pub struct RabbitQueue {
     pub members: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub online: Option<Vec<String>>,
+    /// Of classic queues of a cluster with an `ha-mode` policy: the other members that are connected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slave_nodes: Option<Vec<String>>,
+    /// Those of them that do not lag.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub synchronised_slave_nodes: Option<Vec<String>>,
     /// Of streams: their consumers by node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub readers: Option<BTreeMap<String, u32>>,
@@ -76,9 +82,13 @@ pub struct RabbitQueue {
     pub messages_persistent: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_bytes_persistent: Option<u64>,
-    /// Only for `rabbitmqctl`, like `owner_pid` and `typed_arguments`.
+    /// Only for `rabbitmqctl`, like the fields below.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pid: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slave_pids: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub synchronised_slave_pids: Option<Vec<String>>,
     #[serde(default, deserialize_with = "present")]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(extend("or_null" = true)))]

@@ -52,7 +52,7 @@ pub struct SampleRetention {
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RabbitCapability {
-    pub name: &'static str,
+    pub name: String,
     pub description: String,
     pub enabled: bool,
 }
@@ -71,7 +71,7 @@ pub struct ObjectTotals {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RabbitListener {
     pub node: String,
-    pub protocol: &'static str,
+    pub protocol: String,
     pub ip_address: String,
     pub port: u16,
     pub socket_opts: NoItems,
@@ -148,7 +148,7 @@ pub struct RabbitNode {
     pub churn: ChurnRates,
 }
 
-/// Another member of the cluster, with what it has reported to the leader.
+/// A member that tells no statistics, with what it has reported to the leader.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RabbitPeer {
@@ -161,13 +161,13 @@ pub struct RabbitPeer {
     pub disk_free_alarm: bool,
 }
 
-/// Only the node that answers has statistics.
+/// Only a node that runs has statistics.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum RabbitMember {
-    Own(Box<RabbitNode>),
-    Other(RabbitPeer),
+    Measured(Box<RabbitNode>),
+    Silent(RabbitPeer),
 }
 
 #[derive(Clone, Debug, Serialize)]

@@ -104,11 +104,7 @@ fn ports(trial: &mut ClusterTrial) -> Result<String, String> {
                         format!("{name}: /health/{path} is {code}"),
                     )?;
                 }
-                let answer = node.operate(&["list", "queues"]);
-                let names_leader = answer
-                    .as_ref()
-                    .is_err_and(|text| text.contains(&cluster.nodes[leader].name));
-                expect(leads || names_leader, format!("{name}: {answer:?}"))?;
+                node.operate(&["list", "queues"])?;
             }
             Ok(())
         })?;

@@ -8,6 +8,7 @@ use broker::id::QueueId;
 use broker::topology::{Binding, Namespace, PolicyLayer, Queue, Topology};
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 
+use super::replicas::ReplicaNames;
 use super::{clients, objects};
 use crate::error::ControlError;
 use crate::kinds::is_exchange;
@@ -113,12 +114,11 @@ pub fn queue_rows(
     }
     let reports = handle.ask(ReportQueues(ids))?;
     let found = queues.iter().zip(reports.into_iter().zip(sizes));
-    let cluster = handle.cluster_status()?;
+    let replicas = ReplicaNames::of(handle)?;
     let rows = found.map(|(queue, (report, sizes))| {
         let mut row = objects::queue(queue, &report?, &sizes?, topology, handle.node());
-        if let Some(cluster) = cluster.as_ref().filter(|_| row.members.is_some()) {
-            row.members = Some(cluster.rabbitmq_names(|_| true));
-            row.online = Some(cluster.rabbitmq_names(|member| member.is_connected));
+        if let Some(replicas) = &replicas {
+            replicas.add_to_queue(queue, &mut row);
         }
         Some(row)
     });
@@ -132,7 +132,14 @@ pub fn vhost_rows(
 ) -> Result<Vec<RabbitVhost>, LoopEnded> {
     let ids = vhosts.iter().map(|vhost| vhost.id).collect();
     let rows = vhosts.iter().zip(handle.ask(FindTraced(ids))?);
-    let rows = rows.map(|(vhost, is_traced)| objects::vhost(vhost, is_traced, handle.node()));
+    let replicas = ReplicaNames::of(handle)?;
+    let rows = rows.map(|(vhost, is_traced)| {
+        let mut row = objects::vhost(vhost, is_traced, handle.node());
+        if let Some(replicas) = &replicas {
+            replicas.add_to_vhost(&mut row);
+        }
+        row
+    });
     Ok(rows.collect())
 }
 

@@ -5,6 +5,7 @@
 //! - [`definitions`]: import and export of everything that is declared.
 //! - [`policy`]: policies and their definitions. [`limits`]: those of virtual hosts.
 //! - [`users`]: users and permissions. [`parameters`]: parameters.
+//! - `replicas`: the members of a cluster as replicas and mirrors.
 //! - [`tls`]: the TLS fields of connections.
 //! - [`message`]: properties and bodies as JSON. [`arguments`]: field tables as JSON. [`pid`]: process ids.
 //! - [`terms`]: values as RabbitMQ prints them in its error texts.
@@ -21,6 +22,7 @@ pub mod parameters;
 pub mod pid;
 pub mod policy;
 pub(crate) mod policy_keys;
+mod replicas;
 pub mod stats;
 pub mod terms;
 pub mod tls;

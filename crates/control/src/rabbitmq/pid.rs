@@ -7,19 +7,19 @@ use broker::id::{QueueId, SessionId};
 const CREATION: u32 = 1;
 
 pub fn connection(node: &NodeIdentity, session: SessionId) -> String {
-    process(node, session.0, 0)
+    process(&node.name, session.0, 0)
 }
 
 pub fn channel(node: &NodeIdentity, session: SessionId, channel: u16) -> String {
-    process(node, session.0, channel)
+    process(&node.name, session.0, channel)
 }
 
-pub(super) fn queue(node: &NodeIdentity, queue: QueueId) -> String {
+pub(super) fn queue(node: &str, queue: QueueId) -> String {
     process(node, queue.0, 0)
 }
 
-fn process(node: &NodeIdentity, id: u64, serial: u16) -> String {
-    format!("<{}.{CREATION}.{id}.{serial}>", node.name)
+fn process(node: &str, id: u64, serial: u16) -> String {
+    format!("<{node}.{CREATION}.{id}.{serial}>")
 }
 
 /// The connection with this id.

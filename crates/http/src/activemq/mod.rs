@@ -22,14 +22,16 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::RawPathParams;
+use axum::extract::{RawPathParams, Request, State};
 use axum::http::header::{
     AUTHORIZATION, HOST, HeaderName, HeaderValue, ORIGIN, REFERER, USER_AGENT, WWW_AUTHENTICATE,
 };
 use axum::http::{Extensions, HeaderMap, Method, Response, StatusCode, Uri};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::routing::any;
 use tokio::task::spawn_blocking;
 
+use super::forwarding::ForwardTarget;
 use super::login::ApiUser;
 use super::node::ApiNode;
 use super::reply::ApiError;
@@ -75,8 +77,20 @@ pub(super) fn router(api: &Arc<Api>, console: Option<ConsolePort>) -> Router {
         .route("/api/message", any(messages::answer))
         .route("/api/message/{*path}", any(messages::answer))
         .route("/admin/xml/{page}", any(console_lists::answer))
+        .route_layer(from_fn_with_state(Arc::clone(api), at_leader))
         .fallback(other)
         .with_state(site)
+}
+
+/// A follower passes the request on.
+async fn at_leader(State(api): State<Arc<Api>>, request: Request, here: Next) -> Response<Body> {
+    let (parts, body) = request.into_parts();
+    let Some(forwarding) = api.forwarding_of(&parts) else {
+        return here.run(Request::from_parts(parts, body)).await;
+    };
+    let forwarded = api.forward(forwarding, ForwardTarget::Activemq, &parts, body, None);
+    let refusal = |error: ApiError| response(error.status(), error.into_reason() + "\n");
+    forwarded.await.unwrap_or_else(refusal)
 }
 
 impl ActivemqSite {

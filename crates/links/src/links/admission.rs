@@ -22,7 +22,7 @@ const ACCEPTS_MAX: usize = 8;
 pub(super) const UNKNOWN_MAX: usize = 64;
 const REQUESTS_MAX: usize = 32;
 /// Open streams of [`LinkEvent::Forward`].
-pub const FORWARDS_MAX: usize = 64;
+pub const FORWARDS_MAX: usize = 128;
 /// No further unlisted peer is admitted.
 const PEERS_MAX: usize = 64;
 

@@ -124,6 +124,11 @@ impl Links {
         peer.is_some_and(|peer| peer.version >= *wire::VERSIONS.end())
     }
 
+    /// Whether the peer is connected, and not current.
+    pub fn is_outdated(&self, peer: u64) -> bool {
+        self.peers.get(&peer).is_some_and(LinkPeer::is_connected) && !self.is_current(peer)
+    }
+
     /// When both directions to the peer last worked. While they do, that is less than T ago.
     pub fn answered_at(&self, peer: u64) -> Duration {
         let peer = self.peers.get(&peer);

@@ -33,6 +33,7 @@ use store::{Disk, LogTime};
 use crate::affiliation::{KnownPeers, cluster_secret};
 use crate::background_job::BackgroundJob;
 use crate::error::ServerError;
+use crate::forwarding::Forwarding;
 use crate::mailbox::{ControlHandle, NodeRole};
 use crate::parts::ServerParts;
 use crate::reactor::PortClosures;
@@ -71,6 +72,7 @@ pub(crate) struct NodeSurroundings<'a> {
 pub(crate) struct ClusterNode {
     pub settings: SettingsKeeper,
     pub relays: NodeRelays,
+    pub forwarding: Arc<Forwarding>,
     name: String,
     /// What `cluster.role` says.
     kind: MemberKind,
@@ -130,6 +132,12 @@ impl ClusterNode {
         {
             tracing::error!("{alarm}");
         }
+        let forwarding = Arc::new(Forwarding::new(
+            secret,
+            identity(cluster, engine),
+            cluster.election_timeout(),
+            around.handle.clone(),
+        ));
         let joiner = Arc::new(Joiner::new(join_settings(
             config,
             cluster,
@@ -162,6 +170,7 @@ impl ClusterNode {
         Ok(ClusterNode {
             settings,
             relays: NodeRelays::new(Arc::clone(&around.waker)),
+            forwarding,
             name: cluster.name(),
             kind,
             founds_alone: cluster.node_names() == [cluster.name()],
@@ -240,9 +249,9 @@ impl ClusterNode {
                 }
             }
             LinkEvent::Request(stream) => self.peer_requests.answer(stream),
-            LinkEvent::Forward(_) => {}
             LinkEvent::Relay(offer) => self.relays.offers.push(*offer),
             LinkEvent::RelayDialled { ticket, link } => self.relays.dialled.push((ticket, link)),
+            LinkEvent::Forward(stream) => self.forwarding.accept(stream),
         });
         for (peer, why) in refused {
             links.refuse(peer, &why);
@@ -298,6 +307,17 @@ impl ClusterNode {
         if let Some((peers, replica)) = self.known_peers.as_mut().zip(engine.replica()) {
             peers.update(replica);
         }
+        self.forwarding.set_outdated(self.outdated_peers(engine));
+    }
+
+    /// The connected ones whose links have an earlier version.
+    fn outdated_peers(&self, engine: &BrokerEngine) -> Vec<String> {
+        let (Some(links), Some(replica)) = (&self.links, engine.replica()) else {
+            return Vec::new();
+        };
+        let peers = replica.peers().iter();
+        let outdated = peers.filter(|peer| links.is_outdated(peer.number.0));
+        outdated.map(|peer| peer.name.clone()).collect()
     }
 
     fn delete_set_aside(&mut self, engine: &BrokerEngine) {
@@ -376,6 +396,7 @@ impl ClusterNode {
 impl Drop for ClusterNode {
     fn drop(&mut self) {
         self.joiner.stop();
+        self.forwarding.close();
     }
 }
 

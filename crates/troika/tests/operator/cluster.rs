@@ -133,16 +133,22 @@ impl Drop for RunningDemo {
 fn facts(demo: &RunningDemo) -> Vec<(&'static str, bool)> {
     let (leader, follower) = demo.roles();
     let named = format!("the leader is {}", demo.name(leader));
-    let names_leader = |reply: Reply| reply.status == 503 && reply.body.contains(&named);
-    let refuses = |words: &str| {
+    let says = |words: &str, text: &str| {
         let output = demo.troika(follower, words);
-        output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains(&named)
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).contains(text)
     };
     let api = |node, path| call(demo.at(node, 15672), GUEST, "GET", path, "");
     let nodes: Vec<Value> = serde_json::from_str(&api(leader, "/nodes").body).unwrap_or_default();
     let metrics = |node| demo.get(node, 15692, "/metrics").body;
     let (of_leader, of_follower) = (metrics(leader), metrics(follower));
     let status = demo.json(follower, "status --json");
+    let codes = |status: &Value| -> Vec<Value> {
+        let findings = status["diagnosis"]["findings"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        findings.map(|finding| finding["code"].clone()).collect()
+    };
     let rabbit = demo.json(follower, "rabbitmqctl cluster_status --formatter json");
     let cluster = demo.json(leader, "cluster status --json");
     let alerts = include_str!("../../../../deploy/cluster/alerts.yml").split_whitespace();
@@ -160,22 +166,33 @@ fn facts(demo: &RunningDemo) -> Vec<(&'static str, bool)> {
             "ready",
             demo.get(follower, 15692, "/health/ready").status == 200,
         ),
-        ("api", names_leader(api(follower, "/queues"))),
+        ("api", api(follower, "/queues").body.contains("orders")),
         (
             "jolokia",
-            names_leader(demo.get(follower, 8161, "/api/jolokia/version")),
+            call(
+                demo.at(follower, 8161),
+                GUEST,
+                "GET",
+                "/jolokia/version",
+                "",
+            )
+            .status
+                == 200,
         ),
         (
             "open port",
             TcpStream::connect(demo.at(follower, 5672)).is_ok(),
         ),
-        ("list", refuses("list queues")),
-        ("forget", refuses("cluster forget nobody")),
+        ("list", says("list queues", "orders")),
+        ("apply-config", says("cluster apply-config", &named)),
         (
             "status",
-            status["cluster"]["leader"] == json!(demo.name(leader)) && status["queues"] == 0,
+            status["cluster"]["leader"] == json!(demo.name(leader)) && status["queues"] == 1,
         ),
-        ("diagnosis", status["diagnosis"]["status"] == "ok"),
+        (
+            "diagnosis",
+            codes(&status) == codes(&demo.json(leader, "status --json")),
+        ),
         (
             "next failure",
             cluster["next_failure"] == "any one node can fail",

@@ -9,7 +9,7 @@ use crate::control::done;
 use crate::http::{GUEST, Reply, send, start};
 
 /// `headers` are whole lines.
-fn browse(api: SocketAddr, request: &str, headers: &[&str]) -> Reply {
+pub fn browse(api: SocketAddr, request: &str, headers: &[&str]) -> Reply {
     let headers: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
     let text =
         format!("{request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}\r\n");

@@ -251,6 +251,8 @@ fn answers_are_as_described() {
         "/all-configuration",
         "/definitions",
         "/troika/definitions/preview",
+        // A single node answers 204.
+        "/troika/cluster",
         // No JSON.
         "/troika/events",
         "/troika/control",

@@ -14,6 +14,7 @@ mod dead_letters;
 mod default_passwords;
 mod deploy;
 mod description;
+mod forwarding;
 mod holding_consumer;
 mod http;
 mod ignored;

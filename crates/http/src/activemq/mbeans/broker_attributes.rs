@@ -132,10 +132,10 @@ fn connectors(server: &MbeanServer<'_>) -> Value {
     json!(urls)
 }
 
-/// Which alarms block producers.
+/// Which alarms block producers, or else which members of the cluster are absent.
 pub(super) fn health(server: &MbeanServer<'_>) -> Result<String, JmxFailure> {
     let reason = match server.overview()?.alarms {
-        Alarms::NONE => return Ok("Good".to_owned()),
+        Alarms::NONE => return health_of_members(server),
         Alarms {
             memory: true,
             disk: true,
@@ -148,10 +148,21 @@ pub(super) fn health(server: &MbeanServer<'_>) -> Result<String, JmxFailure> {
     ))
 }
 
+fn health_of_members(server: &MbeanServer<'_>) -> Result<String, JmxFailure> {
+    let cluster = server.user.node.control.handle.cluster_status()?;
+    let members = cluster.iter().flat_map(|cluster| &cluster.members);
+    let absent = members.filter(|member| !member.is_connected);
+    let absent: Vec<_> = absent.map(|member| &*member.name).collect();
+    Ok(match absent.is_empty() {
+        true => "Good".to_owned(),
+        false => format!("Getting Worried {{ not connected: {} }}", absent.join(", ")),
+    })
+}
+
 pub(super) static HEALTH: [Attribute<HealthMbean>; 1] = [attribute(
     "CurrentStatus",
     JavaType::Text,
-    "Good, or why producers are blocked",
+    "Good, or why producers are blocked, or which members are absent",
     |_, server| Ok(health(server)?.into()),
 )];
 
@@ -289,8 +300,8 @@ pub(super) static BROKER: [BrokerAttribute; 35] = [
     attribute(
         "Slave",
         JavaType::Boolean,
-        "Always false: a standby server does not answer",
-        |_, _| Ok(false.into()),
+        "Whether the node that is asked follows the leader of a cluster",
+        |_, server| Ok(server.user.peer.is_forwarded.into()),
     ),
     attribute(
         "StatisticsEnabled",

@@ -1,0 +1,157 @@
+//! Passes requests from a follower to the leader, and answers them there.
+//!
+//! ```text
+//! → Control   head, request
+//! ← Part      rows, one on each line; any number of these
+//! ← Answer    the result, or the error
+//! ```
+//!
+//! [`place`] says which requests are forwarded. [`views`] adds the leader's knowledge to those that are not.
+
+mod place;
+mod views;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use api::json::to_json;
+use api::request::ControlRequest;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use server::forwarding::{
+    ExchangeFailure, ExchangeFrame, ForwardError, Forwarding, IncomingExchange, OutgoingExchange,
+    PART_BYTES, decode_head, encode_head,
+};
+use server::mailbox::ControlAuthor;
+
+use crate::diagnosis;
+use crate::error::ControlError;
+use crate::page::EmitRow;
+use crate::service::ControlState;
+pub(crate) use place::RequestPlace;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum ControlHead {
+    /// A [`ControlRequest`] follows. The author is a user of the HTTP API, with the address of its client.
+    Request {
+        author: Option<(String, SocketAddr)>,
+    },
+    /// Asks what is wrong with queues, groups and users.
+    Findings,
+}
+
+fn encode_request(request: &ControlRequest, author: Option<Arc<ControlAuthor>>) -> Vec<u8> {
+    let author = author.map(|author| (author.user.clone(), author.address));
+    let request = serde_json::to_vec(request).expect("plain data");
+    encode_head(&ControlHead::Request { author }, &request)
+}
+
+/// Emits the rows as they arrive, and returns the result.
+fn read_answer(
+    mut exchange: OutgoingExchange<'_>,
+    emit: EmitRow<'_>,
+) -> Result<Value, ControlError> {
+    loop {
+        let (kind, payload) = exchange.receive(&|| true)?;
+        if kind == ExchangeFrame::Answer {
+            let (result, _) = decode_head(&payload).map_err(|_| exchange.unreadable())?;
+            exchange.finish();
+            return result;
+        } else if kind != ExchangeFrame::Part {
+            return Err(exchange.unreadable().into());
+        }
+        for line in payload.split_inclusive(|byte| *byte == b'\n') {
+            emit(serde_json::from_slice(line).map_err(|_| exchange.unreadable())?);
+        }
+    }
+}
+
+impl ControlState {
+    /// Answers the requests of other members from now on.
+    pub fn serve_members(&self) {
+        let Some(forwarding) = &self.forwarding else {
+            return;
+        };
+        let state = self.without_forwarding();
+        forwarding.serve(ExchangeFrame::Control, move |exchange, payload| {
+            state.answer_member(exchange, payload)
+        });
+    }
+
+    /// For requests that were forwarded, or that belong to this node's lead.
+    pub fn without_forwarding(&self) -> ControlState {
+        ControlState {
+            forwarding: None,
+            ..self.clone()
+        }
+    }
+
+    /// With the name of the other member that leads, if there is one and it may be asked.
+    pub(crate) fn to_leader(&self) -> Option<(&Forwarding, String)> {
+        let forwarding = self.forwarding.as_deref()?;
+        Some((forwarding, forwarding.leader().ok()?))
+    }
+
+    pub(crate) fn forward(
+        &self,
+        forwarding: &Forwarding,
+        request: &ControlRequest,
+        emit: EmitRow<'_>,
+    ) -> Result<Value, ControlError> {
+        let payload = encode_request(request, self.handle.author());
+        let exchange = forwarding.ask_leader(ExchangeFrame::Control, &payload)?;
+        read_answer(exchange, emit)
+    }
+
+    fn answer_member(
+        &self,
+        exchange: &mut IncomingExchange<'_>,
+        payload: &[u8],
+    ) -> Result<(), ExchangeFailure> {
+        let result = match decode_head(payload)? {
+            (ControlHead::Request { author }, request) => {
+                let mut state = self.clone();
+                if let Some((user, address)) = author {
+                    state.handle = state.handle.by(ControlAuthor { user, address });
+                }
+                state.send_rows(&serde_json::from_slice(request)?, exchange)?
+            }
+            (ControlHead::Findings, _) => diagnosis::of_lead(self).map(|found| to_json(&found)),
+        };
+        exchange.send(ExchangeFrame::Answer, &encode_head(&result, &[]))
+    }
+
+    /// Executes a request, and returns its result.
+    fn send_rows(
+        &self,
+        request: &ControlRequest,
+        exchange: &mut IncomingExchange<'_>,
+    ) -> Result<Result<Value, ControlError>, ExchangeFailure> {
+        if RequestPlace::of(request) == RequestPlace::Leader {
+            exchange.require_lead()?;
+        }
+        let (mut rows, mut sent) = (Vec::new(), Ok(()));
+        let result = self.answer(request, &mut |row| {
+            if sent.is_err() {
+                return;
+            }
+            rows.append(&mut encode_head(&row, &[]));
+            if rows.len() >= PART_BYTES {
+                sent = exchange.send(ExchangeFrame::Part, &rows);
+                rows.clear();
+            }
+        });
+        sent?;
+        if !rows.is_empty() {
+            exchange.send(ExchangeFrame::Part, &rows)?;
+        }
+        Ok(result)
+    }
+}
+
+impl From<ForwardError> for ControlError {
+    fn from(error: ForwardError) -> ControlError {
+        ControlError::Unavailable(error.to_string())
+    }
+}

@@ -1,0 +1,163 @@
+//! Finds out who makes a request of the management API, and whether they may. Only a node that leads checks users:
+//! those of a follower may be stale.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes, to_bytes};
+use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
+use axum::http::{Response, StatusCode};
+use broker::topology::Topology;
+use serde::{Deserialize, Serialize};
+use server::forwarding::Forwarding;
+use server::mailbox::{InAnyRole, TakeTopology};
+
+use super::forwarding::ForwardTarget;
+use super::login::{ApiUser, Permitted};
+use super::node::ApiNode;
+use super::reply::ApiError;
+use super::request::{ApiRequest, RequestHead};
+use super::requested_change::RequestedChange;
+use super::routes::{AnsweredBy, ApiOperation};
+use super::service::{Api, BODY_BYTES_MAX};
+use super::warnings::RequestWarnings;
+
+/// After this time, a follower checks a session itself, where its route allows that.
+const SESSION_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Who vouches for the user of a request.
+pub(super) enum UserCheck {
+    /// This node, which must lead.
+    Here,
+    ByLeader(AdmittedUser),
+    /// The leader cannot be asked, for this reason. A session of the console is enough.
+    BySession(ApiError),
+}
+
+/// The leader's answer to [`ForwardTarget::Admission`].
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct AdmittedUser {
+    pub name: String,
+    pub tags: Vec<String>,
+    pub password_hash: String,
+}
+
+impl Api {
+    /// Decides about a request on a node that does not lead. The error is the response, usually the leader's.
+    /// `operation` is `None` if the request is refused whoever asks: the leader's audit log must have that.
+    pub(super) async fn ask_leader(
+        &self,
+        forwarding: &Arc<Forwarding>,
+        operation: Option<&'static ApiOperation>,
+        parts: &Parts,
+        body: &mut Body,
+    ) -> Result<UserCheck, Response<Body>> {
+        let place = operation.map_or(AnsweredBy::Leader, |operation| operation.answered_by);
+        let is_open = operation.is_some_and(|operation| operation.permitted == Permitted::Anyone);
+        let (target, body) = match place {
+            AnsweredBy::Leader | AnsweredBy::LeaderElseNode => {
+                (ForwardTarget::Management, std::mem::take(body))
+            }
+            AnsweredBy::Node | AnsweredBy::NodeAlone if is_open => {
+                return Ok(UserCheck::ByLeader(AdmittedUser::default()));
+            }
+            AnsweredBy::Node | AnsweredBy::NodeAlone => (ForwardTarget::Admission, Body::empty()),
+        };
+        let refusal = |error: ApiError| error.into_reply().into_response();
+        let works_alone = matches!(place, AnsweredBy::LeaderElseNode | AnsweredBy::NodeAlone)
+            && !parts.headers.contains_key(AUTHORIZATION);
+        let patience = works_alone.then_some(SESSION_PATIENCE);
+        let response = match self
+            .forward(forwarding, target, parts, body, patience)
+            .await
+        {
+            Ok(response) => response,
+            Err(error) if works_alone => return Ok(UserCheck::BySession(error)),
+            Err(error) => return Err(refusal(error)),
+        };
+        if target != ForwardTarget::Admission || response.status() != StatusCode::OK {
+            return Err(response);
+        }
+        let user = to_bytes(response.into_body(), BODY_BYTES_MAX).await.ok();
+        let user = user.and_then(|user| serde_json::from_slice(&user).ok());
+        user.map(UserCheck::ByLeader)
+            .ok_or_else(|| refusal(ApiError::internal()))
+    }
+}
+
+pub(super) fn admit(
+    node: Arc<ApiNode>,
+    operation: &ApiOperation,
+    mut head: RequestHead,
+    change: Option<&RequestedChange>,
+    check: UserCheck,
+) -> Result<ApiRequest, ApiError> {
+    let own = &node.control.handle;
+    let (handle, topology, forwarding) = match check {
+        UserCheck::Here => {
+            let handle = own.within_lead()?;
+            let topology = handle.ask(TakeTopology)?;
+            (handle, topology, None)
+        }
+        UserCheck::ByLeader(_) | UserCheck::BySession(_) => {
+            let topology = own.ask(InAnyRole(TakeTopology))?;
+            (own.clone(), topology, node.forwarding.clone())
+        }
+    };
+    let admitted = match check {
+        UserCheck::ByLeader(user) => user,
+        _ if operation.permitted == Permitted::Anyone => AdmittedUser::default(),
+        UserCheck::Here => check_user(&node, operation, &head, &topology, change, None)?,
+        UserCheck::BySession(outage) => {
+            check_user(&node, operation, &head, &topology, change, Some(outage))?
+        }
+    };
+    // No operation needs the password.
+    head.headers.remove(AUTHORIZATION);
+    Ok(ApiRequest {
+        node,
+        handle,
+        forwarding,
+        topology,
+        user: ApiUser {
+            name: admitted.name,
+            tags: admitted.tags,
+        },
+        password_hash: admitted.password_hash,
+        head,
+        body: Bytes::new(),
+        warnings: RequestWarnings::default(),
+    })
+}
+
+/// With `outage`, no password is checked, and a request without a session gets that error.
+fn check_user(
+    node: &ApiNode,
+    operation: &ApiOperation,
+    head: &RequestHead,
+    topology: &Topology,
+    change: Option<&RequestedChange>,
+    outage: Option<ApiError>,
+) -> Result<AdmittedUser, ApiError> {
+    let logins = &node.logins;
+    let of_session = node.sessions.user(head, operation.method, logins, topology);
+    let user = match (of_session?, outage) {
+        (Some(user), _) => user,
+        (None, Some(outage)) => return Err(outage),
+        (None, None) => logins.authenticate(&head.headers, topology, &head.peer)?,
+    };
+    let admitted = logins.admit(&user, &head.peer);
+    let vhost = head.path("vhost");
+    let permitted = admitted.and_then(|()| user.check(operation.permitted, topology, vhost));
+    if let (Some(change), Err(error)) = (change, &permitted) {
+        change.refused_by_api(node, &user, head.peer, error);
+    }
+    permitted?;
+    let stored = topology.user(&user.name).expect("the user has logged in");
+    Ok(AdmittedUser {
+        password_hash: stored.password_hash.to_string(),
+        name: user.name,
+        tags: user.tags,
+    })
+}

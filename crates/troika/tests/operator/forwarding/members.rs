@@ -1,0 +1,199 @@
+//! Three processes that form a cluster on the loopback interface.
+//!
+//! A busy machine can cause an election at any time, so each step is repeated until it passes as a whole.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::console::browse;
+use crate::control::troika;
+use crate::http::{GUEST, Reply, call};
+use crate::server::{DEADLINE, OperatorServer, free_address};
+
+/// Fails the present attempt of a step.
+macro_rules! require {
+    ($holds:expr, $seen:expr) => {
+        if !$holds {
+            return Err(format!("line {}: {:.2000}", line!(), $seen.to_string()));
+        }
+    };
+}
+pub(super) use require;
+
+pub struct ThreeMembers {
+    root: TempDir,
+    pub names: [String; 3],
+    servers: Vec<OperatorServer>,
+    /// Those that neither were killed nor hang.
+    pub awake: Vec<usize>,
+}
+
+/// One member, as it is in one attempt.
+pub struct SeenMember {
+    pub number: usize,
+    pub name: String,
+    pub dir: PathBuf,
+    pub status: Value,
+}
+
+impl ThreeMembers {
+    pub fn start() -> ThreeMembers {
+        let root = tempfile::tempdir().unwrap();
+        let names = [(); 3].map(|()| free_address().to_string());
+        fs::write(root.path().join("secret"), "the secret of this test").unwrap();
+        let start = |(number, own): (usize, &String)| {
+            let dir = root.path().join(number.to_string());
+            let config = format!(
+                "[cluster]\nnodes = {names:?}\nadvertise = {own:?}\nlisten = {own:?}\n\
+                 secret_file = \"../secret\"\nelection_timeout_ms = 1000"
+            );
+            fs::create_dir(&dir).unwrap();
+            fs::write(dir.join("troika.toml"), config).unwrap();
+            OperatorServer::start(&dir, "log", &[])
+        };
+        let servers = names.iter().enumerate().map(start).collect();
+        let members = ThreeMembers {
+            root,
+            names,
+            servers,
+            awake: vec![0, 1, 2],
+        };
+        members.step(|leader, _| {
+            let cluster = &leader.status["cluster"];
+            require!(cluster["next_failure"] == "any one node can fail", cluster);
+            Ok(())
+        });
+        members
+    }
+
+    pub fn member(&self, number: usize) -> Result<SeenMember, String> {
+        let mut member = SeenMember {
+            number,
+            name: self.names[number].clone(),
+            dir: self.root.path().join(number.to_string()),
+            status: Value::Null,
+        };
+        member.status = member.json("status --json")?;
+        Ok(member)
+    }
+
+    pub fn until<T>(&self, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+        let limit = Instant::now() + DEADLINE;
+        loop {
+            match attempt() {
+                Ok(found) => return found,
+                Err(why) if Instant::now() > limit => {
+                    let logs: Vec<_> = self.servers.iter().map(OperatorServer::log).collect();
+                    panic!("{}\n{why}", logs.join("\n"));
+                }
+                Err(_) => thread::sleep(Duration::from_millis(50)),
+            }
+        }
+    }
+
+    /// `step` gets the leader and a follower.
+    pub fn step<T>(
+        &self,
+        mut step: impl FnMut(&SeenMember, &SeenMember) -> Result<T, String>,
+    ) -> T {
+        self.until(|| {
+            let members = self.awake.iter().map(|number| self.member(*number));
+            let members = members.collect::<Result<Vec<_>, _>>()?;
+            let find = |role: &str| {
+                let mut members = members.iter();
+                let found = members.find(|member| member.status["cluster"]["role"] == role);
+                found.ok_or(format!("no {role}"))
+            };
+            step(find("leader")?, find("follower")?)
+        })
+    }
+
+    pub fn signal(&mut self, number: usize, signal: &str) {
+        let id = self.servers[number].process.id().to_string();
+        assert!(
+            Command::new("kill")
+                .args([signal, &id])
+                .status()
+                .unwrap()
+                .success()
+        );
+        self.awake.retain(|other| *other != number);
+        self.awake.extend((signal == "-CONT").then_some(number));
+    }
+}
+
+impl SeenMember {
+    pub fn at(&self, listener: &str) -> SocketAddr {
+        let mut listeners = self.status["listeners"].as_array().unwrap().iter();
+        let port = &listeners.find(|row| row["name"] == listener).unwrap()["port"];
+        ([127, 0, 0, 1], port.as_u64().unwrap() as u16).into()
+    }
+
+    pub fn rabbit(&self) -> String {
+        let (host, port) = self.name.split_once(':').unwrap();
+        format!("rabbit-{port}@{host}")
+    }
+
+    /// The output, or the error.
+    pub fn run(&self, words: &str) -> Result<String, String> {
+        let output = troika(&self.dir, words);
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        match output.status.success() {
+            true => Ok(text(&output.stdout)),
+            false => Err(format!(
+                "{words}: {}{}",
+                text(&output.stderr),
+                text(&output.stdout)
+            )),
+        }
+    }
+
+    pub fn refusal(&self, words: &str) -> Result<String, String> {
+        self.run(words).err().ok_or(format!("{words} succeeds"))
+    }
+
+    pub fn json(&self, words: &str) -> Result<Value, String> {
+        serde_json::from_str(&self.run(words)?).map_err(|error| format!("{words}: {error}"))
+    }
+
+    /// `request` is a method and a path.
+    pub fn api(&self, request: &str, body: &str, status: u16) -> Result<Value, String> {
+        let (method, path) = request.split_once(' ').unwrap();
+        expect(
+            call(self.at("management"), GUEST, method, path, body),
+            status,
+        )
+        .map_err(|why| format!("{request}: {why}"))
+    }
+
+    pub fn get(&self, path: &str) -> Result<Value, String> {
+        self.api(&format!("GET {path}"), "", 200)
+    }
+
+    pub fn jolokia(&self, attribute: &str) -> Result<Value, String> {
+        let request = format!(
+            "GET /api/jolokia/read/org.apache.activemq:type=Broker,brokerName=localhost{attribute}"
+        );
+        let headers = [
+            &format!("Authorization: Basic {GUEST}"),
+            "Origin: http://localhost",
+        ];
+        let answer = expect(browse(self.at("activemq_api"), &request, &headers), 200)?;
+        require!(answer["status"] == 200, answer);
+        Ok(answer["value"].clone())
+    }
+}
+
+pub fn expect(reply: Reply, status: u16) -> Result<Value, String> {
+    require!(
+        reply.status == status,
+        format!("{}\n{}", reply.head, reply.body)
+    );
+    Ok(serde_json::from_str(&reply.body).unwrap_or(Value::String(reply.body)))
+}
