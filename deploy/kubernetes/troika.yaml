@@ -26,7 +26,7 @@ metadata:
   labels: {app.kubernetes.io/name: troika}
 spec:
   serviceName: troika
-  # There is no cluster: two servers would be two brokers with queues of their own.
+  # Two servers would be two brokers with queues of their own. cluster.yaml defines a cluster.
   replicas: 1
   selector:
     matchLabels: {app.kubernetes.io/name: troika}

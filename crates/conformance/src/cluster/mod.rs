@@ -17,6 +17,7 @@
 
 mod faults;
 mod kept;
+mod kubernetes;
 mod load;
 mod machine;
 mod member_changes;
@@ -64,6 +65,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         relays::SCENARIOS,
         two_machines::SCENARIOS,
         upgrade::SCENARIOS,
+        kubernetes::SCENARIOS,
     ];
     all.into_iter().flatten()
 }

@@ -68,6 +68,8 @@ pub enum ScenarioNeed {
     PythonPackages,
     /// The Python packages of Ansible, and `ansible_collections` with that for RabbitMQ.
     Ansible,
+    /// The Python package that reads YAML.
+    Yaml,
     /// A directory with `node_modules`.
     NodePackages,
     /// The compiled Go scenarios.
@@ -104,7 +106,9 @@ impl ScenarioNeed {
     fn tools(self) -> Vec<SystemTool> {
         match self {
             ScenarioNeed::Tool(tool) => vec![tool],
-            ScenarioNeed::PythonPackages | ScenarioNeed::Ansible => vec![system::PYTHON],
+            ScenarioNeed::PythonPackages | ScenarioNeed::Ansible | ScenarioNeed::Yaml => {
+                vec![system::PYTHON]
+            }
             ScenarioNeed::NodePackages => vec![system::NODE, system::NPM],
             ScenarioNeed::GoPrograms => vec![system::GO],
             ScenarioNeed::Jars(_) | ScenarioNeed::JavaClasses => vec![system::JAVA, system::MAVEN],
@@ -123,6 +127,7 @@ impl ScenarioNeed {
             ScenarioNeed::Tool(_) => Ok(PathBuf::new()),
             ScenarioNeed::PythonPackages => python_packages("python", &PYTHON),
             ScenarioNeed::Ansible => ansible(),
+            ScenarioNeed::Yaml => python_packages("yaml", &["pyyaml==6.0.3"]),
             ScenarioNeed::NodePackages => node_packages("node", &ours.join("node")),
             ScenarioNeed::GoPrograms => go_programs(&ours.join("go")),
             ScenarioNeed::Jars(set) => jars(&ours.join("java/pom.xml"), set),

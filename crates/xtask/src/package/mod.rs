@@ -36,13 +36,15 @@ pub const HELP: &str =
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Documents for readers without a checkout, and files that they refer to.
-const DOCUMENTS: [&str; 9] = [
+const DOCUMENTS: [&str; 11] = [
     "README.md",
     "README.zh-CN.md",
     "CHANGELOG.md",
     "SECURITY.md",
     "LICENSE",
+    "deploy/cluster/alerts.yml",
     "deploy/grafana/troika.json",
+    "deploy/kubernetes/cluster.yaml",
     "deploy/kubernetes/troika.yaml",
     "deploy/prometheus/alerts.yml",
     "deploy/prometheus/prometheus.yml",
