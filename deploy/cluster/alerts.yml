@@ -1,4 +1,7 @@
 # Alerts for a cluster, in addition to ../prometheus/alerts.yml. Prometheus must scrape every node.
+# `promtool test rules alerts.test.yml` tests them.
+#
+# Every node reports every member. The rules take the leader's word, so that one fault is one alert.
 groups:
   - name: troika-cluster
     rules:
@@ -16,3 +19,75 @@ groups:
         annotations:
           summary: "The cluster of {{ $labels.instance }} stops if another node fails"
           description: "`troika cluster status` shows which member is missing."
+
+      - alert: TroikaMemberDown
+        expr: troika_cluster_member_connected == 0 and on (job, instance) troika_cluster_is_leader == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} is not connected to its leader"
+          description: "Start it, or replace it."
+
+      - alert: TroikaMemberLags
+        expr: >-
+          (troika_cluster_member_falls_behind == 1 or troika_cluster_member_lag_entries > 10000)
+          and troika_cluster_member_connected == 1
+          and on (job, instance) troika_cluster_is_leader == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} does not keep up with its leader"
+          description: "`troika cluster status` shows why."
+
+      - alert: TroikaOneCopy
+        expr: troika_cluster_relies_on_witness == 1 and troika_cluster_is_leader == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Only {{ $labels.instance }} stores the messages that its cluster confirms"
+          description: "The witness stands in for a node with data. Bring that node back."
+
+      - alert: TroikaDigestDiffered
+        expr: increase(troika_cluster_digest_mismatches_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found that the state of a member differs"
+          description: "That member copies another one. Check its memory and disk, and keep its log."
+
+      - alert: TroikaDigestDisputed
+        expr: troika_cluster_digest_disputed == 1 and troika_cluster_is_leader == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The members of the cluster of {{ $labels.instance }} differ, and no majority agrees"
+          description: "Take a backup on each member, and see `troika cluster status`."
+
+      # An update of three nodes, one at a time, changes the leader three times at most.
+      - alert: TroikaFrequentElections
+        expr: increase(troika_cluster_leader_changes_total[30m]) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has seen more than five leaders in half an hour"
+          description: "`troika cluster status` shows why. If nodes pause, raise cluster.election_timeout_ms."
+
+      - alert: TroikaClockDiffers
+        expr: >-
+          abs(troika_cluster_member_clock_offset_seconds) > 5
+          and on (job, instance) troika_cluster_is_leader == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.member }} is {{ $value | humanizeDuration }} off its leader's"
+
+      - alert: TroikaSettingsDiffer
+        expr: troika_cluster_member_file_differs == 1 and on (job, instance) troika_cluster_is_leader == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The shared settings in the file of {{ $labels.member }} are not in effect"
+
+      - alert: TroikaClusterAlarm
+        expr: troika_cluster_alarms > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "`troika cluster status` shows an alarm on {{ $labels.instance }}"

@@ -151,12 +151,13 @@ fn facts(demo: &RunningDemo) -> Vec<(&'static str, bool)> {
     };
     let rabbit = demo.json(follower, "rabbitmqctl cluster_status --formatter json");
     let cluster = demo.json(leader, "cluster status --json");
-    let alerts = include_str!("../../../../deploy/cluster/alerts.yml").split_whitespace();
+    let alerts = include_str!("../../../../deploy/cluster/alerts.yml");
+    let alerts = alerts.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let mut alerted = alerts.filter(|word| word.starts_with("troika_"));
     vec![
         (
             "alerts",
-            alerted.all(|name| of_follower.contains(&format!("\n{name} "))),
+            alerted.all(|name| of_follower.contains(&format!("\n# TYPE {name} "))),
         ),
         (
             "live",

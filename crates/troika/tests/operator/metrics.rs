@@ -316,6 +316,10 @@ fn the_dashboard_and_the_alerts_use_names_that_exist() {
     for file in ["grafana/troika.json", "prometheus/alerts.yml"] {
         let text = fs::read_to_string(deploy.join(file)).unwrap();
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        // The scenario `cluster prometheus` checks the dashboard's row about a cluster, and this label.
+        let words = words.filter(|word| {
+            !word.starts_with("troika_cluster_") && *word != "rabbitmq_cluster_permanent_id"
+        });
         let prefixes = ["rabbitmq_", "troika_", "rocketmq_"];
         for name in words.filter(|word| prefixes.iter().any(|prefix| word.starts_with(prefix))) {
             let name = name.strip_suffix("_bucket").unwrap_or(name);
