@@ -20,6 +20,9 @@ export class RequestError extends Error {
 /** The server did not answer. */
 export const UNREACHABLE = 'unreachable';
 
+/** It answers, but cannot serve: in a cluster, there is no leader. */
+export const UNAVAILABLE = 'service_unavailable';
+
 /** Any text. The server compares it with that of the session only if something changes. */
 let token = 'none';
 let onSessionEnded = () => {};

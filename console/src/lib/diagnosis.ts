@@ -2,11 +2,15 @@
 
 import type { Diagnosis, Finding } from './answers';
 import { get } from './api';
+import { shortName } from './cluster';
 import { bytes } from './format';
 import { type Kind, kindOfQueue } from './objects';
 import { to } from './route.svelte';
+import { t } from './words.svelte';
 
 export type { Diagnosis, Finding };
+
+const OF_CLUSTER = ['no_leader', 'cluster_at_risk', 'member_absent', 'member_lags', 'member_alarm'] as const;
 
 /** Those for which the catalogues have words. */
 const PROBLEMS = [
@@ -28,11 +32,14 @@ const PROBLEMS = [
   'group_without_members',
   'certificate_broken',
   'certificate_expires',
+  ...OF_CLUSTER,
 ] as const;
 
 export type Problem = (typeof PROBLEMS)[number];
 
 export const problemOf = ({ code }: Finding): Problem | undefined => PROBLEMS.find((one) => one === code);
+
+const isOfCluster = (code: Finding['code']): boolean => OF_CLUSTER.some((one) => one === code);
 
 export const diagnose = (signal: AbortSignal): Promise<Diagnosis> => get('/troika/diagnosis', signal);
 
@@ -44,7 +51,8 @@ export const valuesOf = (finding: Finding): Record<string, string | number> => (
   limit: size(finding.limit_bytes),
   path: finding.path ?? '',
   reason: finding.reason ?? '',
-  target: finding.target ?? '',
+  target: isOfCluster(finding.code) ? shortName(finding.target ?? '') : (finding.target ?? ''),
+  text: finding.text,
 });
 
 const size = (value: number | null | undefined) => (value == null ? '–' : bytes(value));
@@ -55,7 +63,8 @@ export function subjectOf({
   vhost,
   queue,
   group,
-}: Finding): { kind: Kind; name: string; href: string } | undefined {
+}: Finding): { kind: Kind | 'cluster'; name: string; href: string } | undefined {
+  if (isOfCluster(code)) return { kind: 'cluster', name: t('page.cluster'), href: to(['cluster']) };
   if (vhost && queue) {
     const href = code === 'dead_letters' ? to(['dead-letters']) : to(['queues', vhost, queue]);
     return { kind: kindOfQueue(queue, undefined), name: queue, href };

@@ -83,6 +83,19 @@ export function duration(value: Known, units = 2): string {
   return shown.map(([number, unit]) => `${number} ${unit}`).join(' ');
 }
 
+/** A short time. */
+export function milliseconds(value: Known): string {
+  if (value == null) return UNKNOWN;
+  return `${format(value, { maximumFractionDigits: value < 10 ? 1 : 0 })} ms`;
+}
+
+/** How far a clock is ahead, in milliseconds. */
+export function offset(value: Known): string {
+  if (value == null) return UNKNOWN;
+  const size = Math.abs(value);
+  return (value < 0 ? '−' : value > 0 ? '+' : '') + (size < 1000 ? milliseconds(size) : duration(size));
+}
+
 const MILLISECONDS = /ttl|expires|timeout|retry-(min|max)$/;
 const BYTES = /bytes|_size$|frame_max/;
 

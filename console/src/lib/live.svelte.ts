@@ -1,4 +1,4 @@
-// Data that is loaded again whenever the server has something new, while the page is seen.
+// Data that is loaded again and again, while the page is seen.
 
 import { RequestError } from './api';
 import { onNews } from './events';
@@ -10,11 +10,10 @@ export class Live<T> {
   reload: () => Promise<void> = async () => {};
 }
 
-/**
- * Loads at once, whenever something changes that `load` reads before its first `await`, and with each
- * event of the server. Must be called while a component is initialized.
- */
-export function live<T>(load: (signal: AbortSignal) => Promise<T>): Live<T> {
+type Load<T> = (signal: AbortSignal) => Promise<T>;
+
+/** `repeat` loads for the first time, and arranges the other times until the signal ends it. */
+function loaded<T>(load: Load<T>, repeat: (run: () => Promise<void>, signal: AbortSignal) => void): Live<T> {
   const state = new Live<T>();
   $effect(() => {
     const ended = new AbortController();
@@ -35,12 +34,29 @@ export function live<T>(load: (signal: AbortSignal) => Promise<T>): Live<T> {
       }
     };
     state.reload = run;
-    run();
-    const forget = onNews(run);
-    return () => {
-      ended.abort();
-      forget();
-    };
+    repeat(run, signal);
+    return () => ended.abort();
   });
   return state;
+}
+
+/**
+ * Loads at once, whenever something changes that `load` reads before its first `await`, and with each
+ * event of the server. Must be called while a component is initialized.
+ */
+export function live<T>(load: Load<T>): Live<T> {
+  return loaded(load, (run, signal) => {
+    run();
+    signal.addEventListener('abort', onNews(run));
+  });
+}
+
+/** The same with a pause after each answer, for what changes while no leader can send events. */
+export function polled<T>(load: Load<T>, pauseMs: number): Live<T> {
+  return loaded(load, async (run, signal) => {
+    while (!signal.aborted) {
+      if (!document.hidden) await run();
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    }
+  });
 }

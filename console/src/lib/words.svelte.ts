@@ -44,3 +44,8 @@ export function t(word: Word, values: Values = {}): string {
   const entry: string | readonly [string, string] = catalogues[current][word];
   return fill(typeof entry === 'string' ? entry : entry[values.count === 1 ? 0 : 1], values);
 }
+
+/** The word for a code of the server, or the server's own text if the code is unknown. */
+export function wordOr(word: string, text: string): string {
+  return Object.hasOwn(en, word) ? t(word as Word) : text;
+}

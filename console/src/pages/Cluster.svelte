@@ -1,96 +1,167 @@
-<!-- What serves the clients, what a failure would do, and how to be ready for one. -->
+<!-- Who leads, who lags and why, and what the next failure would do. It needs no leader. -->
 <script lang="ts">
-  import { get } from '../lib/api';
-  import { duration } from '../lib/format';
-  import { live } from '../lib/live.svelte';
-  import { type Member, isOwn } from '../lib/objects';
+  import { UNREACHABLE } from '../lib/api';
+  import { hostOf, inOrder, leaderOf, type MemberRow, shortName } from '../lib/cluster';
+  import { changeMember, loadCluster } from '../lib/cluster-requests';
+  import { count, milliseconds } from '../lib/format';
+  import { polled } from '../lib/live.svelte';
+  import { fullName } from '../lib/replacement';
+  import { change, route } from '../lib/route.svelte';
+  import { session } from '../lib/session.svelte';
   import { t } from '../lib/words.svelte';
-  import Copy from '../parts/Copy.svelte';
+  import Confirm from '../parts/Confirm.svelte';
   import Failure from '../parts/Failure.svelte';
-  import Icon from '../parts/Icon.svelte';
-  import NodeGauges from '../parts/NodeGauges.svelte';
   import Title from '../parts/Title.svelte';
+  import ChooseName from './cluster/ChooseName.svelte';
+  import Condition from './cluster/Condition.svelte';
+  import LeaderChanges from './cluster/LeaderChanges.svelte';
+  import Member from './cluster/Member.svelte';
+  import Newcomer from './cluster/Newcomer.svelte';
+  import Replacement from './cluster/Replacement.svelte';
+  import SingleNode from './cluster/SingleNode.svelte';
 
-  const nodes = live((signal) => get<Member[]>('/nodes', signal));
-  const others = $derived(nodes.data?.filter((member) => !isOwn(member)) ?? []);
+  /** An election takes about as long. */
+  const PAUSE_MS = 1000;
+
+  const view = polled(loadCluster, PAUSE_MS);
+  const isStale = $derived(view.error !== undefined);
+  let asked = $state.raw<{ action: 'lead' | 'replace' | 'forget'; member: MemberRow } | undefined>();
+  const onclose = () => (asked = undefined);
+
+  /** It is in the address, so it outlasts a reload. */
+  const plan = $derived.by(() => {
+    const [old, number, name] = ['replace', 'number', 'with'].map((key) => route.query.get(key));
+    return old && name && fullName(name) === name && session.isAdministrator
+      ? { old, number: Number(number), name }
+      : undefined;
+  });
+
+  /** Where its console is, if all nodes use the same port. */
+  function consoleOf(name: string): string {
+    const address = new URL(location.href);
+    address.hostname = hostOf(name);
+    return address.href;
+  }
 </script>
 
-<Title title={t('page.cluster')} />
-<p class="lead">{t(others.length > 0 ? 'cluster.several' : 'cluster.one')}</p>
+{#snippet about()}
+  {#if view.data}
+    {const { name, members_seen_by: leader } = $derived(view.data.status)}
+    {const values = $derived({ own: shortName(name), leader: shortName(leader ?? '') })}
+    <span class="name">{t(leader ? 'cluster.view.leader' : 'cluster.view.own', values)}</span>
+  {/if}
+{/snippet}
 
-<Failure error={nodes.error} />
-{#each nodes.data?.filter(isOwn) ?? [] as node (node.name)}
-  {const standby = $derived(`troika serve --standby --data-dir '${node.db_dir}'`)}
-  <section>
-    <h2 class="marked">
-      <Icon name={node.being_drained ? 'warning' : 'check'} />
-      <span class="name">{node.name}</span>
-    </h2>
-    <p>
-      {t(node.being_drained ? 'cluster.drained' : 'cluster.leads')}
-      {t('uptime', { time: duration(node.uptime) })}
-    </p>
-    <NodeGauges {node} />
-  </section>
+<Title title={t('page.cluster')} {...view.data ? { about } : {}} />
 
-  {#if others.length > 0}
-    {#each others as other (other.name)}
-      <section>
-        <h2 class="marked">
-          <Icon name={other.running ? 'check' : 'warning'} />
-          <span class="name">{other.name}</span>
-        </h2>
-        <p>{t(other.running ? 'cluster.follows' : 'cluster.absent')}</p>
-      </section>
-    {/each}
-    <p>
-      {t('cluster.details')}
-      <a href="/docs/cluster.html" target="_blank">{t('cluster.guide')}</a>
+<Failure error={view.error} />
+{#if view.data === null}
+  <SingleNode />
+{:else if view.data}
+  {const { status, time } = $derived(view.data)}
+  {const members = $derived(inOrder(status.members))}
+  {const mayChange = $derived(session.isAdministrator && !isStale && leaderOf(status) !== undefined)}
+
+  {#if !isStale}
+    <Condition {status} />
+  {:else if view.error?.code === UNREACHABLE}
+    <p class="elsewhere">
+      {t('cluster.elsewhere')}
+      {#each new Set(members.map(({ name }) => name).filter((name) => name !== status.name)) as name (name)}
+        <a class="name" href={consoleOf(name)}>{shortName(name)}</a>
+      {/each}
     </p>
-  {:else}
+  {/if}
+
+  {#if plan}
+    <Replacement
+      {status}
+      {plan}
+      onforget={(member) => (asked = { action: 'forget', member })}
+      onclose={() => change({ replace: undefined, number: undefined, with: undefined })}
+    />
+  {/if}
+
+  {#if members.length > 0}
     <section>
-      <h2>{t('cluster.failure')}</h2>
-      <ul class="points">
-        <li>{t('cluster.failure.stops')}</li>
-        <li>{t('cluster.failure.kept')}</li>
-        <li>{t('cluster.failure.lost')}</li>
+      <h2>{t(isStale ? 'cluster.members.stale' : 'cluster.members')}</h2>
+      <ul class={['members', { stale: isStale }]}>
+        {#each members as member (member.number)}
+          <Member {status} {member} {mayChange} onask={(action) => (asked = { action, member })} />
+        {/each}
+        {#each status.copies as copy, at (at)}<Newcomer {copy} />{/each}
       </ul>
     </section>
 
-    <section>
-      <h2>{t('cluster.standby')}</h2>
-      <p>{t('cluster.standby.about')}</p>
-      <div class="command">
-        <code class="name">{standby}</code>
-        <Copy text={standby} />
+    {const { commits, commit_us: commitUs, longest_turn_us: turnUs } = $derived(status.counters)}
+    <dl class="figures">
+      <div>
+        <dt>{t('cluster.term')}</dt>
+        <dd>{count(status.term)}</dd>
       </div>
-      <p>
-        {t('cluster.standby.clients')}
-        <a href="/docs/deploy.html#a-standby" target="_blank">{t('cluster.standby.guide')}</a>
-      </p>
-      <p>
-        {t('cluster.more')}
-        <a href="/docs/cluster.html" target="_blank">{t('cluster.guide')}</a>
-      </p>
-    </section>
+      <div>
+        <dt>{t('cluster.committed')}</dt>
+        <dd>{count(status.commit_index)}</dd>
+      </div>
+      <div>
+        <dt>{t('cluster.longest_turn')}</dt>
+        <dd>{milliseconds(turnUs / 1000)}</dd>
+      </div>
+      <div>
+        <dt>{t('cluster.timeout')}</dt>
+        <dd>{milliseconds(status.election_timeout_ms)}</dd>
+      </div>
+      <div>
+        <dt>{t('cluster.machine_version')}</dt>
+        <dd>{count(status.machine_version)}</dd>
+      </div>
+      {#if status.role === 'leader' && commits > 0}
+        <div>
+          <dt>{t('cluster.commit_time')}</dt>
+          <dd>{milliseconds(commitUs / commits / 1000)}</dd>
+        </div>
+      {/if}
+    </dl>
+
+    <LeaderChanges changes={status.leader_changes} {time} />
   {/if}
-{/each}
+
+  {#if asked}
+    {const { action, member } = asked}
+    {const name = shortName(member.name)}
+    {#if action === 'replace'}
+      <ChooseName {status} {member} {onclose} />
+    {:else}
+      <Confirm
+        title={t(`cluster.${action}.title`, { name })}
+        loss={t(`cluster.${action}.loss`, { name })}
+        {...action === 'forget' ? { name } : { isHarmless: true }}
+        verb={t(`cluster.${action}.verb`)}
+        done={t(`cluster.${action}.done`, { name })}
+        run={() => changeMember(action, member.name)}
+        ondone={view.reload}
+        {onclose}
+      />
+    {/if}
+  {/if}
+{/if}
 
 <style>
-  .points {
+  .members {
+    display: grid;
+    grid-template-columns: repeat(auto-fit, minmax(min(15rem, 100%), 1fr));
+    gap: 1rem;
     margin: 0;
-    padding-left: 1.1rem;
+    padding: 0;
+    list-style: none;
   }
-  .points li {
-    padding: 0.15rem 0;
+  .stale {
+    filter: grayscale(1);
   }
-  .command {
-    display: inline-flex;
-    align-items: center;
-    gap: 0.75rem;
-    max-width: 100%;
-    padding: 0.35rem 0.4rem 0.35rem 0.9rem;
-    border-radius: 8px;
-    background: var(--sunken);
+  .elsewhere {
+    display: flex;
+    flex-wrap: wrap;
+    gap: 0.25rem 0.75rem;
+    margin: 0 0 1.75rem;
   }
 </style>

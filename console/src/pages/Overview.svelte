@@ -136,7 +136,7 @@
 
   {#each nodes.data ?? [] as node (node.name)}
     <section class="panel">
-      <h2>{t('node')}</h2>
+      <h2 class="name">{nodes.data?.length === 1 ? t('node') : node.name}</h2>
       <NodeGauges {node} />
       <p class="none">
         Troika {overview.data.product_version} · {t('uptime', { time: duration(node.uptime) })}

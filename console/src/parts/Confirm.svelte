@@ -13,6 +13,8 @@
     loss: string;
     /** The user must type it: for what cannot be made again. */
     name?: string;
+    /** Nothing confirmed is lost, so the button is no warning. */
+    isHarmless?: boolean;
     /** The label of the button. */
     verb: string;
     /** Without it, `run` tells the user. */
@@ -21,7 +23,7 @@
     ondone?: () => void;
     onclose: () => void;
   }
-  const { title, loss, name, verb, done, run, ondone, onclose }: Props = $props();
+  const { title, loss, name, isHarmless, verb, done, run, ondone, onclose }: Props = $props();
   const action = new Action();
   let typed = $state('');
   const isConfirmed = $derived(name === undefined || typed === name || typed === printable(name));
@@ -47,7 +49,9 @@
     {/if}
     <div class="buttons">
       <button type="button" onclick={onclose}>{t('cancel')}</button>
-      <button class="danger" disabled={!isConfirmed || action.isRunning}>{verb}</button>
+      <button class={isHarmless ? 'primary' : 'danger'} disabled={!isConfirmed || action.isRunning}>
+        {verb}
+      </button>
     </div>
   </form>
 </Dialog>

@@ -1,6 +1,8 @@
 <!-- What was refused, and by which rule: our words for the code, and the text of the server. -->
 <script lang="ts">
-  import { EXISTS, type RequestError, UNREACHABLE } from '../lib/api';
+  import { EXISTS, type RequestError, UNAVAILABLE, UNREACHABLE } from '../lib/api';
+  import { route, to } from '../lib/route.svelte';
+  import { session } from '../lib/session.svelte';
   import { t, type Word } from '../lib/words.svelte';
   import Icon from './Icon.svelte';
 
@@ -14,7 +16,7 @@
     not_authorised: 'error.not_permitted',
     'Object Not Found': 'error.no_object',
     not_found: 'error.no_object',
-    service_unavailable: 'error.unavailable',
+    [UNAVAILABLE]: 'error.unavailable',
   };
   const word = $derived(error && (WORDS[error.code] ?? 'error.refused'));
   /** The code says as much as these texts. */
@@ -27,6 +29,9 @@
     <span>
       {t(word)}
       {#if !PLAIN.includes(error.reason)}<q>{error.reason}</q>{/if}
+      {#if error.code === UNAVAILABLE && session.isMonitoring && route.path[0] !== 'cluster'}
+        <a href={to(['cluster'])}>{t('cluster.see')}</a>
+      {/if}
     </span>
   </p>
 {/if}
@@ -45,6 +50,10 @@
     flex: none;
     margin-top: 0.15em;
     color: var(--bad);
+  }
+  a {
+    color: var(--ink);
+    white-space: nowrap;
   }
   q {
     quotes: none;

@@ -1,6 +1,6 @@
 <!-- Is the server healthy? If not: what, since when, and what can be done. -->
 <script lang="ts">
-  import { UNREACHABLE } from '../lib/api';
+  import { UNAVAILABLE, UNREACHABLE } from '../lib/api';
   import { diagnose, subjectOf } from '../lib/diagnosis';
   import { live } from '../lib/live.svelte';
   import { t } from '../lib/words.svelte';
@@ -17,9 +17,10 @@
   const shown = $derived(isWhole ? found : found.slice(0, SHOWN_MAX));
 </script>
 
-<!-- That the server does not answer is shown by the page. -->
-{#if diagnosis.error?.code !== UNREACHABLE}<Failure error={diagnosis.error} />{/if}
-{#if diagnosis.data}
+{#if diagnosis.error}
+  <!-- That the server does not answer, or has no leader, is shown by the page. The last verdict is out of date. -->
+  {#if ![UNREACHABLE, UNAVAILABLE].includes(diagnosis.error.code)}<Failure error={diagnosis.error} />{/if}
+{:else if diagnosis.data}
   {const { status, more_findings: others } = $derived(diagnosis.data)}
   <section class={['verdict', status]} aria-live="polite">
     <h2>
@@ -32,7 +33,9 @@
         <li class={{ whole: !subject }}>
           {#if subject}
             <a class="marked" href={subject.href}>
-              <KindMark kind={subject.kind} />
+              {#if subject.kind === 'cluster'}<Icon name="cluster" />{:else}<KindMark
+                  kind={subject.kind}
+                />{/if}
               <span class="name">{subject.name}</span>
             </a>
           {/if}
@@ -60,38 +63,12 @@
 {/if}
 
 <style>
-  .verdict {
-    --edge: var(--good);
-    margin-bottom: 1.75rem;
-    padding: 0.85rem 1.1rem;
-    border: 1px solid color-mix(in srgb, var(--edge) 35%, transparent);
-    border-radius: 10px;
-    background: var(--good-ground);
-  }
-  .warning {
-    --edge: var(--warning);
-    background: var(--warning-ground);
-  }
-  .critical {
-    --edge: var(--bad);
-    background: var(--bad-ground);
-  }
   p.verdict {
     max-width: none;
-    margin-top: -0.75rem;
+    margin: -0.75rem 0 1.75rem;
   }
   p.verdict a {
     color: var(--ink);
-  }
-  h2 {
-    display: flex;
-    align-items: center;
-    gap: 0.5rem;
-    margin: 0;
-    font-size: 1.1rem;
-  }
-  h2 :global(svg) {
-    color: var(--edge);
   }
   .plain:not(:empty) {
     margin-top: 0.6rem;

@@ -30,6 +30,7 @@ mod rounds;
 mod status;
 mod two_machines;
 mod upgrade;
+mod watching;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -66,6 +67,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         two_machines::SCENARIOS,
         upgrade::SCENARIOS,
         kubernetes::SCENARIOS,
+        watching::SCENARIOS,
     ];
     all.into_iter().flatten()
 }

@@ -1,0 +1,146 @@
+// What the status of a cluster means: its condition, that of each member, and what the next failure would do.
+
+import type { ClusterStatus, MemberRow } from './answers';
+
+export type { ClusterStatus, MemberRow };
+
+export type Severity = 'ok' | 'warning' | 'critical';
+
+const SEVERITIES = {
+  waiting: 'critical',
+  removed: 'critical',
+  no_majority: 'critical',
+  awaits: 'critical',
+  blocked: 'critical',
+  electing: 'warning',
+  unanswered: 'warning',
+  forming: 'warning',
+  alone: 'warning',
+  one_copy: 'warning',
+  no_spare: 'warning',
+  attention: 'warning',
+  healthy: 'ok',
+} as const satisfies Record<string, Severity>;
+
+export type Condition = keyof typeof SEVERITIES;
+
+export const severityOf = (condition: Condition): Severity => SEVERITIES[condition];
+
+/** The same as in the alert rules. */
+const CLOCK_OFFSET_MAX_MS = 5000;
+const DEFAULT_PORT = ':25672';
+
+/** With these, a member is connected but stores no new entries. */
+const STUCK = ['disk_full', 'below_floor', 'disk_stalled', 'link_stalled'];
+/** These pass by themselves. */
+const PASSING = ['catching_up', 'applying'];
+
+/** As an operator writes it. */
+export const shortName = (name: string): string =>
+  name.endsWith(DEFAULT_PORT) ? name.slice(0, -DEFAULT_PORT.length) : name;
+
+/** An IPv6 address keeps its brackets. */
+export const hostOf = (name: string): string => name.replace(/^.*@|:\d+$/g, '');
+
+/** A long name in two parts. An IP address is one. */
+export function labelAndDomain(name: string): [string, string] {
+  const [, label, domain] = /^([^.[]+)(\..*[a-z].*)$/.exec(shortName(name)) ?? [];
+  return [label ?? shortName(name), domain ?? ''];
+}
+
+/** The order does not change with the leader. A new member follows the one that it replaces. */
+export const inOrder = (members: MemberRow[]): MemberRow[] =>
+  [...members].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }) || a.number - b.number);
+
+const works = (member: MemberRow): boolean => member.is_connected && !STUCK.includes(member.lag_code ?? '');
+const hasData = (member: MemberRow): boolean => member.kind !== 'witness';
+
+export interface Votes {
+  all: number;
+  /** Of the voters that are connected and store entries. */
+  working: number;
+  needed: number;
+  /** The working voters that store messages. */
+  copies: number;
+}
+
+export function votesOf(members: MemberRow[]): Votes {
+  const voters = members.filter((member) => member.is_voter);
+  const working = voters.filter(works);
+  return {
+    all: voters.length,
+    working: working.length,
+    needed: Math.floor(voters.length / 2) + 1,
+    copies: working.filter(hasData).length,
+  };
+}
+
+/** How many voters can fail, whichever they are. */
+export function spareOf(members: MemberRow[]): number {
+  const { working, needed, copies } = votesOf(members);
+  return Math.min(working - needed, copies - 1);
+}
+
+export const hasWrongClock = (member: MemberRow): boolean =>
+  Math.abs(member.clock_offset_ms ?? 0) > CLOCK_OFFSET_MAX_MS;
+
+export const hasOtherDigest = (member: MemberRow): boolean => ['differs', 'disputed'].includes(member.digest);
+
+/** It lags, and will not catch up by itself. */
+export const fallsBehind = (member: MemberRow): boolean =>
+  member.is_connected && !!member.lag_code && !PASSING.includes(member.lag_code);
+
+export function severityOfMember(member: MemberRow): Severity {
+  if (!member.is_connected) return 'critical';
+  const differs = member.file_differs || hasWrongClock(member) || hasOtherDigest(member);
+  return fallsBehind(member) || member.alarms.length > 0 || differs ? 'warning' : 'ok';
+}
+
+/** A node names its last leader until its election timeout has passed. */
+export const leaderOf = (status: ClusterStatus): MemberRow | undefined =>
+  status.members.find((member) => member.is_leader && member.is_connected);
+
+export function conditionOf(status: ClusterStatus): Condition {
+  const { role, members } = status;
+  if (role === 'waiting' || role === 'removed') return role;
+  const { all, needed, copies } = votesOf(members);
+  const connected = members.filter((member) => member.is_voter && member.is_connected);
+  // A follower can hear its leader and nobody else.
+  const follows = role === 'follower' && leaderOf(status) !== undefined;
+  if (!follows && (connected.length < needed || !connected.some(hasData))) return 'no_majority';
+  if (!leaderOf(status)) return status.awaits_newer_log ? 'awaits' : 'electing';
+  if (status.progress) return 'forming';
+  if (follows && !status.members_seen_by) return 'unanswered';
+  if (status.publishers_blocked) return 'blocked';
+  if (all === 1) return 'alone';
+  // The witness stands in until the member that has returned has caught up.
+  if (copies === 1 || (status.relies_on_witness && needed === 2)) return 'one_copy';
+  if (status.relies_on_witness || spareOf(members) < 1) return 'no_spare';
+  const alarms = [...status.alarms, ...(status.leaders_alarms ?? [])];
+  const isTroubled = alarms.length > 0 || members.some((member) => severityOfMember(member) !== 'ok');
+  return isTroubled ? 'attention' : 'healthy';
+}
+
+export type Consequence = 'stops' | 'election' | 'one_copy' | 'reconnect' | 'nothing';
+
+/** What follows if this member fails next. `undefined` if it has failed, or the cluster has. */
+export function consequenceOf(status: ClusterStatus, member: MemberRow): Consequence | undefined {
+  if (!member.is_connected || !leaderOf(status) || conditionOf(status) === 'no_majority') return undefined;
+  const rest = status.members.map((one) => (one === member ? { ...one, is_connected: false } : one));
+  if (member.is_voter && works(member) && spareOf(rest) < 0) return 'stops';
+  if (member.is_leader) return conditionOf(status) === 'one_copy' ? 'stops' : 'election';
+  if (votesOf(rest).copies === 1 && votesOf(status.members).copies > 1) return 'one_copy';
+  return hasData(member) ? 'reconnect' : 'nothing';
+}
+
+export type Role = 'leader' | 'follower' | 'voter' | 'witness' | 'learner' | 'newcomer';
+
+export function roleOf(status: ClusterStatus, member: MemberRow): Role {
+  if (member.kind !== 'data') return member.kind;
+  if (!member.is_voter) return 'newcomer';
+  if (!leaderOf(status) || !member.is_connected) return 'voter';
+  return member.is_leader ? 'leader' : 'follower';
+}
+
+export const canLead = (member: MemberRow): boolean =>
+  member.is_connected && member.is_voter && hasData(member) && !member.is_leader && !fallsBehind(member);

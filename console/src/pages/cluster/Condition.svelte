@@ -1,0 +1,69 @@
+<!-- The cluster in one sentence, what the next failure would do, and what an operator must see to. -->
+<script lang="ts">
+  import {
+    type ClusterStatus,
+    conditionOf,
+    severityOf,
+    shortName,
+    spareOf,
+    votesOf,
+  } from '../../lib/cluster';
+  import { t } from '../../lib/words.svelte';
+  import Icon from '../../parts/Icon.svelte';
+
+  const { status }: { status: ClusterStatus } = $props();
+  const condition = $derived(conditionOf(status));
+  const severity = $derived(severityOf(condition));
+  const values = $derived({
+    ...votesOf(status.members),
+    connected: status.members.filter((member) => member.is_voter && member.is_connected).length,
+    count: spareOf(status.members),
+    leader: shortName(status.leader ?? ''),
+    own: shortName(status.name),
+  });
+  const upgrade = $derived(status.upgrade_waits_for.map((reason) => t('cluster.upgrade', { reason })));
+  const ofLeader = $derived(
+    (status.leaders_alarms ?? []).map((alarm) => t('cluster.leaders_alarm', { alarm })),
+  );
+  /** In the server's words. */
+  const notes = $derived(new Set([status.progress ?? [], status.alarms, ofLeader, upgrade].flat()));
+</script>
+
+<section class={['verdict', severity]} aria-live="polite">
+  <h2>
+    <Icon name={severity === 'ok' ? 'check' : 'warning'} />
+    {t(`condition.${condition}`)}
+  </h2>
+  <p class="name">
+    {t(`condition.${condition}.about`, values)}
+    {#if condition === 'no_majority'}
+      <a href="/docs/cluster.html#after-losing-two-nodes" target="_blank">{t('cluster.recover')}</a>
+    {/if}
+  </p>
+  {#if notes.size > 0}
+    <ul class="plain">
+      {#each notes as note (note)}<li class="name">{note}</li>{/each}
+    </ul>
+  {/if}
+</section>
+
+<style>
+  p {
+    max-width: none;
+    margin: 0.2rem 0 0 1.55rem;
+  }
+  a {
+    color: var(--ink);
+    white-space: nowrap;
+  }
+  .plain {
+    margin: 0.6rem 0 -0.3rem 1.55rem;
+  }
+  .plain li {
+    padding: 0.45rem 0;
+    border-top: 1px solid color-mix(in srgb, var(--edge) 22%, transparent);
+  }
+  li::first-letter {
+    text-transform: uppercase;
+  }
+</style>
