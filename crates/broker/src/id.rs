@@ -153,13 +153,46 @@ pub enum Durability {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct PartitionId {
     pub address: AddressId,
-    /// `broker group 16 | number within the group 16`. There is only group 0 yet.
+    /// `broker group 16 | number within the group 16`.
     pub number: u32,
 }
 
 impl PartitionId {
     /// The number of partitions that a broker group can have of one address.
     pub const PER_GROUP_MAX: u32 = 1 << 16;
+
+    /// `within` must be less than [`PartitionId::PER_GROUP_MAX`].
+    pub fn new(address: AddressId, group: BrokerGroup, within: u32) -> PartitionId {
+        debug_assert!(within < PartitionId::PER_GROUP_MAX);
+        let number = u32::from(group.0) * PartitionId::PER_GROUP_MAX + within;
+        PartitionId { address, number }
+    }
+
+    pub fn broker_group(self) -> BrokerGroup {
+        BrokerGroup::of(self.number)
+    }
+
+    /// Its number within its broker group.
+    pub fn within_group(self) -> u32 {
+        self.number % PartitionId::PER_GROUP_MAX
+    }
+}
+
+/// A set of partitions of several addresses, which clients take for one broker. Groups are numbered from 0.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct BrokerGroup(pub u16);
+
+impl BrokerGroup {
+    pub const FIRST: BrokerGroup = BrokerGroup(0);
+
+    /// The group of the partition with this number.
+    pub fn of(number: u32) -> BrokerGroup {
+        BrokerGroup((number / PartitionId::PER_GROUP_MAX) as u16)
+    }
+
+    pub fn index(self) -> usize {
+        usize::from(self.0)
+    }
 }
 
 impl fmt::Display for PartitionId {

@@ -1,16 +1,22 @@
 //! `[broker]`: how RocketMQ clients see this broker.
 
+use std::collections::HashSet;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::ConfigError;
+use super::list::one_or_more;
+use super::{ConfigError, ListenersConfig};
 
 /// Names and address of this broker in routes for RocketMQ clients.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct BrokerConfig {
     pub name: String,
+    /// The names of all broker groups, of which `name` is the first. Default: that one alone. Stored queues
+    /// belong to a position in this list, not to a name.
+    #[serde(deserialize_with = "one_or_more")]
+    pub groups: Vec<String>,
     pub cluster: String,
     /// The IP address in routes and in offset message ids. Default: the address that the client has
     /// connected to.
@@ -21,18 +27,74 @@ impl Default for BrokerConfig {
     fn default() -> BrokerConfig {
         BrokerConfig {
             name: "broker-a".into(),
+            groups: Vec::new(),
             cluster: "DefaultCluster".into(),
             advertised_host: None,
         }
     }
 }
 
-/// Both names are also topics, and this is the maximum length of a topic.
+/// All names are also topics, and this is the maximum length of a topic.
 const BROKER_NAME_BYTES_MAX: usize = 127;
+const BROKER_GROUPS_MAX: usize = 16;
+/// The port of each broker group is this far above that of the one before, as in Apache's examples.
+const GROUP_PORT_DISTANCE: u16 = 20;
 
 impl BrokerConfig {
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
-        for (key, name) in [("name", &self.name), ("cluster", &self.cluster)] {
+    /// The broker groups after the first.
+    pub fn further_groups(&self) -> &[String] {
+        self.groups.get(1..).unwrap_or_default()
+    }
+
+    /// The port of each of those, if the first one has `first_port`.
+    pub fn further_ports(&self, first_port: u16) -> impl Iterator<Item = u16> {
+        let numbers = 1..=self.further_groups().len() as u16;
+        numbers.filter_map(move |number| first_port.checked_add(number * GROUP_PORT_DISTANCE))
+    }
+
+    fn check_groups(&self, listeners: &ListenersConfig) -> Result<(), String> {
+        if let Some(first) = self.groups.first().filter(|first| **first != self.name) {
+            return Err(format!(
+                "broker.groups must begin with broker.name, \"{}\", not with \"{first}\"",
+                self.name
+            ));
+        }
+        if self.groups.len() > BROKER_GROUPS_MAX {
+            return Err(format!(
+                "broker.groups has at most {BROKER_GROUPS_MAX} names"
+            ));
+        }
+        let mut names = HashSet::new();
+        if let Some(twice) = self.groups.iter().find(|name| !names.insert(*name)) {
+            return Err(format!("broker.groups has \"{twice}\" twice"));
+        }
+        let ports: Vec<u16> = self.further_ports(listeners.remoting).collect();
+        if ports.len() < self.further_groups().len()
+            || (listeners.remoting == 0 && !ports.is_empty())
+        {
+            return Err(format!(
+                "listeners.remoting must be a fixed port with room above it: each further name in broker.groups \
+                 has a port {GROUP_PORT_DISTANCE} higher"
+            ));
+        }
+        for (group, port) in self.further_groups().iter().zip(ports) {
+            let is_ours = |other: u16| other == port || other == ListenersConfig::vip_beside(port);
+            if let Some((name, port)) = listeners.open().find(|(_, other)| is_ours(*other)) {
+                return Err(format!(
+                    "listeners.{name} and the broker group \"{group}\" have the same port, {port}"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn check(&self, listeners: &ListenersConfig) -> Result<(), ConfigError> {
+        self.check_groups(listeners).map_err(ConfigError::Value)?;
+        let groups = self.groups.iter().map(|name| ("groups", name));
+        for (key, name) in [("name", &self.name), ("cluster", &self.cluster)]
+            .into_iter()
+            .chain(groups)
+        {
             let is_legible = |c: char| !c.is_whitespace() && !c.is_control();
             if !(1..=BROKER_NAME_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_legible) {
                 return Err(ConfigError::Value(format!(
@@ -48,6 +110,42 @@ impl BrokerConfig {
                 )))
             }
             Some(_) | None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::ServerConfig;
+
+    fn parse(groups: &str, more: &str) -> Result<ServerConfig, String> {
+        let text = format!("broker.groups = \"{groups}\"\n{more}");
+        ServerConfig::parse(Path::new("troika.toml"), &text, [], []).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn each_broker_group_has_a_name_and_ports_of_its_own() {
+        let config = parse("broker-a, b, c", "").unwrap();
+        let ports: Vec<u16> = config.broker.further_ports(10_911).collect();
+        assert_eq!(ports, [10_931, 10_951]);
+        let many: String = (0..16).map(|number| format!(",b{number}")).collect();
+        for (groups, more, error) in [
+            ("b, broker-a", "", "must begin with broker.name"),
+            ("broker-a, b, b", "", "\"b\" twice"),
+            ("broker-a, b c", "", "no blanks"),
+            (&format!("broker-a{many}"), "", "at most 16"),
+            ("broker-a, b", "listeners.remoting = 0", "a fixed port"),
+            ("broker-a, b", "listeners.remoting = 65530", "a fixed port"),
+            (
+                "broker-a, b",
+                "listeners.amqp = 10929",
+                "the same port, 10929",
+            ),
+        ] {
+            let found = parse(groups, more).unwrap_err();
+            assert!(found.contains(error), "{found}");
         }
     }
 }

@@ -7,7 +7,7 @@ use toml::{Table, Value};
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 78] = [
+pub(super) const KEYS: [&str; 82] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -48,6 +48,7 @@ pub(super) const KEYS: [&str; 78] = [
     "access.loopback_users",
     "access.remote_users",
     "broker.name",
+    "broker.groups",
     "broker.cluster",
     "broker.advertised_host",
     "amqp.version",
@@ -67,6 +68,9 @@ pub(super) const KEYS: [&str; 78] = [
     "amqp.channel_tx_message_max",
     "amqp.max_message_size",
     "amqp.handshake_timeout",
+    "openwire.update_cluster_clients",
+    "openwire.update_cluster_clients_on_remove",
+    "openwire.rebalance_cluster_clients",
     "limits.connections",
     "limits.unauthenticated_connections",
     "limits.outbox_bytes",
@@ -145,6 +149,10 @@ pub(super) fn check_keys(table: &Table, origin: &ConfigOrigin) -> Result<(), Con
                     check_value(&key, value, origin)?;
                 }
             }
+            // The name of a section can also be that of a port.
+            (None, Value::Integer(_)) if KEYS.contains(&&*format!("listeners.{section}")) => {
+                return Err(unknown_key(section, origin));
+            }
             (None, _) if is_section(section) => {
                 return Err(ConfigError::Value(format!(
                     "{section}{} must be a section, [{section}], with keys of its own",
@@ -221,6 +229,7 @@ enum ConfigValueKind {
     Listeners,
     Mechanisms,
     Users,
+    Names,
     /// Any text, such as names and paths.
     Text,
 }
@@ -232,6 +241,8 @@ impl ConfigValueKind {
             | "access.default_users"
             | "definitions.skip_if_unchanged"
             | "tls.require_client_certificate" => ConfigValueKind::Choice,
+            _ if key.starts_with("openwire.") => ConfigValueKind::Choice,
+            "broker.groups" => ConfigValueKind::Names,
             "broker.advertised_host" => ConfigValueKind::Address,
             "listeners.bind" | "cluster.nodes" => ConfigValueKind::Addresses,
             "listeners.proxies" | "access.anonymous_networks" => ConfigValueKind::Networks,
@@ -277,6 +288,7 @@ impl ConfigValueKind {
                 | ConfigValueKind::Networks
                 | ConfigValueKind::Listeners
                 | ConfigValueKind::Users
+                | ConfigValueKind::Names
                 | ConfigValueKind::Mechanisms,
                 Value::String(_),
             ) => None,
@@ -286,6 +298,7 @@ impl ConfigValueKind {
                 | ConfigValueKind::Networks
                 | ConfigValueKind::Listeners
                 | ConfigValueKind::Users
+                | ConfigValueKind::Names
                 | ConfigValueKind::Mechanisms,
                 Value::Array(list),
             ) if list.iter().all(Value::is_str) =>
@@ -299,6 +312,7 @@ impl ConfigValueKind {
             (ConfigValueKind::Listeners, _) => Some("a list of listeners, such as [\"amqp\", \"openwire\"]"),
             (ConfigValueKind::Mechanisms, _) => Some("a list of SASL mechanisms, such as [\"PLAIN\"]"),
             (ConfigValueKind::Users, _) => Some("a list of users, such as [\"guest\"]"),
+            (ConfigValueKind::Names, _) => Some("a list of names, such as [\"broker-a\", \"broker-b\"]"),
             (ConfigValueKind::Number, _) => Some("a whole number"),
             (ConfigValueKind::Port, _) => Some("a port, from 0 to 65535"),
             (ConfigValueKind::Choice, _) => Some("true or false"),
@@ -350,6 +364,7 @@ pub(super) fn plain_value(key: &str, text: &str) -> Value {
         | ConfigValueKind::Networks
         | ConfigValueKind::Listeners
         | ConfigValueKind::Users
+        | ConfigValueKind::Names
         | ConfigValueKind::Mechanisms
         | ConfigValueKind::Text => None,
     };

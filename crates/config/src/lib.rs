@@ -19,6 +19,7 @@ mod list;
 mod listeners;
 mod mistake;
 pub mod networks;
+mod openwire;
 pub mod password;
 mod rabbitmq_node;
 mod renamed;
@@ -48,6 +49,7 @@ pub use limits::LimitsConfig;
 pub use listeners::{ListenHost, ListenerName, ListenersConfig};
 pub use mistake::toml_mistake;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
+pub use openwire::OpenwireConfig;
 pub use sources::ConfigSources;
 pub use tls::{CertLoginFrom, CertLoginSanType, TlsConfig};
 pub use user::{PasswordConfig, SecretKey, UserConfig};
@@ -93,6 +95,7 @@ pub struct ServerConfig {
     pub access: AccessConfig,
     pub broker: BrokerConfig,
     pub amqp: AmqpConfig,
+    pub openwire: OpenwireConfig,
     pub limits: LimitsConfig,
     pub compaction: CompactionConfig,
     pub retention: RetentionConfig,
@@ -388,7 +391,8 @@ impl ServerConfig {
                 "user \"{both}\" is in access.loopback_users and in access.remote_users"
             ));
         }
-        self.broker.check()?;
+        self.broker.check(&self.listeners)?;
+        self.openwire.check()?;
         self.amqp.check()?;
         self.tls.check(&self.listeners)?;
         if !LEVELS.contains(&self.log.level.to_lowercase().as_str()) {

@@ -88,6 +88,11 @@ impl ListenersConfig {
         })
     }
 
+    /// The port of the VIP channel that clients compute from a broker's port.
+    pub fn vip_beside(port: u16) -> u16 {
+        port.saturating_sub(VIP_DISTANCE)
+    }
+
     /// `None` if the listener is closed.
     pub fn port(&self, name: ListenerName) -> Option<u16> {
         match name {
@@ -96,7 +101,7 @@ impl ListenersConfig {
             ListenerName::Nameserver => Some(self.nameserver),
             ListenerName::Remoting => Some(self.remoting),
             ListenerName::RemotingVip => {
-                let beside = self.remoting.saturating_sub(VIP_DISTANCE);
+                let beside = ListenersConfig::vip_beside(self.remoting);
                 Some(self.remoting_vip.unwrap_or(beside))
             }
             ListenerName::Management => Some(self.management),

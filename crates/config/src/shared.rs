@@ -1,5 +1,5 @@
 //! The settings that the members of a cluster share: `[[users]]`, `[[vhosts]]`, `[access]`, `[retention]`,
-//! `broker.name`, `broker.cluster` and the virtual hosts of the listeners.
+//! `broker.name`, `broker.groups`, `broker.cluster` and the virtual hosts of the listeners.
 
 use serde_json::{Value, json};
 
@@ -10,8 +10,9 @@ use super::{
 
 /// Whether the members of a cluster share the value of this key.
 fn is_shared_key(key: &str) -> bool {
-    const KEYS: [&str; 4] = [
+    const KEYS: [&str; 5] = [
         "broker.name",
+        "broker.groups",
         "broker.cluster",
         "listeners.openwire_vhost",
         "listeners.remoting_vhost",
@@ -32,6 +33,7 @@ impl ServerConfig {
         config.access = new.access.clone();
         config.retention = new.retention.clone();
         config.broker.name = new.broker.name.clone();
+        config.broker.groups = new.broker.groups.clone();
         config.broker.cluster = new.broker.cluster.clone();
         config.listeners.openwire_vhost = new.listeners.openwire_vhost.clone();
         config.listeners.remoting_vhost = new.listeners.remoting_vhost.clone();
@@ -65,12 +67,14 @@ impl ServerConfig {
             hours,
             partition_bytes,
         } = &self.retention;
+        let names = [&self.broker.name, &self.broker.cluster].into_iter();
+        let names: Vec<_> = names.chain(self.broker.further_groups()).collect();
         let values = json!([
             users.into_iter().map(user_values).collect::<Value>(),
             vhosts.into_iter().map(vhost_values).collect::<Value>(),
             [networks, default_users, loopback_users, remote_users],
             [hours, partition_bytes],
-            [self.broker.name, self.broker.cluster],
+            names,
             [self.listeners.openwire_vhost, self.listeners.remoting_vhost],
         ]);
         values.to_string()
@@ -150,6 +154,7 @@ mod tests {
             "retention.partition_bytes = 1",
             "broker.name = \"x\"",
             "broker.cluster = \"x\"",
+            "broker.groups = \"broker-a,x\"",
             "listeners.openwire_vhost = \"x\"",
             "listeners.remoting_vhost = \"x\"",
         ] {

@@ -72,7 +72,8 @@ fn every_listed_key_is_read() {
         key,
         value: Value::String("file.pem".into()),
     });
-    let plain = parse("", &[], &files).unwrap();
+    let updates = "openwire.update_cluster_clients = true";
+    let plain = parse(updates, &[], &files).unwrap();
     // The keys of `[cluster]` need each other: its module has their tests.
     for key in KEYS.into_iter().filter(|key| !key.starts_with("cluster.")) {
         let value = match key {
@@ -88,7 +89,9 @@ fn every_listed_key_is_read() {
             "rabbitmq.file" => Value::String(env!("CARGO_MANIFEST_DIR").into()),
             "log.level" => Value::String("warn".into()),
             "amqp.auth_mechanisms" => Value::String("PLAIN,ANONYMOUS".into()),
-            "access.default_users" => Value::Boolean(false),
+            "broker.groups" => Value::String("broker-a,broker-b".into()),
+            "access.default_users" | "openwire.update_cluster_clients" => Value::Boolean(false),
+            _ if key.starts_with("openwire.") => Value::Boolean(true),
             "amqp.frame_max" | "amqp.frame_max_min" => Value::Integer(8192),
             "standby" | "definitions.skip_if_unchanged" | "tls.require_client_certificate" => {
                 plain_value(key, "true")
@@ -98,7 +101,7 @@ fn every_listed_key_is_read() {
         };
         let mut flags = files.to_vec();
         flags.push(ConfigOverride { key, value });
-        assert_ne!(parse("", &[], &flags).unwrap(), plain, "{key}");
+        assert_ne!(parse(updates, &[], &flags).unwrap(), plain, "{key}");
     }
 }
 

@@ -12,7 +12,7 @@ use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 use super::changes::{change_in, refuse_reserved};
 use super::groups::require_rocketmq;
 use super::lists::{self, scope};
-use super::queries::CountAddresses;
+use super::queries::{CountAddresses, CountBrokerGroups};
 use crate::error::ControlError;
 use crate::kinds::find_exchange;
 use crate::messages::delayed::{self, DelayedCount};
@@ -86,7 +86,7 @@ pub(super) fn declare_topic(
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
     require_rocketmq(handle, vhost, scope)?;
-    let declared = rocketmq::declare_topic(scope, name, *queues);
+    let declared = rocketmq::declare_topic(scope, name, *queues, handle.ask(CountBrokerGroups)?);
     let change = declared.map_err(ControlError::Refused)?;
     let mut hidden = 0;
     if let (Some(topic), Some(queues)) = (scope.address(name), *queues) {
@@ -105,10 +105,11 @@ pub(super) fn declare_topic(
 /// The number of messages in the queues of a topic that have this number or a higher one, as far as
 /// consumers find them.
 fn messages_from(handle: &ControlHandle, topic: &Address, first: u32) -> Result<u64, LoopEnded> {
-    let partitions = topic.spec.partitions.as_ref();
-    let found = first..partitions.map_or(0, |partitions| partitions.read);
     let mut queues = lists::partitions(topic);
-    queues.retain(|queue| found.contains(&queue.number));
+    queues.retain(|queue| {
+        let partitions = topic.spec.partitions_in(queue.broker_group());
+        partitions.is_some_and(|found| (first..found.read).contains(&queue.within_group()))
+    });
     let reports = lists::partition_reports(handle, &queues)?;
     Ok(reports.iter().map(|one| one.next.0 - one.first.0).sum())
 }

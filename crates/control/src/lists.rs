@@ -212,13 +212,11 @@ pub fn jms_topics(
 }
 
 pub fn partitions(address: &Address) -> Vec<PartitionId> {
-    let spec = address.spec.partitions.as_ref();
-    let count = spec.map_or(0, |partitions| partitions.read.max(partitions.write));
-    let partition = |number| PartitionId {
-        address: address.id,
-        number,
-    };
-    (0..count).map(partition).collect()
+    let groups = address.spec.partition_groups();
+    let of_groups = groups.flat_map(|(group, partitions)| {
+        (0..partitions.count()).map(move |queue| PartitionId::new(address.id, group, queue))
+    });
+    of_groups.collect()
 }
 
 pub fn partition_reports(

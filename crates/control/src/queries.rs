@@ -148,6 +148,18 @@ impl LoopQuery for FindNamespace {
     }
 }
 
+/// The number of RocketMQ's broker groups.
+pub(super) struct CountBrokerGroups;
+
+impl LoopQuery for CountBrokerGroups {
+    type Answer = usize;
+
+    fn answer(self, view: &mut LoopView<'_>) -> usize {
+        let frontend = view.event_loop.frontends.at(Protocol::Rocketmq);
+        frontend.map_or(1, |frontend| frontend.broker_group_count())
+    }
+}
+
 /// The next consumer groups with connected members, sorted by name.
 pub(super) struct ReportGroups {
     pub namespace: NamespaceId,

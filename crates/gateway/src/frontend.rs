@@ -16,6 +16,7 @@ use broker::topology::{Namespace, Topology, TopologyChange, TopologyFact, Topolo
 use crate::access::{Access, Denied, NamespaceAccess, User};
 use crate::operated::OperatedFrontend;
 use crate::refused_change::RefusedChange;
+use crate::serving::ServingNodes;
 
 /// The protocol of a session.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -368,6 +369,15 @@ pub trait Frontend: OperatedFrontend {
     /// The alarms changed. Called once per change, for every front end; a new front end starts
     /// without alarms.
     fn alarms_changed(&mut self, _alarms: Alarms, _cx: &mut Context<'_>) {}
+
+    /// The nodes through which clients can connect. A server calls this before the first client, and whenever
+    /// the list has changed.
+    fn nodes_changed(&mut self, _nodes: &ServingNodes, _cx: &mut Context<'_>) {}
+
+    /// The name of the node that an administrator wants to lead, once.
+    fn take_wanted_leader(&mut self, _now: Millis) -> Option<String> {
+        None
+    }
 
     /// The latest disk measurement. The disk is measured only while there is work.
     fn disk_measured(&mut self, _disk: DiskUsage) {}

@@ -44,5 +44,6 @@ pub mod refused_change;
 pub mod report;
 pub mod rocketmq;
 pub mod selector;
+pub mod serving;
 pub mod user_shares;
 pub mod view;

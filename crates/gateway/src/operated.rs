@@ -28,6 +28,11 @@ pub trait OperatedFrontend {
     /// The retention that tools are told has changed. `None`: no limit.
     fn set_retention_hours(&mut self, _hours: Option<u64>) {}
 
+    /// The number of broker groups over which a new topic spreads.
+    fn broker_group_count(&self) -> usize {
+        1
+    }
+
     /// Whether the messages of a namespace are traced.
     fn is_tracing(&self, _namespace: NamespaceId) -> bool {
         false

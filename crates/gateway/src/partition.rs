@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 
 use broker::command_batch::Destination;
-use broker::id::{AddressId, PartitionId};
+use broker::id::{AddressId, BrokerGroup, PartitionId};
 use broker::topology::{CachedRoute, PartitionsSpec, Topology};
 use remoting::java::java_string_hash;
 
@@ -35,11 +35,11 @@ impl PartitionChooser {
         PartitionChooser::default()
     }
 
-    /// One of the write partitions; `None` if there are none.
+    /// One of the write partitions of a broker group; `None` if there are none.
     pub fn choose(
         &mut self,
         address: AddressId,
-        partitions: &PartitionsSpec,
+        (group, partitions): (BrokerGroup, &PartitionsSpec),
         order: Order<'_>,
     ) -> Option<PartitionId> {
         let write = partitions.write;
@@ -55,7 +55,7 @@ impl PartitionChooser {
                 *next % write
             }
         };
-        Some(PartitionId { address, number })
+        Some(PartitionId::new(address, group, number))
     }
 
     /// Appends every destination of a route and its histories, partitions first. `explicit` is the partition that the
@@ -77,7 +77,7 @@ impl PartitionChooser {
             }
             let chosen = topology
                 .address_by_id(id)
-                .and_then(|address| address.spec.partitions.as_ref())
+                .and_then(|address| address.spec.default_group())
                 .and_then(|partitions| self.choose(id, partitions, order));
             out.extend(chosen.map(Destination::Partition));
         }
@@ -107,7 +107,11 @@ mod tests {
         let mut chooser = PartitionChooser::new();
         let mut number = |write, order| {
             chooser
-                .choose(AddressId(7), &partitions(write), order)
+                .choose(
+                    AddressId(7),
+                    (BrokerGroup::FIRST, &partitions(write)),
+                    order,
+                )
                 .map(|chosen| chosen.number)
         };
         assert_eq!(number(0, Order::Free), None);

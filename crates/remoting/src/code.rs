@@ -245,6 +245,9 @@ numbered! {
         NotLeaderForQueue = 501 "NOT_LEADER_FOR_QUEUE",
         IllegalOperation = 604 "ILLEGAL_OPERATION",
         GoAway = 1500 "GO_AWAY",
+        ControllerBrokerNeedToBeRegistered = 2010 "CONTROLLER_BROKER_NEED_TO_BE_REGISTERED",
+        ControllerMasterStillExist = 2011 "CONTROLLER_MASTER_STILL_EXIST",
+        ControllerElectMasterFailed = 2012 "CONTROLLER_ELECT_MASTER_FAILED",
         UserNotExist = 3001 "USER_NOT_EXIST",
         PolicyNotExist = 3002 "POLICY_NOT_EXIST",
     }

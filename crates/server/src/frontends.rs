@@ -46,6 +46,12 @@ fn limit(count: u64) -> usize {
 pub(crate) fn rocketmq_settings(config: &ServerConfig) -> gateway::rocketmq::RocketmqSettings {
     gateway::rocketmq::RocketmqSettings {
         broker: config.broker.name.as_str().into(),
+        further_brokers: config
+            .broker
+            .further_groups()
+            .iter()
+            .map(|name| name.as_str().into())
+            .collect(),
         cluster: config.broker.cluster.as_str().into(),
         advertised_ip: config.broker.advertised_host,
         has_ipv4_loopback: config.listeners.has_ipv4_loopback(),
@@ -74,6 +80,11 @@ pub fn frontends(
         advertised_ip: config.broker.advertised_host,
         frame_bytes_max: gateway::openwire::OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: ACTIVEMQ_VERSION.into(),
+        cluster_clients: gateway::openwire::ClusterClientOptions {
+            update: config.openwire.update_cluster_clients,
+            update_on_remove: config.openwire.update_cluster_clients_on_remove,
+            rebalance: config.openwire.rebalance_cluster_clients,
+        },
     });
     let remoting = RocketmqFrontend::new(rocketmq_settings(config));
     [Box::new(amqp), Box::new(openwire), Box::new(remoting)]

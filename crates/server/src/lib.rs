@@ -27,6 +27,7 @@ pub mod alarm;
 pub mod apply_changes;
 pub mod audit;
 mod background_job;
+mod client_addresses;
 mod client_log;
 mod cluster_node;
 mod connection;

@@ -11,7 +11,7 @@ use mio::net::TcpListener;
 use rustix::io::Errno;
 use socket2::{Domain, SockRef, Socket, Type};
 
-use config::{ListenHost, ListenerName, ListenersConfig};
+use config::{ListenHost, ListenerName, ListenersConfig, ServerConfig};
 use gateway::frontend::Protocol;
 
 use crate::error::ServerError;
@@ -56,11 +56,43 @@ pub(crate) struct Listener {
 }
 
 /// Reserves the port of every listener at every address. Fails if one is not available.
-pub(crate) fn reserve(config: &ListenersConfig) -> Result<Vec<ReservedPort>, ServerError> {
+fn reserve(config: &ListenersConfig) -> Result<Vec<ReservedPort>, ServerError> {
     let addresses = resolve(&config.bind)?;
     let mut all = Vec::new();
     for (name, port) in config.open() {
         all.extend(reserve_port(name, port, config, &addresses)?);
+    }
+    Ok(all)
+}
+
+/// Also reserves the ports of the further broker groups, after those of the first. One that is not available is
+/// skipped: the other groups work, and in a cluster the other nodes have this one.
+pub(crate) fn reserve_with_groups(config: &ServerConfig) -> Result<Vec<ReservedPort>, ServerError> {
+    let (listeners, broker) = (&config.listeners, &config.broker);
+    let mut all = reserve(listeners)?;
+    let addresses = resolve(&listeners.bind)?;
+    let ports = broker.further_ports(listeners.remoting);
+    for (group, port) in broker.further_groups().iter().zip(ports) {
+        let vip = ListenersConfig::vip_beside(port);
+        for (name, port) in [
+            (ListenerName::Remoting, port),
+            (ListenerName::RemotingVip, vip),
+        ] {
+            match reserve_port(name, port, listeners, &addresses) {
+                Ok(reserved) => {
+                    let after = all.iter().rposition(|known| known.name == name);
+                    let at = after.map_or(all.len(), |last| last + 1);
+                    all.splice(at..at, reserved);
+                }
+                Err(ServerError::Listen { at, source, .. }) => {
+                    tracing::warn!(
+                        "{at}, a port of the broker group \"{group}\", is skipped until the next start: {source}"
+                    );
+                    break;
+                }
+                Err(other) => return Err(other),
+            }
+        }
     }
     Ok(all)
 }

@@ -34,6 +34,7 @@ mod ports;
 mod proxied;
 mod relayed;
 mod routing;
+mod serving_nodes;
 mod shared_settings;
 mod sockets;
 mod stopping;
@@ -112,6 +113,7 @@ pub(crate) struct Reactor {
     closed_ports: Vec<ClosedPort>,
     closures: PortClosures,
     routing: ClientRouting,
+    own_addresses: serving_nodes::OwnAddresses,
     lead: LeadSettings,
     phase: LeadPhase,
     /// This lead is being ended, so that the next one has other front ends.
@@ -180,6 +182,7 @@ impl Reactor {
             poll,
             events: Events::with_capacity(EVENTS_MAX),
             listeners: Vec::new(),
+            own_addresses: serving_nodes::OwnAddresses::new(config, &ports),
             closed_ports: ports.into_iter().map(ClosedPort::from).collect(),
             closures: PortClosures {
                 is_without_lead: true,
@@ -254,6 +257,7 @@ impl Reactor {
         );
         self.answer_cluster_requests();
         self.keep_shared_settings()?;
+        self.keep_serving_nodes();
         self.open_or_close_ports()?;
         self.route_clients();
         self.mailbox.reply();

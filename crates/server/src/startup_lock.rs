@@ -52,7 +52,7 @@ impl StartupLock {
         config: &ServerConfig,
     ) -> Result<StartupLock, ServerError> {
         check(config)?;
-        let ports = listeners::reserve(&config.listeners)?;
+        let ports = listeners::reserve_with_groups(config)?;
         let locked = Arc::new(LockedDisk::hold(Arc::clone(&disk))?);
         Ok(StartupLock::of(ports, locked, &disk))
     }
@@ -157,7 +157,7 @@ fn start(
         config.listeners.choose_port(*name, at.port());
     }
     let config = &config;
-    let reserve = || listeners::reserve(&config.listeners);
+    let reserve = || listeners::reserve_with_groups(config);
     let reserve_unless_ending = || match reserve() {
         // Most likely the server that uses the data directory has the ports: when it ends, both are
         // free.
@@ -212,7 +212,7 @@ fn stand_by(
         tracing::warn!("{taken}; trying for up to {seconds} s");
     };
     let ports = retry(Some(PROCESS_EXIT_MAX), is_over, waits, || {
-        listeners::reserve(&config.listeners)
+        listeners::reserve_with_groups(config)
     })?;
     Ok(ports.map(|ports| StartupLock::of(ports, locked, disk)))
 }

@@ -472,7 +472,7 @@ impl Node {
     fn has_partition(&self, partition: PartitionId) -> bool {
         self.planned
             .address_by_id(partition.address)
-            .and_then(|address| address.spec.partitions.as_ref())
-            .is_some_and(|partitions| partition.number < partitions.read.max(partitions.write))
+            .and_then(|address| address.spec.partitions_in(partition.broker_group()))
+            .is_some_and(|partitions| partition.within_group() < partitions.count())
     }
 }

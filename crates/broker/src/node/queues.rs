@@ -26,8 +26,10 @@ impl Node {
     ) -> Result<TopologyAnswer, Refusal> {
         let plan = self.planned.scope(namespace).plan(change)?;
         for fact in plan.facts {
+            let trims = self.trims_of_removed_groups(&fact);
             self.decide(&fact);
             let draft = context.log_draft();
+            trims.into_iter().for_each(|trim| draft.fact(trim));
             draft.must_sync |= fact.durability() == Durability::Durable;
             draft.fact(Fact::Topology(fact));
         }

@@ -1,10 +1,11 @@
 //! Retention: removes old messages from partitions and streams, by age and size, in whole pages.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
 use crate::id::{Millis, PartitionId, Position, QueueId, ShardId};
 use crate::shard_state::{Fact, IndexPages, Retention, SettleReason};
+use crate::topology::TopologyFact;
 
 /// The minimum time between two checks.
 const INTERVAL_MS: u64 = 1000;
@@ -41,6 +42,31 @@ impl Node {
     /// Sets the retention of all partitions.
     pub fn set_retention(&mut self, retention: Retention) {
         self.retention.retention = retention;
+    }
+
+    /// Removes the messages of the broker groups that lose an address by this fact. The partitions keep their
+    /// positions, which are never reused.
+    pub(super) fn trims_of_removed_groups(&self, fact: &TopologyFact) -> Vec<Fact> {
+        let TopologyFact::AddressSet { id, spec } = fact else {
+            return Vec::new();
+        };
+        let known = self.planned.address_by_id(*id).into_iter();
+        let groups = known.flat_map(|known| known.spec.partition_groups());
+        let mut removed = BTreeSet::new();
+        for (group, partitions) in groups.filter(|(group, _)| spec.partitions_in(*group).is_none())
+        {
+            // The state lacks partitions whose first message is not applied, the declaration those that it hides.
+            let declared =
+                (0..partitions.count().max(1)).map(|within| PartitionId::new(*id, group, within));
+            let state = &self.shards[ShardId::LOG].state;
+            let stored = state.partitions_after(Some(PartitionId::new(*id, group, 0)));
+            let stored = stored.map(|(partition, _)| partition);
+            removed.extend(declared);
+            removed.extend(stored.take_while(|it| it.address == *id && it.broker_group() == group));
+        }
+        let below = Position(u64::MAX);
+        let trim = |partition| Fact::Trimmed { partition, below };
+        removed.into_iter().map(trim).collect()
     }
 
     pub(super) fn trim(&mut self, now: Millis) {

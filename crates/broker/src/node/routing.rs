@@ -181,14 +181,12 @@ impl Node {
     /// The partition that the sender chose or its replacement, else the next one.
     fn partition_of(&mut self, id: AddressId, chosen: Option<u32>) -> Option<PartitionId> {
         let address = self.planned.address_by_id(id)?;
-        let partitions = address.spec.partitions.as_ref();
-        let chosen = chosen.map(|number| partitions.map_or(number, |all| all.remaining(number)));
-        let write = partitions.map_or(1, |partitions| partitions.write.max(1));
+        if let Some(number) = chosen {
+            return Some(address.spec.remaining_partition(id, number));
+        }
+        let (group, partitions) = address.spec.default_group()?;
         self.next_partition += 1;
-        let next = (self.next_partition % u64::from(write)) as u32;
-        Some(PartitionId {
-            address: id,
-            number: chosen.unwrap_or(next),
-        })
+        let next = self.next_partition % u64::from(partitions.write.max(1));
+        Some(PartitionId::new(id, group, next as u32))
     }
 }

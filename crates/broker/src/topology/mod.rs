@@ -47,6 +47,7 @@ mod newer_option;
 mod options;
 mod orphans;
 mod parameter;
+mod partitions;
 mod pattern;
 mod pattern_trie;
 mod permission;

@@ -70,6 +70,7 @@ stored_options! {
         60 => deduplication,
         62 => key_queue,
         73 => granted_durable,
+        80 => group_partitions,
     }
     QueueSpec {
         2 => auto_delete,
@@ -338,6 +339,22 @@ impl OptionValue for PartitionsSpec {
             system: reader.flag()?,
             attributes: reader.bytes()?.into(),
         })
+    }
+}
+
+impl OptionValue for Arc<[Option<PartitionsSpec>]> {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_number(self.len() as u64);
+        for group in self.iter() {
+            out.put_flag(group.is_some());
+            group.put(out);
+        }
+    }
+
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, Undecodable> {
+        let count = u16::try_from(reader.count()?).map_err(|_| Undecodable("broker groups"))?;
+        let groups = (0..count).map(|_| reader.option(PartitionsSpec::read));
+        groups.collect()
     }
 }
 

@@ -85,8 +85,11 @@ pub struct AddressSpec {
     pub alternate: Option<Arc<str>>,
     /// Set when a change is planned, not by the declaring front end.
     pub policies: Option<Box<AddressPolicies>>,
-    /// Present if and only if the router is [`Router::Partitioned`].
+    /// Present if and only if the router is [`Router::Partitioned`]. Those of the first broker group that
+    /// has the address.
     pub partitions: Option<PartitionsSpec>,
+    /// By broker group. `None` if only group 0 has the address. See [`AddressSpec::set_group_partitions`].
+    pub group_partitions: Option<Arc<[Option<PartitionsSpec>]>>,
     /// The property whose value [`Router::ConsistentHash`] hashes, instead of the key.
     pub hash_property: Option<Arc<str>>,
     /// The property with the number of milliseconds for which the address holds a message before it
@@ -125,6 +128,7 @@ impl AddressSpec {
             alternate: None,
             policies: None,
             partitions: None,
+            group_partitions: None,
             hash_property: None,
             delay_property: None,
             history: None,
@@ -180,17 +184,6 @@ pub struct PartitionsSpec {
     pub system: bool,
     /// Attributes of the declaring front end, not interpreted by the core.
     pub attributes: Arc<[u8]>,
-}
-
-impl PartitionsSpec {
-    /// The partition for a message whose sender chose `number` earlier: the same one, unless it was
-    /// removed meanwhile. The messages for one removed partition stay together.
-    pub fn remaining(&self, number: u32) -> u32 {
-        match number < self.read.max(self.write) {
-            true => number,
-            false => number % self.read.min(self.write).max(1),
-        }
-    }
 }
 
 /// The declaration of a queue.

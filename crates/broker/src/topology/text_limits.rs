@@ -101,8 +101,8 @@ pub(super) fn check_attributes(
 ) -> Result<(), Refusal> {
     let (both, max) = ((spec, known), ARGUMENTS_BYTES_MAX);
     check_field("the attributes", max, both, |spec| {
-        let partitions = spec.partitions.as_ref();
-        partitions.map_or(&[], |partitions| &partitions.attributes)
+        let all = spec.partition_groups().map(|(_, found)| &*found.attributes);
+        all.max_by_key(|attributes| attributes.len()).unwrap_or(&[])
     })
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use broker::command_batch::Command as Ask;
 use broker::id::SessionId;
 use openwire::{
-    BrokerInfo, ConnectionControl, ConnectionInfo, ExceptionClass, OpenwireCommand, ShutdownInfo,
-    WireFormatInfo, WireFormatOptions, negotiate,
+    BrokerInfo, ConnectionInfo, ExceptionClass, OpenwireCommand, ShutdownInfo, WireFormatInfo,
+    WireFormatOptions, negotiate,
 };
 
 use super::connection::{OpenwireConnection, OpenwireScope};
@@ -99,12 +99,7 @@ impl OpenwireConnection {
             .allow_frames_of(scope.shared.settings.frame_bytes_max);
         self.respond(base, scope);
         if manageable {
-            let control = ConnectionControl {
-                connected_brokers: Some("".into()),
-                reconnect_to: Some("".into()),
-                ..ConnectionControl::default()
-            };
-            self.send(&OpenwireCommand::ConnectionControl(control), scope);
+            self.send_nodes(scope);
         }
         self.advise_connection(scope);
         Ok(CommandProgress::Done)

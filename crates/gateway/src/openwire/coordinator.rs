@@ -9,6 +9,7 @@ use broker::id::{Millis, SessionId};
 use broker::topology::RouteCache;
 use openwire::WireFormatOptions;
 
+use super::cluster_clients::ClusterClients;
 use super::consumer::{ConsumerKey, OpenwireConsumer};
 use super::registrations::OpenwireRegistrations;
 use super::retained_messages::RetainedMessages;
@@ -24,6 +25,7 @@ pub(super) struct OpenwireCoordinator {
     /// The server's side of the negotiation.
     pub options: WireFormatOptions,
     pub registrations: OpenwireRegistrations,
+    pub cluster_clients: ClusterClients,
     pub temporaries: TemporaryDestinations,
     pub topics: KnownTopics,
     pub retained: RetainedMessages,
@@ -61,6 +63,7 @@ impl OpenwireCoordinator {
             WireFormatOptions::broker(&settings.provider_version, &platform, frame_bytes_max);
         OpenwireCoordinator {
             watchers: Watchers::new(&settings.broker_id),
+            cluster_clients: ClusterClients::new(settings.cluster_clients),
             settings,
             options,
             registrations: OpenwireRegistrations::default(),

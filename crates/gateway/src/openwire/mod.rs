@@ -43,6 +43,7 @@ mod advisory;
 mod attachments;
 mod blocked_sends;
 mod client;
+mod cluster_clients;
 mod codec;
 mod commands;
 mod committing;
@@ -89,6 +90,7 @@ mod waiting;
 mod watchers;
 mod window;
 
+pub use cluster_clients::ClusterClientOptions;
 pub use names::{SubscriptionQueue, queue_options as implicit_options};
 pub use settings::OpenwireSettings;
 
@@ -101,6 +103,7 @@ use broker::topology::TopologyFact;
 use crate::access::{Denied, User};
 use crate::frontend::{Alarms, Context, Frontend, Peer};
 use crate::operated::OperatedFrontend;
+use crate::serving::ServingNodes;
 use connection::{OpenwireConnection, OpenwireScope};
 use connections::OpenwireConnections;
 use coordinator::OpenwireCoordinator;
@@ -176,6 +179,14 @@ impl Frontend for OpenwireFrontend {
             connection.read(bytes, scope)
         });
         consumed.unwrap_or(bytes.len())
+    }
+
+    fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
+        if self.shared.cluster_clients.set_nodes(nodes) {
+            for session in self.connections.sessions() {
+                self.with(session, cx, OpenwireConnection::send_changed_nodes);
+            }
+        }
     }
 
     fn login_finished(

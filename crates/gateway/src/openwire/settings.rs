@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use super::cluster_clients::ClusterClientOptions;
 use crate::frontend::Peer;
 
 /// Settings of the OpenWire front end.
@@ -17,6 +18,7 @@ pub struct OpenwireSettings {
     pub frame_bytes_max: usize,
     /// The version of ActiveMQ reported to clients; informative.
     pub provider_version: String,
+    pub cluster_clients: ClusterClientOptions,
 }
 
 impl OpenwireSettings {

@@ -1,7 +1,7 @@
 //! Requests of admin tools that create, change, list and delete topics (17, 21, 215, 351) and
 //! consumer groups (200, 201, 207, 352).
 
-use broker::topology::{ConsumerGroupSpec, PartitionsSpec, TopologyChange, UnusedCondition};
+use broker::topology::{ConsumerGroupSpec, PartitionsSpec, TopologyChange};
 use remoting::body::{
     DataVersion, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicConfigAndMapping,
     TopicFilterType, from_slice, to_vec,
@@ -19,6 +19,7 @@ use super::error::RocketmqError;
 use super::group;
 use super::heartbeat::unreadable;
 use super::topic::{self, QUEUES_MAX, TopicExtras, TopicLookup};
+use super::topic_change::{TopicEdit, WantedChange};
 use crate::access::{Action, Resource};
 use crate::frontend::Context;
 
@@ -41,7 +42,7 @@ impl RocketmqConnection {
         if topic::is_system(scope.cx.names, &header.topic) {
             return Err(conflict(responder.version, &header.topic).into());
         }
-        let known = match topic::find(scope.cx.names, &header.topic) {
+        let known = match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
             TopicLookup::Topic(_, partitions) => Some(partitions),
             TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
             TopicLookup::Absent => None,
@@ -79,14 +80,19 @@ impl RocketmqConnection {
             system: false,
             attributes: extras.encode(),
         };
-        let change = TopologyChange::SetPartitions(topic::spec(&header.topic, partitions));
+        let change = self.topic_change(&header.topic, TopicEdit::Set(partitions));
         let key = format!("update {}", header.topic).into();
         scope.request_change(Prerequisite { key, change }, responder);
         Ok(())
     }
 
-    /// Request 215: delete a topic, with its consumer offsets. A new topic of the same name is
-    /// another address.
+    fn topic_change(&self, name: &str, edit: TopicEdit) -> WantedChange {
+        let (name, group) = (name.into(), self.broker_group);
+        WantedChange::Topic { name, group, edit }
+    }
+
+    /// Request 215: delete a topic in this broker group. Its consumer offsets are deleted with its last
+    /// group: a new topic of the same name is another address.
     pub fn delete_topic(
         &mut self,
         request: &Request<'_>,
@@ -103,13 +109,9 @@ impl RocketmqConnection {
         if topic::is_system(scope.cx.names, &header.topic) {
             return Err(conflict(responder.version, &header.topic).into());
         }
-        match topic::find(scope.cx.names, &header.topic) {
+        match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
             TopicLookup::Topic(..) => {
-                let name = header.topic.as_ref().into();
-                let change = TopologyChange::DeleteAddress {
-                    name,
-                    condition: UnusedCondition::NotRequired,
-                };
+                let change = self.topic_change(&header.topic, TopicEdit::Delete);
                 let key = format!("delete {}", header.topic).into();
                 scope.request_change(Prerequisite { key, change }, responder);
                 Ok(())
@@ -137,13 +139,14 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        let table: std::collections::BTreeMap<_, _> = topic::all(scope.cx.names)
-            .map(|(address, partitions)| {
-                let name = address.spec.name.to_string();
-                let config = topic::config(&name, partitions);
-                (name, config)
-            })
-            .collect();
+        let table: std::collections::BTreeMap<_, _> =
+            topic::all_in(scope.cx.names, self.broker_group)
+                .map(|(address, partitions)| {
+                    let name = address.spec.name.to_string();
+                    let config = topic::config(&name, partitions);
+                    (name, config)
+                })
+                .collect();
         let total = i32::try_from(table.len()).ok();
         let body = to_vec(&TopicConfigAndMapping {
             data_version: Self::data_version(scope.cx),
@@ -169,7 +172,7 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = Topic::parse(&request.command.ext)?;
-        match topic::find(scope.cx.names, &header.topic) {
+        match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
             TopicLookup::Topic(_, partitions) => {
                 let body = to_vec(&topic::config(&header.topic, partitions));
                 request.responder.body(&body, scope.cx);
@@ -209,7 +212,7 @@ impl RocketmqConnection {
         let name = config.group_name.as_str();
         let spec = ConsumerGroupSpec::new(name, to_vec(&config));
         let key = format!("update group {name}").into();
-        let change = TopologyChange::SetGroup(spec);
+        let change = TopologyChange::SetGroup(spec).into();
         scope.request_change(Prerequisite { key, change }, responder);
         Ok(())
     }
@@ -235,7 +238,8 @@ impl RocketmqConnection {
         let key = format!("delete group {}", header.group_name).into();
         let change = TopologyChange::DeleteGroup {
             name: header.group_name.as_ref().into(),
-        };
+        }
+        .into();
         scope.request_change(Prerequisite { key, change }, responder);
         Ok(())
     }

@@ -63,27 +63,49 @@ impl RocketmqConnection {
         let body: QueryAssignmentBody = from_slice(request.command.body).map_err(unreadable)?;
         let resource = Resource::Group(&body.consumer_group);
         self.authorize(Action::Read, resource, scope)?;
-        let queues = match topic::find(scope.cx.names, &body.topic) {
-            TopicLookup::Topic(_, partitions) => Some(partitions.read),
-            TopicLookup::Taken | TopicLookup::Absent => None,
-        };
-        let numbers = queues.and_then(|queues| assigned(&body, queues, &scope.shared.clients));
-        let assignment = |number: u32| MessageQueueAssignment {
-            attachments: None,
-            message_queue: MessageQueue {
-                broker_name: scope.shared.settings.broker.to_string(),
-                queue_id: number as i32,
-                topic: body.topic.clone(),
-            },
-            mode: Some(AssignmentMode::Pull),
+        let queues = readable_queues(&body.topic, scope);
+        let count = queues.as_ref().map(|queues| queues.len() as u32);
+        let numbers = count.and_then(|count| assigned(&body, count, &scope.shared.clients));
+        let assignment = |number: u32| {
+            let (broker, queue) = *queues.as_ref()?.get(number as usize)?;
+            Some(MessageQueueAssignment {
+                attachments: None,
+                message_queue: MessageQueue {
+                    broker_name: broker.to_owned(),
+                    queue_id: queue as i32,
+                    topic: body.topic.clone(),
+                },
+                mode: Some(AssignmentMode::Pull),
+            })
         };
         let response = QueryAssignmentResponse {
             message_queue_assignments: numbers
-                .map(|numbers| numbers.into_iter().map(assignment).collect()),
+                .map(|numbers| numbers.into_iter().filter_map(assignment).collect()),
         };
         request.responder.body(&to_vec(&response), scope.cx);
         Ok(())
     }
+}
+
+/// The queues of a topic in all broker groups, sorted as clients sort them: a client asks only one broker.
+fn readable_queues<'s>(
+    name: &str,
+    scope: &'s RocketmqScope<'_, '_>,
+) -> Option<Vec<(&'s str, u32)>> {
+    let TopicLookup::Topic(address, _) = topic::find(scope.cx.names, name) else {
+        return None;
+    };
+    let mut queues = Vec::new();
+    for group in scope.shared.groups.all() {
+        let broker = scope.shared.settings.broker_name(group);
+        let count = address
+            .spec
+            .partitions_in(group)
+            .map_or(0, |found| found.read);
+        queues.extend((0..count).map(|queue| (broker, queue)));
+    }
+    queues.sort_unstable();
+    Some(queues)
 }
 
 /// The queues of the client that asks; `None` if it must keep what it has.

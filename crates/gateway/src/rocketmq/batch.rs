@@ -89,7 +89,7 @@ impl RocketmqConnection {
             None
         } else {
             let batch = PendingBatch {
-                queue_id: partition.number as i32,
+                queue_id: partition.within_group() as i32,
                 unique: InlineKey::new(SystemProperties::of(outer).unique.unwrap_or_default()),
                 messages: vec![None; count],
                 unstored: count,

@@ -8,7 +8,9 @@ use remoting::body::{DataVersion, to_vec};
 use remoting::header::admin::BrokerConfigResponse;
 use remoting::message::BODY_BYTES_MAX;
 
+use super::broker_groups::MASTER;
 use super::connection::{RocketmqConnection, RocketmqScope};
+use super::coordinator::RocketmqCoordinator;
 use super::creation::RequestError;
 use super::dispatch::Request;
 use super::settings::RocketmqSettings;
@@ -22,7 +24,8 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        let properties = properties(&scope.shared.settings, self.host);
+        let mut properties = properties(&scope.shared.settings, self.host);
+        properties.extend(self.role_properties(scope.shared));
         let lines = properties.into_iter();
         let text: String = lines
             .map(|(name, value)| format!("{name}={value}\n"))
@@ -38,6 +41,27 @@ impl RocketmqConnection {
                 out.extend_from_slice(text.as_bytes())
             });
         Ok(())
+    }
+
+    /// What the dialled node is in the routes of this client.
+    fn role_properties(&self, shared: &RocketmqCoordinator) -> [(&'static str, String); 3] {
+        let (groups, group, peer) = (&shared.groups, self.broker_group, self.identity.peer());
+        let master = groups.masters(peer).get(group.index()).copied().flatten();
+        let slave = groups
+            .serving
+            .dialled(peer)
+            .filter(|node| master.is_some_and(|master| master != *node));
+        let (id, role) = match slave {
+            Some(node) => (groups.broker_id(group, node), "SLAVE"),
+            None if groups.serving.nodes.len() > 1 => (MASTER, "SYNC_MASTER"),
+            // A master without slaves.
+            None => (MASTER, "ASYNC_MASTER"),
+        };
+        [
+            ("brokerId", id.to_string()),
+            ("brokerName", shared.settings.broker_name(group).to_owned()),
+            ("brokerRole", role.to_owned()),
+        ]
     }
 }
 
@@ -61,11 +85,7 @@ fn properties(settings: &RocketmqSettings, host: SocketAddr) -> BTreeMap<&'stati
         ),
         ("brokerClusterName", settings.cluster.to_string()),
         ("brokerIP1", host.ip().to_string()),
-        ("brokerId", "0".to_owned()),
-        ("brokerName", settings.broker.to_string()),
         ("brokerPermission", (topic::READ | topic::WRITE).to_string()),
-        // A master without slaves.
-        ("brokerRole", "ASYNC_MASTER".to_owned()),
         (
             "defaultTopicQueueNums",
             settings.template_queues.to_string(),

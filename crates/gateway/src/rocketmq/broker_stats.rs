@@ -47,7 +47,7 @@ impl RocketmqConnection {
         key: &str,
         scope: &'s RocketmqScope<'_, '_>,
     ) -> Result<Option<&'s MessageHistory>, RocketmqError> {
-        let traffic = &scope.shared.traffic.topics;
+        let traffic = &scope.shared.traffic.of(self.broker_group).topics;
         let is_cluster = *scope.shared.settings.cluster == *key;
         let history = match name {
             "TOPIC_PUT_NUMS" | "TOPIC_PUT_SIZE" => {

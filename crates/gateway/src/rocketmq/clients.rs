@@ -25,9 +25,31 @@ pub const EXPIRY_MS: u64 = 120_000;
 pub struct RocketmqClient {
     pub id: Box<str>,
     pub address: SocketAddr,
+    /// The address that it has dialled.
+    pub broker: SocketAddr,
     pub language: Language,
     pub version: Version,
     pub last_heartbeat: Millis,
+}
+
+/// A client registers with the master and the slaves of every broker group. This leaves out its connections to
+/// all but the one that has had its last heartbeat. Two clients with the same id both remain.
+pub fn once_each(
+    members: &BTreeMap<SessionId, RocketmqClient>,
+) -> impl Iterator<Item = (&SessionId, &RocketmqClient)> {
+    let mut latest: BTreeMap<&str, &RocketmqClient> = BTreeMap::new();
+    for client in members.values() {
+        let known = latest.entry(&client.id).or_insert(client);
+        if client.last_heartbeat > known.last_heartbeat {
+            *known = client;
+        }
+    }
+    let is_shown = move |client: &RocketmqClient| {
+        latest
+            .get(&*client.id)
+            .is_some_and(|latest| latest.broker == client.broker)
+    };
+    members.iter().filter(move |(_, client)| is_shown(client))
 }
 
 /// A group's subscription to a topic.
@@ -309,6 +331,7 @@ mod tests {
         RocketmqClient {
             id: id.into(),
             address: "127.0.0.1:5".parse().unwrap(),
+            broker: "127.0.0.1:10911".parse().unwrap(),
             language: Language::Java,
             version: Version::V5_3_3,
             last_heartbeat: Millis(at),

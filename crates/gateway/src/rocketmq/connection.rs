@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use broker::command_batch::{Command, KeySearch};
 use broker::counters::ClientCounters;
-use broker::id::{MessageRef, SessionId, Token};
+use broker::id::{BrokerGroup, MessageRef, SessionId, Token};
 use remoting::message::OffsetMessageId;
 
 use super::coordinator::RocketmqCoordinator;
@@ -63,6 +63,8 @@ impl RocketmqScope<'_, '_> {
 
 pub(super) struct RocketmqConnection {
     pub session: SessionId,
+    /// The group whose port the client has dialled.
+    pub broker_group: BrokerGroup,
     /// The broker's address as this client sees it.
     pub host: SocketAddr,
     pub identity: ClientIdentity,
@@ -77,6 +79,7 @@ impl RocketmqConnection {
     pub fn new(
         session: SessionId,
         peer: Peer,
+        broker_group: BrokerGroup,
         host: SocketAddr,
         cx: &Context<'_>,
     ) -> RocketmqConnection {
@@ -87,6 +90,7 @@ impl RocketmqConnection {
         let takes_large_frames = identity.is_authenticated() || access.has_signing_users();
         RocketmqConnection {
             session,
+            broker_group,
             host,
             identity,
             has_entered: false,

@@ -17,6 +17,7 @@ use remoting::{RequestCode, ResponseCode, Version};
 
 use super::client_calls::{CallOrigin, CallOutcome, CallPurpose};
 use super::clients::RocketmqClients;
+use super::clients::once_each;
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::creation::RequestError;
 use super::delivery;
@@ -306,7 +307,7 @@ impl RocketmqConnection {
             RocketmqError::new(ResponseCode::SystemError, remark)
         })?;
         let mut left = BTreeMap::new();
-        for (session, client) in &members.members {
+        for (session, client) in once_each(&members.members) {
             check_release(&client.id, client.version)?;
             if named.is_empty() || *client.id == *named {
                 left.insert(*session, client.id.to_string());

@@ -7,8 +7,10 @@ use broker::command_batch::Destination;
 use broker::id::{MessageRef, Millis, PartitionId, Position, SessionId, Token};
 use broker::topology::RouteCache;
 
+use super::broker_groups::BrokerGroups;
 use super::client_calls::ClientCalls;
 use super::clients::RocketmqClients;
+use super::controller::WantedLeader;
 use super::creation::PendingChanges;
 use super::error::RocketmqError;
 use super::group::GroupConfigs;
@@ -20,7 +22,8 @@ use super::query::QueryReaders;
 use super::request_shares::RequestShares;
 use super::reset::OffsetResets;
 use super::settings::RocketmqSettings;
-use super::traffic::Traffic;
+use super::topic;
+use super::traffic::GroupTraffic;
 use crate::frontend::{Alarms, Context, DiskUsage};
 use crate::partition::PartitionChooser;
 
@@ -29,6 +32,8 @@ const LOG_LINES_MAX: usize = 100;
 
 pub(super) struct RocketmqCoordinator {
     pub settings: Arc<RocketmqSettings>,
+    pub groups: BrokerGroups,
+    pub wanted_leader: Option<WantedLeader>,
     pub connections: OpenConnections,
     pub pending: PendingRequests,
     pub held_pulls: RequestShares,
@@ -47,7 +52,7 @@ pub(super) struct RocketmqCoordinator {
     /// While an alarm is raised, sends are refused.
     pub alarms: Alarms,
     pub disk: Option<DiskUsage>,
-    pub traffic: Traffic,
+    pub traffic: GroupTraffic,
     log_lines: Vec<String>,
 }
 
@@ -71,6 +76,9 @@ impl RocketmqCoordinator {
     pub fn new(settings: RocketmqSettings) -> RocketmqCoordinator {
         RocketmqCoordinator {
             connections: OpenConnections::new(&settings),
+            groups: BrokerGroups::new(&settings),
+            wanted_leader: None,
+            traffic: GroupTraffic::new(settings.broker_names().count()),
             settings: Arc::new(settings),
             pending: PendingRequests::default(),
             held_pulls: RequestShares::default(),
@@ -87,7 +95,6 @@ impl RocketmqCoordinator {
             buffers: MessageBuffers::default(),
             alarms: Alarms::NONE,
             disk: None,
-            traffic: Traffic::default(),
             log_lines: Vec::new(),
         }
     }
@@ -112,6 +119,21 @@ impl RocketmqCoordinator {
         Some(request)
     }
 
+    /// Logs if topics have queues in broker groups that are not configured.
+    pub fn warn_of_hidden_queues(&mut self, cx: &Context<'_>) {
+        let configured = self.settings.broker_names().count();
+        let topics = topic::all(cx.names).map(|(address, _)| &address.spec);
+        let mut hidden = topics.filter(|spec| spec.partitions_by_group().len() > configured);
+        if let Some(first) = hidden.next() {
+            self.add_log_line(format!(
+                "RocketMQ topic \"{}\" and {} others have queues in broker groups that broker.groups does not list: \
+                 clients do not see them",
+                first.name,
+                hidden.count()
+            ));
+        }
+    }
+
     /// Removes the state of a closed connection.
     pub fn close(&mut self, session: SessionId, cx: &mut Context<'_>) {
         self.connections.close(session);
@@ -127,7 +149,7 @@ impl RocketmqCoordinator {
     pub fn expire(&mut self, cx: &mut Context<'_>) {
         self.clients.expire(cx.now);
         self.locks.expire(cx.now);
-        self.traffic.topics.expire(cx.now);
+        self.traffic.expire(cx.now);
         self.forget_resets(cx);
     }
 

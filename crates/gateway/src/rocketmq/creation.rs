@@ -4,18 +4,20 @@
 
 use std::sync::Arc;
 
-use broker::id::{SessionId, Token};
+use broker::id::{BrokerGroup, SessionId, Token};
 use broker::refusal::Refusal;
 use broker::topology::{ConsumerGroupSpec, TopologyChange};
 use remoting::body::{SubscriptionGroupConfig, to_vec};
 use remoting::header::HeaderError;
 
+use super::broker_groups::BrokerGroups;
 use super::connection::RocketmqScope;
 use super::coordinator::RocketmqCoordinator;
 use super::deferred::DeferredRequest;
 use super::error::RocketmqError;
 use super::responder::Responder;
 use super::topic;
+use super::topic_change::{TopicEdit, WantedChange};
 use super::user_turns::UserTurns;
 use crate::frontend::Context;
 
@@ -30,18 +32,26 @@ const CHANGES_MAX: usize = 4096;
 pub struct Prerequisite {
     /// Kind and name of the resource; equal keys share one change.
     pub key: Box<str>,
-    pub change: TopologyChange,
+    pub change: WantedChange,
 }
 
 impl Prerequisite {
-    pub fn topic(name: &str, queues: u32, permissions: u32) -> Prerequisite {
-        let spec = topic::spec(name, topic::plain(queues, permissions));
-        // Not `SetPartitions`: if another client has created the topic meanwhile, its size must not
-        // change.
-        Prerequisite {
-            key: format!("topic {name}").into(),
-            change: TopologyChange::DeclareAddress(spec),
-        }
+    /// A topic that `group` lacks. If it is new, all `groups` get it.
+    pub fn topic(
+        name: &str,
+        group: BrokerGroup,
+        groups: &BrokerGroups,
+        queues: u32,
+        permissions: u32,
+    ) -> Prerequisite {
+        let edit = TopicEdit::Create {
+            partitions: topic::plain(queues, permissions),
+            groups: groups.count(),
+        };
+        let key = format!("topic {name}").into();
+        let name = name.into();
+        let change = WantedChange::Topic { name, group, edit };
+        Prerequisite { key, change }
     }
 
     pub fn group(name: &str) -> Prerequisite {
@@ -52,7 +62,7 @@ impl Prerequisite {
         let spec = ConsumerGroupSpec::new(name, to_vec(&config));
         Prerequisite {
             key: format!("group {name}").into(),
-            change: TopologyChange::SetGroup(spec),
+            change: TopologyChange::SetGroup(spec).into(),
         }
     }
 }
@@ -101,7 +111,7 @@ impl ChangeWaiter {
 #[derive(Debug)]
 pub struct PendingChange {
     pub key: Box<str>,
-    change: TopologyChange,
+    change: WantedChange,
     pub waiters: Vec<ChangeWaiter>,
 }
 
@@ -182,7 +192,7 @@ impl PendingChanges {
 
     fn send_first(&mut self, cx: &mut Context<'_>) {
         if let Some(first) = self.changes.front() {
-            let command = cx.change(first.change.clone())(Token(0));
+            let command = cx.change(first.change.resolve(cx.names))(Token(0));
             let requester = first.waiters.first().and_then(ChangeWaiter::session);
             cx.commands
                 .push(SETUP_SESSION, command.requested_by(requester));

@@ -55,6 +55,12 @@ impl RocketmqConnection {
             }
             return;
         }
+        if self.broker_group.0 >= scope.shared.groups.count() {
+            let remark =
+                "the broker group of this port is not in effect: see broker.groups of all nodes";
+            let refused = RocketmqError::new(ResponseCode::ServiceNotAvailable, remark);
+            return responder.refuse(&refused, scope.cx);
+        }
         self.execute(responder, frame, command, Vec::new(), scope);
     }
 
@@ -190,7 +196,11 @@ impl RocketmqConnection {
             Code::SendMessage | Code::SendMessageV2 | Code::SendBatchMessage => {
                 let result = self.send(request, scope);
                 if let Err(RequestError::Refused(_)) = &result {
-                    scope.shared.traffic.put_failed(scope.cx.now);
+                    scope
+                        .shared
+                        .traffic
+                        .of_mut(self.broker_group)
+                        .put_failed(scope.cx.now);
                 }
                 result
             }
@@ -253,6 +263,11 @@ impl RocketmqConnection {
             Code::ViewBrokerStatsData => self.broker_stats(request, scope),
             Code::GetBrokerConfig => self.broker_settings(request, scope),
 
+            Code::GetBrokerHaStatus => self.ha_status(request, scope),
+            Code::ControllerGetMetadataInfo => self.controller_metadata(request, scope),
+            Code::ControllerGetSyncStateData => self.sync_state(request, scope),
+            Code::ControllerElectMaster => self.elect_master(request, scope),
+
             Code::UpdateAndCreateTopicList
             | Code::UpdateBrokerConfig
             | Code::CheckTransactionState
@@ -306,14 +321,10 @@ impl RocketmqConnection {
             | Code::BrokerHeartbeat
             | Code::NotifyMinBrokerIdChange
             | Code::ExchangeBrokerHaInfo
-            | Code::GetBrokerHaStatus
             | Code::ResetMasterFlushOffset
             | Code::ControllerAlterSyncStateSet
-            | Code::ControllerElectMaster
             | Code::ControllerRegisterBroker
             | Code::ControllerGetReplicaInfo
-            | Code::ControllerGetMetadataInfo
-            | Code::ControllerGetSyncStateData
             | Code::GetBrokerEpochCache
             | Code::NotifyBrokerRoleChanged
             | Code::UpdateControllerConfig

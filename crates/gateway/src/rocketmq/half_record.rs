@@ -17,13 +17,24 @@ use super::topic;
 
 /// A stored half message.
 pub struct HalfRecord<'a> {
-    pub stored: Stored<'a>,
-    pub message: MessageRef,
+    stored: Stored<'a>,
+    message: MessageRef,
     /// How often its producer was checked.
-    pub checks: u32,
+    checks: u32,
 }
 
-impl HalfRecord<'_> {
+impl<'a> HalfRecord<'a> {
+    /// The queue id of `stored` is the number of its partition, with the broker group.
+    pub fn new(stored: Stored<'a>, message: MessageRef, checks: u32) -> HalfRecord<'a> {
+        let queue_id = topic::queue_id(stored.queue_id.unsigned_abs());
+        let stored = Stored { queue_id, ..stored };
+        HalfRecord {
+            stored,
+            message,
+            checks,
+        }
+    }
+
     /// Appends the record that request 39 sends to the producer.
     pub fn write_check(
         &self,

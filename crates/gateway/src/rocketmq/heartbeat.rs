@@ -1,6 +1,7 @@
 //! Handles heartbeats and unregistration (34, 35), lists of clients (38, 203, 204, 328), change
 //! notices (40), queue locks of orderly consumers (41, 42), and checks of subscriptions (46).
 
+use broker::id::SessionId;
 use remoting::body::{
     CheckClientBody, Connection, ConsumerConnection, ConsumerData, ConsumerIdList, HeartbeatData,
     LockBatchBody, LockBatchResponse, ProducerConnection, ProducerInfo, ProducerTable, from_slice,
@@ -10,7 +11,7 @@ use remoting::header::Header;
 use remoting::header::client::{ConsumerGroup, HeartbeatResponse, ProducerGroup, UnregisterClient};
 use remoting::{RequestCode, ResponseCode};
 
-use super::clients::RocketmqClient;
+use super::clients::{RocketmqClient, once_each};
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::coordinator::RocketmqCoordinator;
 use super::creation::{Prerequisite, RequestError};
@@ -47,6 +48,7 @@ impl RocketmqConnection {
         let client = RocketmqClient {
             id: heartbeat.client_id.as_str().into(),
             address: self.identity.peer().remote,
+            broker: self.identity.peer().local,
             language: responder.language,
             version: responder.version,
             last_heartbeat: scope.cx.now,
@@ -113,9 +115,11 @@ impl RocketmqConnection {
         let retry = format!("{}{name}", topic::RETRY_PREFIX);
         let queues = u32::try_from(config.retry_queue_nums).unwrap_or(0);
         if queues > 0
-            && let TopicLookup::Absent = topic::find(scope.cx.names, &retry)
+            && let TopicLookup::Absent = topic::find_in(scope.cx.names, &retry, self.broker_group)
         {
-            let prerequisite = Prerequisite::topic(&retry, queues, topic::READ | topic::WRITE);
+            let (group, groups) = (self.broker_group, &scope.shared.groups);
+            let prerequisite =
+                Prerequisite::topic(&retry, group, groups, queues, topic::READ | topic::WRITE);
             if request.refusal_of(&prerequisite.key).is_none() {
                 return Err(RequestError::Missing(Box::new(prerequisite)));
             }
@@ -191,7 +195,7 @@ impl RocketmqConnection {
             })?;
         let subscriptions = group.subscriptions.iter();
         let body = ConsumerConnection {
-            connection_set: group.members.values().map(shown).collect(),
+            connection_set: once_each(&group.members).map(shown).collect(),
             consume_from_where: group.from_where,
             consume_type: group.consume_type,
             message_model: group.model,
@@ -218,7 +222,7 @@ impl RocketmqConnection {
                 RocketmqError::new(ResponseCode::SystemError, remark)
             })?;
         let body = ProducerConnection {
-            connection_set: members.values().map(shown).collect(),
+            connection_set: once_each(members).map(shown).collect(),
         };
         request.responder.body(&to_vec(&body), scope.cx);
         Ok(())
@@ -239,7 +243,7 @@ impl RocketmqConnection {
         };
         let groups = scope.shared.clients.producer_groups();
         let groups = groups.map(|(name, members)| {
-            let members = members.values().map(info).collect();
+            let members = once_each(members).map(|(_, client)| info(client)).collect();
             (name.to_owned(), members)
         });
         let table = ProducerTable {
@@ -273,7 +277,7 @@ impl RocketmqConnection {
                 scope.shared.locks.lock(
                     &consumer_group,
                     &mq.topic,
-                    mq.queue_id,
+                    (self.broker_group, mq.queue_id),
                     client,
                     scope.cx.now,
                 )
@@ -300,7 +304,7 @@ impl RocketmqConnection {
             scope.shared.locks.unlock(
                 &body.consumer_group,
                 &mq.topic,
-                mq.queue_id,
+                (self.broker_group, mq.queue_id),
                 &body.client_id,
             );
         }
@@ -335,7 +339,7 @@ impl RocketmqCoordinator {
     }
 }
 
-fn shown(client: &RocketmqClient) -> Connection {
+fn shown((_, client): (&SessionId, &RocketmqClient)) -> Connection {
     Connection {
         client_addr: client.address.to_string(),
         client_id: client.id.to_string(),

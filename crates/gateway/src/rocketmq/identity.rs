@@ -9,6 +9,9 @@ use remoting::{CommandRef, RequestCode};
 use crate::access::{Access, Action, Credentials, Denied, PermissionCache, Resource, User};
 use crate::frontend::{Context, Peer};
 
+/// The tag of users who may do everything.
+const ADMINISTRATOR: &str = "administrator";
+
 pub struct ClientIdentity {
     peer: Peer,
     /// The user without credentials; `None` if credentials are required.
@@ -81,6 +84,16 @@ impl ClientIdentity {
     pub fn may(&self, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
         let user = self.user();
         user.is_some_and(|user| self.permissions.permits(user, action, resource, cx))
+    }
+
+    /// Whether the user of the current request may operate the cluster. So may a client without credentials, unless
+    /// a user was created to limit such clients.
+    pub fn is_administrator(&self, cx: &Context<'_>) -> bool {
+        self.user()
+            .is_some_and(|user| match cx.topology.user(&user.name) {
+                Some(known) => known.tags.iter().any(|tag| **tag == *ADMINISTRATOR),
+                None => self.anonymous.as_ref() == Some(user),
+            })
     }
 
     /// Logs the client's name once.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::id::Millis;
+use broker::id::{BrokerGroup, Millis};
 
 use crate::user_shares::UserShares;
 
@@ -33,7 +33,7 @@ pub struct LockClient<'a> {
 struct LockKey {
     group: Box<str>,
     topic: Box<str>,
-    queue_id: i32,
+    queue: (BrokerGroup, i32),
 }
 
 #[derive(Debug)]
@@ -51,11 +51,11 @@ impl QueueLock {
     }
 }
 
-fn key(group: &str, topic: &str, queue_id: i32) -> LockKey {
+fn key(group: &str, topic: &str, queue: (BrokerGroup, i32)) -> LockKey {
     LockKey {
         group: group.into(),
         topic: topic.into(),
-        queue_id,
+        queue,
     }
 }
 
@@ -65,7 +65,7 @@ impl QueueLocks {
         &mut self,
         group: &str,
         topic: &str,
-        queue_id: i32,
+        queue: (BrokerGroup, i32),
         client: LockClient<'_>,
         now: Millis,
     ) -> bool {
@@ -73,7 +73,7 @@ impl QueueLocks {
         if bytes > NAMES_BYTES_MAX {
             return false;
         }
-        let key = key(group, topic, queue_id);
+        let key = key(group, topic, queue);
         match self.held.get_mut(&key) {
             Some(lock) if *lock.client == *client.id => {
                 lock.renewed = now;
@@ -101,11 +101,11 @@ impl QueueLocks {
     }
 
     /// Releases the client's lock.
-    pub fn unlock(&mut self, group: &str, topic: &str, queue_id: i32, client: &str) {
+    pub fn unlock(&mut self, group: &str, topic: &str, queue: (BrokerGroup, i32), client: &str) {
         if group.len() + topic.len() > NAMES_BYTES_MAX {
             return;
         }
-        let key = key(group, topic, queue_id);
+        let key = key(group, topic, queue);
         let lock = self.held.get(&key);
         if lock.is_some_and(|lock| *lock.client == *client) {
             self.remove(&key);
@@ -143,6 +143,8 @@ impl QueueLocks {
 mod tests {
     use super::*;
 
+    const A: BrokerGroup = BrokerGroup::FIRST;
+
     fn of<'a>(user: &'a Arc<str>, id: &'a str) -> LockClient<'a> {
         LockClient { id, user }
     }
@@ -150,15 +152,15 @@ mod tests {
     #[test]
     fn a_lock_has_one_owner_until_released_or_expired() {
         let (mut locks, ann) = (QueueLocks::default(), Arc::from("ann"));
-        assert!(locks.lock("g", "t", 0, of(&ann, "one"), Millis(0)));
-        assert!(locks.lock("g", "t", 0, of(&ann, "one"), Millis(10)));
-        assert!(!locks.lock("g", "t", 0, of(&ann, "two"), Millis(60_010)));
-        assert!(locks.lock("h", "t", 0, of(&ann, "two"), Millis(20)));
-        locks.unlock("g", "t", 0, "two");
-        assert!(!locks.lock("g", "t", 0, of(&ann, "two"), Millis(30)));
-        locks.unlock("g", "t", 0, "one");
-        assert!(locks.lock("g", "t", 0, of(&ann, "two"), Millis(30)));
-        assert!(locks.lock("g", "t", 0, of(&ann, "one"), Millis(60_031)));
+        assert!(locks.lock("g", "t", (A, 0), of(&ann, "one"), Millis(0)));
+        assert!(locks.lock("g", "t", (A, 0), of(&ann, "one"), Millis(10)));
+        assert!(!locks.lock("g", "t", (A, 0), of(&ann, "two"), Millis(60_010)));
+        assert!(locks.lock("h", "t", (A, 0), of(&ann, "two"), Millis(20)));
+        locks.unlock("g", "t", (A, 0), "two");
+        assert!(!locks.lock("g", "t", (A, 0), of(&ann, "two"), Millis(30)));
+        locks.unlock("g", "t", (A, 0), "one");
+        assert!(locks.lock("g", "t", (A, 0), of(&ann, "two"), Millis(30)));
+        assert!(locks.lock("g", "t", (A, 0), of(&ann, "one"), Millis(60_031)));
         locks.expire(Millis(200_000));
         assert!(locks.is_empty());
     }
@@ -167,21 +169,21 @@ mod tests {
     fn locks_have_an_end_and_room_comes_with_the_sweep() {
         let (mut locks, ann) = (QueueLocks::default(), Arc::from("ann"));
         let max = LOCKS_MAX as i32;
-        assert!((0..max).all(|queue| locks.lock("g", "t", queue, of(&ann, "one"), Millis(0))));
-        assert!(!locks.lock("g", "t", max, of(&ann, "two"), Millis(0)));
+        assert!((0..max).all(|queue| locks.lock("g", "t", (A, queue), of(&ann, "one"), Millis(0))));
+        assert!(!locks.lock("g", "t", (A, max), of(&ann, "two"), Millis(0)));
         assert!(
-            locks.lock("g", "t", 7, of(&ann, "one"), Millis(0)),
+            locks.lock("g", "t", (A, 7), of(&ann, "one"), Millis(0)),
             "it has it already"
         );
         let bob = Arc::from("bob");
         assert!(
-            locks.lock("h", "t", 0, of(&bob, "three"), Millis(0)),
+            locks.lock("h", "t", (A, 0), of(&bob, "three"), Millis(0)),
             "another user has a share"
         );
         let long = "x".repeat(NAMES_BYTES_MAX);
-        assert!(!locks.lock("h", "t", 1, of(&bob, &long), Millis(0)));
-        assert!(!locks.lock("g", "t", max, of(&ann, "two"), Millis(90_000)));
+        assert!(!locks.lock("h", "t", (A, 1), of(&bob, &long), Millis(0)));
+        assert!(!locks.lock("g", "t", (A, max), of(&ann, "two"), Millis(90_000)));
         locks.expire(Millis(90_000));
-        assert!(locks.lock("g", "t", max, of(&ann, "two"), Millis(90_000)));
+        assert!(locks.lock("g", "t", (A, max), of(&ann, "two"), Millis(90_000)));
     }
 }

@@ -2,7 +2,7 @@
 
 use broker::command_batch::Command;
 use broker::event::{CommandAnswer, FoundMessage};
-use broker::id::MessageRef;
+use broker::id::{BrokerGroup, MessageRef};
 use broker::record::Record;
 use broker::refusal::Refusal;
 use remoting::ResponseCode;
@@ -16,6 +16,7 @@ use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::pending::RequestContinuation;
 use super::responder::Responder;
+use super::topic;
 use crate::access::{Action, Resource};
 use crate::convert::to_rocketmq::RocketmqLocation;
 
@@ -137,14 +138,19 @@ impl RocketmqConnection {
         };
         // Bindings may have routed it to other topics, too.
         let found = places.iter().find(is_sent_to).or(places.first());
+        let chosen = record.envelope.partition.unwrap_or(0);
+        let number = found.map_or(chosen, |found| found.partition.number);
+        // The store host names the broker of the message, whichever was asked.
+        let (shared, peer) = (&*scope.shared, self.identity.peer());
+        let host = shared
+            .groups
+            .host_for(BrokerGroup::of(number), peer, &shared.settings);
         let location = RocketmqLocation {
             topic,
-            queue_id: found.map_or(record.envelope.partition.unwrap_or(0), |found| {
-                found.partition.number
-            }) as i32,
+            queue_id: topic::queue_id(number),
             queue_offset: found.map_or(0, |found| found.position.0) as i64,
             message,
-            host: self.host,
+            host: host.unwrap_or(self.host),
             own_host: scope.shared.settings.own_host(),
         };
         let mut body = Vec::with_capacity(bytes.len());

@@ -12,6 +12,9 @@
 //! - A **topic** is an address with partitions ([`topic`], [`admin`], [`route`]); its queues are
 //!   the partitions. A **group** is a consumer group in the topology ([`group`]). Both are created
 //!   on first use ([`creation`], [`deferred`]).
+//! - A connection belongs to the **broker group** of its port ([`broker_groups`]), and sees only that group's
+//!   queues of a topic ([`topic_change`]). Clients and consumer groups are common to all. Administrators see
+//!   and move the leader of a cluster ([`controller`]).
 //! - A sent message ([`send`], [`batch`]) is stored ([`storing`]) in the format that a pull returns
 //!   ([`message`]), with the broker's own fields empty; [`delivery`] fills them while copying. The
 //!   physical offset in the protocol is the internal message reference.
@@ -36,12 +39,14 @@ mod answers;
 mod assignment;
 mod attributes;
 mod batch;
+mod broker_groups;
 mod broker_settings;
 mod broker_stats;
 mod client_calls;
 mod clients;
 mod connection;
 mod consumer_info;
+mod controller;
 mod coordinator;
 mod creation;
 mod deferred;
@@ -84,6 +89,7 @@ mod stats;
 mod storing;
 mod token_map;
 mod topic;
+mod topic_change;
 mod topic_traffic;
 mod traffic;
 mod transaction;
@@ -108,6 +114,7 @@ pub use topic::{
 };
 
 use crate::frontend::{Alarms, Context, DiskUsage, Frontend, Peer, Protocol};
+use crate::serving::ServingNodes;
 use connection::{RocketmqConnection, RocketmqScope};
 use coordinator::RocketmqCoordinator;
 use creation::{ChangeWaiter, SETUP_SESSION};
@@ -122,11 +129,12 @@ const fn own_session(number: u64) -> SessionId {
     Protocol::Rocketmq.session(SessionId::NUMBER_MAX - number)
 }
 
-/// The front end for all three RocketMQ ports.
+/// The front end for all RocketMQ ports.
 pub struct RocketmqFrontend {
     shared: RocketmqCoordinator,
     connections: IdMap<SessionId, RocketmqConnection>,
     next_sweep: Millis,
+    has_nodes: bool,
 }
 
 impl RocketmqFrontend {
@@ -135,6 +143,7 @@ impl RocketmqFrontend {
             shared: RocketmqCoordinator::new(settings),
             connections: IdMap::default(),
             next_sweep: Millis(0),
+            has_nodes: false,
         }
     }
 
@@ -214,8 +223,12 @@ impl Frontend for RocketmqFrontend {
 
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
         self.shared.traffic.begin(cx.now);
-        let host = self.shared.settings.host_for(&peer);
-        let connection = RocketmqConnection::new(session, peer, host, cx);
+        let (groups, settings) = (&self.shared.groups, &self.shared.settings);
+        let group = groups.dialled(&peer);
+        let host = groups
+            .host_for(group, &peer, settings)
+            .unwrap_or(peer.local);
+        let connection = RocketmqConnection::new(session, peer, group, host, cx);
         if connection.identity.is_authenticated() {
             cx.connections.set_authenticated(session);
         }
@@ -367,6 +380,21 @@ impl Frontend for RocketmqFrontend {
 
     fn alarms_changed(&mut self, alarms: Alarms, _cx: &mut Context<'_>) {
         self.shared.alarms = alarms;
+    }
+
+    fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
+        self.shared.groups.set_nodes(nodes, &self.shared.settings);
+        if !std::mem::replace(&mut self.has_nodes, true) {
+            self.shared.warn_of_hidden_queues(cx);
+        }
+    }
+
+    fn take_wanted_leader(&mut self, now: Millis) -> Option<String> {
+        let wanted = self
+            .shared
+            .wanted_leader
+            .take_if(|wanted| wanted.due <= now);
+        wanted.map(|wanted| wanted.name)
     }
 
     fn disk_measured(&mut self, disk: DiskUsage) {

@@ -67,7 +67,12 @@ impl RocketmqConnection {
         let header = QueryConsumerOffset::parse(&request.command.ext)?;
         let responder = request.responder;
         self.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
-        let partition = topic::partition(scope.cx.names, &header.topic, header.queue_id);
+        let partition = topic::partition_in(
+            scope.cx.names,
+            &header.topic,
+            self.broker_group,
+            header.queue_id,
+        );
         let zero_if_none = header.set_zero_if_not_found != Some(false);
         let Some(partition) = partition else {
             if !zero_if_none {
@@ -129,7 +134,7 @@ impl RocketmqConnection {
         self.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
         let group = group::find(scope.cx.names, &header.consumer_group, false)?;
         let (group, names) = (group.id, scope.cx.names);
-        let (address, partitions) = match topic::find(names, &header.topic) {
+        let (address, partitions) = match topic::find_in(names, &header.topic, self.broker_group) {
             TopicLookup::Topic(address, partitions) => (address.id, partitions),
             TopicLookup::Taken | TopicLookup::Absent => {
                 return Err(RocketmqError::no_topic(&header.topic).into());
@@ -146,7 +151,7 @@ impl RocketmqConnection {
             );
             return Err(RocketmqError::invalid(responder.version, remark).into());
         };
-        let partition = PartitionId { address, number };
+        let partition = PartitionId::new(address, self.broker_group, number);
         self.set_cursor(responder.session, group, partition, Position(offset), scope);
         // Answer after the offset is stored: the client may query it next.
         if !responder.oneway {
@@ -168,8 +173,12 @@ impl RocketmqConnection {
         let header = SearchOffset::parse(&request.command.ext)?;
         let responder = request.responder;
         self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let Some(partition) = topic::partition(scope.cx.names, &header.topic, header.queue_id)
-        else {
+        let Some(partition) = topic::partition_in(
+            scope.cx.names,
+            &header.topic,
+            self.broker_group,
+            header.queue_id,
+        ) else {
             responder.fields(&OffsetResponse { offset: 0 }, scope.cx);
             return Ok(());
         };
@@ -205,7 +214,12 @@ impl RocketmqConnection {
             RequestCode::GetEarliestMsgStoreTime => OffsetQuery::Earliest,
             _ => OffsetQuery::Min,
         };
-        match topic::partition(scope.cx.names, &header.topic, header.queue_id) {
+        match topic::partition_in(
+            scope.cx.names,
+            &header.topic,
+            self.broker_group,
+            header.queue_id,
+        ) {
             Some(partition) => self.ask_bounds(responder, asked, partition, scope)?,
             None if request.code == RequestCode::GetEarliestMsgStoreTime => {
                 responder.fields(&TimestampResponse { timestamp: -1 }, scope.cx);

@@ -17,6 +17,10 @@ impl OperatedFrontend for RocketmqFrontend {
         Arc::make_mut(&mut self.shared.settings).retention_hours = hours;
     }
 
+    fn broker_group_count(&self) -> usize {
+        self.shared.groups.count().into()
+    }
+
     fn counters(&self) -> ClientCounters {
         self.shared.traffic.clients()
     }

@@ -106,11 +106,12 @@ impl RocketmqConnection {
             let remark = format!("subscription group no permission, {group_name}");
             return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
         }
-        let (address, partitions) = match topic::find(scope.cx.names, &header.topic) {
-            TopicLookup::Topic(address, partitions) => (address, partitions),
-            TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
-            TopicLookup::Absent => return Err(RocketmqError::no_topic(&header.topic).into()),
-        };
+        let (address, partitions) =
+            match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
+                TopicLookup::Topic(address, partitions) => (address, partitions),
+                TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
+                TopicLookup::Absent => return Err(RocketmqError::no_topic(&header.topic).into()),
+            };
         if partitions.permissions & topic::READ == 0 {
             let remark = format!("the topic[{}] pulling message is forbidden", header.topic);
             return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
@@ -130,10 +131,7 @@ impl RocketmqConnection {
             config.consume_broadcast_enable,
             &scope.shared.clients,
         )?;
-        let partition = PartitionId {
-            address: address.id,
-            number,
-        };
+        let partition = PartitionId::new(address.id, self.broker_group, number);
         if header.sys_flag & pull_flag::COMMIT_OFFSET != 0
             && let Ok(offset) = u64::try_from(header.commit_offset)
         {
@@ -310,7 +308,7 @@ impl RocketmqConnection {
             for (position, message) in &result.messages {
                 let place = RocketmqLocation {
                     topic: &pull.topic,
-                    queue_id: pull.partition.number as i32,
+                    queue_id: topic::queue_id(pull.partition.number),
                     queue_offset: position.0 as i64,
                     message: *message,
                     host,
@@ -322,14 +320,19 @@ impl RocketmqConnection {
             }
             bytes = out.len() - start;
         });
-        scope.shared.traffic.topics.add_pulled(
-            pull.partition.address,
-            pull.group,
-            result.messages.len(),
-            bytes,
-            scope.cx.now,
-            || scope.shared.connections.user(responder.session),
-        );
+        scope
+            .shared
+            .traffic
+            .of_mut(self.broker_group)
+            .topics
+            .add_pulled(
+                pull.partition.address,
+                pull.group,
+                result.messages.len(),
+                bytes,
+                scope.cx.now,
+                || scope.shared.connections.user(responder.session),
+            );
     }
 }
 

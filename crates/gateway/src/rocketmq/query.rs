@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use broker::command_batch::{Command, KeySearch};
 use broker::event::{CommandAnswer, FoundMessage};
-use broker::id::{AddressId, MessageRef, Millis, SessionId};
+use broker::id::{AddressId, BrokerGroup, MessageRef, Millis, SessionId};
 use broker::refusal::Refusal;
 use remoting::ResponseCode;
 use remoting::header::Header;
@@ -41,6 +41,8 @@ const READERS_MAX: usize = 16_384;
 #[derive(Clone, Debug)]
 pub struct MessageQuery {
     topic: AddressId,
+    /// Tools ask every broker group, and each answers with its own messages.
+    broker_group: BrokerGroup,
     kind: SearchKeyKind,
     word: Arc<str>,
     /// The message reference encoded in the unique key, for messages from other protocols; they are
@@ -99,6 +101,7 @@ impl RocketmqConnection {
         let named = header.key.parse().ok();
         let query = MessageQuery {
             topic: address.id,
+            broker_group: self.broker_group,
             kind,
             word: (&*header.key).into(),
             named: named.and_then(|key: UniqueKey| message_of_key(&key)),
@@ -124,7 +127,8 @@ impl RocketmqConnection {
             Ok(_) => Vec::new(),
             Err(refusal) => return responder.refuse(&(&refusal).into(), scope.cx),
         };
-        rest.retain(|found| found.partition.address == query.topic);
+        let asked = (query.topic, query.broker_group);
+        rest.retain(|found| (found.partition.address, found.partition.broker_group()) == asked);
         if rest.is_empty()
             && let Some(message) = query.named.take()
         {
@@ -189,7 +193,7 @@ impl RocketmqCoordinator {
         {
             let location = RocketmqLocation {
                 topic: &reading.topic,
-                queue_id: found.partition.number as i32,
+                queue_id: topic::queue_id(found.partition.number),
                 queue_offset: found.position.0 as i64,
                 message,
                 host: self.connections.host(reading.responder.session),

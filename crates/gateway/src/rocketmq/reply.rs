@@ -21,6 +21,7 @@ use super::pending::SharedContinuation;
 use super::responder::Responder;
 use super::send::check_size;
 use super::storing::{MessageDraft, REGION, broker_properties};
+use super::topic;
 use crate::frontend::Context;
 
 /// A reply in progress.
@@ -95,7 +96,9 @@ impl RocketmqConnection {
         let responder = request.responder;
         let header = SendMessage::parse_as(request.code, &request.command.ext)?;
         self.check_topic(request, &header.topic, scope)?;
-        let target = scope.shared.target_of(request, &header, scope.cx)?;
+        let target = scope
+            .shared
+            .target_of(request, &header, self.broker_group, scope.cx)?;
         let partition = scope.shared.partition_of(&target)?;
         let properties = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, properties)?;
@@ -109,7 +112,7 @@ impl RocketmqConnection {
             RocketmqError::new(ResponseCode::SystemError, remark)
         })?;
         let reply = PendingReply {
-            queue_id: partition.number as i32,
+            queue_id: topic::queue_id(partition.number),
             producer: producer.into(),
             delivery: None,
             storing: ReplyStorage::Waiting,

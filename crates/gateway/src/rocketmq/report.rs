@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use super::clients::{ConsumerGroupInfo, GroupSubscription, RocketmqClients};
+use super::clients::{ConsumerGroupInfo, GroupSubscription, RocketmqClients, once_each};
 use super::connection::RocketmqConnection;
 use super::selection::is_of_tags;
 use crate::report::{ConnectionReport, ConnectionState, GroupReport, SubscriptionReport};
@@ -34,7 +34,7 @@ impl RocketmqClients {
 }
 
 fn report(name: &str, group: &ConsumerGroupInfo) -> GroupReport {
-    let members = group.members.iter();
+    let members = once_each(&group.members);
     let subscriptions = group.subscriptions.iter();
     GroupReport {
         name: name.into(),

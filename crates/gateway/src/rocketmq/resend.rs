@@ -1,7 +1,7 @@
 //! Dead letters that an operator gives back to their group.
 
 use broker::command_batch::{CommandBatch, Destination, IfDeleted, PublishCommand};
-use broker::id::{Millis, PartitionId, SessionId, Token};
+use broker::id::{Millis, SessionId, Token};
 use broker::record::Envelope;
 use broker::topology::Address;
 use remoting::message::RemotingRecord as Stored;
@@ -44,10 +44,7 @@ impl ResentMessage {
         now: Millis,
         commands: &mut CommandBatch,
     ) {
-        let partition = PartitionId {
-            address: retries.id,
-            number: 0,
-        };
+        let partition = retries.spec.remaining_partition(retries.id, 0);
         let envelope = Envelope {
             persistent: true,
             namespace: retries.spec.namespace,

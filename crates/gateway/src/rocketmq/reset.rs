@@ -14,6 +14,7 @@ use remoting::header::Header;
 use remoting::header::offset::{ResetClientOffset, ResetOffset};
 use remoting::{Language, RequestCode, ResponseCode};
 
+use super::clients::once_each;
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::coordinator::RocketmqCoordinator;
 use super::creation::RequestError;
@@ -180,7 +181,8 @@ impl RocketmqConnection {
         let name: &str = &header.group;
         self.authorize(Action::Read, Resource::Group(name), scope)?;
         self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let TopicLookup::Topic(address, partitions) = topic::find(scope.cx.names, &header.topic)
+        let TopicLookup::Topic(address, partitions) =
+            topic::find_in(scope.cx.names, &header.topic, self.broker_group)
         else {
             let remark = format!("Topic {} does not exist", header.topic);
             return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
@@ -206,10 +208,7 @@ impl RocketmqConnection {
         };
         let rows: Vec<ResetRow> = numbers
             .map(|number| ResetRow {
-                queue: PartitionId {
-                    address: address.id,
-                    number,
-                },
+                queue: PartitionId::new(address.id, self.broker_group, number),
                 bounds: PartitionBounds::default(),
                 at_time: Position(0),
                 cursor: None,
@@ -375,8 +374,8 @@ impl RocketmqCoordinator {
     ) -> Vec<u8> {
         let row = |(queue, offset): (&PartitionId, &Position)| {
             let queue = MessageQueue {
-                broker_name: self.settings.broker.to_string(),
-                queue_id: queue.number as i32,
+                broker_name: self.settings.broker_name(queue.broker_group()).to_owned(),
+                queue_id: topic::queue_id(queue.number),
                 topic: moved.topic.to_string(),
             };
             (queue, offset.0 as i64)
@@ -386,7 +385,7 @@ impl RocketmqCoordinator {
         };
         let table = to_vec(&body);
         let members = self.clients.consumer_group(&moved.group);
-        for (session, client) in members.iter().flat_map(|members| &members.members) {
+        for (session, client) in members.iter().flat_map(|group| once_each(&group.members)) {
             let code = RequestCode::ResetConsumerClientOffset;
             let table_for_c;
             let table = if client.language == Language::Cpp {

@@ -65,7 +65,9 @@ impl RocketmqConnection {
             responder.done(scope.cx);
             return Ok(());
         };
-        scope.shared.retries_of(&header.group, queues, scope.cx)?;
+        scope
+            .shared
+            .retries_of(&header.group, queues, self.broker_group, scope.cx)?;
         let message = u64::try_from(header.offset)
             .ok()
             .and_then(MessageRef::from_u64);
@@ -175,7 +177,7 @@ impl RocketmqConnection {
         // In the form that its consumer got, also for messages of other protocols.
         let location = RocketmqLocation {
             topic: record.envelope.address,
-            queue_id: record.envelope.partition.unwrap_or(0) as i32,
+            queue_id: topic::queue_id(record.envelope.partition.unwrap_or(0)),
             queue_offset: 0,
             message: send_back.message,
             host: self.host,
@@ -188,13 +190,17 @@ impl RocketmqConnection {
         let reconsumes = original.reconsume_times;
         let is_dead = reconsumes >= send_back.retries_max || send_back.delay_level < 0;
         let (address, partitions) = if is_dead {
-            scope.shared.dead_letters_of(&send_back.group, scope.cx)?
+            scope
+                .shared
+                .dead_letters_of(&send_back.group, self.broker_group, scope.cx)?
         } else {
-            scope.shared.retries_of(&send_back.group, 1, scope.cx)?
+            scope
+                .shared
+                .retries_of(&send_back.group, 1, self.broker_group, scope.cx)?
         };
         let target: &str = &address.spec.name;
         let chooser = &mut scope.shared.routing.chooser;
-        let partition = chooser.choose(address.id, partitions, Order::Free);
+        let partition = chooser.choose(address.id, (self.broker_group, partitions), Order::Free);
         let partition = partition.ok_or_else(|| RocketmqError::no_topic(target))?;
         let level = match send_back.delay_level {
             _ if is_dead => 0,
@@ -212,13 +218,13 @@ impl RocketmqConnection {
             &original,
             &origin_id,
             target,
-            partition.number,
+            partition.within_group(),
             level,
             is_dead,
         );
         let returned = Stored {
             topic: target,
-            queue_id: partition.number as i32,
+            queue_id: topic::queue_id(partition.number),
             queue_offset: 0,
             physical_offset: 0,
             store_timestamp: scope.cx.now.0 as i64,
@@ -249,7 +255,7 @@ impl RocketmqConnection {
             Some(scope.shared.pending.add(responder, continuation)?)
         };
         self.store(&store_target, token, &native, scope);
-        count_sent_back(&original, &send_back.group, native.len(), responder, scope);
+        count_sent_back(&original, &send_back.group, native.len(), self, scope);
         Ok(())
     }
 
@@ -308,15 +314,15 @@ fn count_sent_back(
     original: &Stored<'_>,
     group: &str,
     bytes: usize,
-    responder: Responder,
+    connection: &RocketmqConnection,
     scope: &mut RocketmqScope<'_, '_>,
 ) {
     let first = RemotingProperties::new(original.properties).get(name::RETRY_TOPIC);
     let names = scope.cx.names;
     let topic = topic::find(names, first.unwrap_or(original.topic));
     if let (TopicLookup::Topic(topic, _), Some(group)) = (topic, names.group(group)) {
-        let user = || scope.shared.connections.user(responder.session);
-        let topics = &mut scope.shared.traffic.topics;
+        let user = || scope.shared.connections.user(connection.session);
+        let topics = &mut scope.shared.traffic.of_mut(connection.broker_group).topics;
         topics.add_sent_back(topic.id, group.id, bytes, scope.cx.now, user);
     }
 }

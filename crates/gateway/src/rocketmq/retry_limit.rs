@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use broker::id::BrokerGroup;
 use broker::topology::{Address, PartitionsSpec};
 use remoting::Version;
 use remoting::body::SubscriptionGroupConfig;
@@ -52,9 +53,10 @@ impl RocketmqCoordinator {
         &mut self,
         group: &str,
         queues: u32,
+        broker_group: BrokerGroup,
         cx: &Context<'t>,
     ) -> Result<(&'t Arc<Address>, &'t PartitionsSpec), RequestError> {
-        self.topic_or_need(topic::retry_topic(group), queues, cx)
+        self.topic_or_need(topic::retry_topic(group), queues, broker_group, cx)
     }
 
     /// The dead-letter topic of a group. It is readable, so that tools can show and resend
@@ -62,22 +64,35 @@ impl RocketmqCoordinator {
     pub fn dead_letters_of<'t>(
         &mut self,
         group: &str,
+        broker_group: BrokerGroup,
         cx: &Context<'t>,
     ) -> Result<(&'t Arc<Address>, &'t PartitionsSpec), RequestError> {
-        self.topic_or_need(format!("{}{group}", topic::DEAD_PREFIX), 1, cx)
+        self.topic_or_need(
+            format!("{}{group}", topic::DEAD_PREFIX),
+            1,
+            broker_group,
+            cx,
+        )
     }
 
     fn topic_or_need<'t>(
         &mut self,
         name: String,
         queues: u32,
+        broker_group: BrokerGroup,
         cx: &Context<'t>,
     ) -> Result<(&'t Arc<Address>, &'t PartitionsSpec), RequestError> {
-        match topic::find(cx.names, &name) {
+        match topic::find_in(cx.names, &name, broker_group) {
             TopicLookup::Topic(address, partitions) => Ok((address, partitions)),
             TopicLookup::Taken => Err(self.name_taken(&name).into()),
             TopicLookup::Absent => {
-                let prerequisite = Prerequisite::topic(&name, queues, topic::READ | topic::WRITE);
+                let prerequisite = Prerequisite::topic(
+                    &name,
+                    broker_group,
+                    &self.groups,
+                    queues,
+                    topic::READ | topic::WRITE,
+                );
                 Err(RequestError::Missing(Box::new(prerequisite)))
             }
         }

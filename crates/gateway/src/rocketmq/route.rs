@@ -1,38 +1,24 @@
 //! Handles NameServer requests: routes and topic lists (105, 106, 206, 224, 304, 305), and the
 //! key-value tables, which are empty.
 
-use std::collections::BTreeMap;
-
+use broker::id::BrokerGroup;
 use broker::topology::PartitionsSpec;
-use remoting::body::{
-    BrokerData, ClusterInfo, QueueData, TopicList, TopicRouteData, to_standard_vec, to_vec,
-};
+use remoting::body::{ClusterInfo, QueueData, TopicList, TopicRouteData, to_standard_vec, to_vec};
 use remoting::header::Header;
 use remoting::header::directory::{Cluster, RouteInfo};
 use remoting::{CommandRef, RequestCode, ResponseCode};
 
+use super::broker_groups::RoutedGroup;
 use super::connection::{RocketmqConnection, RocketmqScope};
+use super::coordinator::RocketmqCoordinator;
 use super::creation::RequestError;
 use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::responder::Responder;
-use super::settings::RocketmqSettings;
 use super::topic::{self, TopicExtras, TopicLookup};
-
-/// The broker id of a master.
-const MASTER: i64 = 0;
+use crate::frontend::Context;
 
 impl RocketmqConnection {
-    fn broker_data(&self, settings: &RocketmqSettings) -> BrokerData {
-        BrokerData {
-            broker_addrs: BTreeMap::from([(MASTER, self.host.to_string())]),
-            broker_name: settings.broker.to_string(),
-            cluster: settings.cluster.to_string(),
-            enable_acting_master: false,
-            zone_name: None,
-        }
-    }
-
     /// Request 105: the route of a topic.
     pub fn route_of(
         &mut self,
@@ -40,18 +26,23 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = RouteInfo::parse(&request.command.ext)?;
-        let partitions = match topic::find(scope.cx.names, &header.topic) {
-            TopicLookup::Topic(_, partitions) => partitions,
+        let address = match topic::find(scope.cx.names, &header.topic) {
+            TopicLookup::Topic(address, _) => address,
             TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
-            TopicLookup::Absent => {
-                let remark = format!(
-                    "No topic route info in name server for the topic: {}",
-                    header.topic
-                );
-                return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
-            }
+            TopicLookup::Absent => return Err(no_route(&header.topic).into()),
         };
-        self.send_route(request.responder, request.command, partitions, scope);
+        // The topic with the name of a broker leads to that broker alone.
+        let settings = &scope.shared.settings;
+        let only = scope.shared.groups.named(&header.topic, settings);
+        let only = only.filter(|_| *header.topic != *settings.cluster);
+        let route = self.route(scope.shared, |group| {
+            let partitions = address.spec.partitions_in(group);
+            partitions.filter(|_| only.is_none_or(|only| only == group))
+        });
+        if route.broker_datas.is_empty() {
+            return Err(no_route(&header.topic).into());
+        }
+        send_route(request.responder, request.command, &route, scope.cx);
         Ok(())
     }
 
@@ -66,34 +57,34 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let partitions = topic::plain(1, topic::READ | topic::WRITE);
-        self.send_route(responder, command, &partitions, scope);
+        let is_first = |group| group == BrokerGroup::FIRST;
+        let route = self.route(scope.shared, |group| is_first(group).then_some(&partitions));
+        send_route(responder, command, &route, scope.cx);
     }
 
-    fn send_route(
+    /// A route over the broker groups that have queues.
+    fn route<'p>(
         &self,
-        responder: Responder,
-        command: &CommandRef<'_>,
-        partitions: &PartitionsSpec,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let data = TopicRouteData {
-            broker_datas: vec![self.broker_data(&scope.shared.settings)],
-            filter_server_table: BTreeMap::new(),
-            order_topic_conf: None,
-            queue_datas: vec![QueueData {
-                broker_name: scope.shared.settings.broker.to_string(),
+        shared: &RocketmqCoordinator,
+        queues_of: impl Fn(BrokerGroup) -> Option<&'p PartitionsSpec>,
+    ) -> TopicRouteData {
+        let mut route = TopicRouteData::default();
+        for RoutedGroup { group, data } in
+            shared.groups.routed(self.identity.peer(), &shared.settings)
+        {
+            let Some(partitions) = queues_of(group) else {
+                continue;
+            };
+            route.queue_datas.push(QueueData {
+                broker_name: data.broker_name.clone(),
                 perm: partitions.permissions as i32,
                 read_queue_nums: partitions.read as i32,
                 topic_sys_flag: TopicExtras::of(partitions).sys_flag,
                 write_queue_nums: partitions.write as i32,
-            }],
-        };
-        let body = if command.accepts_standard_json_only() {
-            to_standard_vec(&data)
-        } else {
-            to_vec(&data)
-        };
-        responder.body(&body, scope.cx);
+            });
+            route.broker_datas.push(data);
+        }
+        route
     }
 
     /// Request 106: the brokers of the cluster.
@@ -102,12 +93,15 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        let data = self.broker_data(&scope.shared.settings);
-        let (broker, cluster) = (data.broker_name.clone(), data.cluster.clone());
-        let info = ClusterInfo {
-            broker_addr_table: BTreeMap::from([(broker.clone(), data)]),
-            cluster_addr_table: BTreeMap::from([(cluster, vec![broker])]),
-        };
+        let shared = &*scope.shared;
+        let mut info = ClusterInfo::default();
+        for RoutedGroup { data, .. } in shared.groups.routed(self.identity.peer(), &shared.settings)
+        {
+            let brokers = info.cluster_addr_table.entry(data.cluster.clone());
+            brokers.or_default().push(data.broker_name.clone());
+            info.broker_addr_table
+                .insert(data.broker_name.clone(), data);
+        }
         request.responder.body(&to_vec(&info), scope.cx);
         Ok(())
     }
@@ -151,7 +145,7 @@ impl RocketmqConnection {
             .collect();
         if !of_broker {
             topic_list.push(scope.shared.settings.cluster.to_string());
-            topic_list.push(scope.shared.settings.broker.to_string());
+            topic_list.extend(scope.shared.settings.broker_names().map(str::to_owned));
         }
         let broker_addr = (!of_broker).then(|| self.host.to_string());
         request.responder.body(
@@ -180,4 +174,23 @@ impl RocketmqConnection {
         };
         Err(RocketmqError::new(ResponseCode::QueryNotFound, remark).into())
     }
+}
+
+fn send_route(
+    responder: Responder,
+    command: &CommandRef<'_>,
+    route: &TopicRouteData,
+    cx: &mut Context<'_>,
+) {
+    let body = if command.accepts_standard_json_only() {
+        to_standard_vec(route)
+    } else {
+        to_vec(route)
+    };
+    responder.body(&body, cx);
+}
+
+fn no_route(topic: &str) -> RocketmqError {
+    let remark = format!("No topic route info in name server for the topic: {topic}");
+    RocketmqError::new(ResponseCode::TopicNotExist, remark)
 }

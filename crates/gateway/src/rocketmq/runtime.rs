@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use broker::id::{MessageRef, Millis};
+use broker::id::{BrokerGroup, MessageRef, Millis};
 use remoting::body::{KvTable, to_vec};
 
 use super::connection::{RocketmqConnection, RocketmqScope};
@@ -41,9 +41,13 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        scope.shared.traffic.advance(scope.cx.now);
+        scope
+            .shared
+            .traffic
+            .of_mut(self.broker_group)
+            .advance(scope.cx.now);
         let body = to_vec(&KvTable {
-            table: scope.shared.runtime_table(scope.cx.now),
+            table: scope.shared.runtime_table(self.broker_group, scope.cx.now),
         });
         request.responder.body(&body, scope.cx);
         Ok(())
@@ -51,8 +55,8 @@ impl RocketmqConnection {
 }
 
 impl RocketmqCoordinator {
-    fn runtime_table(&self, now: Millis) -> BTreeMap<String, String> {
-        let traffic = &self.traffic;
+    fn runtime_table(&self, group: BrokerGroup, now: Millis) -> BTreeMap<String, String> {
+        let traffic = self.traffic.of(group);
         let (total, today, yesterday) = (traffic.total(), traffic.today(), traffic.yesterday());
         let published = |counts: &TrafficCounts| counts.clients.published;
         let transferred = |counts: &TrafficCounts| counts.clients.deliveries.delivered;
@@ -119,7 +123,7 @@ impl RocketmqCoordinator {
         }
         set("earliestMessageTimeStamp", "-1".to_owned());
         set("remainHowManyDataToFlush", "0 B".to_owned());
-        let newest = traffic.newest().map_or(0, MessageRef::as_u64);
+        let newest = self.traffic.newest().map_or(0, MessageRef::as_u64);
         set("commitLogMaxOffset", newest.to_string());
         let used = self.disk.map_or(-1.0, |disk| disk.used_ratio());
         for name in ["commitLogDiskRatio", "consumeQueueDiskRatio"] {

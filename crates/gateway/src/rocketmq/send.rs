@@ -62,7 +62,9 @@ impl RocketmqConnection {
         {
             return Err(refused.into());
         }
-        let target = scope.shared.target_of(request, &header, scope.cx)?;
+        let target = scope
+            .shared
+            .target_of(request, &header, self.broker_group, scope.cx)?;
         let partition = scope.shared.partition_of(&target)?;
         if is_batch(request, &header) {
             return self.send_batch(request, &header, target.address, partition, scope);
@@ -136,7 +138,7 @@ impl RocketmqConnection {
                     timer_out = at.0.to_string();
                     added.push(name::TIMER_OUT_MS, &timer_out);
                 }
-                number = draft.partition.number.to_string();
+                number = draft.partition.within_group().to_string();
                 added.push(name::REAL_TOPIC, draft.topic);
                 added.push(name::REAL_QUEUE_ID, &number);
             }
@@ -148,7 +150,7 @@ impl RocketmqConnection {
                 None
             } else {
                 let sent = PendingSend {
-                    queue_id: draft.partition.number as i32,
+                    queue_id: topic::queue_id(draft.partition.number),
                     unique: InlineKey::new(unique),
                     half: None,
                 };
@@ -189,7 +191,7 @@ impl RocketmqConnection {
         );
         let result = encoded.and_then(|()| {
             let sent = PendingSend {
-                queue_id: draft.partition.number as i32,
+                queue_id: topic::queue_id(draft.partition.number),
                 unique: InlineKey::new(unique),
                 half: Some(Box::new(half.sent_by(user))),
             };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use broker::id::PartitionId;
+use broker::id::{BrokerGroup, PartitionId};
 use broker::topology::{Address, PartitionsSpec, TopologyScope};
 use remoting::header::send::SendMessage;
 use remoting::{RequestCode, ResponseCode};
@@ -13,7 +13,6 @@ use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::group;
 use super::retry_limit::{is_exhausted, retries_max};
-use super::settings::RocketmqSettings;
 use super::topic::{self, TopicLookup};
 use crate::frontend::Context;
 use crate::partition::Order;
@@ -21,6 +20,7 @@ use crate::partition::Order;
 /// The destination of a sent message.
 pub struct SendTarget<'t> {
     pub address: &'t Arc<Address>,
+    broker_group: BrokerGroup,
     partitions: &'t PartitionsSpec,
     /// A negative queue id lets the broker choose.
     queue_id: i32,
@@ -33,13 +33,14 @@ impl RocketmqCoordinator {
         &mut self,
         request: &Request<'_>,
         header: &SendMessage<'_>,
+        broker_group: BrokerGroup,
         cx: &Context<'t>,
     ) -> Result<SendTarget<'t>, RequestError> {
         let names = cx.names;
-        let (address, partitions) = match topic::find(names, &header.topic) {
+        let (address, partitions) = match topic::find_in(names, &header.topic, broker_group) {
             TopicLookup::Topic(address, partitions) => (address, partitions),
             TopicLookup::Taken => return Err(self.name_taken(&header.topic).into()),
-            TopicLookup::Absent => return Err(missing_topic(header, names, &self.settings)),
+            TopicLookup::Absent => return Err(missing_topic(header, names, broker_group, self)),
         };
         if header.queue_id >= partitions.read.max(partitions.write) as i32 {
             let remark = format!(
@@ -50,6 +51,7 @@ impl RocketmqCoordinator {
         }
         let target = SendTarget {
             address,
+            broker_group,
             partitions,
             queue_id: header.queue_id,
             is_dead_letter: false,
@@ -71,9 +73,10 @@ impl RocketmqCoordinator {
         if !is_exhausted(header, max) {
             return Ok(target);
         }
-        let (address, partitions) = self.dead_letters_of(name, cx)?;
+        let (address, partitions) = self.dead_letters_of(name, broker_group, cx)?;
         Ok(SendTarget {
             address,
+            broker_group,
             partitions,
             queue_id: 0,
             is_dead_letter: true,
@@ -83,14 +86,15 @@ impl RocketmqCoordinator {
     pub fn partition_of(&mut self, target: &SendTarget<'_>) -> Result<PartitionId, RocketmqError> {
         let address = target.address;
         if let Ok(number) = u32::try_from(target.queue_id) {
-            return Ok(PartitionId {
-                address: address.id,
-                number,
-            });
+            return Ok(PartitionId::new(address.id, target.broker_group, number));
         }
         self.routing
             .chooser
-            .choose(address.id, target.partitions, Order::Free)
+            .choose(
+                address.id,
+                (target.broker_group, target.partitions),
+                Order::Free,
+            )
             .ok_or_else(|| {
                 let remark = format!("topic[{}] has no queue to write to", address.spec.name);
                 RocketmqError::new(ResponseCode::SystemError, remark)
@@ -103,26 +107,29 @@ impl RocketmqCoordinator {
 fn missing_topic(
     header: &SendMessage<'_>,
     names: TopologyScope<'_>,
-    settings: &RocketmqSettings,
+    group: BrokerGroup,
+    shared: &RocketmqCoordinator,
 ) -> RequestError {
     let name: &str = &header.topic;
+    let missing = |queues, permissions| {
+        let topic = Prerequisite::topic(name, group, &shared.groups, queues, permissions);
+        RequestError::Missing(Box::new(topic))
+    };
     let template = match topic::find(names, &header.default_topic) {
         TopicLookup::Topic(_, template) => Some(template),
         TopicLookup::Taken | TopicLookup::Absent => None,
     };
     let usable = template.filter(|template| {
-        settings.auto_create_topics && template.permissions & topic::INHERIT != 0
+        shared.settings.auto_create_topics && template.permissions & topic::INHERIT != 0
     });
     match usable {
         Some(template) => {
             let asked = u32::try_from(header.default_topic_queue_nums).unwrap_or(0);
             let queues = asked.min(template.write).max(1);
             let permissions = template.permissions & !topic::INHERIT;
-            RequestError::Missing(Box::new(Prerequisite::topic(name, queues, permissions)))
+            missing(queues, permissions)
         }
-        None if name.starts_with(topic::RETRY_PREFIX) => RequestError::Missing(Box::new(
-            Prerequisite::topic(name, 1, topic::READ | topic::WRITE),
-        )),
+        None if name.starts_with(topic::RETRY_PREFIX) => missing(1, topic::READ | topic::WRITE),
         None => RocketmqError::no_topic(name).into(),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use broker::id::BrokerGroup;
 use broker::topology::{AddressSpec, PartitionsSpec};
 use remoting::Version;
 
@@ -15,7 +16,10 @@ const TEMPLATE_QUEUES: u32 = 8;
 /// RocketMQ, for local clients only.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RocketmqSettings {
+    /// The name of the first broker group.
     pub broker: Box<str>,
+    /// Those of the other groups.
+    pub further_brokers: Vec<Box<str>>,
     pub cluster: Box<str>,
     /// The broker address in routes and offset message ids. Without it, each client gets the
     /// address that it connected to.
@@ -59,6 +63,7 @@ impl Default for RocketmqSettings {
         let seconds = [SECOND, 5 * SECOND, 10 * SECOND, 30 * SECOND];
         RocketmqSettings {
             broker: "broker-a".into(),
+            further_brokers: Vec::new(),
             cluster: "DefaultCluster".into(),
             advertised_ip: None,
             has_ipv4_loopback: true,
@@ -85,16 +90,26 @@ impl Default for TransactionSettings {
 }
 
 impl RocketmqSettings {
-    /// The address at which a client can reach the broker.
-    pub fn host_for(&self, peer: &Peer) -> SocketAddr {
-        let ip = match self.advertised_ip {
+    /// Empty for a group that is not configured.
+    pub fn broker_name(&self, group: BrokerGroup) -> &str {
+        let name = self.broker_names().nth(group.index());
+        name.unwrap_or_default()
+    }
+
+    pub fn broker_names(&self) -> impl Iterator<Item = &str> {
+        let all = [&self.broker].into_iter().chain(&self.further_brokers);
+        all.map(|name| &**name)
+    }
+
+    /// The address at which a client can reach the broker again.
+    pub fn ip_for(&self, peer: &Peer) -> IpAddr {
+        match self.advertised_ip {
             Some(ip) => ip,
             None if self.has_ipv4_loopback && peer.reached_ip().is_loopback() => {
                 Ipv4Addr::LOCALHOST.into()
             }
             None => peer.reached_ip(),
-        };
-        SocketAddr::new(ip, self.broker_port)
+        }
     }
 
     /// The broker's address independent of a client; constant for a configuration.
@@ -123,7 +138,7 @@ pub fn predeclared() -> Vec<AddressSpec> {
     .into()
 }
 
-/// Topics that have the names of the cluster and the broker. They are part of the log, since a
+/// Topics that have the names of the cluster and the brokers. They are part of the log, since a
 /// configuration may change.
 pub fn configured_topics(settings: &RocketmqSettings) -> Vec<AddressSpec> {
     let every = topic::READ | topic::WRITE | topic::INHERIT;
@@ -134,8 +149,10 @@ pub fn configured_topics(settings: &RocketmqSettings) -> Vec<AddressSpec> {
         reserved(&format!("{cluster}_REPLY_TOPIC"), 1, some),
     ];
     // Cluster and broker may have the same name; the first address keeps it.
-    if specs.iter().all(|known| *known.name != *settings.broker) {
-        specs.push(reserved(&settings.broker, 1, every));
+    for broker in settings.broker_names() {
+        if specs.iter().all(|known| *known.name != *broker) {
+            specs.push(reserved(broker, 1, every));
+        }
     }
     specs
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker::command_batch::{Command, PartitionRead};
 use broker::event::{CommandAnswer, PartitionBounds};
-use broker::id::{AddressId, ConsumerGroupId, Millis, PartitionId, Position};
+use broker::id::{AddressId, BrokerGroup, ConsumerGroupId, Millis, PartitionId, Position};
 use broker::refusal::Refusal;
 use remoting::ResponseCode;
 use remoting::body::{
@@ -16,6 +16,7 @@ use remoting::header::offset::ConsumeStats as ConsumeStatsOf;
 use remoting::header::topic::Topic;
 
 use super::connection::{RocketmqConnection, RocketmqScope};
+use super::coordinator::RocketmqCoordinator;
 use super::creation::RequestError;
 use super::dispatch::Request;
 use super::error::RocketmqError;
@@ -135,7 +136,13 @@ impl StatsRequest {
 }
 
 /// A row for each queue of a topic.
-fn rows_of(name: &str, count: u32, address: AddressId, group: &str, broker: &str) -> Vec<StatsRow> {
+fn rows_of(
+    name: &str,
+    count: u32,
+    address: AddressId,
+    group: &str,
+    (broker_group, broker): (BrokerGroup, &str),
+) -> Vec<StatsRow> {
     let row = |number: u32| StatsRow {
         group: group.into(),
         queue: MessageQueue {
@@ -143,7 +150,7 @@ fn rows_of(name: &str, count: u32, address: AddressId, group: &str, broker: &str
             queue_id: number as i32,
             topic: name.to_owned(),
         },
-        partition: PartitionId { address, number },
+        partition: PartitionId::new(address, broker_group, number),
         bounds: PartitionBounds::default(),
         cursor: None,
         time: Millis(0),
@@ -152,6 +159,14 @@ fn rows_of(name: &str, count: u32, address: AddressId, group: &str, broker: &str
 }
 
 impl RocketmqConnection {
+    /// The broker group of this connection, with its name.
+    fn broker<'s>(&self, shared: &'s RocketmqCoordinator) -> (BrokerGroup, &'s str) {
+        (
+            self.broker_group,
+            shared.settings.broker_name(self.broker_group),
+        )
+    }
+
     /// Sends queries for the rows; the request continues when all are answered.
     fn ask_about_rows(
         &mut self,
@@ -206,8 +221,8 @@ impl RocketmqConnection {
         let header = Topic::parse(&request.command.ext)?;
         let responder = request.responder;
         self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let traffic = &scope.shared.traffic.topics;
-        let (rows, rate) = match topic::find(scope.cx.names, &header.topic) {
+        let traffic = &scope.shared.traffic.of(self.broker_group).topics;
+        let (rows, rate) = match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
             TopicLookup::Topic(address, partitions) => {
                 let count = partitions.read.max(partitions.write);
                 let rows = rows_of(
@@ -215,7 +230,7 @@ impl RocketmqConnection {
                     count,
                     address.id,
                     "",
-                    &scope.shared.settings.broker,
+                    self.broker(scope.shared),
                 );
                 (rows, traffic.sent_rate(address.id, scope.cx.now))
             }
@@ -264,7 +279,7 @@ impl RocketmqConnection {
                 })
         };
         let mut topics = match kind {
-            StatsKind::GroupWithCursor => topic::all(scope.cx.names)
+            StatsKind::GroupWithCursor => topic::all_in(scope.cx.names, self.broker_group)
                 .filter(|(_, partitions)| !partitions.system)
                 .map(|(address, _)| address.spec.name.to_string())
                 .collect(),
@@ -275,9 +290,10 @@ impl RocketmqConnection {
         let mut rows = Vec::new();
         let mut rate = 0.0;
         if let Some(group) = group {
-            let traffic = &scope.shared.traffic.topics;
+            let traffic = &scope.shared.traffic.of(self.broker_group).topics;
             for topic in topics {
-                if let TopicLookup::Topic(address, partitions) = topic::find(scope.cx.names, &topic)
+                if let TopicLookup::Topic(address, partitions) =
+                    topic::find_in(scope.cx.names, &topic, self.broker_group)
                 {
                     // A request can name a large topic thousands of times.
                     if (rows.len() + partitions.read as usize) * 2 > PARTS_MAX {
@@ -289,7 +305,7 @@ impl RocketmqConnection {
                         partitions.read,
                         address.id,
                         "",
-                        &scope.shared.settings.broker,
+                        self.broker(scope.shared),
                     ));
                 }
             }
@@ -317,7 +333,8 @@ impl RocketmqConnection {
         let responder = request.responder;
         let mut rows = Vec::new();
         let mut questions = Vec::new();
-        if let TopicLookup::Topic(address, partitions) = topic::find(scope.cx.names, &header.topic)
+        if let TopicLookup::Topic(address, partitions) =
+            topic::find_in(scope.cx.names, &header.topic, self.broker_group)
         {
             for group in scope.cx.names.groups() {
                 if (rows.len() + partitions.read as usize) * 2 > PARTS_MAX {
@@ -329,7 +346,7 @@ impl RocketmqConnection {
                     partitions.read,
                     address.id,
                     name,
-                    &scope.shared.settings.broker,
+                    self.broker(scope.shared),
                 ) {
                     questions.push((rows.len(), StatsQuery::Cursor(group.id)));
                     rows.push(row);

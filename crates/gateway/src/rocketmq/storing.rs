@@ -82,6 +82,7 @@ impl RocketmqConnection {
         let born_host = SocketAddr::new(born.ip().to_canonical(), born.port());
         let stored = Stored {
             body_crc: body_crc(draft.body),
+            // With its broker group, which the commit of a half message needs. Deliveries replace it.
             queue_id: draft.partition.number as i32,
             flag: draft.flag,
             queue_offset: 0,
@@ -187,7 +188,7 @@ impl RocketmqCoordinator {
             if_deleted: IfDeleted::Notify,
         };
         self.traffic.put(
-            target.address.id,
+            target.partition,
             native,
             destinations.len(),
             token.is_none(),

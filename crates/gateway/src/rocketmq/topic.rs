@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use broker::bytes::{ByteReader, ByteWriter, Undecodable};
-use broker::id::{Durability, PartitionId};
+use broker::id::{BrokerGroup, Durability, PartitionId};
 use broker::topology::{
     Address, AddressSpec, PartitionsSpec, Router, TopologyChange, TopologyScope,
 };
@@ -116,6 +116,7 @@ pub enum TopicLookup<'t> {
     Absent,
 }
 
+/// The topic with the queues of the first broker group that has it.
 pub fn find<'t>(names: TopologyScope<'t>, name: &str) -> TopicLookup<'t> {
     match names.address(name) {
         None => TopicLookup::Absent,
@@ -126,15 +127,50 @@ pub fn find<'t>(names: TopologyScope<'t>, name: &str) -> TopicLookup<'t> {
     }
 }
 
-/// A queue of a topic.
-pub fn partition(names: TopologyScope<'_>, name: &str, queue_id: i32) -> Option<PartitionId> {
-    match find(names, name) {
-        TopicLookup::Topic(address, _) => Some(PartitionId {
-            address: address.id,
-            number: u32::try_from(queue_id).ok()?,
-        }),
+/// The topic as one broker group has it.
+pub fn find_in<'t>(names: TopologyScope<'t>, name: &str, group: BrokerGroup) -> TopicLookup<'t> {
+    let Some(address) = names.address(name) else {
+        return TopicLookup::Absent;
+    };
+    match address.spec.partitions_in(group) {
+        Some(partitions) => TopicLookup::Topic(address, partitions),
+        None if address.spec.partitions.is_some() => TopicLookup::Absent,
+        None => TopicLookup::Taken,
+    }
+}
+
+/// A queue of a topic in a broker group.
+pub fn partition_in(
+    names: TopologyScope<'_>,
+    name: &str,
+    group: BrokerGroup,
+    queue_id: i32,
+) -> Option<PartitionId> {
+    let queue = u32::try_from(queue_id).ok();
+    let queue = queue.filter(|queue| *queue < PartitionId::PER_GROUP_MAX)?;
+    match find_in(names, name, group) {
+        TopicLookup::Topic(address, _) => Some(PartitionId::new(address.id, group, queue)),
         TopicLookup::Taken | TopicLookup::Absent => None,
     }
+}
+
+/// A queue of one of the broker's own topics.
+pub fn partition(names: TopologyScope<'_>, name: &str, queue_id: i32) -> Option<PartitionId> {
+    partition_in(names, name, BrokerGroup::FIRST, queue_id)
+}
+
+/// The id by which clients know the partition with this number.
+pub fn queue_id(number: u32) -> i32 {
+    (number % PartitionId::PER_GROUP_MAX) as i32
+}
+
+/// The topics of a broker group, sorted by name.
+pub fn all_in<'t>(
+    names: TopologyScope<'t>,
+    group: BrokerGroup,
+) -> impl Iterator<Item = (&'t Arc<Address>, &'t PartitionsSpec)> {
+    let addresses = names.addresses();
+    addresses.filter_map(move |address| Some((address, address.spec.partitions_in(group)?)))
 }
 
 /// All topics, sorted by name.
@@ -146,16 +182,19 @@ pub fn all<'t>(
         .filter_map(|address| Some((address, address.spec.partitions.as_ref()?)))
 }
 
-/// The specification of a new topic.
+/// The specification of a topic in the first broker group.
 pub fn spec(name: &str, partitions: PartitionsSpec) -> AddressSpec {
-    let partitions = PartitionsSpec {
-        system: is_system_name(name),
-        ..partitions
-    };
-    AddressSpec {
-        partitions: Some(partitions),
-        ..AddressSpec::new(name, Router::Partitioned, Durability::Durable)
+    spec_in_groups(name, vec![Some(partitions)])
+}
+
+/// The specification of a topic, with its queues by broker group.
+pub fn spec_in_groups(name: &str, mut groups: Vec<Option<PartitionsSpec>>) -> AddressSpec {
+    for partitions in groups.iter_mut().flatten() {
+        partitions.system = is_system_name(name);
     }
+    let mut spec = AddressSpec::new(name, Router::Partitioned, Durability::Durable);
+    spec.set_group_partitions(groups);
+    spec
 }
 
 /// A specification with the same number of read and write queues, and defaults otherwise.
@@ -170,11 +209,13 @@ pub fn plain(queues: u32, permissions: u32) -> PartitionsSpec {
     }
 }
 
-/// Creates a topic for an operator, or changes its number of queues if one is given.
+/// Creates a topic for an operator in `group_count` broker groups, or changes its number of queues in each group
+/// that has it, if a number is given.
 pub fn declare(
     names: TopologyScope<'_>,
     name: &str,
     queues: Option<u32>,
+    group_count: usize,
 ) -> Result<TopologyChange, String> {
     if let Some(fault) = name_error(name) {
         return Err(fault.to_owned());
@@ -182,10 +223,12 @@ pub fn declare(
     if is_system(names, name) {
         return Err(format!("the name \"{name}\" is reserved for the broker"));
     }
-    let mut partitions = match find(names, name) {
-        TopicLookup::Topic(_, known) => known.clone(),
+    let mut groups = match find(names, name) {
+        TopicLookup::Topic(known, _) => known.spec.partitions_by_group().to_vec(),
         // The broker refuses a name that is taken.
-        TopicLookup::Taken | TopicLookup::Absent => plain(QUEUES, READ | WRITE),
+        TopicLookup::Taken | TopicLookup::Absent => {
+            vec![Some(plain(QUEUES, READ | WRITE)); group_count]
+        }
     };
     if let Some(queues) = queues {
         if !(1..=QUEUES_MAX.unsigned_abs()).contains(&queues) {
@@ -193,9 +236,11 @@ pub fn declare(
                 "a topic has 1 to {QUEUES_MAX} queues, not {queues}"
             ));
         }
-        (partitions.read, partitions.write) = (queues, queues);
+        for partitions in groups.iter_mut().flatten() {
+            (partitions.read, partitions.write) = (queues, queues);
+        }
     }
-    Ok(TopologyChange::SetPartitions(spec(name, partitions)))
+    Ok(TopologyChange::SetPartitions(spec_in_groups(name, groups)))
 }
 
 /// The configuration that only this front end interprets: version, filter type, system flag,

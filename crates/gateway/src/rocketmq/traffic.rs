@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use broker::counters::{ClientCounters, ProducerCounters};
-use broker::id::{AddressId, MessageRef, Millis};
+use broker::id::{AddressId, BrokerGroup, MessageRef, Millis, PartitionId};
 
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::message::body_range;
@@ -26,25 +26,96 @@ pub struct TrafficCounts {
     pub missed: u64,
 }
 
-/// Traffic counters of the front end.
+/// Traffic counters of the front end. Tools add up those of the broker groups.
+#[derive(Debug)]
+pub struct GroupTraffic {
+    groups: Box<[Traffic]>,
+    pub producer_counters: ProducerCounters,
+    /// The newest message, reported as the end of the commit log.
+    newest: Option<MessageRef>,
+}
+
+/// Traffic counters of one broker group.
 #[derive(Debug, Default)]
 pub struct Traffic {
     started: Option<Millis>,
     total: TrafficCounts,
-    pub producer_counters: ProducerCounters,
     pub topics: TopicTraffic,
     seconds: RecentTotals<TrafficCounts, 1_000, { WINDOWS_S[2] }>,
     /// The totals at the beginning of yesterday and of today.
     yesterday: TrafficCounts,
     today: TrafficCounts,
     day: u64,
-    /// The newest message, reported as the end of the commit log.
-    newest: Option<MessageRef>,
+}
+
+impl GroupTraffic {
+    pub fn new(groups: usize) -> GroupTraffic {
+        GroupTraffic {
+            groups: (0..groups).map(|_| Traffic::default()).collect(),
+            producer_counters: ProducerCounters::default(),
+            newest: None,
+        }
+    }
+
+    /// A group that is not configured counts as the last one.
+    pub fn of(&self, group: BrokerGroup) -> &Traffic {
+        &self.groups[group.index().min(self.groups.len() - 1)]
+    }
+
+    pub fn of_mut(&mut self, group: BrokerGroup) -> &mut Traffic {
+        &mut self.groups[group.index().min(self.groups.len() - 1)]
+    }
+
+    /// Only the first call has an effect.
+    pub fn begin(&mut self, now: Millis) {
+        self.groups.iter_mut().for_each(|group| group.begin(now));
+    }
+
+    pub fn expire(&mut self, now: Millis) {
+        self.groups
+            .iter_mut()
+            .for_each(|group| group.topics.expire(now));
+    }
+
+    /// Counts an encoded message. The producer waits for a confirm, unless it sent it one way.
+    pub fn put(
+        &mut self,
+        partition: PartitionId,
+        native: &[u8],
+        destinations: usize,
+        is_one_way: bool,
+        now: Millis,
+        user: impl FnOnce() -> Arc<str>,
+    ) {
+        let group = self.of_mut(partition.broker_group());
+        group.at(now).clients.publish(native.len());
+        group
+            .topics
+            .add_sent(partition.address, native.len(), now, user);
+        self.producer_counters
+            .publish(body_range(native).len(), !is_one_way);
+        self.producer_counters.destinations += destinations as u64;
+    }
+
+    pub fn clients(&self) -> ClientCounters {
+        let mut sum = ClientCounters::default();
+        self.groups
+            .iter()
+            .for_each(|group| sum.add(&group.total.clients));
+        sum
+    }
+
+    pub fn newest(&self) -> Option<MessageRef> {
+        self.newest
+    }
+
+    pub fn stored(&mut self, message: MessageRef) {
+        self.newest = self.newest.max(Some(message));
+    }
 }
 
 impl Traffic {
-    /// Only the first call has an effect.
-    pub fn begin(&mut self, now: Millis) {
+    fn begin(&mut self, now: Millis) {
         if self.started.is_none() {
             self.started = Some(now);
             self.day = now.0 / DAY_MS;
@@ -73,23 +144,6 @@ impl Traffic {
         &mut self.total
     }
 
-    /// Counts an encoded message. The producer waits for a confirm, unless it sent it one way.
-    pub fn put(
-        &mut self,
-        topic: AddressId,
-        native: &[u8],
-        destinations: usize,
-        is_one_way: bool,
-        now: Millis,
-        user: impl FnOnce() -> Arc<str>,
-    ) {
-        self.at(now).clients.publish(native.len());
-        self.topics.add_sent(topic, native.len(), now, user);
-        self.producer_counters
-            .publish(body_range(native).len(), !is_one_way);
-        self.producer_counters.destinations += destinations as u64;
-    }
-
     pub fn put_failed(&mut self, now: Millis) {
         self.at(now).put_failures += 1;
     }
@@ -110,18 +164,6 @@ impl Traffic {
     /// The totals at the beginning of yesterday.
     pub fn yesterday(&self) -> &TrafficCounts {
         &self.yesterday
-    }
-
-    pub fn clients(&self) -> ClientCounters {
-        self.total.clients
-    }
-
-    pub fn newest(&self) -> Option<MessageRef> {
-        self.newest
-    }
-
-    pub fn stored(&mut self, message: MessageRef) {
-        self.newest = self.newest.max(Some(message));
     }
 
     /// Rates for `10s 60s 600s`.
@@ -146,19 +188,30 @@ impl RocketmqConnection {
     ) {
         let traffic = &mut scope.shared.traffic;
         let user = || scope.shared.connections.user(self.session);
-        traffic.put(half_topic, native, 1, false, scope.cx.now, user);
+        let counted = PartitionId::new(half_topic, self.broker_group, 0);
+        traffic.put(counted, native, 1, false, scope.cx.now, user);
         self.counters.publish(native.len());
     }
 
     /// Counts messages that are stored, of which the producer is informed.
     pub fn count_confirmed(&mut self, messages: usize, scope: &mut RocketmqScope<'_, '_>) {
-        scope.shared.traffic.total.clients.confirmed += messages as u64;
+        scope
+            .shared
+            .traffic
+            .of_mut(self.broker_group)
+            .total
+            .clients
+            .confirmed += messages as u64;
         self.counters.confirmed += messages as u64;
     }
 
     /// Counts an answered pull.
     pub fn count_pull(&mut self, messages: usize, scope: &mut RocketmqScope<'_, '_>) {
-        let total = scope.shared.traffic.at(scope.cx.now);
+        let total = scope
+            .shared
+            .traffic
+            .of_mut(self.broker_group)
+            .at(scope.cx.now);
         match messages {
             0 => total.missed += 1,
             _ => total.found += 1,

@@ -9,7 +9,7 @@
 use broker::command_batch::{Command, Destination, IfDeleted, PublishCommand};
 use broker::drops::DropReason;
 use broker::event::CommandAnswer;
-use broker::id::{MessageRef, Millis, PartitionId, Position, SessionId, Token};
+use broker::id::{MessageRef, Millis, Position, SessionId, Token};
 use broker::record::Envelope;
 use broker::refusal::Refusal;
 use remoting::header::Header;
@@ -426,11 +426,7 @@ impl RocketmqCoordinator {
         let record = cx.record(message).ok_or_else(unreadable)?;
         let (stored, _) = Stored::decode(record.native).map_err(|_| unreadable())?;
         let known = self.halves.get(position);
-        let half = HalfRecord {
-            stored,
-            message,
-            checks: known.map_or(0, HalfMessage::checks),
-        };
+        let half = HalfRecord::new(stored, message, known.map_or(0, HalfMessage::checks));
         let system = SystemProperties::of(stored.properties);
         let mut native = Vec::with_capacity(record.native.len());
         let decision = match (decision, topic::find(cx.names, stored.topic)) {
@@ -460,7 +456,7 @@ impl RocketmqCoordinator {
                 (topic::CHECKED_OUT, 0, DeliveryTime::Now)
             }
         };
-        let TopicLookup::Topic(address, partitions) = topic::find(cx.names, target) else {
+        let TopicLookup::Topic(address, _) = topic::find(cx.names, target) else {
             return Err(RocketmqError::no_topic(target));
         };
         let token = self.pending.add(
@@ -475,10 +471,7 @@ impl RocketmqCoordinator {
         let store_target = StoreTarget {
             session: TRANSACTION_SESSION,
             address,
-            partition: PartitionId {
-                address: address.id,
-                number: partitions.remaining(number),
-            },
+            partition: address.spec.remaining_partition(address.id, number),
             key: system.key(),
             order: system.sharding_key.map_or(Order::Free, Order::Key),
             due,

@@ -88,14 +88,15 @@ impl RocketmqCoordinator {
         let Ok((stored, _)) = Stored::decode(record.native) else {
             return;
         };
-        let half = HalfRecord {
-            stored: Stored {
-                store_host: self.connections.host(session),
+        let store_host = self.connections.host(session);
+        let half = HalfRecord::new(
+            Stored {
+                store_host,
                 ..stored
             },
             message,
             checks,
-        };
+        );
         let mut body = Vec::new();
         let received = record.envelope.received;
         if half.write_check(position, received, &mut body).is_err() {

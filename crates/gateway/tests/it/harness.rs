@@ -174,6 +174,11 @@ impl GatewayHarness {
 
     /// Connects from one address to another.
     pub fn connect_between(&mut self, protocol: Protocol, from: IpAddr, to: IpAddr) -> SessionId {
+        self.connect_at(protocol, from, SocketAddr::new(to, 5_672))
+    }
+
+    /// The same, to a certain port.
+    pub fn connect_at(&mut self, protocol: Protocol, from: IpAddr, to: SocketAddr) -> SessionId {
         self.connections += 1;
         let session = protocol.session(self.connections);
         let connections = &mut self.event_loop.connections;
@@ -181,7 +186,7 @@ impl GatewayHarness {
         let peer = Peer {
             protocol,
             remote: SocketAddr::from((from, 50_000)),
-            local: SocketAddr::new(to, 5_672),
+            local: to,
         };
         self.event_loop.opened(session, peer);
         self.run();
@@ -327,6 +332,20 @@ impl GatewayHarness {
         let namespace = self.event_loop.engine.topology().namespace(name);
         let id = namespace.expect("an existing namespace").id;
         self.event_loop.frontends.set_namespace(protocol, id);
+    }
+
+    pub fn set_nodes(&mut self, nodes: &gateway::serving::ServingNodes) {
+        self.event_loop
+            .for_each_frontend(|frontend, cx| frontend.nodes_changed(nodes, cx));
+        self.run();
+    }
+
+    pub fn take_wanted_leader(&mut self) -> Option<String> {
+        let now = self.now();
+        self.event_loop
+            .frontends
+            .at(Protocol::Rocketmq)?
+            .take_wanted_leader(now)
     }
 
     /// Sets the alarms.

@@ -31,6 +31,7 @@ pub fn settings() -> OpenwireSettings {
         advertised_ip: None,
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".to_owned(),
+        cluster_clients: Default::default(),
     }
 }
 
@@ -61,6 +62,15 @@ impl OpenwireTestClient {
         options: &WireFormatOptions,
     ) -> OpenwireTestClient {
         let session = world.connect(Protocol::Openwire);
+        OpenwireTestClient::negotiate_on(world, session, id, options)
+    }
+
+    pub fn negotiate_on(
+        world: &mut GatewayHarness,
+        session: broker::id::SessionId,
+        id: &str,
+        options: &WireFormatOptions,
+    ) -> OpenwireTestClient {
         let mut out = Vec::new();
         let mut client = OpenwireTestClient {
             session,
@@ -331,7 +341,17 @@ pub fn line(command: &OpenwireCommand<'_>) -> String {
         OpenwireCommand::ConnectionError(error) => {
             format!("ConnectionError {}", thrown(&error.exception))
         }
-        OpenwireCommand::ConnectionControl(_) => "ConnectionControl".to_owned(),
+        OpenwireCommand::ConnectionControl(control) => {
+            let brokers = control.connected_brokers.clone().unwrap_or_default();
+            let rebalance = if control.rebalance_connection {
+                "rebalance"
+            } else {
+                ""
+            };
+            format!("ConnectionControl {brokers} {rebalance}")
+                .trim_end()
+                .to_owned()
+        }
         OpenwireCommand::KeepAliveInfo(_) => "KeepAliveInfo".to_owned(),
         OpenwireCommand::ShutdownInfo(_) => "ShutdownInfo".to_owned(),
         OpenwireCommand::ProducerAck(ack) => format!("ProducerAck {}", ack.size),

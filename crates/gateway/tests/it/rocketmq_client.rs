@@ -110,6 +110,13 @@ impl RocketmqTestClient {
         RocketmqTestClient::on(session, Version::V5_3_3)
     }
 
+    /// A local client that dials this address and port.
+    pub fn at(world: &mut GatewayHarness, to: &str) -> RocketmqTestClient {
+        let from = [127, 0, 0, 1].into();
+        let session = world.connect_at(Protocol::Rocketmq, from, to.parse().unwrap());
+        RocketmqTestClient::on(session, Version::V5_3_3)
+    }
+
     fn on(session: SessionId, version: Version) -> RocketmqTestClient {
         let client = RemotingClient::new(version);
         RocketmqTestClient { session, client }

@@ -369,7 +369,7 @@ fn half_and_delayed_messages_for_a_removed_queue_go_to_a_remaining_one() {
     let delayed = client.send(&mut world, "T", 3, "DELAY\u{1}1\u{2}", "delayed");
     assert_eq!(delayed.field("queueId"), "3");
     let names = world.topology().scope(NamespaceId::DEFAULT);
-    let shrink = gateway::rocketmq::declare_topic(names, "T", Some(1));
+    let shrink = gateway::rocketmq::declare_topic(names, "T", Some(1), 1);
     world.change(shrink.unwrap());
     assert_eq!(decide(&mut world, &mut client, &sent, "8").code, 0);
     world.advance_time(2_000);

@@ -9,6 +9,7 @@ mod consume;
 mod group;
 mod offset;
 mod register;
+mod replicas;
 mod route;
 mod stats;
 mod topic;
@@ -33,6 +34,10 @@ pub use offset::{
     ResetOffsetBodyForC, ResetOffsetOfQueue,
 };
 pub use register::{RegisterBody, RegisterError, deflate_register, inflate_register};
+pub use replicas::{
+    BrokerReplicasInfo, ElectMasterBody, HaClientInfo, HaConnectionInfo, HaRuntimeInfo,
+    ReplicaIdentity, ReplicasInfo,
+};
 pub use route::{BrokerData, ClusterInfo, MemberGroup, MemberGroupBody, QueueData, TopicRouteData};
 pub use stats::{
     BrokerStatsData, BrokerStatsItem, ConsumeQueueData, ConsumeStats, ConsumeStatsList,

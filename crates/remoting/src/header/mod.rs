@@ -8,6 +8,7 @@
 
 pub mod admin;
 pub mod client;
+pub mod controller;
 pub mod directory;
 pub mod offset;
 pub mod pop;

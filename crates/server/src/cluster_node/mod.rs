@@ -320,6 +320,13 @@ impl ClusterNode {
         outdated.map(|peer| peer.name.clone()).collect()
     }
 
+    /// The next report has it.
+    pub fn note_client_addresses(&mut self, note: Vec<u8>) {
+        let tag = cluster::NoteTag::ClientAddresses;
+        self.reported.notes.set(tag, note);
+        self.report_due = Duration::ZERO;
+    }
+
     fn delete_set_aside(&mut self, engine: &BrokerEngine) {
         let is_established = engine.replica().is_some_and(roles::is_established);
         if !(is_established && std::mem::take(&mut self.may_have_set_aside)) {

@@ -107,6 +107,7 @@ impl Reactor {
         self.event_loop.begin_lead(frontends);
         self.event_loop.commands = commands;
         self.set_tracing(prepared.traced);
+        self.tell_serving_nodes();
         self.phase = LeadPhase::Serving;
         if self.cluster.is_none() {
             self.closures.is_without_lead = false;

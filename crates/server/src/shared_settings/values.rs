@@ -19,6 +19,8 @@ pub struct SharedValues {
     pub(crate) named_users: NamedUsers,
     pub(crate) retention: RetentionConfig,
     pub broker_name: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    broker_groups: Vec<String>,
     pub cluster_name: String,
     openwire_vhost: String,
     remoting_vhost: String,
@@ -44,6 +46,7 @@ impl SharedValues {
             named_users: NamedUsers::of(config),
             retention: config.retention.clone(),
             broker_name: config.broker.name.clone(),
+            broker_groups: config.broker.groups.clone(),
             cluster_name: config.broker.cluster.clone(),
             openwire_vhost: config.listeners.openwire_vhost.clone(),
             remoting_vhost: config.listeners.remoting_vhost.clone(),
@@ -58,6 +61,7 @@ impl SharedValues {
         config.access = self.access.clone();
         config.retention = self.retention.clone();
         config.broker.name = self.broker_name.clone();
+        config.broker.groups = self.broker_groups.clone();
         config.broker.cluster = self.cluster_name.clone();
         config.listeners.openwire_vhost = self.openwire_vhost.clone();
         config.listeners.remoting_vhost = self.remoting_vhost.clone();
@@ -72,13 +76,17 @@ impl SharedValues {
     }
 
     /// What front ends keep for a whole lead.
-    pub(super) fn frontend_names(&self) -> [&str; 4] {
-        [
+    pub(super) fn frontend_names(&self) -> Vec<&String> {
+        let names = [
             &self.broker_name,
             &self.cluster_name,
             &self.openwire_vhost,
             &self.remoting_vhost,
-        ]
+        ];
+        names
+            .into_iter()
+            .chain(self.broker_groups.iter().skip(1))
+            .collect()
     }
 }
 
@@ -94,6 +102,7 @@ mod tests {
             |text: &str| ServerConfig::parse(Path::new("troika.toml"), text, [], []).unwrap();
         let chosen = parse(
             "access.loopback_users = \"ann\"\nretention.hours = 5\nbroker.name = \"west\"\n\
+             broker.groups = \"west,east\"\n\
              broker.cluster = \"prod\"\nlisteners.openwire_vhost = \"jms\"\nlisteners.remoting_vhost = \"rmq\"\n\
              [[users]]\nname = \"ann\"\npassword = \"sesame\"\nsecret_key = \"sesame\"\n",
         );

@@ -1,0 +1,73 @@
+//! Changes of a topic in one broker group. The address has the queues of all groups, so a change is worked out
+//! only when it is its turn: tools and clients change the groups of a topic at the same time.
+
+use broker::id::BrokerGroup;
+use broker::topology::{PartitionsSpec, TopologyChange, TopologyScope, UnusedCondition};
+
+use super::topic::{self, TopicLookup};
+
+/// What waits for its turn.
+#[derive(Clone, PartialEq, Debug)]
+pub enum WantedChange {
+    Fixed(Box<TopologyChange>),
+    Topic {
+        name: Box<str>,
+        group: BrokerGroup,
+        edit: TopicEdit,
+    },
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub enum TopicEdit {
+    /// Adds the queues unless the group has some. A new topic gets them in all `groups`.
+    Create {
+        partitions: PartitionsSpec,
+        groups: u16,
+    },
+    Set(PartitionsSpec),
+    /// The topic ends with its last group.
+    Delete,
+}
+
+impl From<TopologyChange> for WantedChange {
+    fn from(change: TopologyChange) -> WantedChange {
+        WantedChange::Fixed(Box::new(change))
+    }
+}
+
+impl WantedChange {
+    pub fn resolve(&self, names: TopologyScope<'_>) -> TopologyChange {
+        let (name, at, edit) = match self {
+            WantedChange::Fixed(change) => return (**change).clone(),
+            WantedChange::Topic { name, group, edit } => (&**name, group.index(), edit),
+        };
+        let mut groups = match topic::find(names, name) {
+            TopicLookup::Topic(address, _) => address.spec.partitions_by_group().to_vec(),
+            // The broker refuses a name that is taken.
+            TopicLookup::Taken | TopicLookup::Absent => Vec::new(),
+        };
+        let is_new = groups.is_empty();
+        groups.resize(groups.len().max(at + 1), None);
+        groups[at] = match edit {
+            // A declaration changes nothing if another client has created the topic meanwhile.
+            TopicEdit::Create {
+                partitions,
+                groups: count,
+            } if is_new || groups[at].is_some() => {
+                let all = vec![Some(partitions.clone()); usize::from(*count)];
+                return TopologyChange::DeclareAddress(topic::spec_in_groups(name, all));
+            }
+            TopicEdit::Create { partitions, .. } | TopicEdit::Set(partitions) => {
+                Some(partitions.clone())
+            }
+            TopicEdit::Delete => None,
+        };
+        match groups.iter().any(Option::is_some) {
+            true => TopologyChange::SetPartitions(topic::spec_in_groups(name, groups)),
+            false => TopologyChange::DeleteAddress {
+                name: name.into(),
+                condition: UnusedCondition::NotRequired,
+            },
+        }
+    }
+}
