@@ -78,6 +78,18 @@ pub struct LoadClient {
     flows: &'static [(&'static str, FlowKind)],
 }
 
+impl LoadClient {
+    /// A Java program that its scenario drives itself.
+    pub const fn driven(program: &'static str, set: &'static str) -> LoadClient {
+        LoadClient {
+            language: ProgramLanguage::Java,
+            program,
+            set,
+            flows: &[],
+        }
+    }
+}
+
 pub const GO: LoadClient = LoadClient {
     language: ProgramLanguage::Go,
     program: "cluster_load",

@@ -16,6 +16,7 @@
 //! A failed scenario leaves the file `story` with its steps, each node's `log` and `data`, and the clients' `records`.
 
 mod faults;
+mod java_recipes;
 mod kept;
 mod kubernetes;
 mod load;
@@ -68,6 +69,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         upgrade::SCENARIOS,
         kubernetes::SCENARIOS,
         watching::SCENARIOS,
+        java_recipes::SCENARIOS,
     ];
     all.into_iter().flatten()
 }
