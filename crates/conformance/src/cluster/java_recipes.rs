@@ -22,14 +22,21 @@ const JMS: LoadClient = LoadClient::driven("cluster.Failover", "openwire-5.18");
 pub const SCENARIOS: &[ClusterCase] = &[
     ClusterCase {
         clients: &[ROCKETMQ_5],
-        ..ClusterCase::new("cluster recipe of RocketMQ 5.3", |trial| {
+        ..ClusterCase::new("cluster recipe of RocketMQ", |trial| {
+            rocketmq_recipe(&mut trial.cluster, &ROCKETMQ_5).map(|_| String::new())
+        })
+    },
+    ClusterCase {
+        clients: &[ROCKETMQ_5],
+        is_long: true,
+        ..ClusterCase::new("cluster loses masters under RocketMQ 5.3", |trial| {
             rocketmq(trial, &ROCKETMQ_5)
         })
     },
     ClusterCase {
         clients: &[ROCKETMQ_4],
         is_long: true,
-        ..ClusterCase::new("cluster recipe of RocketMQ 4.9", |trial| {
+        ..ClusterCase::new("cluster loses masters under RocketMQ 4.9", |trial| {
             rocketmq(trial, &ROCKETMQ_4)
         })
     },
@@ -240,11 +247,11 @@ impl DrivenProgram {
     }
 }
 
-fn rocketmq(trial: &mut ClusterTrial, client: &LoadClient) -> Result<String, String> {
-    let (cluster, recipe) = (
-        &mut trial.cluster,
-        JavaRecipe::read("Coming from a RocketMQ cluster")?,
-    );
+fn rocketmq_recipe(
+    cluster: &mut TestCluster,
+    client: &LoadClient,
+) -> Result<(JavaRecipe, DrivenProgram), String> {
+    let recipe = JavaRecipe::read("Coming from a RocketMQ cluster")?;
     let mut java = DrivenProgram::start(cluster, client)?;
     recipe.set_up(cluster)?;
     for (command, output) in recipe.transcripts() {
@@ -267,6 +274,13 @@ fn rocketmq(trial: &mut ClusterTrial, client: &LoadClient) -> Result<String, Str
             })?;
         }
     }
+    Ok((recipe, java))
+}
+
+/// After the recipe, each master is killed under the clients.
+fn rocketmq(trial: &mut ClusterTrial, client: &LoadClient) -> Result<String, String> {
+    let cluster = &mut trial.cluster;
+    let (recipe, mut java) = rocketmq_recipe(cluster, client)?;
     cluster.wait("node2 leads", |cluster| make_leader(cluster, PAIR[1]))?;
     PAIR.into_iter()
         .try_for_each(|node| wait_until_ready(cluster, node))?;
@@ -289,7 +303,7 @@ fn rocketmq(trial: &mut ClusterTrial, client: &LoadClient) -> Result<String, Str
         let sending = shown_times(&[began.elapsed()]);
         java.step(cluster, "ordered")?;
         notes.push(format!(
-            "without {role}: {} sends failed, 16 in a row after {sending}, all queues consumed after {}",
+            ", without {role}: {} sends failed, 16 in a row after {sending}, all queues consumed after {}",
             failed.trim(),
             shown_times(&[began.elapsed()])
         ));
@@ -299,7 +313,7 @@ fn rocketmq(trial: &mut ClusterTrial, client: &LoadClient) -> Result<String, Str
         }
     }
     java.step(cluster, "check")?;
-    Ok(notes.join("; "))
+    Ok(notes.concat())
 }
 
 fn activemq(trial: &mut ClusterTrial) -> Result<String, String> {
@@ -337,7 +351,7 @@ fn activemq(trial: &mut ClusterTrial) -> Result<String, String> {
         }
     }
     Ok(format!(
-        "the clients go on at the other node after {}",
+        ", the clients went on at the other node after {}",
         shown_times(&times)
     ))
 }

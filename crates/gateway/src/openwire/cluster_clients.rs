@@ -29,6 +29,15 @@ pub(super) struct ClusterClients {
     lists_sent: usize,
 }
 
+/// Why a client gets the list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ListOccasion {
+    Connected,
+    /// It has just moved, and must not use up another node's turn.
+    Reconnected,
+    Changed,
+}
+
 impl ClusterClients {
     pub fn new(options: ClusterClientOptions) -> ClusterClients {
         ClusterClients {
@@ -49,7 +58,12 @@ impl ClusterClients {
         has_more(nodes, &before) || (self.options.update_on_remove && has_more(&before, nodes))
     }
 
-    fn control_for(&mut self, peer: &Peer, tls: &TlsIdentity) -> ConnectionControl {
+    fn control_for(
+        &mut self,
+        peer: &Peer,
+        tls: &TlsIdentity,
+        occasion: ListOccasion,
+    ) -> ConnectionControl {
         let mut urls: Vec<String> = Vec::new();
         if self.nodes.are_shown_to(peer) {
             for url in reachable(&self.nodes).filter_map(|node| url(node, peer, tls)) {
@@ -58,7 +72,8 @@ impl ClusterClients {
                 }
             }
         }
-        let rebalances = self.options.rebalance && urls.len() > 1;
+        let rebalances =
+            self.options.rebalance && urls.len() > 1 && occasion != ListOccasion::Reconnected;
         if rebalances {
             let first = self.lists_sent % urls.len();
             urls.rotate_left(first);
@@ -96,9 +111,17 @@ fn url(node: &ServingNode, peer: &Peer, tls: &TlsIdentity) -> Option<String> {
 impl OpenwireConnection {
     /// Sends the list, which is empty without the option.
     pub fn send_nodes(&mut self, scope: &mut OpenwireScope<'_, '_>) {
+        let occasion = match self.client.info().failover_reconnect {
+            true => ListOccasion::Reconnected,
+            false => ListOccasion::Connected,
+        };
+        self.send_list(occasion, scope);
+    }
+
+    fn send_list(&mut self, occasion: ListOccasion, scope: &mut OpenwireScope<'_, '_>) {
         let tls = scope.cx.connections.tls_identity(self.session);
         let clients = &mut scope.shared.cluster_clients;
-        let control = clients.control_for(self.client.peer(), &tls);
+        let control = clients.control_for(self.client.peer(), &tls, occasion);
         self.send(&OpenwireCommand::ConnectionControl(control), scope);
     }
 
@@ -106,7 +129,7 @@ impl OpenwireConnection {
     pub fn send_changed_nodes(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         let info = self.client.info();
         if self.lifecycle.phase() == OpenwirePhase::Open && info.manageable && info.fault_tolerant {
-            self.send_nodes(scope);
+            self.send_list(ListOccasion::Changed, scope);
         }
     }
 }
