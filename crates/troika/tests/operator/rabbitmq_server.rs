@@ -237,7 +237,7 @@ fn nodes_join_through_any_member_and_leave_one_by_one() {
         "requires the 'rabbit' app to be stopped",
     );
     for (node, rest) in [(1, &[2, 3][..]), (3, &[2]), (2, &[])] {
-        if let [] = rest {
+        if rest.is_empty() {
             machine.says_soon(2, "queue peek orders", "kept");
         }
         machine.ctl(node, &["stop_app"]);
