@@ -13,8 +13,19 @@ const INSTALLED_CONFIG: &str = "/etc/troika/troika.toml";
 /// directory, else that of the installed server. If these name no data directory, the server may be one that
 /// `troika rabbitmq-server` has started.
 pub fn server_config(file: Option<&Path>) -> Result<ServerConfig, String> {
-    let config = load(None, file, Vec::new())?;
     let runs = |data_dir: &Path| ControlClient::connect(data_dir).is_ok();
+    let config = match load(None, file, Vec::new()) {
+        Ok(config) => config,
+        // Settings such as `cluster.role` are whole only with the defaults of that command.
+        Err(error) => {
+            let completed = rabbitmq_node().ok().and_then(|node| {
+                let has_run = node.data_dir().exists();
+                let config = load(Some(node), file, Vec::new()).ok()?;
+                (has_run || runs(&config.data_dir.0)).then_some(config)
+            });
+            return completed.ok_or(error);
+        }
+    };
     let is_meant = |node: &RabbitmqNode| {
         let (usual, named) = (&config.data_dir.0, node.data_dir());
         config.data_dir == DataDir::default()

@@ -251,6 +251,31 @@ fn nodes_join_through_any_member_and_leave_one_by_one() {
 }
 
 #[test]
+fn a_witness_gives_two_joined_nodes_a_failover() {
+    let mut machine = GuideMachine::new(3);
+    machine.start(1, &[]);
+    machine.start(2, &[]);
+    machine.start(3, &[("TROIKA__CLUSTER__ROLE", "witness")]);
+    machine.send(1, json!({"durable": true}));
+    let join = "rabbitmqctl join_cluster rabbit1";
+    machine.says(2, join, 0, "a failover needs a third node or a witness");
+    let said = machine.says(3, join, 0, "Clustering node rabbit3@");
+    assert!(!said.contains("failover"), "{said}");
+    machine.says_soon(2, "cluster status", "any one node can fail");
+    assert_eq!(machine.status(3)["cluster"]["is_witness"], true);
+    assert!(!machine.is_open(3));
+    // The commands see the variable, too, if it is exported.
+    let mut start = machine.troika(3);
+    start.env("TROIKA__CLUSTER__ROLE", "witness");
+    let started = start.args(["rabbitmqctl", "start_app"]).output().unwrap();
+    assert!(started.status.success(), "{started:?}");
+
+    machine.kill(1);
+    machine.says_soon(2, "queue peek orders", "kept");
+    machine.says_soon(2, "send queue://orders --body more", "");
+}
+
+#[test]
 fn no_message_is_dropped_unless_an_operator_says_so() {
     let mut machine = GuideMachine::new(1);
     machine.start(1, &[]);
