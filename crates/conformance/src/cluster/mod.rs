@@ -25,6 +25,7 @@ mod member_changes;
 mod nodes;
 mod operations;
 mod proxy;
+mod rabbitmq_recipe;
 mod relays;
 mod requirements;
 mod rounds;
@@ -44,6 +45,8 @@ use load::{ClientWay, ClusterLoad};
 use nodes::TestCluster;
 
 pub use load::{ALL_CLIENTS, LoadClient};
+#[cfg(test)]
+pub use rabbitmq_recipe::RECIPE_CLIENT;
 
 pub struct ClusterCase {
     pub name: &'static str,
@@ -70,6 +73,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         kubernetes::SCENARIOS,
         watching::SCENARIOS,
         java_recipes::SCENARIOS,
+        rabbitmq_recipe::SCENARIOS,
     ];
     all.into_iter().flatten()
 }

@@ -37,6 +37,7 @@ fn every_program_on_disk_is_run() {
         "cluster.HalfMessages".into(),
         "cluster.OrderedConsumer".into(),
         "cluster.Routes".into(),
+        cluster::RECIPE_CLIENT.into(),
     ]);
     run.extend(
         cluster::ALL_CLIENTS

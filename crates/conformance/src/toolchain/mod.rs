@@ -44,6 +44,12 @@ unpack haproxy $(echo "$needed" | grep -E '^lib(lua|opentracing|jemalloc|pcre2)'
 ln -s usr/lib/*-linux-* libraries"#;
 const VDE: &str = "unpack vde-switch vde-wirefilter libvdeplug2
 ln -s usr/lib/*-linux-* libraries";
+/// Some of its libraries lie outside `usr`: `base` is their directory.
+const KEEPALIVED: &str = r#"needed=$(apt-cache depends --recurse --important keepalived)
+wanted='^lib(glib2|mnl|nftnl|nl-|pci3|perl5|sensors5|snmp[0-9]|wrap|nsl|tirpc[0-9])'
+unpack keepalived $(echo "$needed" | grep -E "$wanted")
+ln -s usr/lib/*-linux-* libraries
+ln -s lib/*-linux-* base"#;
 const FAKETIME: &str = "unpack libfaketime
 ln -s usr/lib/*/faketime/libfaketimeMT.so.1 libfaketime.so";
 /// Erlang's launchers have the path of its files. They take it from a variable instead.
@@ -84,6 +90,8 @@ pub enum ScenarioNeed {
     Rabbitmq,
     /// The files of Debian's package `haproxy`.
     Haproxy,
+    /// The files of Debian's package `keepalived`.
+    Keepalived,
     /// A directory with `libfaketime.so`, which moves the clock of a process.
     Faketime,
     /// The files of Debian's packages with `vde_switch` and `wirefilter`.
@@ -115,6 +123,7 @@ impl ScenarioNeed {
             ScenarioNeed::Prometheus
             | ScenarioNeed::Rabbitmq
             | ScenarioNeed::Haproxy
+            | ScenarioNeed::Keepalived
             | ScenarioNeed::Faketime
             | ScenarioNeed::Vde => Vec::new(),
         }
@@ -135,6 +144,7 @@ impl ScenarioNeed {
             ScenarioNeed::Prometheus => debian_packages("prometheus", PROMETHEUS),
             ScenarioNeed::Rabbitmq => debian_packages("rabbitmq", RABBITMQ),
             ScenarioNeed::Haproxy => debian_packages("haproxy", HAPROXY),
+            ScenarioNeed::Keepalived => debian_packages("keepalived", KEEPALIVED),
             ScenarioNeed::Faketime => debian_packages("faketime", FAKETIME),
             ScenarioNeed::Vde => debian_packages("vde", VDE),
         }
