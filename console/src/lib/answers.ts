@@ -687,7 +687,7 @@ export interface LongestQueues {
 }
 
 export interface MemberRow {
-  /** `memory`, `disk` or `suspended`. */
+  /** `memory`, `disk`, `suspended` or `stopped`. */
   alarms: string[];
   /** How far its clock is ahead of that of the node that answers. */
   clock_offset_ms: number | null;

@@ -121,7 +121,7 @@ pub struct MemberRow {
     /// The newest one that its program has.
     pub machine_version: Option<u32>,
     pub digest: DigestState,
-    /// `memory`, `disk` or `suspended`.
+    /// `memory`, `disk`, `suspended` or `stopped`.
     pub alarms: Vec<String>,
 }
 
