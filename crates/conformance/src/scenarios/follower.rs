@@ -6,17 +6,20 @@ use crate::case::{Case, CaseKind, ServerSetup};
 
 const PREFIX: &str = "follower: ";
 
-/// These run without `--long`, too: each protocol, TLS and a foreign suite.
+/// These run without `--long`, too: AMQP, OpenWire, TLS, the command line and a foreign suite.
 pub const QUICK: &[&str] = &[
     "amqp_basics",
+    "amqp_permissions",
     "amqp.Encrypted amqp-5",
     "openwire.AckModes openwire-5.18",
-    "rocketmq.Sending rocketmq-5.3",
     "suite amqp",
 ];
 
 /// The beginnings of the names of scenarios that assert what only a single server does, with the reason.
-pub const SINGLE_ONLY: &[(&str, &str)] = &[];
+pub const SINGLE_ONLY: &[(&str, &str)] = &[(
+    "differential http objects",
+    "compare the members of queues with those of a single RabbitMQ",
+)];
 
 /// Why a scenario cannot run through a follower.
 fn obstacle(case: &Case) -> Option<&'static str> {
