@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use store::{Disk, StoreError};
 
 use crate::error::failed;
-use crate::files::write_mark;
+use crate::files::{remove_mark, write_mark};
 use crate::message::{NODES_MAX, TEXT_BYTES_MAX};
 
 /// The name of the file.
@@ -56,6 +56,15 @@ impl Affiliation {
     /// Durably, whole or not at all.
     pub fn write(&self, disk: &dyn Disk) -> Result<(), StoreError> {
         write_mark(disk, AFFILIATION, self.text().as_bytes())
+    }
+
+    /// Durably forgets a join that has not ended, and its consent. Returns whether there was one. A file that cannot be
+    /// read stays: it allows no join.
+    pub fn cancel_join(disk: &dyn Disk) -> Result<bool, StoreError> {
+        match Affiliation::read(disk) {
+            Ok(Some(Affiliation::Seeks(..))) => remove_mark(disk, AFFILIATION).map(|()| true),
+            Ok(_) | Err(_) => Ok(false),
+        }
     }
 
     /// Whom the node asks.

@@ -244,7 +244,8 @@ fn check_own_list(own: &JoinCandidate<'_>, asked: &[AskedNode]) -> Result<(), Jo
         return Err(Alarm(format!(
             "no cluster answers at [{list}]{silence}, and this node cannot help to found one, because \
              cluster.nodes does not list it as {}. Start that cluster, or correct cluster.nodes or \
-             cluster.advertise",
+             cluster.advertise. To give up a join and keep the data, start this node once without \
+             [cluster]: `troika serve --data-dir`",
             own.name
         )));
     }

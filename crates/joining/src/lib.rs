@@ -48,6 +48,7 @@ mod founding;
 mod replacing;
 mod resetting;
 mod stored_log;
+mod verdict;
 
 pub use affiliation::{AFFILIATION, Affiliation, JoinConsent};
 pub use change::{DirectoryChange, complete};
@@ -56,3 +57,4 @@ pub use force::{RecoveryPoint, force_recover, recovery_point};
 pub use joiner::{JoinProgress, JoinSettings, Joiner, SentCopy};
 pub use node::{ClusterView, LocalNode, LocalStanding};
 pub use replacing::delete_set_aside;
+pub use verdict::{read_verdict, write_verdict};

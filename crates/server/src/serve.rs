@@ -51,12 +51,13 @@ pub fn serve(
     };
     report::starting(config);
     let within = |fault: ServerError| fault.within(&config.data_dir.0);
-    let mut damage = None;
+    let (mut damage, mut kept) = (None, None);
     loop {
         let was_stopped = || process.signals.received().is_some();
         let lock = match process.has_been_ready {
             true => StartupLock::acquire_again(
                 Arc::clone(&disk),
+                kept.take(),
                 config,
                 &process.addresses,
                 &was_stopped,
@@ -67,12 +68,21 @@ pub fn serve(
             report::stopping(&process.signals);
             return Ok(());
         };
+        let locked = Arc::clone(&lock.disk);
         match process.run(lock, damage.take()).map_err(within)? {
             None => return Ok(()),
             Some(Reopening::JoinAnew(why)) => damage = Some(why),
+            Some(Reopening::Differs(why)) => {
+                if let Err(error) = joining::write_verdict(&*locked, &why) {
+                    tracing::error!("do not restart this node before it has joined anew: {error}");
+                }
+                damage = Some(why);
+            }
             Some(Reopening::Change(change)) => {
-                let applied = change.apply(Arc::clone(&disk));
+                let applied = change.apply(locked.clone());
                 applied.map_err(|error| within(error.into()))?;
+                // A standby would take a free lock.
+                kept = Some(locked);
             }
         }
     }

@@ -166,6 +166,7 @@ impl Server {
         let cluster = cluster.transpose()?;
         let transition = &mut mailbox.transition;
         transition.read_definitions = parts.read_definitions;
+        transition.has_member_file = affiliation::has_member_file(&*disk);
         if let Some(cluster) = &cluster {
             transition.joiner = Ok(Arc::clone(&cluster.joiner));
         }
@@ -310,7 +311,7 @@ impl Server {
     }
 }
 
-/// A member whose data is damaged gets an empty engine, and `damage` says why.
+/// A member whose data is damaged, or was found to differ, gets an empty engine, and `damage` says why.
 fn open_engine(
     config: &ServerConfig,
     parts: &ServerParts,
@@ -323,6 +324,9 @@ fn open_engine(
     let check = |stored: &Topology| {
         rehearse(stored, config, parts.check_definitions).map_err(|error| error.to_string())
     };
+    if damage.is_none() && config.cluster_section().is_some() {
+        *damage = joining::read_verdict(&**disk)?;
+    }
     if damage.is_none() {
         let woken = Arc::clone(&wake);
         match BrokerEngine::open_checked(&settings, disk.clone(), woken, clock, Some(&check)) {

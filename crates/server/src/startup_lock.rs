@@ -79,19 +79,29 @@ impl StartupLock {
         check(config)?;
         match config.standby {
             true => stand_by(&disk, config, is_over),
-            false => start(&disk, config, &[], RELEASE_GAP_MAX, is_over),
+            false => start(&disk, config, RELEASE_GAP_MAX, is_over),
         }
     }
 
-    /// Like [`StartupLock::acquire`], after this process has closed both. Other threads close the HTTP ports,
-    /// which can take a while. Ports that the system has chosen stay those of `before`.
+    /// Like [`StartupLock::acquire`], after this process has closed both; it may have `kept` the lock. Other threads
+    /// close the HTTP ports, which can take a while. Ports that the system has chosen stay those of `before`.
     pub fn acquire_again(
         disk: Arc<dyn Disk>,
+        kept: Option<Arc<LockedDisk>>,
         config: &ServerConfig,
         before: &[(ListenerName, SocketAddr)],
         is_over: &dyn Fn() -> bool,
     ) -> Result<Option<StartupLock>, ServerError> {
-        start(&disk, config, before, PROCESS_EXIT_MAX, is_over)
+        let mut config = config.clone();
+        for (name, at) in before {
+            config.listeners.choose_port(*name, at.port());
+        }
+        let Some(locked) = kept else {
+            return start(&disk, &config, PROCESS_EXIT_MAX, is_over);
+        };
+        let reserve = || listeners::reserve_with_groups(&config);
+        let ports = retry(Some(PROCESS_EXIT_MAX), is_over, |_| {}, reserve)?;
+        Ok(ports.map(|ports| StartupLock::of(ports, locked, &disk)))
     }
 }
 
@@ -132,7 +142,8 @@ fn active_server_may_have_users(config: &ServerConfig) -> bool {
 }
 
 /// Refuses to listen on the network if nobody can log in from there. `has_others` says whether a user
-/// can who is not in the configuration. A node of a cluster cannot tell: it may get its users from the others.
+/// can who is not in the configuration. A node that is in a cluster or can join one cannot tell: it may get its
+/// users from the others.
 pub(crate) fn check_users(
     config: &ServerConfig,
     has_others: impl FnOnce() -> bool,
@@ -148,15 +159,9 @@ pub(crate) fn check_users(
 fn start(
     disk: &Arc<dyn Disk>,
     config: &ServerConfig,
-    before: &[(ListenerName, SocketAddr)],
     ports_wait: Duration,
     is_over: &dyn Fn() -> bool,
 ) -> Result<Option<StartupLock>, ServerError> {
-    let mut config = config.clone();
-    for (name, at) in before {
-        config.listeners.choose_port(*name, at.port());
-    }
-    let config = &config;
     let reserve = || listeners::reserve_with_groups(config);
     let reserve_unless_ending = || match reserve() {
         // Most likely the server that uses the data directory has the ports: when it ends, both are

@@ -12,6 +12,7 @@ use engine::EngineRole;
 use joining::{Affiliation, DirectoryChange, JoinConsent, Joiner, LocalStanding};
 
 use super::WithView;
+use crate::audit::{AuditedAction, ChangeOrigin};
 use crate::cluster_node::{Reopening, own_data};
 use crate::mailbox::{ControlHandle, LoopView};
 use crate::startup_lock::check_users;
@@ -22,6 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a member waits for its removal. A command line waits a minute for an answer.
 const REMOVAL_WAIT: Duration = Duration::from_secs(30);
 const BUSY: &str = "this node is joining or founding a cluster, or is being reset; try again";
+const JOINS_ANEW: &str = "it must join its cluster anew, and has no copy yet";
 
 fn ask<T: Send + 'static>(
     handle: &ControlHandle,
@@ -36,6 +38,23 @@ fn reopen(view: &mut LoopView<'_>, change: DirectoryChange) -> Result<(), String
     }
     view.transition.reopening = Some(Reopening::Change(change));
     Ok(())
+}
+
+/// In the turn that decides: the next one may not come before the directory is closed.
+fn audit(view: &mut LoopView<'_>, action: &'static str, name: String) {
+    let done = AuditedAction {
+        action,
+        name,
+        ..AuditedAction::default()
+    };
+    view.audit.write(done, ChangeOrigin::Operator);
+}
+
+/// Whether the node is a member whose log cannot continue. Its engine then says nothing of its data.
+fn must_join_anew(view: &LoopView<'_>) -> bool {
+    let engine = &view.event_loop.engine;
+    engine.role() == EngineRole::MustJoinAnew
+        || (view.transition.has_member_file && engine.replica().is_none())
 }
 
 pub fn show(handle: &ControlHandle) -> Result<NodeAffiliation, String> {
@@ -53,6 +72,7 @@ pub fn stop(handle: &ControlHandle) -> Result<(), String> {
         (view.ports.is_suspended, view.ports.is_stopped) = (true, true);
         view.ports.closes_clients = Some(STOP_REASON.to_owned());
         tracing::warn!("an operator has stopped this node for clients");
+        audit(view, "stop node", String::new());
         Ok(())
     })
 }
@@ -70,6 +90,11 @@ pub fn join(
         let engine = &view.event_loop.engine;
         if engine.role() == EngineRole::Removed {
             return Err("this node was removed from its cluster; reset it first".to_owned());
+        }
+        if must_join_anew(view) {
+            return Err(format!(
+                "this node is a member already: {JOINS_ANEW}; `rabbitmqctl force_reset` empties it"
+            ));
         }
         let cluster = engine.replica().map(|replica| replica.cluster());
         Ok((
@@ -123,9 +148,14 @@ fn begin_joining(
         if let Some(outcome) = data_in_the_way(view, consent) {
             return Ok(outcome);
         }
-        tracing::info!("an operator has this node join {}", peers.join(", "));
-        let change = DirectoryChange::affiliate(Affiliation::Seeks(peers, consent));
-        reopen(view, change).map(|()| JoinOutcome::Begun)
+        let names = peers.join(", ");
+        reopen(
+            view,
+            DirectoryChange::affiliate(Affiliation::Seeks(peers, consent)),
+        )?;
+        tracing::info!("an operator has this node join {names}");
+        audit(view, "join cluster", names);
+        Ok(JoinOutcome::Begun)
     });
     if outcome != Ok(JoinOutcome::Begun) {
         joiner.abandon_change();
@@ -179,7 +209,11 @@ pub(super) fn claim(handle: &ControlHandle, member: String) {
     let _ = handle.tell(WithView(move |view: &mut LoopView<'_>| {
         let seeks = Affiliation::Seeks(vec![member.clone()], JoinConsent::Nothing);
         if reopen(view, DirectoryChange::affiliate(seeks)).is_ok() {
-            tracing::warn!("the cluster of {member} has a member with this node's name: it ceases to serve alone");
+            let dropped = view.event_loop.engine.node().message_count(ShardId::VOLATILE);
+            tracing::warn!(
+                "the cluster of {member} has a member with this node's name: it ceases to serve alone, and drops \
+                 the {dropped} messages of its non-durable queues"
+            );
         }
     }));
 }
@@ -231,8 +265,18 @@ fn reset_step(view: &mut LoopView<'_>, leaves: bool) -> ResetStep {
         )));
     }
     let then = config.cluster_section().map(|_| Affiliation::Outside);
+    if leaves && must_join_anew(view) {
+        return ResetStep::Refused(JOINS_ANEW.to_owned());
+    }
     let engine = &mut view.event_loop.engine;
     let is_member = matches!(engine.role(), EngineRole::Follows | EngineRole::Leads);
+    // A witness has no log: after a start, it knows the members only once a leader has told it.
+    let knows_nobody = engine
+        .replica()
+        .is_some_and(|replica| replica.membership().members.is_empty());
+    if leaves && is_member && knows_nobody {
+        return ResetStep::Refused("no leader has reached it since its start".to_owned());
+    }
     let has_others = engine.replica().is_some_and(|replica| {
         let mut members = replica.membership().members.iter();
         members.any(|member| member.number != replica.number())
@@ -243,6 +287,15 @@ fn reset_step(view: &mut LoopView<'_>, leaves: bool) -> ResetStep {
             Some(Ok(())) | None => ResetStep::Leaving,
         };
     }
-    tracing::warn!("an operator resets this node: its data moves to the folder set-aside");
-    ResetStep::Done(reopen(view, DirectoryChange::reset(then)))
+    let begun = reopen(view, DirectoryChange::reset(then));
+    if begun.is_ok() {
+        tracing::warn!("an operator resets this node: its data moves to the folder set-aside");
+        let action = if leaves {
+            "reset node"
+        } else {
+            "force reset of node"
+        };
+        audit(view, action, String::new());
+    }
+    ResetStep::Done(begun)
 }

@@ -32,6 +32,10 @@ impl KnownPeers {
         {
             (self.written, self.has_warned) = (None, true);
         }
+        // A witness that has just started knows no member.
+        if replica.membership().members.is_empty() {
+            return;
+        }
         let others = replica.membership().members.iter();
         let others = others.filter(|member| member.number != replica.number());
         let now = Affiliation::Member(others.map(|member| member.name.clone()).collect());

@@ -3,7 +3,9 @@
 //! Each change is a [`Reopening`]: the server closes its data directory, changes it in one durable step, and opens it
 //! again. The directory then decides whether the node is single or a cluster's ([`configuration`]).
 //!
-//! Invariant: no change drops a message unless an operator has said so.
+//! Invariant: no change drops a message of a durable queue unless an operator has said so. Non-durable queues end with
+//! every change, as at a restart. A node refuses to found a cluster while they have messages, unless it is stopped. It
+//! cannot refuse a cluster that claims it, and logs how many it drops.
 
 mod commands;
 mod known_peers;
@@ -33,6 +35,8 @@ pub(crate) struct NodeTransition {
     /// Or why this node can neither join nor be joined.
     pub joiner: Result<Arc<Joiner>, String>,
     pub read_definitions: ReadDefinitions,
+    /// The directory is a member's, even if the engine could not open it.
+    pub has_member_file: bool,
     /// The reactor takes it after the turn.
     pub reopening: Option<Reopening>,
 }
@@ -42,20 +46,31 @@ impl Default for NodeTransition {
         NodeTransition {
             joiner: Err(NO_SECTION.to_owned()),
             read_definitions: |_, _| Ok(None),
+            has_member_file: false,
             reopening: None,
         }
     }
 }
 
-/// The configuration in the form that the locked data directory calls for.
+pub(crate) fn has_member_file(disk: &dyn Disk) -> bool {
+    disk.open(store::member::FILE).is_ok()
+}
+
+/// The configuration in the form that the locked data directory calls for. One without a cluster ends an unfinished
+/// join: the operator's consent does not cover what the node stores from here on.
 pub(crate) fn configuration(
     config: &ServerConfig,
     disk: &dyn Disk,
 ) -> Result<ServerConfig, StoreError> {
     let Some(section) = config.cluster_section() else {
+        if !has_member_file(disk) && Affiliation::cancel_join(disk)? {
+            tracing::warn!(
+                "this node was started without a cluster, and gives up its unfinished join"
+            );
+        }
         return Ok(config.clone());
     };
-    let takes_part = disk.open(store::member::FILE).is_ok()
+    let takes_part = has_member_file(disk)
         || match Affiliation::read(disk)? {
             None => !section.nodes.is_empty(),
             Some(Affiliation::Outside) => false,

@@ -19,7 +19,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster::{Lane, MemberKind, MemberNumber, MemberReport, NoteTag, Outgoing, Standing};
+use cluster::{
+    JoinAnewReason, Lane, MemberKind, MemberNumber, MemberReport, NoteTag, Outgoing, Standing,
+};
 use config::{ClusterConfig, ServerConfig};
 use engine::clock::since_boot;
 use engine::{BrokerEngine, EngineRole};
@@ -54,6 +56,8 @@ pub(crate) enum Reopening {
     Change(DirectoryChange),
     /// The log cannot continue, for this reason.
     JoinAnew(String),
+    /// The same, for a reason that the next start would not find in the log.
+    Differs(String),
 }
 
 /// What a node needs of its server.
@@ -377,7 +381,12 @@ impl ClusterNode {
         if engine.role() == EngineRole::MustJoinAnew
             && let Standing::MustJoinAnew(reason) = engine.replica()?.standing(since_boot())
         {
-            return Some(Reopening::JoinAnew(reason.to_string()));
+            return Some(
+                match matches!(reason, JoinAnewReason::StateDiffers { .. }) {
+                    true => Reopening::Differs(reason.to_string()),
+                    false => Reopening::JoinAnew(reason.to_string()),
+                },
+            );
         }
         let change = self.search.as_ref()?.take_result()?;
         self.search = None;
