@@ -65,8 +65,16 @@ pub fn rabbitmq_node() -> Result<RabbitmqNode, String> {
 
 /// Whether this is a name of this machine.
 pub fn is_local_host(host: &str) -> bool {
-    let short = |name: &str| name.split('.').next().map(str::to_lowercase);
-    host == "localhost" || short(host) == short(&host_name())
+    host == "localhost" || is_same_host(host, &host_name())
+}
+
+/// A name without a domain stands for that name in any domain.
+pub fn is_same_host(one: &str, other: &str) -> bool {
+    match (one.split_once('.'), other.split_once('.')) {
+        (Some((short, _)), None) => short.eq_ignore_ascii_case(other),
+        (None, Some((short, _))) => short.eq_ignore_ascii_case(one),
+        (Some(_), Some(_)) | (None, None) => one.eq_ignore_ascii_case(other),
+    }
 }
 
 /// The data directory that `troika rabbitmq-server` has made for the node `name` or `name@host`.

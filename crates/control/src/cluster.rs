@@ -5,9 +5,11 @@ use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow};
 use api::json::to_json;
 use config::NodeAddress;
 use serde_json::{Value, json};
+use server::audit::AuditedAction;
 use server::mailbox::{ClusterAnswer, ClusterRequest, NodeRole};
 
 use crate::error::ControlError;
+use crate::operations::record_action;
 use crate::service::ControlState;
 
 pub(super) fn answer(
@@ -31,11 +33,33 @@ pub(super) fn answer(
             None => ClusterRequest::ApplyConfig,
         },
     };
-    match state.handle.cluster(request)? {
+    let answer = state.handle.cluster(request)?;
+    record(state, command, &answer);
+    match answer {
         ClusterAnswer::Status(status) => Ok(to_json(&*status)),
         ClusterAnswer::Done => Ok(json!({})),
         ClusterAnswer::Refused(why) => Err(ControlError::Refused(why)),
     }
+}
+
+fn record(state: &ControlState, command: &ClusterCommand, answer: &ClusterAnswer) {
+    let (action, member) = match command {
+        ClusterCommand::Forget { member } => ("forget member", member),
+        ClusterCommand::Lead { member } => ("pass lead to", member),
+        ClusterCommand::Status | ClusterCommand::ApplyConfig => return,
+    };
+    let refused = match answer {
+        ClusterAnswer::Refused(why) => Some(why.clone()),
+        ClusterAnswer::Status(_) | ClusterAnswer::Done => None,
+    };
+    let name = member.clone();
+    let done = AuditedAction {
+        action,
+        name,
+        refused,
+        ..AuditedAction::default()
+    };
+    record_action(&state.handle, done);
 }
 
 fn whose_file(leader: &str) -> ControlError {

@@ -75,6 +75,11 @@ pub fn record_refused(handle: &ControlHandle, refused: AuditedAction, begun: Ins
     send(handle, refused, Some(begun));
 }
 
+/// Records what the broker does not report.
+pub(super) fn record_action(handle: &ControlHandle, done: AuditedAction) {
+    send(handle, done, None);
+}
+
 fn send(handle: &ControlHandle, done: AuditedAction, unless_refused_since: Option<Instant>) {
     // Fails only if the server is stopping.
     let _ = handle.ask(RecordOperation {

@@ -12,7 +12,7 @@ use api::cluster::{ClusterCommand, ClusterRole, ClusterStatus, MemberRow, Member
 use api::node::{NodeIdentity, rabbitmq_name};
 use api::question::{NoRow, Question};
 use api::request::ChangeRequest;
-use cli::local_config::{is_local_host, rabbitmq_node};
+use cli::local_config::{is_local_host, is_same_host, rabbitmq_node};
 
 use super::call::Call;
 use super::failure::{CtlError, ExitStatus, UsageError};
@@ -111,21 +111,39 @@ fn full_name(name: &str) -> String {
     rabbitmq_node().map_or_else(|_| name.to_owned(), |own| own.named(name).name())
 }
 
-/// Asks the node on this machine, unless `--node` names another: RabbitMQ's tool would change that one.
+/// Asks the node on this machine, unless `--node`, or else `RABBITMQ_NODENAME`, names another: RabbitMQ's tool would
+/// change that one.
 fn ask_own<Done>(call: &Call, question: &Question<NoRow, Done>) -> Result<Done, CtlError> {
     let failed = |error| call.failure(error);
-    if let Some(given) = call.options.text("node").map(full_name) {
+    let variable = std::env::var("RABBITMQ_NODENAME")
+        .ok()
+        .filter(|name| !name.is_empty());
+    if let Some(given) = call
+        .options
+        .text("node")
+        .or(variable.as_deref())
+        .map(full_name)
+    {
         let own = call
             .ask(&NodeIdentity::question())
             .map_err(failed)?
             .result
             .name;
-        let (label, host) = given.split_once('@').unwrap_or((&given, ""));
-        if given != own && !(is_local_host(host) && own.starts_with(&format!("{label}@"))) {
+        if !is_name_of(&given, &own) {
             return Err(CtlError::other_node(&given, &own));
         }
     }
     Ok(call.ask(question).map_err(failed)?.result)
+}
+
+/// Whether `given` means the node on this machine that calls itself `own`.
+fn is_name_of(given: &str, own: &str) -> bool {
+    let (label, host) = given.split_once('@').unwrap_or((given, ""));
+    let (own_label, own_host) = own.split_once('@').unwrap_or((own, ""));
+    // The node's name may have a domain that the machine's name lacks.
+    let is_in_other_domain =
+        host.split('.').next() == own_host.split('.').next() && !is_same_host(host, own_host);
+    given == own || (label == own_label && is_local_host(host) && !is_in_other_domain)
 }
 
 /// Whether `stop_app` is in effect. A server that does not know the question cannot be stopped.

@@ -4,6 +4,7 @@
 mod access;
 mod activemq_api;
 mod administration;
+mod affiliation;
 mod answers;
 mod backup;
 mod bench;
