@@ -14,7 +14,8 @@
 //!
 //! `cargo xtask test` executes `sh package` and `sh container` with the packages. `text` is no code.
 //! `sh checkout` installs tools, or builds and tests the project, as each run of the tests has done before.
-//! A scenario of the cluster executes `sh node1` on that machine, and reads files such as `text haproxy`.
+//! A scenario of the cluster executes `sh node1` on that machine and `sh nodes` on several, and reads files such as
+//! `toml nodes` and `text haproxy`.
 //!
 //! Commands do not change the machine: [`MACHINE_PATHS`] are replaced by folders of the reader.
 //!
@@ -407,7 +408,7 @@ pub(crate) fn steps(markdown: &str) -> Result<Vec<Step>, String> {
                 line,
                 action: StepAction::Configure(block.join("\n")),
             }),
-            "text" | "sh checkout" | "sh package" | "sh container" => {}
+            "text" | "sh checkout" | "sh package" | "sh container" | "toml nodes" => {}
             other if other.starts_with("sh node") || other.starts_with("text ") => {}
             other => return Err(format!("line {at}: unknown language \"{other}\"")),
         }

@@ -137,12 +137,12 @@ impl JavaRecipe {
 
     /// Gives each node its files, and waits until both nodes with data take clients.
     fn set_up(&self, cluster: &mut TestCluster) -> Result<(), String> {
-        run_on(cluster, 0, self.block("sh", "cluster-secret")?)?;
+        run_on(cluster, 0, self.block("sh nodes", "cluster-secret")?)?;
         let secret = run_on(cluster, 0, "cat cluster-secret")?;
         for node in NODES {
             let own = format!("advertise = \"{}\"", cluster.nodes[node].host);
             let mut file = self
-                .block("toml", "[cluster]")?
+                .block("toml nodes", "[cluster]")?
                 .replace("advertise = \"node1\"", &own);
             if !PAIR.contains(&node) {
                 file = file.replacen("role = \"voter\"", "role = \"witness\"", 1);
@@ -158,7 +158,7 @@ impl JavaRecipe {
 
     fn serve(&self, cluster: &mut TestCluster, node: usize) -> Result<(), String> {
         cluster.tell(&format!("start {}", cluster.nodes[node].host));
-        let script = format!("exec {}", self.block("sh", "troika serve")?);
+        let script = format!("exec {}", self.block("sh nodes", "troika serve")?);
         let command = shell_command(cluster, node, &script);
         cluster.nodes[node].launch(&command)
     }

@@ -116,7 +116,7 @@ fn recipe() -> Vec<&'static str> {
     let section = MANUAL
         .split("\n## ")
         .find(|it| it.starts_with("Two machines\n"));
-    let blocks = section.unwrap_or_default().split("```sh\n").skip(1);
+    let blocks = section.unwrap_or_default().split("```sh nodes\n").skip(1);
     blocks
         .filter_map(|block| block.split("```").next())
         .collect()
