@@ -36,6 +36,7 @@ impl Node {
                     }
             }
             TopologyChange::SetPartitions(_)
+            | TopologyChange::EditPartitions { .. }
             | TopologyChange::SetGroup(_)
             | TopologyChange::DeleteGroup { .. }
             | TopologyChange::SetUser(_)

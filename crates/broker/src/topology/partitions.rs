@@ -1,12 +1,38 @@
 //! The partitions of an address in each broker group.
 
-use super::spec::{AddressSpec, PartitionsSpec};
+use super::spec::{AddressSpec, PartitionsEdit, PartitionsSpec};
 use crate::id::{AddressId, BrokerGroup, PartitionId};
 
 impl PartitionsSpec {
     /// Partitions that can be read or written.
     pub fn count(&self) -> u32 {
         self.read.max(self.write)
+    }
+}
+
+impl PartitionsEdit {
+    /// `requested` with the edited partitions of `known`. `None` if no partitions would remain.
+    pub(super) fn applied(
+        self,
+        known: &AddressSpec,
+        requested: &AddressSpec,
+    ) -> Option<AddressSpec> {
+        let mut groups = known.partitions_by_group().to_vec();
+        match self {
+            PartitionsEdit::Nothing => {}
+            PartitionsEdit::Count(count) => {
+                for partitions in groups.iter_mut().flatten() {
+                    (partitions.read, partitions.write) = (count, count);
+                }
+            }
+            PartitionsEdit::Group(group) => {
+                groups.resize(groups.len().max(group.index() + 1), None);
+                groups[group.index()] = requested.partitions_in(group).cloned();
+            }
+        }
+        let mut edited = requested.clone();
+        edited.set_group_partitions(groups);
+        edited.partitions.is_some().then_some(edited)
     }
 }
 

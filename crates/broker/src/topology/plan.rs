@@ -109,6 +109,11 @@ impl TopologyScope<'_> {
         match change {
             TopologyChange::DeclareAddress(spec) => self.plan_declare_address(spec),
             TopologyChange::SetPartitions(spec) => self.plan_set_partitions(spec),
+            TopologyChange::EditPartitions { spec, edit } => {
+                let known = self.address(&spec.name);
+                let edited = known.and_then(|known| edit.applied(&known.spec, spec));
+                self.plan_set_partitions(edited.as_ref().unwrap_or(spec))
+            }
             TopologyChange::Reserve(specs) => Ok(self.plan_reserve(specs)),
             TopologyChange::DeleteAddress { name, condition } => {
                 self.plan_delete_address(name, *condition)

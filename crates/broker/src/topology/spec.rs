@@ -11,7 +11,7 @@ use super::queue_options::{QueueOptions, QueueType};
 use super::user::UserSpec;
 use crate::filter::Predicate;
 use crate::id::{
-    AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId,
+    AddressId, BindingId, BrokerGroup, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId,
 };
 
 /// How an address selects its destinations.
@@ -313,6 +313,16 @@ impl ConsumerGroupSpec {
     }
 }
 
+/// What [`TopologyChange::EditPartitions`] changes in an address that exists.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PartitionsEdit {
+    Nothing,
+    /// The number of partitions, in each broker group that has the address.
+    Count(u32),
+    /// This group gets the partitions that it has in the requested specification, or loses the address.
+    Group(BrokerGroup),
+}
+
 /// A requested topology change. It contains names instead of ids, because only the topology knows
 /// names. They are names of the namespace in which the change is made. Users and namespaces belong to none.
 #[derive(Clone, PartialEq, Debug)]
@@ -320,6 +330,12 @@ pub enum TopologyChange {
     DeclareAddress(AddressSpec),
     /// Sets the partitions of a partitioned address, or creates it.
     SetPartitions(AddressSpec),
+    /// Changes a part of an address's partitions and keeps the rest, which others may have changed since the
+    /// requester looked. An absent address is created as `spec`.
+    EditPartitions {
+        spec: AddressSpec,
+        edit: PartitionsEdit,
+    },
     /// Reserves these partitioned addresses for the broker, and no others but the predeclared ones.
     Reserve(Vec<AddressSpec>),
     DeleteAddress {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::id::{BrokerGroup, Durability, PartitionId};
 use broker::topology::{
-    Address, AddressSpec, PartitionsSpec, Router, TopologyChange, TopologyScope,
+    Address, AddressSpec, PartitionsEdit, PartitionsSpec, Router, TopologyChange, TopologyScope,
 };
 use remoting::body::{TopicConfig, TopicFilterType};
 
@@ -223,24 +223,15 @@ pub fn declare(
     if is_system(names, name) {
         return Err(format!("the name \"{name}\" is reserved for the broker"));
     }
-    let mut groups = match find(names, name) {
-        TopicLookup::Topic(known, _) => known.spec.partitions_by_group().to_vec(),
-        // The broker refuses a name that is taken.
-        TopicLookup::Taken | TopicLookup::Absent => {
-            vec![Some(plain(QUEUES, READ | WRITE)); group_count]
-        }
-    };
-    if let Some(queues) = queues {
-        if !(1..=QUEUES_MAX.unsigned_abs()).contains(&queues) {
-            return Err(format!(
-                "a topic has 1 to {QUEUES_MAX} queues, not {queues}"
-            ));
-        }
-        for partitions in groups.iter_mut().flatten() {
-            (partitions.read, partitions.write) = (queues, queues);
-        }
+    let count = queues.unwrap_or(QUEUES);
+    if !(1..=QUEUES_MAX.unsigned_abs()).contains(&count) {
+        return Err(format!("a topic has 1 to {QUEUES_MAX} queues, not {count}"));
     }
-    Ok(TopologyChange::SetPartitions(spec_in_groups(name, groups)))
+    // The broker refuses a name that is taken.
+    Ok(TopologyChange::EditPartitions {
+        spec: spec_in_groups(name, vec![Some(plain(count, READ | WRITE)); group_count]),
+        edit: queues.map_or(PartitionsEdit::Nothing, PartitionsEdit::Count),
+    })
 }
 
 /// The configuration that only this front end interprets: version, filter type, system flag,

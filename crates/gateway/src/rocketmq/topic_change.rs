@@ -2,7 +2,9 @@
 //! only when it is its turn: tools and clients change the groups of a topic at the same time.
 
 use broker::id::BrokerGroup;
-use broker::topology::{PartitionsSpec, TopologyChange, TopologyScope, UnusedCondition};
+use broker::topology::{
+    PartitionsEdit, PartitionsSpec, TopologyChange, TopologyScope, UnusedCondition,
+};
 
 use super::topic::{self, TopicLookup};
 
@@ -37,10 +39,11 @@ impl From<TopologyChange> for WantedChange {
 
 impl WantedChange {
     pub fn resolve(&self, names: TopologyScope<'_>) -> TopologyChange {
-        let (name, at, edit) = match self {
+        let (name, group, edit) = match self {
             WantedChange::Fixed(change) => return (**change).clone(),
-            WantedChange::Topic { name, group, edit } => (&**name, group.index(), edit),
+            WantedChange::Topic { name, group, edit } => (&**name, *group, edit),
         };
+        let at = group.index();
         let mut groups = match topic::find(names, name) {
             TopicLookup::Topic(address, _) => address.spec.partitions_by_group().to_vec(),
             // The broker refuses a name that is taken.
@@ -63,7 +66,11 @@ impl WantedChange {
             TopicEdit::Delete => None,
         };
         match groups.iter().any(Option::is_some) {
-            true => TopologyChange::SetPartitions(topic::spec_in_groups(name, groups)),
+            // An operator's change of the other groups may be decided, but not yet in `names`.
+            true => TopologyChange::EditPartitions {
+                spec: topic::spec_in_groups(name, groups),
+                edit: PartitionsEdit::Group(group),
+            },
             false => TopologyChange::DeleteAddress {
                 name: name.into(),
                 condition: UnusedCondition::NotRequired,

@@ -1,7 +1,8 @@
 //! Tests of topics in two broker groups: each group has its own queues, offsets, locks and retries.
 
+use broker::id::NamespaceId;
 use gateway::frontend::{Frontend, Protocol};
-use gateway::rocketmq::{RocketmqFrontend, RocketmqSettings};
+use gateway::rocketmq::{RocketmqFrontend, RocketmqSettings, declare_topic};
 use remoting::RequestCode as Code;
 use remoting::body::{ConsumerConnection, TopicRouteData, from_slice};
 
@@ -194,6 +195,38 @@ fn each_group_creates_changes_and_deletes_its_own_queues() {
         a.request(world, Code::GetRouteInfoByTopic, OF_T, &[]).code,
         17
     );
+}
+
+#[test]
+fn an_operators_declaration_keeps_a_group_that_was_added_meanwhile() {
+    for (count, expected) in [
+        (None, "broker-a=2 broker-b=3"),
+        (Some(6), "broker-a=6 broker-b=6"),
+    ] {
+        let (mut world, [mut a, mut b]) = two_groups();
+        let world = &mut world;
+        a.request(world, Code::UpdateAndCreateTopic, &update_fields("2"), &[]);
+        let names = world.topology().scope(NamespaceId::DEFAULT);
+        let declaration = declare_topic(names, "T", count, 2).unwrap();
+        b.request(world, Code::UpdateAndCreateTopic, &update_fields("3"), &[]);
+        b.send(world, "T", 0, "", "b0");
+        world.change(declaration);
+        assert_eq!(queues(world, &mut a, "T"), expected);
+        assert_eq!(b.pull(world, "T", 0, "*").bodies(), ["b0"]);
+    }
+}
+
+#[test]
+fn a_change_of_one_group_keeps_an_operators_declaration_that_is_not_yet_stored() {
+    let (mut world, [mut a, mut b]) = two_groups();
+    let world = &mut world;
+    let names = world.topology().scope(NamespaceId::DEFAULT);
+    let declaration = declare_topic(names, "T", Some(6), 2).unwrap();
+    world.stop_log();
+    world.change(declaration);
+    b.send_request(world, Code::UpdateAndCreateTopic, &update_fields("3"), &[]);
+    world.continue_log();
+    assert_eq!(queues(world, &mut a, "T"), "broker-a=6 broker-b=3");
 }
 
 #[test]

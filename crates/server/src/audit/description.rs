@@ -25,7 +25,9 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
             Some(_) => named(ChangeKind::DeclareTopic.name(), &spec.name),
             None => named(ChangeKind::DeclareExchange.name(), &spec.name),
         },
-        TopologyChange::SetPartitions(spec) => named(ChangeKind::DeclareTopic.name(), &spec.name),
+        TopologyChange::SetPartitions(spec) | TopologyChange::EditPartitions { spec, .. } => {
+            named(ChangeKind::DeclareTopic.name(), &spec.name)
+        }
         TopologyChange::DeleteAddress { name, .. } => named(DELETE_ADDRESS, name),
         TopologyChange::DeclareQueue(spec) => named(ChangeKind::DeclareQueue.name(), &spec.name),
         TopologyChange::DeleteQueue { name } => named(ChangeKind::DeleteQueue.name(), name),
