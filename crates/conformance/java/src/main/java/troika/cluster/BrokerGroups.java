@@ -53,9 +53,12 @@ public final class BrokerGroups implements Steps.Step {
         System.out.println(failedSends.getAndSet(0));
       }
       case "ordered" -> {
+        // All goals are fixed first, or the waits for the queues would add up.
+        long[] goals = new long[QUEUES];
+        Arrays.setAll(goals, queue -> sent.get(queue) + 2);
         for (int queue = 0; queue < QUEUES; queue++) {
           int at = queue;
-          Steps.await(() -> faults.isEmpty() ? expected.get(at) : Long.MAX_VALUE, sent.get(at) + 2);
+          Steps.await(() -> faults.isEmpty() ? expected.get(at) : Long.MAX_VALUE, goals[at]);
         }
         if (!faults.isEmpty()) throw new IllegalStateException(faults.toString());
       }
