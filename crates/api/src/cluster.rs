@@ -252,10 +252,16 @@ impl MemberRow {
 
     pub fn rabbitmq_membership(&self) -> &'static str {
         match self.is_voter {
+            _ if !self.has_data() => "witness",
             true => "voter",
             false if self.kind == MemberRowKind::Learner => "non_voter",
             false => "promotable",
         }
+    }
+
+    /// RabbitMQ's node without data on disk is a RAM node.
+    pub fn rabbitmq_type(&self) -> &'static str {
+        if self.has_data() { "disc" } else { "ram" }
     }
 
     /// Whether it is connected and lags for a reason that does not pass by itself.
@@ -386,10 +392,21 @@ impl ClusterStatus {
         }
     }
 
-    fn has_learner_of_single_voter(&self) -> bool {
+    fn only_voter(&self) -> Option<&str> {
+        let mut voters = self.members.iter().filter(|member| member.is_voter);
+        let first = voters.next()?;
+        voters.next().is_none().then_some(&*first.name)
+    }
+
+    /// What `force-recover` can promote if the only voter is lost, in words.
+    fn heir_of_only_voter(&self) -> Option<&'static str> {
+        self.only_voter()?;
         let mut members = self.members.iter();
-        members.clone().filter(|member| member.is_voter).count() == 1
-            && members.any(|member| member.kind == MemberRowKind::Learner && member.is_connected)
+        let heir = members.find(|it| !it.is_voter && it.has_data() && it.is_connected)?;
+        Some(match heir.kind {
+            MemberRowKind::Learner => "a learner",
+            _ => "a member without a vote",
+        })
     }
 
     /// A sentence for `next_failure`. Empty if this node is no member.
@@ -398,19 +415,35 @@ impl ClusterStatus {
             return String::new();
         }
         let leader = self.leader.as_deref().unwrap_or("the leader");
-        match self.spare_voters() {
-            None if self.awaits_newer_log => format!("nothing is served until {} returns", self.awaited_members()),
+        let spare = self.spare_voters();
+        match (spare, self.only_voter(), self.heir_of_only_voter()) {
+            _ if self.awaits_newer_log || self.relies_on_witness => {}
+            (Some(_), Some(voter), Some(heir)) => {
+                return format!(
+                    "the cluster stops if {voter} fails, until it returns or `troika cluster force-recover` promotes \
+                     {heir}, which may lack the last confirms"
+                );
+            }
+            (Some(_), Some(voter), None) => {
+                return format!(
+                    "the cluster stops if {voter} fails, until it returns: it is the only voter"
+                );
+            }
+            (None, _, Some(heir)) if self.leader.is_none() => {
+                return format!(
+                    "nothing is served until the voter returns, or `troika cluster force-recover` promotes {heir}"
+                );
+            }
+            _ => {}
+        }
+        match spare {
+            None if self.awaits_newer_log => {
+                format!("nothing is served until {} returns", self.awaited_members())
+            }
             Some(_) if self.relies_on_witness => format!(
                 "confirms have only {}; the cluster can stop if another voter fails, and then waits for {leader}",
                 self.copies_with_witness()
             ),
-            Some(_) if self.has_learner_of_single_voter() => format!(
-                "the cluster stops if {leader} fails, until it returns or `troika cluster force-recover` promotes a \
-                 learner, which may lack the last confirms"
-            ),
-            None if self.leader.is_none() && self.has_learner_of_single_voter() => {
-                "nothing is served until the voter returns, or `troika cluster force-recover` promotes a learner".into()
-            }
             None if self.leader.is_some() => {
                 "only the leader can tell: this node reaches no majority".into()
             }
@@ -428,7 +461,7 @@ mod tests {
 
     #[test]
     fn the_next_failure_knows_witnesses_and_learners() {
-        // A capital letter is connected: a voter with data, a learner, a witness.
+        // A capital letter is connected: a voter with data, a learner, a witness, a new member without a vote.
         for (members, relies_on_witness, awaits_newer_log, expected) in [
             ("VVW", false, false, "any one node can fail"),
             ("VVw", false, false, "the cluster stops if another voter"),
@@ -442,7 +475,30 @@ mod tests {
                 false,
                 "the cluster stops if 0 fails, until it returns or",
             ),
-            ("Vl", false, false, "the cluster stops if another voter"),
+            (
+                "Vl",
+                false,
+                false,
+                "the cluster stops if 0 fails, until it returns:",
+            ),
+            (
+                "V",
+                false,
+                false,
+                "the cluster stops if 0 fails, until it returns:",
+            ),
+            (
+                "VN",
+                false,
+                false,
+                "the cluster stops if 0 fails, until it returns or",
+            ),
+            (
+                "vN",
+                false,
+                false,
+                "nothing is served until the voter returns, or",
+            ),
             (
                 "vL",
                 false,
@@ -453,7 +509,7 @@ mod tests {
         ] {
             let row = |(at, letter): (usize, char)| MemberRow {
                 name: at.to_string(),
-                is_voter: !letter.eq_ignore_ascii_case(&'l'),
+                is_voter: !"lLnN".contains(letter),
                 kind: match letter.to_ascii_lowercase() {
                     'l' => MemberRowKind::Learner,
                     'w' => MemberRowKind::Witness,
