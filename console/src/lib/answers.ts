@@ -200,7 +200,7 @@ export interface ConnectionRow {
   /** How requests name the connection. */
   id: string;
   local_address: string;
-  /** The member of the cluster that the client has dialled, if that is not the leader. */
+  /** The member of the cluster that the client has dialled. */
   node: string | null;
   protocol: string;
   published: number;

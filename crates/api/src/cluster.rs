@@ -252,7 +252,7 @@ impl MemberRow {
 
     pub fn rabbitmq_membership(&self) -> &'static str {
         match self.is_voter {
-            _ if !self.has_data() => "witness",
+            true if !self.has_data() => "witness",
             true => "voter",
             false if self.kind == MemberRowKind::Learner => "non_voter",
             false => "promotable",

@@ -65,8 +65,11 @@ pub(super) fn list(
             let topology = handle.ask(TakeTopology)?;
             let mut connections = connections(handle, request, &topology)?;
             connections.retain(|connection| request.matches(&rows::names(connection)));
+            let own = handle.cluster_status()?.map(|cluster| cluster.name);
             emit_page(request, &connections, emit, |slice| {
-                let rows = slice.iter().map(|one| rows::connection(one, &topology));
+                let rows = slice
+                    .iter()
+                    .map(|one| rows::connection(one, &topology, own.as_deref()));
                 Ok(rows.collect())
             })
         }

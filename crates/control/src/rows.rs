@@ -209,7 +209,12 @@ pub(super) fn names(connection: &ConnectionDetails) -> [&str; 2] {
     [&connection.user, &connection.client]
 }
 
-pub(super) fn connection(connection: &ConnectionDetails, topology: &Topology) -> ConnectionRow {
+/// `own` is the name of this node in its cluster.
+pub(super) fn connection(
+    connection: &ConnectionDetails,
+    topology: &Topology,
+    own: Option<&str>,
+) -> ConnectionRow {
     let report = &connection.report;
     let namespace = connection.namespace;
     let namespace = namespace.and_then(|id| topology.namespace_by_id(id));
@@ -218,7 +223,7 @@ pub(super) fn connection(connection: &ConnectionDetails, topology: &Topology) ->
         protocol: connection.peer.protocol.name().to_owned(),
         address: shown(connection.peer.remote),
         local_address: shown(connection.peer.local),
-        node: connection.relayed_by.clone(),
+        node: connection.relayed_by.as_deref().or(own).map(str::to_owned),
         vhost: namespace.map(|namespace| namespace.spec.name.to_string()),
         user: connection.user.to_string(),
         client: connection.client.to_string(),

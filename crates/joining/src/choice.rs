@@ -62,8 +62,9 @@ pub(crate) fn choose(
         }
         CandidatePast::HasData => Err(Alarm(format!(
             "this node has data of its own, and a cluster exists already at {}. To join it, stop \
-             this node and empty its data directory, or run `troika cluster join`. To keep the data, \
-             remove [cluster]: `troika serve --data-dir` serves it alone",
+             this node and empty its data directory, or run `troika cluster join`, or rabbitmqctl's \
+             `stop_app`, `reset`, `join_cluster` and `start_app`. To keep the data, remove [cluster] if \
+             a file has it: `troika serve --data-dir` serves it alone",
             names(members)
         ))),
         CandidatePast::Empty => {

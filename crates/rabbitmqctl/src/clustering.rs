@@ -314,7 +314,8 @@ fn forget(call: &Call) -> Result<Answer, CtlError> {
     };
     if members::wait_until(call, 2, has_stopped)? != Some(true) {
         return Err(refused(&format!(
-            "RabbitMQ on node {name} must be stopped with 'rabbitmqctl -n {name} stop_app' before it can be removed"
+            "RabbitMQ on node {name} must be stopped with 'rabbitmqctl -n {name} stop_app' before it can be \
+             removed; run that on its machine"
         )));
     }
     let member = member.name.clone();

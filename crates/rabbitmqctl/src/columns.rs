@@ -119,7 +119,7 @@ pub(super) static LISTS: [List; 7] = [
         scope: ListScope::Everything,
         default_columns: "user peer_host peer_port state",
         fields: &fields!(RabbitConnection:
-            name, pid, user, vhost, state, host, port, peer_host, peer_port, connected_at,
+            name, pid, node, user, vhost, state, host, port, peer_host, peer_port, connected_at,
             auth_mechanism, channels, channel_max, frame_max, timeout, recv_oct, send_oct, ssl,
             ssl_protocol, ssl_key_exchange, ssl_cipher, ssl_hash, peer_cert_issuer,
             peer_cert_serial_number, peer_cert_subject, peer_cert_validity,

@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use api::answer::ServerStatus;
-use api::cluster::{ClusterStatus, MemberRow};
+use api::cluster::{ClusterRole, ClusterStatus, MemberRow};
 use api::node::rabbitmq_name;
 use serde_json::Value;
 
@@ -92,6 +92,7 @@ pub(super) fn quorum_critical(call: &Call) -> Result<Answer, CtlError> {
 
 /// A row for each member. The first columns are its name, its state and its membership. The others have what is known.
 pub(super) fn quorum_rows(cluster: &ClusterStatus, columns: Vec<&'static str>) -> Answer {
+    let is_leaders_view = cluster.role == ClusterRole::Leader || cluster.members_seen_by.is_some();
     let row = |member: &MemberRow| {
         let name = rabbitmq_name(&member.name);
         let known = [
@@ -101,11 +102,20 @@ pub(super) fn quorum_rows(cluster: &ClusterStatus, columns: Vec<&'static str>) -
         ]
         .map(Value::from);
         let is_own = member.name == cluster.name;
+        let has_own_log = is_own && member.has_data();
+        // A lag counts from the commit index, so a log may be longer.
+        let lag = member
+            .lag_entries
+            .filter(|_| member.is_connected && is_leaders_view);
+        let written = lag.map(|lag| cluster.commit_index.saturating_sub(lag));
+        let follows = is_leaders_view && member.is_in_sync();
         let number = |column: &&str| match *column {
-            "Last Log Index" if is_own => cluster.last_index.into(),
-            "Last Applied" if is_own => cluster.applied_index.into(),
-            "Commit Index" if is_own => cluster.commit_index.into(),
-            "Term" if is_own || member.is_leader => cluster.term.into(),
+            "Last Log Index" if has_own_log => cluster.last_index.into(),
+            "Last Log Index" | "Last Written" => Value::from(written),
+            "Last Applied" if has_own_log => cluster.applied_index.into(),
+            "Commit Index" if has_own_log => cluster.commit_index.into(),
+            "Term" if is_own || member.is_leader || follows => cluster.term.into(),
+            "Machine Version" => Value::from(member.machine_version),
             _ => Value::Null,
         };
         let numbers = columns.iter().skip(known.len()).map(number);

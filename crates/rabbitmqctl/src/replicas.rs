@@ -1,5 +1,5 @@
-//! `rabbitmq-queues` and `rabbitmq-streams`: the replicas of queues. Each member of a cluster has one
-//! of every queue, and a single node the only one.
+//! `rabbitmq-queues` and `rabbitmq-streams`: the replicas of queues. Each member of a cluster but a witness
+//! has one of every queue, and a single node the only one.
 
 use api::cluster::ClusterStatus;
 use api::node::rabbitmq_name;
@@ -405,7 +405,10 @@ fn stream_status(call: &Call) -> Result<Answer, CtlError> {
         return Ok(status(call, &STREAM_FIELDS));
     };
     let columns: Vec<_> = STREAM_FIELDS.iter().map(|(name, _)| *name).collect();
-    let connected = cluster.members.iter().filter(|member| member.is_connected);
+    let connected = cluster
+        .members
+        .iter()
+        .filter(|member| member.is_connected && member.has_data());
     let rows = connected.map(|member| {
         let role = if member.is_leader {
             "writer"

@@ -68,7 +68,7 @@ struct CtlClusterStatus<'a> {
     feature_flags: Vec<CtlFeatureFlag>,
     cluster_tags: NoItems,
     disk_nodes: Vec<String>,
-    ram_nodes: NoItems,
+    ram_nodes: Vec<String>,
     running_nodes: Vec<String>,
     versions: OfNode<'a, CtlProduct<'a>>,
     maintenance_status: BTreeMap<String, &'static str>,
@@ -231,7 +231,11 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
                 .map_or("(none)".into(), rabbitmq_name)
         ),
     });
-    let disk_nodes = members::names(call, &status, |_| true);
+    let disk_nodes = members::names(call, &status, MemberRow::has_data);
+    let joined = status.cluster.as_ref().filter(|it| it.is_member());
+    let ram_nodes = joined.map_or_else(Vec::new, |it| {
+        it.rabbitmq_names(|member| !member.has_data())
+    });
     let mut running_nodes = members::names(call, &status, members::is_running);
     if status.is_suspended && super::clustering::is_stopped(call) {
         running_nodes.retain(|name| name != node);
@@ -241,6 +245,7 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
             call,
             &status,
             &disk_nodes,
+            &ram_nodes,
             &running_nodes,
         )));
     }
@@ -266,10 +271,14 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
     let listener = |row: &ListenerRow<'_>| format!("Node: {node}, interface: {}", row.line());
     let flags = FEATURE_FLAGS.iter();
     let flags = flags.map(|flag| format!("Flag: {}, state: enabled", flag.name));
+    let mut nodes = vec![section("Disk Nodes", disk_nodes.clone())];
+    if !ram_nodes.is_empty() {
+        nodes.push(section("RAM Nodes", ram_nodes.clone()));
+    }
     let sections = [
         section("Basics", basics),
         section("Cluster Tags", Vec::new()),
-        section("Disk Nodes", disk_nodes.clone()),
+        nodes.join("\n"),
         section("Running Nodes", running_nodes.clone()),
         section("Versions", vec![format!("{node}: {PRODUCT} {version}")]),
         section(
@@ -301,7 +310,7 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
         feature_flags: feature_flags(),
         cluster_tags: [],
         disk_nodes,
-        ram_nodes: [],
+        ram_nodes,
         running_nodes,
         versions: OfNode(node, product),
         maintenance_status: maintenance,
@@ -313,7 +322,13 @@ pub(super) fn cluster_status(call: &Call) -> Result<Answer, CtlError> {
 }
 
 /// The status of the cluster as an Erlang term.
-fn cluster_term(call: &Call, status: &ServerStatus, all: &[String], running: &[String]) -> String {
+fn cluster_term(
+    call: &Call,
+    status: &ServerStatus,
+    disc: &[String],
+    ram: &[String],
+    running: &[String],
+) -> String {
     let atom =
         |name: &String| match name.contains(['-', '.']) || !name.starts_with(char::is_lowercase) {
             true => format!("'{name}'"),
@@ -330,10 +345,14 @@ fn cluster_term(call: &Call, status: &ServerStatus, all: &[String], running: &[S
         format!("{{{},[{}]}}", atom(name), resources.join(","))
     };
     let alarms: Vec<_> = running.iter().map(of_node).collect();
+    let ram = match ram.is_empty() {
+        true => String::new(),
+        false => format!(",{{ram,[{}]}}", list(ram)),
+    };
     format!(
-        "[{{nodes,[{{disc,[{}]}}]}},\n {{running_nodes,[{}]}},\n {{cluster_name,<<{:?}>>}},\n {{partitions,[]}},\n \
-         {{alarms,[{}]}}]",
-        list(all),
+        "[{{nodes,[{{disc,[{}]}}{ram}]}},\n {{running_nodes,[{}]}},\n {{cluster_name,<<{:?}>>}},\n \
+         {{partitions,[]}},\n {{alarms,[{}]}}]",
+        list(disc),
         list(running),
         status.cluster_name,
         alarms.join(",")

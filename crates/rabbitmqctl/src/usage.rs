@@ -13,7 +13,7 @@ pub(super) fn line(tool: RabbitmqTool, verb: &CtlVerb) -> String {
 pub(super) fn of_verb(tool: RabbitmqTool, verb: &CtlVerb) -> String {
     format!(
         "\n{}\n\nGeneral Options\n\n\
-         -n, --node <node>     what texts call the node; there is one\n\
+         -n, --node <node>     which node on this machine\n\
          -p, --vhost <vhost>   where the objects are; / by default\n\
          -q, --quiet           print results only\n\
          -s, --silent          print results only, and tables without their first row\n    \

@@ -10,7 +10,7 @@ pub struct ConnectionRow {
     pub protocol: String,
     pub address: String,
     pub local_address: String,
-    /// The member of the cluster that the client has dialled, if that is not the leader.
+    /// The member of the cluster that the client has dialled.
     #[serde(default)]
     pub node: Option<String>,
     pub vhost: Option<String>,

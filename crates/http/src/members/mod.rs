@@ -79,23 +79,28 @@ pub(super) fn running(request: &ApiRequest) -> Result<Vec<NodeFacts>, ApiError> 
 }
 
 /// Only the leader has clients, and takes samples. The rates of the others are 0.
-fn measured(facts: &NodeFacts, statistics: &Statistics) -> RabbitMember {
+fn measured(facts: &NodeFacts, statistics: &Statistics, r#type: &'static str) -> RabbitMember {
     let mut row = facts.row(statistics.churn());
+    row.r#type = r#type;
     statistics.add_node_rates(&mut row);
     RabbitMember::Measured(Box::new(row))
 }
 
 fn own_row(request: &ApiRequest) -> Result<RabbitMember, ApiError> {
     let node = &request.node;
-    Ok(measured(&NodeFacts::measure(node)?, &node.statistics))
+    Ok(measured(
+        &NodeFacts::measure(node)?,
+        &node.statistics,
+        "disc",
+    ))
 }
 
 fn other_row((member, facts): (MemberRow, Option<NodeFacts>)) -> RabbitMember {
     match facts {
-        Some(facts) => measured(&facts, &Statistics::default()),
+        Some(facts) => measured(&facts, &Statistics::default(), member.rabbitmq_type()),
         None => RabbitMember::Silent(RabbitPeer {
             name: rabbitmq_name(&member.name),
-            r#type: "disc",
+            r#type: member.rabbitmq_type(),
             running: is_running(&member),
             being_drained: member.has_alarm("suspended"),
             mem_alarm: member.has_alarm("memory"),

@@ -6,6 +6,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use api::affiliation::{DroppedData, JoinOutcome, NodeAffiliation};
+use api::node::rabbitmq_name;
 use broker::id::ShardId;
 use config::ConfiguredRole;
 use engine::EngineRole;
@@ -22,6 +23,8 @@ const STOP_REASON: &str = "broker forced connection closure with reason 'shutdow
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a member waits for its removal. A command line waits a minute for an answer.
 const REMOVAL_WAIT: Duration = Duration::from_secs(30);
+/// How a link says so, whichever side finds it.
+const WRONG_SECRET: &str = "the secrets differ";
 const BUSY: &str = "this node is joining or founding a cluster, or is being reset; try again";
 const JOINS_ANEW: &str = "it must join its cluster anew, and has no copy yet";
 
@@ -113,9 +116,21 @@ pub fn join(
         });
     let other = match other {
         Ok(other) if other.name == own_name => return Ok(JoinOutcome::Itself),
+        Ok(other) if is_misnamed(through, &other.name) => {
+            let reason = format!(
+                "the node that answers for {through} is {}",
+                rabbitmq_name(&other.name)
+            );
+            return Ok(JoinOutcome::Unreachable { reason });
+        }
         Ok(other) => other,
-        Err(why) => {
-            let reason = format!("{why}; this node has read its secret from {secret}");
+        Err(mut reason) => {
+            if reason.contains(WRONG_SECRET) {
+                reason += &format!(
+                    "; this node has read its secret from {secret}: copy the other node's cookie or secret there, \
+                     and restart this node"
+                );
+            }
             return Ok(JoinOutcome::Unreachable { reason });
         }
     };
@@ -126,6 +141,15 @@ pub fn join(
         (Some(_), _) => Err("this node is a member of another cluster; reset it first".to_owned()),
         (None, _) => begin_joining(handle, &joiner, &other.name, drops),
     }
+}
+
+/// Whether `given` has another name before its `@` than `member`. A host may have many names.
+fn is_misnamed(given: &str, member: &str) -> bool {
+    let Some((label, _)) = given.split_once('@') else {
+        return false;
+    };
+    let is_default = label == "rabbit" && !member.contains('@');
+    !is_default && !rabbitmq_name(member).starts_with(&format!("{label}@"))
 }
 
 fn begin_joining(

@@ -12,8 +12,8 @@ use super::{ClusterNode, codes, copies, is_stopped, roles};
 
 const FOUNDS_ALONE: &str = "cluster.nodes names only this node: if it loses its data, it founds a second cluster; \
     list all members there, and restart it";
-const JOINS_ANEW: &str =
-    "its node has no data and joins anew; `troika cluster status` there shows the progress";
+const JOINS_ANEW: &str = "its node has no data of this cluster, and joins anew unless it has data of its own; \
+    `troika cluster status` there shows the progress";
 
 /// Links report a refusal that goes on every 30 seconds.
 const REFUSAL_ALARM: Duration = Duration::from_secs(40);

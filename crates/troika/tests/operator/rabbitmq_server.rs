@@ -264,6 +264,14 @@ fn a_witness_gives_two_joined_nodes_a_failover() {
     machine.says_soon(2, "cluster status", "any one node can fail");
     assert_eq!(machine.status(3)["cluster"]["is_witness"], true);
     assert!(!machine.is_open(3));
+    machine.lists(2, "disk_nodes", &[1, 2]);
+    machine.lists(2, "ram_nodes", &[3]);
+    machine.says_soon(2, "rabbitmqctl cluster_status", "RAM Nodes");
+    let quorum = "rabbitmq-diagnostics metadata_store_status --formatter json";
+    machine.says_soon(2, quorum, "\"witness\"");
+    let rows = machine.says(1, quorum, 0, "Machine Version");
+    assert!(!rows.contains("\"Machine Version\":null"), "{rows}");
+    machine.says_soon(2, "rabbitmqctl list_connections node", "");
     // The commands see the variable, too, if it is exported.
     let mut start = machine.troika(3);
     start.env("TROIKA__CLUSTER__ROLE", "witness");
@@ -326,6 +334,21 @@ fn no_message_is_dropped_unless_an_operator_says_so() {
     );
     machine.says(2, "rabbitmqctl cancel_sync_queue orders", 0, "not_syncing");
     machine.says(2, "rabbitmqctl sync_queue other", 65, "not_found");
+
+    // A member loses its disk, and takes a message before the cluster dials it.
+    machine.says_soon(1, "cluster join rabbit2", "");
+    machine.kill(2);
+    machine.kill(1);
+    fs::remove_dir_all(machine.data_dir(1)).unwrap();
+    machine.start(1, &[]);
+    machine.send(1, json!({"durable": true}));
+    machine.start(2, &[]);
+    machine.says_soon(1, "status --json", "`stop_app`, `reset`, `join_cluster`");
+    machine.ctl(
+        1,
+        &["stop_app", "reset", "join_cluster rabbit2", "start_app"],
+    );
+    machine.lists(2, "running_nodes", &[1, 2]);
 }
 
 #[test]
@@ -347,14 +370,20 @@ fn a_node_that_cannot_join_says_why_and_serves() {
         "the node here is rabbit1@",
     );
     let silent = format!("rabbitmqctl join_cluster rabbit@{}", machine.address);
-    machine.says(
+    let said = machine.says(
         1,
         &silent,
         69,
         "unable to perform an operation on node 'rabbit@",
     );
+    assert!(!said.contains("secret"), "{said}");
+    machine.start(2, &[]);
+    let misnamed = format!("rabbitmqctl join_cluster nosuch@{}:25673", machine.address);
+    machine.says(2, &misnamed, 69, "is rabbit1@");
+    machine.kill(2);
     for (cookie, why) in [
         ("ANOTHERCOOKIEOF20LET", "the secrets differ"),
+        ("ANOTHERCOOKIEOF20LET", "and restart this node"),
         ("secret", "needs at least 16"),
     ] {
         machine.start(2, &[("RABBITMQ_ERLANG_COOKIE", cookie)]);

@@ -78,7 +78,9 @@ fn a_node_ends_only_the_clients_that_have_dialled_it() {
         });
         nodes.signal(follower, "-CONT");
         stranded.ends();
-        assert_eq!(connections(&nodes, leader).len(), 2);
+        let rows = connections(&nodes, leader);
+        assert_eq!(rows.len(), 2);
+        assert!(rows.iter().all(|row| row["node"].is_string()), "{rows:?}");
         bystanders[0].call(exclusive("mine"), DECLARED);
         done(
             &nodes.dir(leader),
