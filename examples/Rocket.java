@@ -12,6 +12,8 @@ public class Rocket {
     private static final String USAGE =
         "usage: java -cp 'target/examples/lib/*' examples/Rocket.java send TEXT\n"
             + "       java -cp 'target/examples/lib/*' examples/Rocket.java receive";
+    /** The client's 3 seconds include loading its classes, which takes longer on a busy machine. */
+    private static final int TIMEOUT_MS = 30_000;
 
     public static void main(String[] args) {
         // The client's threads would keep the program running, also after a failure.
@@ -34,6 +36,8 @@ public class Rocket {
         if (sends) {
             DefaultMQProducer producer = new DefaultMQProducer("example");
             producer.setNamesrvAddr("127.0.0.1:9876");
+            producer.setMqClientApiTimeout(TIMEOUT_MS);
+            producer.setSendMsgTimeout(TIMEOUT_MS);
             producer.start();
             System.out.println("RocketMQ: "
                 + producer.send(new Message("TopicTest", "TagA", args[1].getBytes())).getSendStatus() + " " + args[1]);
@@ -41,6 +45,7 @@ public class Rocket {
         } else {
             DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("example");
             consumer.setNamesrvAddr("127.0.0.1:9876");
+            consumer.setMqClientApiTimeout(TIMEOUT_MS);
             consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
             consumer.subscribe("TopicTest", "*");
             consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
