@@ -47,6 +47,7 @@ use nodes::TestCluster;
 pub use load::{ALL_CLIENTS, LoadClient};
 #[cfg(test)]
 pub use rabbitmq_recipe::RECIPE_CLIENT;
+pub use watching::WATCHERS;
 
 pub struct ClusterCase {
     pub name: &'static str,
@@ -54,7 +55,7 @@ pub struct ClusterCase {
     pub setup: ServerSetup,
     /// Runs only with `--long`.
     pub is_long: bool,
-    clients: &'static [LoadClient],
+    pub clients: &'static [LoadClient],
     ways: &'static [ClientWay],
     /// What it needs besides these.
     needs: &'static [ScenarioNeed],

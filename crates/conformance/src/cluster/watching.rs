@@ -27,6 +27,11 @@ pub const SCENARIOS: &[ClusterCase] = &[
     },
 ];
 
+const CONSOLE: &str = "cluster_console";
+const METRICS: &str = "cluster_metrics";
+/// The programs of these scenarios.
+pub const WATCHERS: [&str; 2] = [CONSOLE, METRICS];
+
 /// At this rate, the copy of the ballast does not end before the browser has seen it.
 const SLOW_COPY: (&str, &str) = ("TROIKA__CLUSTER__COPY_BYTES_PER_SECOND", "10000");
 const BALLAST_MEGABYTES: u64 = 8;
@@ -41,7 +46,7 @@ fn console(trial: &mut ClusterTrial) -> Result<String, String> {
     let cluster = &mut trial.cluster;
     cluster.add_ballast(BALLAST_MEGABYTES)?;
     let secret = format!("secret={SECRET}");
-    watch(cluster, ProgramLanguage::Node, "cluster_console", &secret)?;
+    watch(cluster, ProgramLanguage::Node, CONSOLE, &secret)?;
     cluster.members = vec![0, 1, added];
     cluster.wait_until_whole()?;
     Ok(String::new())
@@ -54,7 +59,7 @@ fn prometheus(trial: &mut ClusterTrial) -> Result<String, String> {
         ScenarioNeed::Prometheus.installed()?.display()
     );
     let cluster = &mut trial.cluster;
-    watch(cluster, ProgramLanguage::Python, "cluster_metrics", &files)?;
+    watch(cluster, ProgramLanguage::Python, METRICS, &files)?;
     cluster.start_all()?;
     trial.wait_for_recovery()?;
     Ok(String::new())

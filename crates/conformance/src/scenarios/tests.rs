@@ -37,13 +37,13 @@ fn every_program_on_disk_is_run() {
         "cluster.HalfMessages".into(),
         "cluster.OrderedConsumer".into(),
         "cluster.Routes".into(),
+        "cluster.Mqadmin".into(),
+        "cluster.Steps".into(),
         cluster::RECIPE_CLIENT.into(),
     ]);
-    run.extend(
-        cluster::ALL_CLIENTS
-            .iter()
-            .map(|client| client.program.to_string()),
-    );
+    run.extend(cluster::WATCHERS.map(String::from));
+    let clients = cluster::scenarios().flat_map(|case| case.clients);
+    run.extend(clients.map(|client| client.program.to_string()));
     let mut found = BTreeSet::new();
     for case in cases() {
         if let CaseKind::Program(programs) = case.kind {

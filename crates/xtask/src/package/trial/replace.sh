@@ -29,4 +29,6 @@ podman healthcheck run "$name"
 podman exec "$name" rabbitmqctl authenticate_user app sesame
 podman exec "$name" sh -c 'rabbitmqctl -p shop list_queues | grep orders'
 test -f volume/troika/node
-test "$(find volume -path volume/troika -prune -o -type f -print)" = volume/mnesia/queues
+# Like RabbitMQ, `rabbitmq-server` makes a cookie if there is none.
+test "$(find volume -path volume/troika -prune -o -type f -print | LC_ALL=C sort | xargs)" = \
+    "volume/.erlang.cookie volume/mnesia/queues"
