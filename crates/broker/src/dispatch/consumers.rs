@@ -274,6 +274,7 @@ impl Dispatch {
         let last = state
             .consumers
             .remove(consumer, &mut gone, &mut self.consumers);
+        state.awaits_returns |= was_active;
         if was_active && shard_state.is_stream(gone.queue) {
             let readers = state.readers.get_or_insert_default();
             let unfinished = std::mem::take(&mut readers.unfinished);

@@ -75,7 +75,7 @@ impl Dispatch {
             false => RECORDS_MAX,
         };
         queue.was_loaded = false;
-        if queue.paused > 0 {
+        if queue.paused > 0 || queue.still_awaits_returns() {
             self.lag.keeps_up(id);
             // Readers of a stream may still wait for a load.
             return self.keep(id, queue, false);

@@ -62,6 +62,8 @@ pub(super) struct QueueDispatch {
     pub reads_far: bool,
     /// The number of active pauses; while there are any, nothing is delivered.
     pub paused: u32,
+    /// The active consumer has left. Nothing may overtake the messages that it has returned.
+    pub awaits_returns: bool,
     /// When to check the first message for expiry.
     pub check: Option<Millis>,
     /// Messages that it has not passed arrived since the last step. They can be delivered even with
@@ -287,6 +289,13 @@ impl QueueDispatch {
         }
         self.returned.remove(position);
         self.set_outstanding(position, Some(out));
+    }
+
+    /// Whether messages of the last active consumer wait for the log before they are free again.
+    pub fn still_awaits_returns(&mut self) -> bool {
+        let is_unlogged = |out: &_| *out == OutstandingState::Returning { delay_ms: 0 };
+        self.awaits_returns = self.awaits_returns && self.outstanding.values().any(is_unlogged);
+        self.awaits_returns
     }
 
     /// Begins to settle a leased message.

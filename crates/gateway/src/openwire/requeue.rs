@@ -3,11 +3,11 @@
 //! Messages that the client has seen count as attempts, and this must be in the log before they are
 //! available again. Unseen messages could be available at once, but would then overtake the seen
 //! ones; so they are returned after the log has the others. The broker itself does not deliver
-//! messages of an affected group meanwhile.
+//! messages of an affected group meanwhile, nor any message after an exclusive consumer has left.
 
 use std::collections::BTreeMap;
 
-use broker::command_batch::{Command as Ask, DeliveryOutcome, Positions};
+use broker::command_batch::{Command as Ask, DeliveryOutcome, Exclusivity, Positions};
 use broker::id::{QueueId, SessionId};
 
 use super::connection::{OpenwireConnection, OpenwireScope};
@@ -86,15 +86,15 @@ pub(super) struct PendingRequeues {
 enum RequeueMode {
     /// Seen: counts as an attempt.
     Counted,
-    /// Unseen, and in a message group.
+    /// Unseen, and the broker keeps its order.
     Immediate,
     /// Unseen; must not overtake the seen ones.
     Deferred,
 }
 
 impl RequeueMode {
-    fn of(one: &Dispatched, seen_up_to: i64) -> RequeueMode {
-        match (one.sequence <= seen_up_to, one.in_group) {
+    fn of(one: &Dispatched, seen_up_to: i64, is_exclusive: bool) -> RequeueMode {
+        match (one.sequence <= seen_up_to, one.in_group || is_exclusive) {
             (true, _) => RequeueMode::Counted,
             (false, true) => RequeueMode::Immediate,
             (false, false) => RequeueMode::Deferred,
@@ -110,12 +110,13 @@ pub(super) fn requeue(
     cx: &mut Context<'_>,
 ) -> Vec<QueuePositions> {
     let up_to = seen.up_to(consumer);
+    let is_exclusive = matches!(consumer.exclusivity(), Exclusivity::SingleActive(_));
     let mut held = consumer
         .dispatched
         .iter()
         .filter_map(|one| {
             one.held
-                .map(|(queue, at)| (queue, at, RequeueMode::of(one, up_to)))
+                .map(|(queue, at)| (queue, at, RequeueMode::of(one, up_to, is_exclusive)))
         })
         .peekable();
     let (mut counted, mut grouped, mut rest) = (Vec::new(), Vec::new(), Vec::new());
