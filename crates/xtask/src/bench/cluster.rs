@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::cluster_layout::MeasuredLayout::{
-    self, Copying, Direct, RabbitMq, Relayed, RocketMq, Single,
+    self, Backlog, Copying, Direct, RabbitMq, Relayed, RocketMq, Single,
 };
 use super::load::{BenchLoad, LoadShape, Measurement};
 use super::report::{self, shown};
@@ -54,7 +54,7 @@ const SCENARIOS: [ClusterScenario; 4] = [
                 options: &["--argument", "x-queue-type=quorum", "--keep"],
             },
         },
-        layouts: &[RabbitMq, Direct, Relayed, Copying, Single],
+        layouts: &[RabbitMq, Direct, Relayed, Backlog, Copying, Single],
     },
     ClusterScenario {
         name: "cluster-apache",

@@ -23,7 +23,9 @@ pub enum MeasuredLayout {
     Direct,
     /// With the clients at a follower.
     Relayed,
-    /// With the clients at the leader, while a fourth node copies a backlog.
+    /// With the clients at the leader, and a backlog in another queue.
+    Backlog,
+    /// The same while a fourth node copies that backlog.
     Copying,
     Single,
 }
@@ -37,7 +39,8 @@ impl MeasuredLayout {
             }
             MeasuredLayout::Direct => "Troika, 3 nodes".into(),
             MeasuredLayout::Relayed => "Troika, through a follower".into(),
-            MeasuredLayout::Copying => "Troika, while a member is copied".into(),
+            MeasuredLayout::Backlog => "Troika, with a backlog".into(),
+            MeasuredLayout::Copying => "Troika, while that is copied".into(),
             MeasuredLayout::Single => "Troika, 1 node".into(),
         }
     }
@@ -53,18 +56,20 @@ impl MeasuredLayout {
             MeasuredLayout::RocketMq => return alone(ComparedBroker::RocketMqPair),
             MeasuredLayout::Single => return alone(ComparedBroker::Troika),
             MeasuredLayout::RabbitMq => ComparedBroker::RabbitMq,
-            MeasuredLayout::Direct | MeasuredLayout::Relayed | MeasuredLayout::Copying => {
-                ComparedBroker::Troika
-            }
+            MeasuredLayout::Direct
+            | MeasuredLayout::Relayed
+            | MeasuredLayout::Backlog
+            | MeasuredLayout::Copying => ComparedBroker::Troika,
         };
         let mut cluster = RunningCluster::start(broker, troika)?;
         let leader = cluster.first_leader()?;
-        let mut newcomer = None;
-        if self == MeasuredLayout::Copying {
+        if matches!(self, MeasuredLayout::Backlog | MeasuredLayout::Copying) {
             let messages = (plan.warmup_s + plan.seconds + 2) * COPIED_PER_SECOND;
             load::fill(&cluster.nodes[leader], messages, troika)?;
-            newcomer = Some(cluster.add_node()?);
         }
+        let newcomer = (self == MeasuredLayout::Copying)
+            .then(|| cluster.add_node())
+            .transpose()?;
         let dialled = (leader + usize::from(self == MeasuredLayout::Relayed)) % NODES;
         let measured = load.measure(&cluster.nodes[dialled], plan, troika)?;
         if let Some(newcomer) = newcomer {
