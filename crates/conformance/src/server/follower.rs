@@ -28,7 +28,8 @@ impl TroikaProcess {
     pub fn started_as_follower(mut self) -> Result<TroikaProcess, String> {
         let settings = fs::read_to_string(self.dir.join("troika.toml")).unwrap_or_default();
         let port = ServerPorts::free().amqp;
-        let names = HOSTS.map(|host| format!("{host}:{port}"));
+        // As on the default port: RabbitMQ's suites expect these names.
+        let names = HOSTS.map(|host| format!("rabbit@{host}:{port}"));
         let configure = |node: &TroikaProcess, at: usize| {
             let (name, host, secret) = (&names[at], HOSTS[at], node.dir.join("secret"));
             let text = format!(
