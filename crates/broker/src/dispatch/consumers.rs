@@ -319,7 +319,7 @@ impl Dispatch {
 
     /// Requests one message for a holder that need not be attached. Returns false if the queue does
     /// not exist, or is a stream: it has no next message.
-    pub fn get(&mut self, queue: QueueId, get: PendingGet, shard_state: &ShardState) -> bool {
+    pub fn get(&mut self, queue: QueueId, mut get: PendingGet, shard_state: &ShardState) -> bool {
         let Some((state, known)) = Self::queue(&mut self.queues, queue, shard_state) else {
             return false;
         };
@@ -327,6 +327,7 @@ impl Dispatch {
             return false;
         }
         let session = get.session;
+        get.after_returns = state.returns_begun;
         state.pending_gets.push_back(get);
         self.session(session).holds.insert(queue);
         self.mark_dirty(queue, shard_state);

@@ -62,6 +62,9 @@ pub(super) struct QueueDispatch {
     pub reads_far: bool,
     /// The number of active pauses; while there are any, nothing is delivered.
     pub paused: u32,
+    /// Counted returns so far, and those of them that no longer wait for the log.
+    pub returns_begun: u64,
+    pub returns_ended: u64,
     /// The active consumer has left. Nothing may overtake the messages that it has returned.
     pub awaits_returns: bool,
     /// When to check the first message for expiry.
@@ -150,6 +153,8 @@ pub struct PendingGet {
     pub ack_timeout_ms: Option<u64>,
     /// Free messages that it has passed belong to message groups of consumers.
     pub scan: Frontier,
+    /// It waits until so many counted returns have ended: a client expects what it has just returned.
+    pub after_returns: u64,
 }
 
 impl QueueDispatch {
@@ -293,8 +298,7 @@ impl QueueDispatch {
 
     /// Whether messages of the last active consumer wait for the log before they are free again.
     pub fn still_awaits_returns(&mut self) -> bool {
-        let is_unlogged = |out: &_| *out == OutstandingState::Returning { delay_ms: 0 };
-        self.awaits_returns = self.awaits_returns && self.outstanding.values().any(is_unlogged);
+        self.awaits_returns &= self.returns_ended < self.returns_begun;
         self.awaits_returns
     }
 
@@ -324,6 +328,9 @@ impl QueueDispatch {
         if let Some(OutstandingState::Leased { generation, .. }) = was {
             self.leases.remove(generation);
         }
+        let is_unlogged = |state| matches!(state, Some(OutstandingState::Returning { .. }));
+        self.returns_begun += u64::from(is_unlogged(out));
+        self.returns_ended += u64::from(is_unlogged(was));
         if let Some((totals, body_size)) = self.totals_of(out) {
             totals.add(body_size);
         }

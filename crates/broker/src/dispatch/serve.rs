@@ -32,7 +32,9 @@ impl DeliveryStep<'_> {
         sessions: &mut IdMap<SessionId, SessionDispatch>,
     ) {
         while !self.is_over()
-            && let Some(mut get) = queue.pending_gets.pop_front()
+            && let Some(mut get) = queue
+                .pending_gets
+                .pop_front_if(|get| get.after_returns <= queue.returns_ended)
         {
             // A consumer that waits for its turn gets nothing this way either.
             let holder = consumers.get(&get.holder);

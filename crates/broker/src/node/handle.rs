@@ -235,6 +235,7 @@ impl Node {
                     holder,
                     ack_timeout_ms,
                     scan: Frontier::default(),
+                    after_returns: 0,
                 };
                 if !shard.dispatch.get(queue, get, &shard.state) {
                     let got = Event::Got {
