@@ -467,7 +467,8 @@ async function download_the_report() {
   const names = (rows) => rows.map((row) => row.name);
   assert.ok(names(report.queues.find(({ vhost }) => vhost === '/').longest).includes(name('console-target')));
   assert.ok(report.connections.some(({ client }) => client.includes('console-scenario')));
-  assert.ok(names(report.changes).includes(name('console-imported')));
+  // A change is in the history of the node that led.
+  assert.equal(names(report.changes).includes(name('console-imported')), !args.follower);
   assert.ok(report.settings.some(({ key }) => key === 'amqp.heartbeat'));
   assert.ok(report.log.some((line) => line.includes('listening at')));
   assert.ok(Array.isArray(report.diagnosis.findings));

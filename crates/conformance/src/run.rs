@@ -185,7 +185,7 @@ impl CaseRunner<'_> {
     }
 
     fn dir(&self, case: &Case) -> PathBuf {
-        self.dir.join(case.name.replace([' ', '/'], "_"))
+        self.dir.join(case.name.replace([' ', '/', ':'], "_"))
     }
 
     /// Shows and counts the result of a case.
@@ -348,6 +348,7 @@ fn program(run: &str, server: &mut ServerUnderTest, dir: &Path, case: &Case) -> 
         | ServerSetup::IgnoresSyncs => None,
     };
     let mut shared = Vec::from_iter(rabbitmqctl);
+    shared.extend(case.is_through_follower.then(|| "follower=true".to_owned()));
     for (name, need) in [
         ("prometheus", ScenarioNeed::Prometheus),
         ("ansible", ScenarioNeed::Ansible),

@@ -16,10 +16,14 @@ pub const QUICK: &[&str] = &[
 ];
 
 /// The beginnings of the names of scenarios that assert what only a single server does, with the reason.
-pub const SINGLE_ONLY: &[(&str, &str)] = &[(
-    "differential http objects",
-    "compare the members of queues with those of a single RabbitMQ",
-)];
+pub const SINGLE_ONLY: &[(&str, &str)] = &[
+    ("differential http objects", ONE_NODE),
+    ("differential http access", ONE_NODE),
+    ("differential http node", ONE_NODE),
+    ("differential http streams", ONE_NODE),
+    ("differential activemq jolokia", ONE_NODE),
+];
+const ONE_NODE: &str = "compare nodes, roles or members of queues with those of a single broker";
 
 /// Why a scenario cannot run through a follower.
 fn obstacle(case: &Case) -> Option<&'static str> {
