@@ -22,6 +22,10 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("differential http node", ONE_NODE),
     ("differential http streams", ONE_NODE),
     ("differential activemq jolokia", ONE_NODE),
+    (
+        "prometheus",
+        "scrape metrics of queues, which only the leader has",
+    ),
 ];
 const ONE_NODE: &str = "compare nodes, roles or members of queues with those of a single broker";
 
