@@ -26,8 +26,6 @@ EXPLAINED = Path(__file__).parent / "explained.txt"
 # How long each broker must be silent after its answers. RabbitMQ's queues and channels run concurrently.
 RABBITMQ_QUIET_S = 0.1
 TROIKA_QUIET_S = 0.01
-# In a cluster, deliveries and dead letters wait for other nodes.
-FOLLOWER_QUIET_S = 0.2
 
 
 class Arguments:
@@ -36,7 +34,8 @@ class Arguments:
         self.script, self.filter = pairs.get("script"), pairs.get("filter", "")
         self.is_recording = pairs.get("record") == "true"
         self.random, self.seed = int(pairs.get("random", 0)), int(pairs.get("seed", 1))
-        quiet_s = FOLLOWER_QUIET_S if "follower" in pairs else TROIKA_QUIET_S
+        # In a cluster, deliveries and dead letters wait for other nodes.
+        quiet_s = RABBITMQ_QUIET_S if "follower" in pairs else TROIKA_QUIET_S
         self.troika = Player(int(pairs["amqp"]), quiet_s, pairs.get("troikactl"))
         self.rabbitmq = None
         if "rabbitmq" in pairs:

@@ -35,6 +35,7 @@ fn obstacle(case: &Case) -> Option<&'static str> {
         (CaseKind::Guide(_) | CaseKind::Hostile, _) => Some("start their own servers"),
         (CaseKind::NeverLose(_) | CaseKind::Full(_), _) => Some("crash or fill the only server"),
         (_, ServerSetup::Pair) => Some("need a standby"),
+        (_, ServerSetup::Forgetful) => Some("need the test server, which cannot tell its role"),
         _ => {
             let mut listed = SINGLE_ONLY.iter();
             let found = listed.find(|(start, _)| case.name.starts_with(start));
