@@ -48,15 +48,18 @@ def killed(s):
     channel.confirm_delivery()
     name, q = s.name("killed"), s.name("after")
     declare(s, channel, name, "direct")
-    channel.queue_declare(q, durable=True)
     for number in range(COUNT):
         mode = 1 + number % 2
         channel.basic_publish(name, "k", str(number).encode(), delayed(4000 + number, delivery_mode=mode))
-        if number == 0:
+        # The leader goes on releasing messages while a follower restarts.
+        if number == 0 and "follower" in s.args:
+            channel.queue_declare(q, durable=True)
             channel.queue_bind(q, name, "k")
     s.kill_server()
     connection = s.open()
     channel = connection.channel()
+    channel.queue_declare(q, durable=True)
+    channel.queue_bind(q, name, "k")
     s.until("all messages are released", 20, lambda: s.ready(channel, q) == COUNT)
     s.equal([str(number).encode() for number in range(COUNT)], s.bodies(channel, q, COUNT), "released messages")
     channel.queue_delete(q)
