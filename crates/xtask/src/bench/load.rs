@@ -246,6 +246,7 @@ fn generate(
     troika: &Path,
 ) -> Result<Value, String> {
     let file = paths::runs().join("generator.json");
+    fs::create_dir_all(paths::runs()).map_err(|error| error.to_string())?;
     let _ = fs::remove_file(&file);
     let (protocol, port, user, password) = match shape.subject {
         BenchSubject::Openwire => ("openwire", running.ports.openwire(), "admin", "admin"),
