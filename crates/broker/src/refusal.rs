@@ -88,6 +88,11 @@ pub enum Refusal {
     NotStorable {
         part: &'static str,
     },
+    /// The cluster has an older machine version than `feature` needs.
+    UpgradeNeeded {
+        feature: &'static str,
+        version: u32,
+    },
     /// The queue has reached its length limit.
     QueueFull {
         name: Box<str>,
@@ -195,6 +200,9 @@ impl Refusal {
                 format!("{what} must not be longer than {bytes_max} bytes")
             }
             Refusal::NotStorable { part } => format!("the change cannot be stored: invalid {part}"),
+            Refusal::UpgradeNeeded { feature, version } => format!(
+                "{feature} needs machine version {version}: all members of the cluster must be upgraded first"
+            ),
             Refusal::QueueFull { name } => format!("queue \"{name}\" is full"),
             Refusal::KeepsNothing { name } => {
                 format!("queue \"{name}\" keeps no messages: they expire at once")

@@ -28,10 +28,13 @@ use crate::id::ShardId;
 /// * the limits of producers and de-duplication keys, and which of them are evicted;
 /// * from version 2 on, the bytes and the ends of [slices](Node::slice_digest).
 ///
-/// Versions 1 and 2 apply batches alike.
+/// Versions 1 and 2 apply batches alike. Version 3 adds facts and options, which are logged only where
+/// [`Topology::require_version`](crate::topology::Topology::require_version) allows it.
 ///
 /// `tests/golden` has a recorded log of each version, and a test pins its digest.
-pub const MACHINE_VERSION: u32 = 2;
+pub const MACHINE_VERSION: u32 = 3;
+/// The version with the facts and options that ActiveMQ's transactions, schedules and policies need.
+pub const MACHINE_VERSION_THIRD: u32 = 3;
 
 /// A SHA-256 hash of the durable state of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -82,7 +82,7 @@ pub use checkpoint::{NodeCheckpoint, NodeSnapshot};
 use created_queues::CreatedQueues;
 use deferred_work::DeferredWork;
 use deleted_targets::DeletedTargets;
-pub use digest::{MACHINE_VERSION, StateDigest};
+pub use digest::{MACHINE_VERSION, MACHINE_VERSION_THIRD, StateDigest};
 use full_queues::RefusedMessages;
 use history::HistoryCopies;
 pub use lead::LeadRemains;
@@ -229,6 +229,12 @@ impl Node {
         self.planned.set_replicated();
         self.visible.set_replicated();
         self.shards[ShardId::LOG].awaits_commits = true;
+    }
+
+    /// The version that the cluster has logged. A member sets it before it leads, and when it rises.
+    pub fn set_machine_version(&mut self, version: u32) {
+        self.planned.set_machine_version(version);
+        self.visible.set_machine_version(version);
     }
 
     /// All log entries up to this one are durable. In a cluster they are committed, too.

@@ -41,6 +41,7 @@ mod equivalence;
 mod exhausted;
 mod explain;
 mod grants;
+mod machine_version;
 mod name_pattern;
 mod namespace;
 mod newer_option;
@@ -182,6 +183,8 @@ pub struct Topology {
     limits: TopologyLimits,
     /// Decides which new objects are logged. Applying does not depend on it.
     is_replicated: bool,
+    /// Decides which facts may be logged. Applying does not depend on it.
+    machine_version: u32,
     exhaustions: Exhaustions,
     counters: IdCounters,
     /// Every namespace has these.
@@ -242,6 +245,7 @@ impl Topology {
             implicit_binding,
             limits,
             is_replicated: false,
+            machine_version: crate::node::MACHINE_VERSION,
             counters: IdCounters {
                 namespace: 1,
                 address: AddressId::FIRST_DECLARED.0,

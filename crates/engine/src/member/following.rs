@@ -31,6 +31,8 @@ impl BrokerEngine {
         member.replica.lead_begun();
         member.leads = true;
         member.has_work = true;
+        self.node
+            .set_machine_version(member.replica.machine_version());
         self.begin_lead(now);
         Ok(Some(LeadChange::Begun))
     }

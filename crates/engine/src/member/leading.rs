@@ -84,6 +84,8 @@ impl BrokerEngine {
             self.cease_lead();
             return Some(LeadChange::Ceased);
         }
+        self.node
+            .set_machine_version(member.replica.machine_version());
         for entry in own_entries {
             let index = Index(entry.index.number());
             self.node.skip(index, Millis(entry.time.0));

@@ -203,6 +203,7 @@ impl From<Refusal> for AmqpError {
             | Refusal::LimitReached { .. }
             | Refusal::NameMissing
             | Refusal::NotStorable { .. }
+            | Refusal::UpgradeNeeded { .. }
             | Refusal::NameTooLong { .. }
             | Refusal::TooLong { .. }
             | Refusal::QueueFull { .. }

@@ -121,6 +121,7 @@ impl OpenwireError {
             (Refusal::ExclusiveUse { .. }, _)
             | (Refusal::InUse { .. }, _)
             | (Refusal::NotEmpty { .. }, _)
+            | (Refusal::UpgradeNeeded { .. }, _)
             | (Refusal::NoTransaction, _)
             | (Refusal::NoMessage, _) => OpenwireError::jms(text),
             (Refusal::LimitReached { .. }, _)

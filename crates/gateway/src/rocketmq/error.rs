@@ -114,6 +114,7 @@ impl From<&Refusal> for RocketmqError {
             | Refusal::NotEmpty { .. }
             | Refusal::NameMissing
             | Refusal::NotStorable { .. }
+            | Refusal::UpgradeNeeded { .. }
             | Refusal::NameTooLong { .. }
             | Refusal::TooLong { .. }
             | Refusal::KeepsNothing { .. }
