@@ -94,6 +94,8 @@ pub struct Case {
     /// Environment variables of the server. Peers do not support them, so such a case runs only
     /// with Troika.
     pub environment: &'static [(&'static str, &'static str)],
+    /// The server's `troika.toml`, unless its setup or location has one. Such a case runs only with Troika.
+    pub settings: &'static str,
     pub setup: ServerSetup,
     pub client_location: ClientLocation,
     /// Runs only with `--long`.
@@ -121,6 +123,7 @@ impl Case {
             kind,
             needs: &[],
             environment: &[],
+            settings: "",
             setup: ServerSetup::Ordinary,
             client_location: ClientLocation::Local,
             is_long: false,
@@ -168,6 +171,7 @@ impl Case {
             self.kind,
             CaseKind::Guide(_) | CaseKind::Hostile | CaseKind::Cluster(_)
         ) && self.environment.is_empty()
+            && self.settings.is_empty()
             && !self.is_through_follower
             && self.setup == ServerSetup::Ordinary
             && self.client_location == ClientLocation::Local

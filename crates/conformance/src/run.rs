@@ -293,6 +293,10 @@ fn one(
 }
 
 fn troika(binary: &Path, dir: &Path, case: &Case) -> Result<ServerUnderTest, String> {
+    if !case.settings.is_empty() {
+        let file = dir.join("troika.toml");
+        fs::write(&file, case.settings).map_err(|error| format!("{}: {error}", file.display()))?;
+    }
     let mut environment = case.environment.to_vec();
     let server = match case.setup {
         ServerSetup::Ordinary | ServerSetup::Asked => match case.client_location {
