@@ -4,10 +4,11 @@ use std::net::IpAddr;
 
 use toml::{Table, Value};
 
+use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 82] = [
+pub(super) const KEYS: [&str; 87] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -71,6 +72,11 @@ pub(super) const KEYS: [&str; 82] = [
     "openwire.update_cluster_clients",
     "openwire.update_cluster_clients_on_remove",
     "openwire.rebalance_cluster_clients",
+    "activemq.queues",
+    "activemq.topics",
+    "activemq.offline_durable_subscriber_timeout",
+    "activemq.send_fail_if_no_space",
+    "activemq.send_fail_if_no_space_after_timeout",
     "limits.connections",
     "limits.unauthenticated_connections",
     "limits.outbox_bytes",
@@ -145,6 +151,9 @@ pub(super) fn check_keys(table: &Table, origin: &ConfigOrigin) -> Result<(), Con
                 }
                 for (key, value) in section_table {
                     let key = format!("{section}.{key}");
+                    if TABLE_KEYS.contains(&key.as_str()) {
+                        continue;
+                    }
                     check_key(&key, origin)?;
                     check_value(&key, value, origin)?;
                 }
@@ -199,6 +208,7 @@ fn unknown_key(key: &str, origin: &ConfigOrigin) -> ConfigError {
     let known = KEYS
         .into_iter()
         .chain(sections)
+        .chain(TABLE_KEYS.iter().copied())
         .chain(["users", "vhosts"])
         .map(String::from);
     unknown(key, known, origin)
@@ -242,7 +252,10 @@ impl ConfigValueKind {
             | "definitions.skip_if_unchanged"
             | "tls.require_client_certificate" => ConfigValueKind::Choice,
             _ if key.starts_with("openwire.") => ConfigValueKind::Choice,
-            "broker.groups" => ConfigValueKind::Names,
+            "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,
+            "activemq.send_fail_if_no_space" => ConfigValueKind::Choice,
+            "activemq.offline_durable_subscriber_timeout"
+            | "activemq.send_fail_if_no_space_after_timeout" => ConfigValueKind::Number,
             "broker.advertised_host" => ConfigValueKind::Address,
             "listeners.bind" | "cluster.nodes" => ConfigValueKind::Addresses,
             "listeners.proxies" | "access.anonymous_networks" => ConfigValueKind::Networks,
@@ -331,7 +344,7 @@ pub(super) fn has_ours(table: &Table) -> bool {
         None => table.contains_key(key),
         Some((section, name)) => table.get(section).is_some_and(|it| it.get(name).is_some()),
     };
-    let mut keys = KEYS.into_iter().chain(["users", "vhosts"]);
+    let mut keys = KEYS.into_iter().chain(["users", "vhosts", "activemq"]);
     keys.any(|key| key != "definitions.skip_if_unchanged" && is_set(key))
 }
 

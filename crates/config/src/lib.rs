@@ -4,6 +4,7 @@
 //! An unknown key is an error in every source: a misspelt limit that is silently ignored would be
 //! noticed only when it is needed.
 
+pub mod activemq;
 mod affiliation;
 mod amqp;
 mod broker_names;
@@ -96,6 +97,7 @@ pub struct ServerConfig {
     pub broker: BrokerConfig,
     pub amqp: AmqpConfig,
     pub openwire: OpenwireConfig,
+    pub activemq: activemq::ActivemqConfig,
     pub limits: LimitsConfig,
     pub compaction: CompactionConfig,
     pub retention: RetentionConfig,
@@ -393,6 +395,7 @@ impl ServerConfig {
         }
         self.broker.check(&self.listeners)?;
         self.openwire.check()?;
+        self.activemq.check()?;
         self.amqp.check()?;
         self.tls.check(&self.listeners)?;
         if !LEVELS.contains(&self.log.level.to_lowercase().as_str()) {

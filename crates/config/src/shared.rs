@@ -1,5 +1,5 @@
 //! The settings that the members of a cluster share: `[[users]]`, `[[vhosts]]`, `[access]`, `[retention]`,
-//! `broker.name`, `broker.groups`, `broker.cluster` and the virtual hosts of the listeners.
+//! `[activemq]`, `broker.name`, `broker.groups`, `broker.cluster` and the virtual hosts of the listeners.
 
 use serde_json::{Value, json};
 
@@ -17,7 +17,8 @@ fn is_shared_key(key: &str) -> bool {
         "listeners.openwire_vhost",
         "listeners.remoting_vhost",
     ];
-    key.starts_with("access.") || key.starts_with("retention.") || KEYS.contains(&key)
+    let sections = ["access.", "retention.", "activemq."];
+    sections.iter().any(|section| key.starts_with(section)) || KEYS.contains(&key)
 }
 
 impl ServerConfig {
@@ -32,6 +33,7 @@ impl ServerConfig {
         config.vhosts = new.vhosts.clone();
         config.access = new.access.clone();
         config.retention = new.retention.clone();
+        config.activemq = new.activemq.clone();
         config.broker.name = new.broker.name.clone();
         config.broker.groups = new.broker.groups.clone();
         config.broker.cluster = new.broker.cluster.clone();
@@ -69,7 +71,7 @@ impl ServerConfig {
         } = &self.retention;
         let names = [&self.broker.name, &self.broker.cluster].into_iter();
         let names: Vec<_> = names.chain(self.broker.further_groups()).collect();
-        let values = json!([
+        let mut values = json!([
             users.into_iter().map(user_values).collect::<Value>(),
             vhosts.into_iter().map(vhost_values).collect::<Value>(),
             [networks, default_users, loopback_users, remote_users],
@@ -77,6 +79,9 @@ impl ServerConfig {
             names,
             [self.listeners.openwire_vhost, self.listeners.remoting_vhost],
         ]);
+        if let Value::Array(values) = &mut values {
+            values.extend(self.activemq.shared_value());
+        }
         values.to_string()
     }
 }
@@ -152,6 +157,9 @@ mod tests {
             "access.remote_users = \"ann\"",
             "retention.hours = 1",
             "retention.partition_bytes = 1",
+            "activemq.queues = \"x\"",
+            "[[activemq.policies]]",
+            "[[activemq.policies]]\nproducer_flow_control = false",
             "broker.name = \"x\"",
             "broker.cluster = \"x\"",
             "broker.groups = \"broker-a,x\"",

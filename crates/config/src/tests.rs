@@ -96,6 +96,7 @@ fn every_listed_key_is_read() {
             "standby" | "definitions.skip_if_unchanged" | "tls.require_client_certificate" => {
                 plain_value(key, "true")
             }
+            _ if plain_value(key, "true").is_bool() => Value::Boolean(true),
             _ if plain_value(key, "1").is_integer() => Value::Integer(1),
             _ => Value::String("1".into()),
         };

@@ -24,6 +24,7 @@ pub fn exchange_messages(count: u64) {
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".into(),
         cluster_clients: Default::default(),
+        activemq: Default::default(),
     };
     let mut world = ConversationWorld::new(
         Protocol::Openwire,

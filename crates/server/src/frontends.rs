@@ -7,6 +7,8 @@ use gateway::frontend::Frontend;
 use gateway::openwire::OpenwireFrontend;
 use gateway::rocketmq::RocketmqFrontend;
 
+use crate::activemq_settings::activemq_settings;
+
 /// The name of the broker that ActiveMQ's clients and tools see; ActiveMQ's default.
 pub const ACTIVEMQ_BROKER: &str = "localhost";
 /// The version of ActiveMQ that they see.
@@ -85,6 +87,7 @@ pub fn frontends(
             update_on_remove: config.openwire.update_cluster_clients_on_remove,
             rebalance: config.openwire.rebalance_cluster_clients,
         },
+        activemq: activemq_settings(&config.activemq),
     });
     let remoting = RocketmqFrontend::new(rocketmq_settings(config));
     [Box::new(amqp), Box::new(openwire), Box::new(remoting)]

@@ -22,6 +22,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod access;
+mod activemq_settings;
 pub mod affiliation;
 pub mod alarm;
 pub mod apply_changes;

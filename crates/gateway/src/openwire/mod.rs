@@ -38,6 +38,7 @@
 mod abandoned;
 mod ack_range;
 mod acknowledge;
+mod activemq_settings;
 mod advising;
 mod advisory;
 mod attachments;
@@ -88,8 +89,10 @@ mod transactions;
 pub mod view;
 mod waiting;
 mod watchers;
+pub mod wildcard;
 mod window;
 
+pub use activemq_settings::ActivemqSettings;
 pub use cluster_clients::ClusterClientOptions;
 pub use names::{SubscriptionQueue, queue_options as implicit_options};
 pub use settings::OpenwireSettings;

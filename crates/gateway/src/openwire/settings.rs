@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use super::activemq_settings::ActivemqSettings;
 use super::cluster_clients::ClusterClientOptions;
 use crate::frontend::Peer;
 
@@ -19,6 +20,7 @@ pub struct OpenwireSettings {
     /// The version of ActiveMQ reported to clients; informative.
     pub provider_version: String,
     pub cluster_clients: ClusterClientOptions,
+    pub activemq: ActivemqSettings,
 }
 
 impl OpenwireSettings {

@@ -32,6 +32,7 @@ pub fn settings() -> OpenwireSettings {
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".to_owned(),
         cluster_clients: Default::default(),
+        activemq: Default::default(),
     }
 }
 

@@ -112,10 +112,10 @@ impl SettingsKeeper {
         values.map_or_else(|| config.clone(), |values| values.replace_in(config))
     }
 
-    /// Whether the lead must end, because its front ends have names that are not in effect.
+    /// Whether the lead must end, because its front ends have settings that are not in effect.
     pub fn has_outdated_frontends(&self) -> bool {
-        let used = self.of_frontends.as_ref().map(SharedValues::frontend_names);
-        self.job.is_none() && used != self.values().map(SharedValues::frontend_names)
+        let used = self.of_frontends.as_ref().map(SharedValues::of_frontends);
+        self.job.is_none() && used != self.values().map(SharedValues::of_frontends)
     }
 
     /// For [`MemberReport::settings`].

@@ -1,6 +1,7 @@
 //! The shared settings that are not objects of the topology.
 
 use broker::topology::Topology;
+use config::activemq::ActivemqConfig;
 use config::{AccessConfig, RetentionConfig, ServerConfig};
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,8 @@ pub struct SharedValues {
     pub cluster_name: String,
     openwire_vhost: String,
     remoting_vhost: String,
+    #[serde(default, skip_serializing_if = "ActivemqConfig::is_default")]
+    activemq: ActivemqConfig,
 }
 
 impl SharedValues {
@@ -50,6 +53,7 @@ impl SharedValues {
             cluster_name: config.broker.cluster.clone(),
             openwire_vhost: config.listeners.openwire_vhost.clone(),
             remoting_vhost: config.listeners.remoting_vhost.clone(),
+            activemq: config.activemq.clone(),
         }
     }
 
@@ -65,6 +69,7 @@ impl SharedValues {
         config.broker.cluster = self.cluster_name.clone();
         config.listeners.openwire_vhost = self.openwire_vhost.clone();
         config.listeners.remoting_vhost = self.remoting_vhost.clone();
+        config.activemq = self.activemq.clone();
         config
     }
 
@@ -76,17 +81,15 @@ impl SharedValues {
     }
 
     /// What front ends keep for a whole lead.
-    pub(super) fn frontend_names(&self) -> Vec<&String> {
+    pub(super) fn of_frontends(&self) -> (Vec<&String>, &ActivemqConfig) {
         let names = [
             &self.broker_name,
             &self.cluster_name,
             &self.openwire_vhost,
             &self.remoting_vhost,
         ];
-        names
-            .into_iter()
-            .chain(self.broker_groups.iter().skip(1))
-            .collect()
+        let names = names.into_iter().chain(self.broker_groups.iter().skip(1));
+        (names.collect(), &self.activemq)
     }
 }
 
@@ -102,7 +105,7 @@ mod tests {
             |text: &str| ServerConfig::parse(Path::new("troika.toml"), text, [], []).unwrap();
         let chosen = parse(
             "access.loopback_users = \"ann\"\nretention.hours = 5\nbroker.name = \"west\"\n\
-             broker.groups = \"west,east\"\n\
+             broker.groups = \"west,east\"\nactivemq.policies = [{ subscription_recovery.policy = 'timed' }]\n\
              broker.cluster = \"prod\"\nlisteners.openwire_vhost = \"jms\"\nlisteners.remoting_vhost = \"rmq\"\n\
              [[users]]\nname = \"ann\"\npassword = \"sesame\"\nsecret_key = \"sesame\"\n",
         );

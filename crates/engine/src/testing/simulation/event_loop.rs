@@ -40,6 +40,7 @@ pub(crate) fn frontends(identity: u128) -> Frontends {
         frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: "5.18.3".into(),
         cluster_clients: Default::default(),
+        activemq: Default::default(),
     };
     let frontends: [Box<dyn Frontend>; 3] = [
         Box::new(AmqpFrontend::new(AmqpSettings::default())),

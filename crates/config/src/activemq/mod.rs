@@ -1,0 +1,102 @@
+//! `[activemq]`: what `activemq.xml` can say about destinations. The keys have ActiveMQ's names in snake case, and
+//! its units: milliseconds and bytes. The members of a cluster share the whole table.
+
+mod policies;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{ConfigError, list};
+pub use policies::{DeadLetterConfig, DeadLetterKind, PolicyEntryConfig, RecoveryConfig};
+
+/// The keys that hold tables. Only a file sets them, and their types check them.
+pub(super) const TABLE_KEYS: &[&str] = &["activemq.policies"];
+
+/// In bytes; the limit of the broker for the name of a queue.
+const NAME_MAX: usize = 255;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ActivemqConfig {
+    /// Queues that are created at start.
+    #[serde(deserialize_with = "list::one_or_more")]
+    pub queues: Vec<String>,
+    /// Topics that exist from the start.
+    #[serde(deserialize_with = "list::one_or_more")]
+    pub topics: Vec<String>,
+    /// A durable subscription is removed after this time without a subscriber. 0: never.
+    pub offline_durable_subscriber_timeout: u64,
+    /// A send that would wait for space fails at once.
+    pub send_fail_if_no_space: bool,
+    /// It fails after this time. 0: never.
+    pub send_fail_if_no_space_after_timeout: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<PolicyEntryConfig>,
+}
+
+impl ActivemqConfig {
+    pub fn is_default(&self) -> bool {
+        *self == ActivemqConfig::default()
+    }
+
+    /// What a cluster compares; `None` if nothing is set. It leaves out keys of this table that have their
+    /// defaults, and unset keys of the tables in it, so that a new key changes nothing.
+    pub(super) fn shared_value(&self) -> Option<Value> {
+        let to_value = |config: &ActivemqConfig| serde_json::to_value(config).expect("plain data");
+        let (mut value, defaults) = (to_value(self), to_value(&ActivemqConfig::default()));
+        let keys = value.as_object_mut()?;
+        keys.retain(|key, value| defaults.get(key) != Some(&*value));
+        if keys.is_empty() {
+            return None;
+        }
+        remove_unset(&mut value);
+        Some(value)
+    }
+
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        for (key, names) in [("queues", &self.queues), ("topics", &self.topics)] {
+            let key = format!("activemq.{key}");
+            names.iter().try_for_each(|name| check_name(&key, name))?;
+        }
+        policies::check(&self.policies)
+    }
+}
+
+fn remove_unset(value: &mut Value) {
+    match value {
+        Value::Object(keys) => {
+            keys.retain(|_, value| !value.is_null());
+            keys.values_mut().for_each(remove_unset);
+        }
+        Value::Array(values) => values.iter_mut().for_each(remove_unset),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// Refuses what is not the name of one destination.
+fn check_name(key: &str, name: &str) -> Result<(), ConfigError> {
+    check_pattern(key, name)?;
+    let reserved = ["amq.", "ActiveMQ.Advisory."];
+    let problem = if name.split('.').any(|word| word == "*" || word == ">") {
+        "has a wildcard"
+    } else if reserved.iter().any(|prefix| name.starts_with(prefix)) {
+        "is reserved"
+    } else {
+        return Ok(());
+    };
+    Err(ConfigError::Value(format!("{key}: \"{name}\" {problem}")))
+}
+
+/// Refuses what is neither a name nor a pattern with `*` and `>`.
+fn check_pattern(key: &str, pattern: &str) -> Result<(), ConfigError> {
+    let problem = if pattern.is_empty() || pattern.len() > NAME_MAX {
+        format!("must have 1 to {NAME_MAX} bytes")
+    } else if pattern.contains([',', '?']) || pattern.contains("://") || pattern.trim() != pattern {
+        "must be one name, without options, a prefix such as queue:// or blanks around it"
+            .to_owned()
+    } else {
+        return Ok(());
+    };
+    let text = format!("{key}: \"{pattern}\" {problem}");
+    Err(ConfigError::Value(text))
+}

@@ -1,0 +1,10 @@
+//! What the settings say about destinations. It stays the same for the life of a front end.
+
+/// The default is ActiveMQ's behaviour without a configuration.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ActivemqSettings {
+    /// Queues that are created at start.
+    pub queues: Vec<String>,
+    /// Topics that exist from the start.
+    pub topics: Vec<String>,
+}
