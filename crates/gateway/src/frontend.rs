@@ -24,6 +24,8 @@ pub enum Protocol {
     Amqp,
     Openwire,
     Rocketmq,
+    /// Served by the OpenWire front end, which translates it.
+    Stomp,
 }
 
 impl Protocol {
@@ -33,6 +35,7 @@ impl Protocol {
             Protocol::Amqp => "AMQP",
             Protocol::Openwire => "OpenWire",
             Protocol::Rocketmq => "RocketMQ",
+            Protocol::Stomp => "STOMP",
         }
     }
 
@@ -42,6 +45,7 @@ impl Protocol {
             Protocol::Amqp => 1,
             Protocol::Openwire => 2,
             Protocol::Rocketmq => 3,
+            Protocol::Stomp => 4,
         };
         SessionId::new(protocol, ReactorId::SINGLE, number)
     }
@@ -52,9 +56,18 @@ impl Protocol {
             1 => Some(Protocol::Amqp),
             2 => Some(Protocol::Openwire),
             3 => Some(Protocol::Rocketmq),
+            4 => Some(Protocol::Stomp),
             _ => None,
         }
     }
+}
+
+/// Whose behaviour a STOMP client gets where ActiveMQ and RabbitMQ differ.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub enum StompDialect {
+    #[default]
+    Activemq,
+    Rabbitmq,
 }
 
 /// Resource alarms. While one is raised, publishers are blocked and consumers continue.
@@ -287,6 +300,10 @@ pub trait Connections {
     /// Who the client is according to its TLS certificate.
     fn tls_identity(&self, _session: SessionId) -> TlsIdentity {
         TlsIdentity::Plain
+    }
+    /// The dialect of the listener that has accepted a STOMP connection.
+    fn stomp_dialect(&self, _session: SessionId) -> StompDialect {
+        StompDialect::default()
     }
     /// The user for whom the server has opened this connection to itself. The server has checked
     /// the credentials, so the login needs none. Always `None` for a connection from the network.

@@ -14,7 +14,7 @@ pub struct Frontends {
 fn number(protocol: Protocol) -> usize {
     match protocol {
         Protocol::Amqp => 0,
-        Protocol::Openwire => 1,
+        Protocol::Openwire | Protocol::Stomp => 1,
         Protocol::Rocketmq => 2,
     }
 }

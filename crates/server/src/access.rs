@@ -169,7 +169,7 @@ impl Authenticator<'_> {
     fn admits_anonymous(&self, peer: &Peer) -> bool {
         let has_anonymous_clients = match peer.protocol {
             Protocol::Amqp => false,
-            Protocol::Openwire | Protocol::Rocketmq => true,
+            Protocol::Openwire | Protocol::Rocketmq | Protocol::Stomp => true,
         };
         let address = peer.remote.ip();
         let mut networks = self.rules.anonymous.networks.iter();

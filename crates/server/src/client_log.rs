@@ -76,7 +76,7 @@ impl ClientLog {
             user, name: client, ..
         } = known;
         let reason = known.end_reason.as_deref().unwrap_or(match protocol {
-            Protocol::Amqp | Protocol::Openwire => "connection lost",
+            Protocol::Amqp | Protocol::Openwire | Protocol::Stomp => "connection lost",
             // RocketMQ clients close the connection without a closing command.
             Protocol::Rocketmq => CLOSED_BY_CLIENT,
         });

@@ -121,6 +121,7 @@ impl Conversation {
             Protocol::Amqp => Box::new(AmqpTranscriptClient::connect(world, &mut words)),
             Protocol::Openwire => Box::new(OpenwireTranscriptClient::connect(world, name)),
             Protocol::Rocketmq => Box::new(RocketmqTranscriptClient::connect(world)),
+            Protocol::Stomp => unreachable!("no transcript names it"),
         };
         words.finish();
         let participant = Participant {
@@ -310,6 +311,7 @@ fn folder(protocol: Protocol) -> &'static str {
         Protocol::Amqp => "amqp",
         Protocol::Openwire => "openwire",
         Protocol::Rocketmq => "rocketmq",
+        Protocol::Stomp => "stomp",
     }
 }
 

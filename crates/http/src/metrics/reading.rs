@@ -186,7 +186,7 @@ impl<'a> Scrape<'a> {
             // The other consumers are reported by their connections.
             consumers: match protocol {
                 Protocol::Rocketmq => groups.iter().map(|group| group.members.len()).sum(),
-                Protocol::Amqp | Protocol::Openwire => 0,
+                Protocol::Amqp | Protocol::Openwire | Protocol::Stomp => 0,
             },
         });
         Ok(ConnectionTotals {
@@ -205,7 +205,9 @@ impl ConnectionTotals {
                 let channels = report.channels.iter();
                 channels.filter(|one| one.counters.published > 0).count()
             }
-            Protocol::Openwire | Protocol::Rocketmq => usize::from(report.counters.published > 0),
+            Protocol::Openwire | Protocol::Rocketmq | Protocol::Stomp => {
+                usize::from(report.counters.published > 0)
+            }
         };
         let protocol = connection.peer.protocol;
         let mut protocols = self.protocols.iter_mut();

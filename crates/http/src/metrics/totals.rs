@@ -248,6 +248,7 @@ fn protocol_label(protocol: Protocol) -> &'static str {
         Protocol::Amqp => "amqp091",
         Protocol::Openwire => "openwire",
         Protocol::Rocketmq => "rocketmq",
+        Protocol::Stomp => "stomp",
     }
 }
 

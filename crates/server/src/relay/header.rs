@@ -52,6 +52,7 @@ impl RelayHeader {
                     Protocol::Amqp => 1,
                     Protocol::Openwire => 2,
                     Protocol::Rocketmq => 3,
+                    Protocol::Stomp => 4,
                 };
                 out.extend([1, protocol]);
                 write_address(peer.remote, &mut out);
@@ -79,6 +80,7 @@ impl RelayHeader {
                     [1] => Protocol::Amqp,
                     [2] => Protocol::Openwire,
                     [3] => Protocol::Rocketmq,
+                    [4] => Protocol::Stomp,
                     _ => return Err(DamagedRelayHeader("its protocol is unknown")),
                 };
                 let peer = Peer {
