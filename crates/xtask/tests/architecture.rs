@@ -18,9 +18,13 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("amqp", &[]),
     ("openwire", &[]),
     ("remoting", &[]),
+    ("stomp", &[]),
     ("broker", &[]),
     ("store", &[]),
-    ("gateway", &["amqp", "broker", "openwire", "remoting"]),
+    (
+        "gateway",
+        &["amqp", "broker", "openwire", "remoting", "stomp"],
+    ),
     ("cluster", &["store"]),
     ("links", &["store"]),
     ("joining", &["cluster", "links", "store"]),
@@ -87,6 +91,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 /// The third-party crates that the pure crates may use.
 const PURE_MAY_USE: &[(&str, &[&str])] = &[
     ("amqp", &["bytes"]),
+    ("stomp", &["memchr"]),
     ("openwire", &["bytes", "crc32fast", "flate2"]),
     (
         "remoting",
@@ -254,7 +259,7 @@ fn pure_crates_stay_pure() {
     }
     check(
         &[
-            "amqp", "openwire", "remoting", "broker", "gateway", "cluster",
+            "amqp", "openwire", "remoting", "stomp", "broker", "gateway", "cluster",
         ],
         CLOCKS_FILES_CHANCE,
     );
@@ -264,7 +269,8 @@ fn pure_crates_stay_pure() {
 fn the_message_path_opens_no_socket() {
     check(
         &[
-            "amqp", "openwire", "remoting", "broker", "gateway", "store", "cluster", "engine",
+            "amqp", "openwire", "remoting", "stomp", "broker", "gateway", "store", "cluster",
+            "engine",
         ],
         SOCKETS,
     );
