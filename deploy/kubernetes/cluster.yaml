@@ -23,6 +23,9 @@ spec:
     - {name: remoting-vip, port: 10909}
     - {name: management, port: 15672}
     - {name: activemq-api, port: 8161}
+    - {name: stomp, port: 61613}
+    - {name: stomp-ws, port: 61614}
+    - {name: web-stomp, port: 15674}
 ---
 # The names of the nodes, for each other and for Prometheus.
 apiVersion: v1
@@ -120,6 +123,9 @@ spec:
             - {name: management, containerPort: 15672}
             - {name: metrics, containerPort: 15692}
             - {name: activemq-api, containerPort: 8161}
+            - {name: stomp, containerPort: 61613}
+            - {name: stomp-ws, containerPort: 61614}
+            - {name: web-stomp, containerPort: 15674}
             - {name: cluster, containerPort: 25672}
           securityContext:
             allowPrivilegeEscalation: false

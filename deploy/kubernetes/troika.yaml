@@ -18,6 +18,9 @@ spec:
     - {name: management, port: 15672}
     - {name: metrics, port: 15692}
     - {name: activemq-api, port: 8161}
+    - {name: stomp, port: 61613}
+    - {name: stomp-ws, port: 61614}
+    - {name: web-stomp, port: 15674}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -61,6 +64,9 @@ spec:
             - {name: management, containerPort: 15672}
             - {name: metrics, containerPort: 15692}
             - {name: activemq-api, containerPort: 8161}
+            - {name: stomp, containerPort: 61613}
+            - {name: stomp-ws, containerPort: 61614}
+            - {name: web-stomp, containerPort: 15674}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -34,6 +34,12 @@ pub fn protocol_of_listener(listener: &str) -> &str {
         "management_tls" => "https",
         "metrics" => "http/prometheus",
         "openwires" => "openwire/ssl",
+        "stomps" => "stomp/ssl",
+        "stomp_ws" => "http/stomp",
+        "stomp_wss" => "https/stomp",
+        "web_stomp" => "http/web-stomp",
+        "web_stomp_tls" => "https/web-stomp",
+        "auto_tls" => "auto/ssl",
         other => other,
     }
 }
@@ -45,6 +51,8 @@ pub fn checked_protocol(name: &str) -> String {
     match &*name.to_lowercase() {
         "amqp091" | "amqp0.9.1" | "amqp0-9-1" | "amqp0_9_1" => "amqp",
         "http1" | "http1.1" | "http_api" | "management_ui" | "ui" => "http",
+        "stomp1.0" | "stomp1.1" | "stomp1.2" | "stomp10" | "stomp11" | "stomp12" => "stomp",
+        "web-stomp" | "webstomp" => "http/web-stomp",
         other => protocol_of_listener(other),
     }
     .to_owned()

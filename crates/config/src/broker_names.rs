@@ -79,7 +79,7 @@ impl BrokerConfig {
         }
         for (group, port) in self.further_groups().iter().zip(ports) {
             let is_ours = |other: u16| other == port || other == ListenersConfig::vip_beside(port);
-            if let Some((name, port)) = listeners.open().find(|(_, other)| is_ours(*other)) {
+            if let Some((name, port)) = listeners.needed().find(|(_, other)| is_ours(*other)) {
                 return Err(format!(
                     "listeners.{name} and the broker group \"{group}\" have the same port, {port}"
                 ));

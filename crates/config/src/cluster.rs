@@ -180,7 +180,7 @@ impl ClusterConfig {
             return Err("cluster.machine_version_max must be at least 1".into());
         }
         let port = self.listen_port();
-        match listeners.open().find(|(_, other)| *other == port) {
+        match listeners.needed().find(|(_, other)| *other == port) {
             Some((name, _)) => Err(format!(
                 "listeners.{name} and the links of the cluster have the same port, {port}"
             )),

@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 87] = [
+pub(super) const KEYS: [&str; 97] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -35,6 +35,16 @@ pub(super) const KEYS: [&str; 87] = [
     "listeners.amqps",
     "listeners.openwires",
     "listeners.management_tls",
+    "listeners.stomp",
+    "listeners.stomps",
+    "listeners.stomp_ws",
+    "listeners.stomp_wss",
+    "listeners.web_stomp",
+    "listeners.web_stomp_tls",
+    "listeners.auto",
+    "listeners.auto_tls",
+    "listeners.stomp_dialect",
+    "listeners.web_origins",
     "listeners.tls_required",
     "tls.certificate",
     "tls.key",
@@ -232,6 +242,7 @@ fn unknown(
 enum ConfigValueKind {
     Number,
     Port,
+    PortOrFalse,
     Choice,
     Address,
     Addresses,
@@ -240,6 +251,7 @@ enum ConfigValueKind {
     Mechanisms,
     Users,
     Names,
+    Origins,
     /// Any text, such as names and paths.
     Text,
 }
@@ -274,6 +286,15 @@ impl ConfigValueKind {
             | "listeners.management_tls"
             | "listeners.amqps"
             | "listeners.openwires" => ConfigValueKind::Port,
+            "listeners.stomp"
+            | "listeners.stomps"
+            | "listeners.stomp_ws"
+            | "listeners.stomp_wss"
+            | "listeners.web_stomp"
+            | "listeners.web_stomp_tls"
+            | "listeners.auto"
+            | "listeners.auto_tls" => ConfigValueKind::PortOrFalse,
+            "listeners.web_origins" => ConfigValueKind::Origins,
             "tls.cert_login_san_index"
             | "cluster.election_timeout_ms"
             | "cluster.machine_version_max"
@@ -292,7 +313,8 @@ impl ConfigValueKind {
     fn mismatch(self, value: &Value) -> Option<&'static str> {
         match (self, value) {
             (ConfigValueKind::Number, Value::Integer(0..))
-            | (ConfigValueKind::Port, Value::Integer(0..=65_535))
+            | (ConfigValueKind::Port | ConfigValueKind::PortOrFalse, Value::Integer(0..=65_535))
+            | (ConfigValueKind::PortOrFalse, Value::Boolean(false))
             | (ConfigValueKind::Choice, Value::Boolean(_))
             // Invalid texts are reported by the parsers of these types.
             | (
@@ -302,6 +324,7 @@ impl ConfigValueKind {
                 | ConfigValueKind::Listeners
                 | ConfigValueKind::Users
                 | ConfigValueKind::Names
+                | ConfigValueKind::Origins
                 | ConfigValueKind::Mechanisms,
                 Value::String(_),
             ) => None,
@@ -312,6 +335,7 @@ impl ConfigValueKind {
                 | ConfigValueKind::Listeners
                 | ConfigValueKind::Users
                 | ConfigValueKind::Names
+                | ConfigValueKind::Origins
                 | ConfigValueKind::Mechanisms,
                 Value::Array(list),
             ) if list.iter().all(Value::is_str) =>
@@ -328,6 +352,8 @@ impl ConfigValueKind {
             (ConfigValueKind::Names, _) => Some("a list of names, such as [\"broker-a\", \"broker-b\"]"),
             (ConfigValueKind::Number, _) => Some("a whole number"),
             (ConfigValueKind::Port, _) => Some("a port, from 0 to 65535"),
+            (ConfigValueKind::PortOrFalse, _) => Some("a port, from 0 to 65535, or false"),
+            (ConfigValueKind::Origins, _) => Some("a list of origins, such as [\"https://shop.example\"]"),
             (ConfigValueKind::Choice, _) => Some("true or false"),
         }
     }
@@ -371,6 +397,8 @@ fn check_value(key: &str, value: &Value, origin: &ConfigOrigin) -> Result<(), Co
 pub(super) fn plain_value(key: &str, text: &str) -> Value {
     let value = match ConfigValueKind::of(key) {
         ConfigValueKind::Number | ConfigValueKind::Port => text.parse().map(Value::Integer).ok(),
+        ConfigValueKind::PortOrFalse if text == "false" => Some(Value::Boolean(false)),
+        ConfigValueKind::PortOrFalse => text.parse().map(Value::Integer).ok(),
         ConfigValueKind::Choice => text.parse().map(Value::Boolean).ok(),
         ConfigValueKind::Address
         | ConfigValueKind::Addresses
@@ -378,6 +406,7 @@ pub(super) fn plain_value(key: &str, text: &str) -> Value {
         | ConfigValueKind::Listeners
         | ConfigValueKind::Users
         | ConfigValueKind::Names
+        | ConfigValueKind::Origins
         | ConfigValueKind::Mechanisms
         | ConfigValueKind::Text => None,
     };

@@ -1,5 +1,7 @@
 //! `[listeners]`: addresses and ports of the protocols.
 
+mod optional;
+
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
@@ -9,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::ConfigError;
 use super::list::{one_or_more, texts};
 use crate::networks::Network;
+pub use optional::{ConfiguredDialect, OptionalPort};
 
 /// RocketMQ clients expect the VIP channel this many ports below the broker's port.
 const VIP_DISTANCE: u16 = 2;
@@ -35,6 +38,22 @@ pub struct ListenersConfig {
     pub amqps: Option<u16>,
     pub openwires: Option<u16>,
     pub management_tls: Option<u16>,
+    pub stomp: OptionalPort,
+    pub stomps: OptionalPort,
+    /// STOMP over WebSocket, at ActiveMQ's port.
+    pub stomp_ws: OptionalPort,
+    pub stomp_wss: OptionalPort,
+    /// STOMP over WebSocket, at RabbitMQ's port and in its dialect.
+    pub web_stomp: OptionalPort,
+    pub web_stomp_tls: OptionalPort,
+    /// OpenWire, STOMP and AMQP at one port, which may be that of `openwire` or `amqp`.
+    pub auto: OptionalPort,
+    pub auto_tls: OptionalPort,
+    /// Of all listeners for STOMP but RabbitMQ's own.
+    pub stomp_dialect: ConfiguredDialect,
+    /// Web pages that may use the rights of the browser's address and certificate.
+    #[serde(deserialize_with = "one_or_more")]
+    pub web_origins: Vec<String>,
     /// These listeners refuse connections without TLS.
     #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
     pub tls_required: Vec<ListenerName>,
@@ -66,6 +85,16 @@ impl Default for ListenersConfig {
             amqps: None,
             openwires: None,
             management_tls: None,
+            stomp: OptionalPort::Usual(61613),
+            stomps: OptionalPort::Unset,
+            stomp_ws: OptionalPort::Usual(61614),
+            stomp_wss: OptionalPort::Unset,
+            web_stomp: OptionalPort::Usual(15674),
+            web_stomp_tls: OptionalPort::Unset,
+            auto: OptionalPort::Unset,
+            auto_tls: OptionalPort::Unset,
+            stomp_dialect: ConfiguredDialect::default(),
+            web_origins: Vec::new(),
             tls_required: Vec::new(),
             openwire_vhost: "/".into(),
             remoting_vhost: "/".into(),
@@ -110,6 +139,15 @@ impl ListenersConfig {
             ListenerName::Amqps => self.amqps,
             ListenerName::Openwires => self.openwires,
             ListenerName::ManagementTls => self.management_tls,
+            ListenerName::Stomp => self.optional(self.stomp),
+            ListenerName::Stomps => self.optional(self.stomps),
+            ListenerName::StompWs => self.optional(self.stomp_ws),
+            ListenerName::StompWss => self.optional(self.stomp_wss),
+            ListenerName::WebStomp => self.optional(self.web_stomp),
+            ListenerName::WebStompTls => self.optional(self.web_stomp_tls),
+            ListenerName::Auto | ListenerName::AutoTls if self.host_of(name).is_some() => None,
+            ListenerName::Auto => self.auto.number(),
+            ListenerName::AutoTls => self.auto_tls.number(),
         }
     }
 
@@ -122,6 +160,7 @@ impl ListenersConfig {
     /// Replaces port 0 with the one that the system has chosen.
     pub fn choose_port(&mut self, name: ListenerName, chosen: u16) {
         self.remoting_vip = self.port(ListenerName::RemotingVip);
+        self.close_unused_defaults();
         let port = match name {
             ListenerName::Amqp => Some(&mut self.amqp),
             ListenerName::Openwire => Some(&mut self.openwire),
@@ -134,6 +173,14 @@ impl ListenersConfig {
             ListenerName::Amqps => self.amqps.as_mut(),
             ListenerName::Openwires => self.openwires.as_mut(),
             ListenerName::ManagementTls => self.management_tls.as_mut(),
+            ListenerName::Stomp => self.stomp.chosen_mut(),
+            ListenerName::Stomps => self.stomps.chosen_mut(),
+            ListenerName::StompWs => self.stomp_ws.chosen_mut(),
+            ListenerName::StompWss => self.stomp_wss.chosen_mut(),
+            ListenerName::WebStomp => self.web_stomp.chosen_mut(),
+            ListenerName::WebStompTls => self.web_stomp_tls.chosen_mut(),
+            ListenerName::Auto => self.auto.chosen_mut(),
+            ListenerName::AutoTls => self.auto_tls.chosen_mut(),
         };
         if let Some(port @ 0) = port {
             *port = chosen;
@@ -145,6 +192,9 @@ impl ListenersConfig {
         self.amqps.get_or_insert(5671);
         self.openwires.get_or_insert(61617);
         self.management_tls.get_or_insert(15671);
+        if self.stomps == OptionalPort::Unset {
+            self.stomps = OptionalPort::Usual(61612);
+        }
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
@@ -156,6 +206,11 @@ impl ListenersConfig {
             return wrong(format!(
                 "listeners.proxy_protocol must not contain {name}: HTTP listeners read no \
                  PROXY headers"
+            ));
+        }
+        if let Some(text) = self.web_origins.iter().find(|it| !optional::is_origin(it)) {
+            return wrong(format!(
+                "listeners.web_origins has \"{text}\"; it needs a scheme and a host, such as \"https://shop.example\""
             ));
         }
         match self.clash() {
@@ -192,10 +247,18 @@ pub enum ListenerName {
     Amqps,
     Openwires,
     ManagementTls,
+    Stomp,
+    Stomps,
+    StompWs,
+    StompWss,
+    WebStomp,
+    WebStompTls,
+    Auto,
+    AutoTls,
 }
 
 impl ListenerName {
-    pub const ALL: [ListenerName; 11] = [
+    pub const ALL: [ListenerName; 19] = [
         ListenerName::Amqp,
         ListenerName::Openwire,
         ListenerName::Nameserver,
@@ -207,6 +270,14 @@ impl ListenerName {
         ListenerName::Amqps,
         ListenerName::Openwires,
         ListenerName::ManagementTls,
+        ListenerName::Stomp,
+        ListenerName::Stomps,
+        ListenerName::StompWs,
+        ListenerName::StompWss,
+        ListenerName::WebStomp,
+        ListenerName::WebStompTls,
+        ListenerName::Auto,
+        ListenerName::AutoTls,
     ];
 
     /// Whether its connections use HTTP.
@@ -222,7 +293,40 @@ impl ListenerName {
             | ListenerName::Openwires
             | ListenerName::Nameserver
             | ListenerName::Remoting
-            | ListenerName::RemotingVip => false,
+            | ListenerName::RemotingVip
+            | ListenerName::Stomp
+            | ListenerName::Stomps
+            | ListenerName::StompWs
+            | ListenerName::StompWss
+            | ListenerName::WebStomp
+            | ListenerName::WebStompTls
+            | ListenerName::Auto
+            | ListenerName::AutoTls => false,
+        }
+    }
+
+    /// Whether its connections always use TLS.
+    pub fn is_tls(self) -> bool {
+        match self {
+            ListenerName::Amqps
+            | ListenerName::Openwires
+            | ListenerName::ManagementTls
+            | ListenerName::Stomps
+            | ListenerName::StompWss
+            | ListenerName::WebStompTls
+            | ListenerName::AutoTls => true,
+            ListenerName::Amqp
+            | ListenerName::Openwire
+            | ListenerName::Nameserver
+            | ListenerName::Remoting
+            | ListenerName::RemotingVip
+            | ListenerName::Management
+            | ListenerName::Metrics
+            | ListenerName::ActivemqApi
+            | ListenerName::Stomp
+            | ListenerName::StompWs
+            | ListenerName::WebStomp
+            | ListenerName::Auto => false,
         }
     }
 
@@ -239,6 +343,14 @@ impl ListenerName {
             ListenerName::Amqps => "amqps",
             ListenerName::Openwires => "openwires",
             ListenerName::ManagementTls => "management_tls",
+            ListenerName::Stomp => "stomp",
+            ListenerName::Stomps => "stomps",
+            ListenerName::StompWs => "stomp_ws",
+            ListenerName::StompWss => "stomp_wss",
+            ListenerName::WebStomp => "web_stomp",
+            ListenerName::WebStompTls => "web_stomp_tls",
+            ListenerName::Auto => "auto",
+            ListenerName::AutoTls => "auto_tls",
         }
     }
 }

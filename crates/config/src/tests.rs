@@ -84,6 +84,8 @@ fn every_listed_key_is_read() {
             "listeners.proxy_protocol" | "listeners.tls_required" => {
                 Value::String("amqp,remoting".into())
             }
+            "listeners.stomp_dialect" => Value::String("rabbitmq".into()),
+            "listeners.web_origins" => Value::String("https://shop.example".into()),
             "tls.cert_login_from" => Value::String("common_name".into()),
             "tls.cert_login_san_type" => Value::String("email".into()),
             "rabbitmq.file" => Value::String(env!("CARGO_MANIFEST_DIR").into()),

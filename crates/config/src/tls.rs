@@ -77,24 +77,6 @@ impl TlsConfig {
                 self.client_ca.is_some(),
             ),
             (
-                "listeners.amqps",
-                listeners.amqps.is_some(),
-                "tls.certificate",
-                has_certificate,
-            ),
-            (
-                "listeners.openwires",
-                listeners.openwires.is_some(),
-                "tls.certificate",
-                has_certificate,
-            ),
-            (
-                "listeners.management_tls",
-                listeners.management_tls.is_some(),
-                "tls.certificate",
-                has_certificate,
-            ),
-            (
                 "listeners.tls_required",
                 !listeners.tls_required.is_empty(),
                 "tls.certificate",
@@ -105,6 +87,15 @@ impl TlsConfig {
                 return Err(ConfigError::Value(format!("{key} needs {needed}")));
             }
         }
-        Ok(())
+        let mut encrypted = listeners
+            .open()
+            .map(|(name, _)| name)
+            .filter(|name| name.is_tls());
+        match encrypted.next() {
+            Some(name) if !has_certificate => Err(ConfigError::Value(format!(
+                "listeners.{name} needs tls.certificate"
+            ))),
+            Some(_) | None => Ok(()),
+        }
     }
 }

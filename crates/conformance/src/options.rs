@@ -143,6 +143,8 @@ fn peer_ports(text: &str) -> Result<ServerPorts, String> {
             "amqp" => ports.amqp = port,
             "openwire" => ports.openwire = port,
             "nameserver" => ports.nameserver = port,
+            "stomp" => ports.stomp = port,
+            "stomp_ws" => ports.stomp_ws = port,
             other => return Err(format!("--peer: there is no protocol \"{other}\"")),
         }
     }

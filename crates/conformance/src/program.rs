@@ -135,6 +135,11 @@ impl ProgramLaunch<'_> {
             .arg(format!("activemq_api={}", self.ports.activemq_api))
             .arg(format!("amqps={}", self.ports.amqps))
             .arg(format!("openwires={}", self.ports.openwires))
+            .arg(format!("stomp={}", self.ports.stomp))
+            .arg(format!("stomp_ws={}", self.ports.stomp_ws))
+            .arg(format!("web_stomp={}", self.ports.web_stomp))
+            .arg(format!("auto={}", self.ports.auto))
+            .arg(format!("stomps={}", self.ports.stomps))
             .arg(format!("tls={}", self.dir.join("tls").display()))
             .arg(format!("run={}", self.run));
         if let Some(standby) = self.standby {

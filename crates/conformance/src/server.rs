@@ -32,9 +32,14 @@ pub struct ServerPorts {
     pub management: u16,
     pub metrics: u16,
     pub activemq_api: u16,
+    pub stomp: u16,
+    pub stomp_ws: u16,
+    pub web_stomp: u16,
+    pub auto: u16,
     /// Only open if the server has a certificate.
     pub amqps: u16,
     pub openwires: u16,
+    pub stomps: u16,
 }
 
 /// The first port to try. It is below the range for outgoing connections, so that the ports are
@@ -43,6 +48,7 @@ static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
 /// The claims on the ports of the latest servers. Older servers have ended.
 static CLAIMS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
 const CLAIMS_MAX: usize = 128;
+const PORTS_PER_SERVER: u16 = 20;
 
 impl ServerPorts {
     pub const WELL_KNOWN: ServerPorts = ServerPorts {
@@ -56,17 +62,22 @@ impl ServerPorts {
         activemq_api: 8161,
         amqps: 5671,
         openwires: 61617,
+        stomp: 61613,
+        stomps: 61612,
+        stomp_ws: 61614,
+        web_stomp: 15674,
+        auto: 61618,
     };
 
-    /// Ten free ports. Parallel runs get different ones: each claims the first port for UDP.
+    /// Free ports. Parallel runs get different ones: each claims the first port for UDP.
     pub fn free() -> ServerPorts {
         static START: std::sync::Once = std::sync::Once::new();
         START.call_once(|| {
-            let offset = (std::process::id() % 1000) as u16 * 10;
+            let offset = (std::process::id() % 600) as u16 * PORTS_PER_SERVER;
             NEXT_PORT.store(20_000 + offset, Ordering::Relaxed);
         });
         loop {
-            let base = NEXT_PORT.fetch_add(10, Ordering::Relaxed);
+            let base = NEXT_PORT.fetch_add(PORTS_PER_SERVER, Ordering::Relaxed);
             if base > 32_700 {
                 NEXT_PORT.store(20_000, Ordering::Relaxed);
                 continue;
@@ -74,7 +85,7 @@ impl ServerPorts {
             let Ok(claim) = UdpSocket::bind((Ipv4Addr::LOCALHOST, base)) else {
                 continue;
             };
-            let block: Vec<u16> = (base..base + 10).collect();
+            let block: Vec<u16> = (base..base + PORTS_PER_SERVER).collect();
             if block
                 .iter()
                 .all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok())
@@ -93,6 +104,11 @@ impl ServerPorts {
                     openwires: base + 7,
                     metrics: base + 8,
                     activemq_api: base + 9,
+                    stomp: base + 11,
+                    stomps: base + 12,
+                    stomp_ws: base + 13,
+                    web_stomp: base + 14,
+                    auto: base + 15,
                 };
             }
         }
@@ -324,7 +340,10 @@ impl TroikaProcess {
         let file = dir.join("troika.toml");
         let tls = tls.display();
         let ServerPorts {
-            amqps, openwires, ..
+            amqps,
+            openwires,
+            stomps,
+            ..
         } = troika.ports;
         let configuration = format!(
             r#"
@@ -336,6 +355,7 @@ client_ca = "{tls}/ca.pem"
 [listeners]
 amqps = {amqps}
 openwires = {openwires}
+stomps = {stomps}
 management_tls = 0
 tls_required = ["management"]
 
@@ -432,6 +452,10 @@ tags = ["management"]
             .args(["--management-port", &self.ports.management.to_string()])
             .args(["--metrics-port", &self.ports.metrics.to_string()])
             .args(["--activemq-api-port", &self.ports.activemq_api.to_string()])
+            .args(["--stomp-port", &self.ports.stomp.to_string()])
+            .args(["--stomp-ws-port", &self.ports.stomp_ws.to_string()])
+            .args(["--web-stomp-port", &self.ports.web_stomp.to_string()])
+            .args(["--auto-port", &self.ports.auto.to_string()])
             .args(flags)
             .envs(self.environment.iter().copied())
             .stdin(Stdio::null())

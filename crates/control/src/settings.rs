@@ -44,6 +44,7 @@ fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
     config.limits.memory_bytes = Some(limits.memory_bytes);
     config.limits.disk_free_bytes = limits.disk_free_bytes;
     config.listeners.remoting_vip = config.listeners.port(ListenerName::RemotingVip);
+    config.listeners.close_unused_defaults();
     config.access.anonymous_networks = Some(users::anonymous(&config).networks);
     let mut rows: Vec<_> = config.effective_settings().into_iter().map(row).collect();
     if let Some(shared) = SharedValues::in_effect(&handle.ask(InAnyRole(TakeTopology))?) {

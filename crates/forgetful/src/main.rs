@@ -16,7 +16,7 @@ use toml::Value;
 use disk::{ForgetfulDisk, ForgetfulLimits};
 
 /// The flags and their configuration keys.
-const FLAGS: [(&str, &str); 9] = [
+const FLAGS: [(&str, &str); 13] = [
     ("--data-dir", "data_dir"),
     ("--amqp-port", "listeners.amqp"),
     ("--openwire-port", "listeners.openwire"),
@@ -26,6 +26,10 @@ const FLAGS: [(&str, &str); 9] = [
     ("--management-port", "listeners.management"),
     ("--metrics-port", "listeners.metrics"),
     ("--activemq-api-port", "listeners.activemq_api"),
+    ("--stomp-port", "listeners.stomp"),
+    ("--stomp-ws-port", "listeners.stomp_ws"),
+    ("--web-stomp-port", "listeners.web_stomp"),
+    ("--auto-port", "listeners.auto"),
 ];
 
 fn main() -> ExitCode {

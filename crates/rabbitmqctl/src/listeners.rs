@@ -27,6 +27,12 @@ fn purpose(listener: &str) -> &'static str {
         "metrics" => "Prometheus exporter API over HTTP",
         "openwire" => "ActiveMQ clients",
         "openwires" => "ActiveMQ clients over TLS",
+        "stomp" => "STOMP",
+        "stomps" => "STOMP over TLS",
+        "stomp_ws" | "web_stomp" => "STOMP over WebSockets",
+        "stomp_wss" | "web_stomp_tls" => "STOMP over WebSockets with TLS",
+        "auto" => "OpenWire, STOMP and AMQP 0-9-1",
+        "auto_tls" => "OpenWire, STOMP and AMQP 0-9-1 over TLS",
         _ => "RocketMQ clients",
     }
 }

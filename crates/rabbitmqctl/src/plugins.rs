@@ -29,7 +29,7 @@ const SWITCHES: [Switch; 3] = [
 ];
 
 /// The plugins whose functions this server has, sorted by name.
-const BUILT_IN: [&str; 13] = [
+const BUILT_IN: [&str; 15] = [
     "rabbitmq_auth_mechanism_ssl",
     "rabbitmq_consistent_hash_exchange",
     "rabbitmq_delayed_message_exchange",
@@ -42,7 +42,9 @@ const BUILT_IN: [&str; 13] = [
     "rabbitmq_random_exchange",
     "rabbitmq_recent_history_exchange",
     "rabbitmq_sharding",
+    "rabbitmq_stomp",
     "rabbitmq_web_dispatch",
+    "rabbitmq_web_stomp",
 ];
 
 pub(super) static VERBS: [CtlVerb; 6] = [
@@ -279,8 +281,30 @@ fn available(call: &Call) -> Result<Vec<&str>, CtlError> {
     }
 }
 
+/// Only the configuration opens a port.
+fn warn_of_closed_ports(call: &Call, plugins: &[&str]) {
+    for (plugin, listener, port) in [
+        ("rabbitmq_stomp", "stomp", 61613),
+        ("rabbitmq_web_stomp", "web_stomp", 15674),
+    ] {
+        if plugins.contains(&plugin)
+            && !call.options.is_set("all")
+            && let Ok(status) = call.status()
+            && !status
+                .listeners
+                .iter()
+                .any(|it| it.name.starts_with(listener))
+        {
+            warn(&format!(
+                "{plugin} has no port: set listeners.{listener} = {port}, and restart the server"
+            ));
+        }
+    }
+}
+
 fn enable(call: &Call) -> Result<Answer, CtlError> {
     let enabled = available(call)?;
+    warn_of_closed_ports(call, &enabled);
     configure(call, |plugin, was| was && !enabled.contains(&plugin))
 }
 

@@ -5,6 +5,7 @@
 //! none: there, every login is answered at once.
 
 use std::cell::RefCell;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
@@ -103,6 +104,12 @@ impl AccessRules {
         // The password may have been changed meanwhile.
         let check = |_: &[u8], stored: &str| is_right && *stored == *login.stored_hash;
         authenticator.decide(&login.peer, credentials, check)
+    }
+
+    /// Whether clients from this address have rights that others lack.
+    pub(crate) fn trusts_address(&self, address: IpAddr) -> bool {
+        let mut networks = self.anonymous.networks.iter();
+        address.to_canonical().is_loopback() || networks.any(|network| network.contains(address))
     }
 
     pub fn set_anonymous(&mut self, anonymous: Anonymous) {

@@ -54,7 +54,7 @@ pub(crate) fn of_ports(config: &ServerConfig, ports: &[ReservedPort]) -> NodeAdd
         let mut all = named(ListenerName::Openwires).chain(named(ListenerName::Openwire));
         let found = all.find(|port| port.tls == tls)?;
         // Only a proxy can use a port that expects a PROXY header.
-        let is_direct = !config.listeners.proxy_protocol.contains(&found.name);
+        let is_direct = !config.listeners.expects_proxy_header(found.name);
         (is_direct || advertised_ip.is_some()).then_some(found.at.port())
     };
     NodeAddresses {

@@ -1,5 +1,7 @@
 //! One connection: a socket, the bytes that its front end has not consumed, and the bytes to send.
 
+mod framed;
+
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,6 +17,8 @@ use crate::relay::RelayOrigin;
 use crate::relay::header::ClientTls;
 use crate::tls::TlsMode;
 use crate::tls::stream::TlsStream;
+use crate::transport::ClientTransport;
+use crate::websocket::WebSocketStream;
 
 /// Bytes per read from a socket. Large, because reading is the most expensive system call.
 pub(crate) const READ_BYTES: usize = 256 << 10;
@@ -79,6 +83,11 @@ pub struct Connection {
     pub awaits_tls: Option<TlsMode>,
     /// Of the socket. For the client's, see [`Connection::client_tls`].
     pub tls: Option<Box<TlsStream>>,
+    pub transport: ClientTransport,
+    /// The unread bytes belong to the opening of the transport.
+    pub awaits_opening: bool,
+    /// Between TLS and the front end.
+    pub websocket: Option<Box<WebSocketStream>>,
     /// The socket is a link from the member that the client has dialled.
     pub relayed: Option<Box<RelayOrigin>>,
     /// The user of a [`LocalClient`](crate::local_client::LocalClient). Lists omit such connections.
@@ -147,6 +156,9 @@ impl Connection {
             awaits_proxy_header: false,
             awaits_tls: None,
             tls: None,
+            transport: ClientTransport::default(),
+            awaits_opening: false,
+            websocket: None,
             relayed: None,
             local_user: None,
         }
@@ -206,6 +218,13 @@ impl Connection {
     /// front end. If they are long, the new bytes are appended to `unread` instead, and the returned
     /// count is of the new bytes only.
     pub fn read(&mut self, scratch: &mut [u8], bytes_max: usize) -> SocketRead {
+        match self.websocket {
+            None => self.read_stream(scratch, bytes_max),
+            Some(_) => self.read_framed(scratch, bytes_max),
+        }
+    }
+
+    fn read_stream(&mut self, scratch: &mut [u8], bytes_max: usize) -> SocketRead {
         let front = if self.unread_is_short() {
             self.unread.len()
         } else {
@@ -314,10 +333,12 @@ impl Connection {
             Some(origin) => origin.tls.as_ref().map(|tls| &tls.user),
             None => self.tls.as_ref().map(|tls| &tls.client_name),
         };
+        // A browser shows its certificate for any page.
+        let is_borrowed = self.websocket.as_ref().is_some_and(|it| it.is_foreign_page);
         match user {
             None => TlsIdentity::Plain,
-            Some(None) => TlsIdentity::Unknown,
-            Some(Some(name)) => TlsIdentity::User(Arc::clone(name)),
+            Some(Some(name)) if !is_borrowed => TlsIdentity::User(Arc::clone(name)),
+            Some(_) => TlsIdentity::Unknown,
         }
     }
 
@@ -413,6 +434,13 @@ impl Connection {
 
     /// Writes unsent bytes until the socket is full.
     pub fn flush(&mut self) -> SocketFlush {
+        match self.websocket {
+            None => self.flush_stream(),
+            Some(_) => self.flush_framed(),
+        }
+    }
+
+    fn flush_stream(&mut self) -> SocketFlush {
         while self.has_output() {
             if !self.writable {
                 self.compact();
@@ -465,6 +493,7 @@ impl Connection {
 
     /// Closes our side of the connection.
     pub fn shut_down_write(&mut self) {
+        self.close_framed();
         if let Some(tls) = &mut self.tls {
             tls.close(&mut self.socket);
         }

@@ -13,7 +13,7 @@ use broker::command_batch::CommandBatch;
 use broker::id::{Millis, NamespaceId, SessionId};
 use config::LimitsConfig;
 use gateway::event_loop::ConnectionBuffers;
-use gateway::frontend::{CloseMode, Connections, Peer, Protocol, TlsIdentity};
+use gateway::frontend::{CloseMode, Connections, Peer, Protocol, StompDialect, TlsIdentity};
 use gateway::limited_counts::LimitedCounts;
 use gateway::refused_change::RefusedChange;
 
@@ -180,6 +180,15 @@ impl ConnectionTable {
         if let Some(number) = self.end_waiting(slot_of(session)) {
             self.begin_waiting(slot_of(session), peer, number);
         }
+    }
+
+    /// Changes the protocol of a connection that no front end knows yet. Returns its new session.
+    pub fn set_protocol(&mut self, session: SessionId, protocol: Protocol) -> SessionId {
+        let changed = protocol.session(session.number());
+        if let Some(connection) = self.of(session) {
+            (connection.session, connection.peer.protocol) = (changed, protocol);
+        }
+        changed
     }
 
     /// Number of unauthenticated connections.
@@ -487,6 +496,12 @@ impl Connections for ConnectionTable {
         connection.map_or(TlsIdentity::Plain, Connection::tls_identity)
     }
 
+    fn stomp_dialect(&self, session: SessionId) -> StompDialect {
+        let slot = self.find(session).map(|slot| &self.slots[slot.0 as usize]);
+        let connection = slot.and_then(|slot_state| slot_state.connection.as_ref());
+        connection.map_or_else(StompDialect::default, |it| it.transport.dialect)
+    }
+
     fn local_user(&self, session: SessionId) -> Option<Arc<str>> {
         let slot = &self.slots[self.find(session)?.0 as usize];
         slot.connection.as_ref()?.local_user.clone()
@@ -513,6 +528,11 @@ impl Connections for ConnectionTable {
     fn close(&mut self, session: SessionId, closing: CloseMode) {
         let Some(connection) = self.of(session) else {
             return;
+        };
+        // A WebSocket client waits for the server's last frame.
+        let closing = match closing {
+            CloseMode::AwaitPeer if connection.websocket.is_some() => CloseMode::AfterFlush,
+            other => other,
         };
         let grace = match closing {
             CloseMode::Now | CloseMode::AfterFlush | CloseMode::AwaitPeer => Duration::ZERO,
@@ -560,7 +580,7 @@ impl ConnectionBuffers for ConnectionTable {
     }
 
     fn take_unread(&mut self, session: SessionId) -> Vec<u8> {
-        let connection = self.of(session);
+        let connection = self.of(session).filter(|it| !it.awaits_opening);
         connection.map_or_else(Vec::new, Connection::take_unread)
     }
 

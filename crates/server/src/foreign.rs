@@ -14,6 +14,9 @@ const HTTP: [&[u8]; 7] = [
     b"PRI * HTTP/2",
 ];
 
+/// The first lines of STOMP.
+const STOMP: [&[u8]; 4] = [b"CONNECT\n", b"CONNECT\r\n", b"STOMP\n", b"STOMP\r\n"];
+
 /// The reason why a peer with these first bytes is refused, if it is known.
 pub(crate) fn explain(bytes: &[u8], peer: &Peer) -> Option<String> {
     let port = format!("the {} port", peer.protocol.name());
@@ -40,6 +43,9 @@ pub(crate) fn explain(bytes: &[u8], peer: &Peer) -> Option<String> {
             b'Q',
             ..,
         ] if peer.protocol != Protocol::Openwire => "OpenWire",
+        _ if peer.protocol != Protocol::Stomp && STOMP.iter().any(|it| bytes.starts_with(it)) => {
+            "STOMP"
+        }
         _ if HTTP.iter().any(|start| bytes.starts_with(start)) => "HTTP",
         _ => return None,
     };
@@ -80,6 +86,11 @@ mod tests {
             ),
             (b"AMQP\x00\x00\x09\x01", Protocol::Amqp, None),
             (b"\x00\x00\x01\x4a\x01ActiveMQ", Protocol::Openwire, None),
+            (
+                b"STOMP\nhost:a",
+                Protocol::Openwire,
+                Some("it speaks STOMP to the OpenWire port"),
+            ),
             (b"", Protocol::Amqp, None),
         ] {
             let any = std::net::SocketAddr::from(([127, 0, 0, 1], 1));

@@ -68,10 +68,12 @@ mod startup_lock;
 pub mod stored_policy;
 pub mod throttle;
 pub mod tls;
+pub mod transport;
 mod turn_pacer;
 pub mod usage;
 pub mod users;
 pub mod vhosts;
+pub mod websocket;
 
 pub use affiliation::cluster_secret;
 pub use cluster_node::join_settings;

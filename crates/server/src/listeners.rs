@@ -16,6 +16,7 @@ use gateway::frontend::Protocol;
 
 use crate::error::ServerError;
 use crate::tls::TlsMode;
+use crate::transport::ClientTransport;
 
 /// Connections that wait to be accepted. The system may lower it to its own limit.
 const BACKLOG: i32 = 4096;
@@ -29,6 +30,8 @@ pub(crate) struct ReservedPort {
     pub at: SocketAddr,
     expects_proxy_header: bool,
     pub tls: Option<TlsMode>,
+    transport: ClientTransport,
+    is_usual: bool,
     socket: Socket,
 }
 
@@ -38,6 +41,9 @@ pub(crate) struct ClosedPort {
     pub at: SocketAddr,
     expects_proxy_header: bool,
     tls: Option<TlsMode>,
+    transport: ClientTransport,
+    /// Nobody has asked for it, so the server can do without it.
+    pub is_usual: bool,
     only_v6: bool,
     /// The bound socket, if the port was still free.
     reserved: Option<Socket>,
@@ -52,17 +58,34 @@ pub(crate) struct Listener {
     /// Every connection begins with a PROXY header.
     pub expects_proxy_header: bool,
     pub tls: Option<TlsMode>,
+    pub transport: ClientTransport,
+    is_usual: bool,
     pub socket: TcpListener,
 }
 
-/// Reserves the port of every listener at every address. Fails if one is not available.
+/// Reserves the port of every listener at every address. Fails if one is not available, unless it is only a
+/// default.
 fn reserve(config: &ListenersConfig) -> Result<Vec<ReservedPort>, ServerError> {
     let addresses = resolve(&config.bind)?;
     let mut all = Vec::new();
     for (name, port) in config.open() {
-        all.extend(reserve_port(name, port, config, &addresses)?);
+        match reserve_port(name, port, config, &addresses) {
+            Ok(reserved) => all.extend(reserved),
+            Err(error) if config.is_usual(name) => report_skipped(&error),
+            Err(error) => return Err(error),
+        }
     }
     Ok(all)
+}
+
+/// Logs why a default port stays closed.
+pub(crate) fn report_skipped(error: &ServerError) {
+    if let ServerError::Listen { name, at, source } = error {
+        tracing::warn!(
+            "{at}, the default of listeners.{name}, is skipped until the next start: {source}; choose another \
+             port, or false"
+        );
+    }
 }
 
 /// Also reserves the ports of the further broker groups, after those of the first. One that is not available is
@@ -104,7 +127,7 @@ pub(crate) fn taken(
 ) -> Result<Vec<(ListenerName, SocketAddr)>, ServerError> {
     let addresses = resolve(&config.bind)?;
     let mut taken = Vec::new();
-    for (name, port) in config.open() {
+    for (name, port) in config.needed() {
         match reserve_port(name, port, config, &addresses) {
             Ok(_) => {}
             Err(ServerError::Listen { at, source, .. }) if is_taken(&source) => {
@@ -137,34 +160,33 @@ fn reserve_port(
     }
     let bound =
         bound.map_err(|BindError { at, source }| ServerError::Listen { name, at, source })?;
-    let expects_proxy_header = config.proxy_protocol.contains(&name);
+    let expects_proxy_header = config.expects_proxy_header(name);
+    let (transport, is_usual) = (
+        ClientTransport::of_listener(name, config),
+        config.is_usual(name),
+    );
     let tls = tls_mode(name, config);
     Ok(bound.into_iter().map(move |(at, socket)| ReservedPort {
         name,
         at,
         expects_proxy_header,
         tls,
+        transport,
+        is_usual,
         socket,
     }))
 }
 
 fn tls_mode(name: ListenerName, config: &ListenersConfig) -> Option<TlsMode> {
-    if config.tls_required.contains(&name) {
+    if name.is_tls() || config.requires_tls(name) {
         return Some(TlsMode::Required);
     }
-    match name {
-        ListenerName::Amqp
-        | ListenerName::Openwire
-        | ListenerName::Management
-        | ListenerName::Metrics
-        | ListenerName::ActivemqApi => None,
-        ListenerName::Nameserver | ListenerName::Remoting | ListenerName::RemotingVip => {
-            Some(TlsMode::Optional)
-        }
-        ListenerName::Amqps | ListenerName::Openwires | ListenerName::ManagementTls => {
-            Some(TlsMode::Required)
-        }
-    }
+    let rocketmq = [
+        ListenerName::Nameserver,
+        ListenerName::Remoting,
+        ListenerName::RemotingVip,
+    ];
+    rocketmq.contains(&name).then_some(TlsMode::Optional)
 }
 
 fn is_taken(error: &io::Error) -> bool {
@@ -181,6 +203,8 @@ impl ReservedPort {
             at,
             expects_proxy_header,
             tls,
+            transport: self.transport,
+            is_usual: self.is_usual,
             socket: TcpListener::from_std(self.listen_alone()?),
         })
     }
@@ -205,6 +229,8 @@ impl From<ReservedPort> for ClosedPort {
             at: port.at,
             expects_proxy_header: port.expects_proxy_header,
             tls: port.tls,
+            transport: port.transport,
+            is_usual: port.is_usual,
             only_v6: port.at.is_ipv6() && port.socket.only_v6().unwrap_or(false),
             reserved: Some(port.socket),
             is_reported: false,
@@ -235,6 +261,8 @@ impl ClosedPort {
             at,
             expects_proxy_header: self.expects_proxy_header,
             tls: self.tls,
+            transport: self.transport,
+            is_usual: self.is_usual,
             socket,
         };
         port.listen()
@@ -250,6 +278,8 @@ impl Listener {
             at,
             expects_proxy_header,
             tls,
+            transport,
+            is_usual,
             socket,
         } = self;
         let only_v6 = at.is_ipv6() && SockRef::from(&socket).only_v6().unwrap_or(false);
@@ -259,16 +289,28 @@ impl Listener {
             at,
             expects_proxy_header,
             tls,
+            transport,
+            is_usual,
             only_v6,
             reserved: bind(at, only_v6).ok().map(|(_, socket)| socket),
             is_reported: false,
         }
     }
 
+    /// Of a listener that detects the protocol: the one that is assumed until then.
     pub fn protocol(&self) -> Protocol {
         match self.name {
             ListenerName::Amqp | ListenerName::Amqps => Protocol::Amqp,
-            ListenerName::Openwire | ListenerName::Openwires => Protocol::Openwire,
+            ListenerName::Openwire
+            | ListenerName::Openwires
+            | ListenerName::Auto
+            | ListenerName::AutoTls => Protocol::Openwire,
+            ListenerName::Stomp
+            | ListenerName::Stomps
+            | ListenerName::StompWs
+            | ListenerName::StompWss
+            | ListenerName::WebStomp
+            | ListenerName::WebStompTls => Protocol::Stomp,
             ListenerName::Nameserver | ListenerName::Remoting | ListenerName::RemotingVip => {
                 Protocol::Rocketmq
             }
@@ -371,6 +413,8 @@ fn bind(at: SocketAddr, beside_ipv4: bool) -> io::Result<(SocketAddr, Socket)> {
 
 #[cfg(test)]
 mod tests {
+    use config::OptionalPort;
+
     use super::*;
 
     fn config(bind: &[&str]) -> ListenersConfig {
@@ -426,6 +470,26 @@ mod tests {
         let stranger = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         assert!(stranger.bind(&closed.at.into()).is_err());
         closed.open().unwrap();
+    }
+
+    #[test]
+    fn a_default_port_that_is_taken_is_skipped_and_a_chosen_one_is_not() {
+        let taken = 7613;
+        // An address of this process alone, with ports below those that the system chooses.
+        let [_, high, middle, low] = std::process::id().to_be_bytes();
+        let own = Ipv4Addr::new(127, 128 | high, middle, low);
+        let _other = std::net::TcpListener::bind((own, taken)).unwrap();
+        let mut config = config(&[&own.to_string()]);
+        (config.openwire, config.stomp) = (7616, OptionalPort::Usual(taken));
+        (config.stomp_ws, config.web_stomp) = (OptionalPort::Usual(7614), OptionalPort::Closed);
+        let first = reserve(&config).unwrap();
+        let usual = |ports: &[ReservedPort]| {
+            Vec::from_iter(ports.iter().filter(|it| it.is_usual).map(|it| it.name))
+        };
+        assert_eq!(usual(&first), [ListenerName::StompWs]);
+        config.stomp = OptionalPort::Chosen(taken);
+        let error = reserve(&config).err().unwrap().to_string();
+        assert!(error.contains("--stomp-port"), "{error}");
     }
 
     #[test]

@@ -29,6 +29,7 @@ mod lead;
 mod lingering;
 mod local_clients;
 mod member;
+mod openings;
 mod operated;
 mod ports;
 mod proxied;

@@ -76,7 +76,7 @@ pub(crate) fn users(topology: &Topology, remote: &RemoteLogins) {
 pub(crate) fn anonymous(networks: &[Network]) {
     if !networks.is_empty() {
         let networks = joined(networks);
-        tracing::info!("OpenWire and RocketMQ clients need no credentials from {networks}");
+        tracing::info!("OpenWire, STOMP and RocketMQ clients need no credentials from {networks}");
     }
 }
 
@@ -100,7 +100,7 @@ pub(crate) fn taken(config: &ListenersConfig, taken: &[(ListenerName, SocketAddr
     let ports = ports.join(", ");
     match taken.len() {
         0 => {}
-        count if count == config.open().count() => tracing::info!(
+        count if count == config.needed().count() => tracing::info!(
             "standby: its ports are in use, most likely by that server, and must be free then: {ports}"
         ),
         _ => tracing::warn!(

@@ -283,7 +283,8 @@ impl Server {
 
     /// The addresses of each listener, in the order of the configuration.
     pub fn addresses(&self) -> impl Iterator<Item = (ListenerName, SocketAddr)> + '_ {
-        self.addresses.iter().copied()
+        let all = self.addresses.iter().copied();
+        all.filter(|(_, at)| !self.reactor.has_skipped(at.port()))
     }
 
     pub fn handle(&self) -> ServerHandle {

@@ -79,6 +79,30 @@ pub struct ServeOptions {
     /// Port for the HTTP API over TLS [default: 15671, if tls.certificate is set]
     #[arg(long, value_name = "PORT")]
     management_tls_port: Option<u16>,
+    /// Port for STOMP [default: 61613]
+    #[arg(long, value_name = "PORT")]
+    stomp_port: Option<u16>,
+    /// Port for STOMP over TLS [default: 61612, if tls.certificate is set]
+    #[arg(long, value_name = "PORT")]
+    stomps_port: Option<u16>,
+    /// Port for STOMP over WebSocket [default: 61614]
+    #[arg(long, value_name = "PORT")]
+    stomp_ws_port: Option<u16>,
+    /// Port for STOMP over WebSocket with TLS
+    #[arg(long, value_name = "PORT")]
+    stomp_wss_port: Option<u16>,
+    /// Port for RabbitMQ's Web STOMP [default: 15674]
+    #[arg(long, value_name = "PORT")]
+    web_stomp_port: Option<u16>,
+    /// Port for RabbitMQ's Web STOMP with TLS
+    #[arg(long, value_name = "PORT")]
+    web_stomp_tls_port: Option<u16>,
+    /// Port for OpenWire, STOMP and AMQP together
+    #[arg(long, value_name = "PORT")]
+    auto_port: Option<u16>,
+    /// Port for OpenWire, STOMP and AMQP together, over TLS
+    #[arg(long, value_name = "PORT")]
+    auto_tls_port: Option<u16>,
     /// off, error, warn, info, debug or trace [default: info]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
@@ -105,6 +129,14 @@ impl ServeOptions {
             ("listeners.amqps", self.amqps_port),
             ("listeners.openwires", self.openwires_port),
             ("listeners.management_tls", self.management_tls_port),
+            ("listeners.stomp", self.stomp_port),
+            ("listeners.stomps", self.stomps_port),
+            ("listeners.stomp_ws", self.stomp_ws_port),
+            ("listeners.stomp_wss", self.stomp_wss_port),
+            ("listeners.web_stomp", self.web_stomp_port),
+            ("listeners.web_stomp_tls", self.web_stomp_tls_port),
+            ("listeners.auto", self.auto_port),
+            ("listeners.auto_tls", self.auto_tls_port),
         ];
         let data_dir = match &self.data_dir {
             None => None,

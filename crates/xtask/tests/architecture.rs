@@ -35,8 +35,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "server",
         &[
-            "api", "broker", "cluster", "config", "engine", "gateway", "joining", "links", "store",
-            "terminal",
+            "api", "broker", "cluster", "config", "engine", "gateway", "joining", "links", "stomp",
+            "store", "terminal",
         ],
     ),
     (

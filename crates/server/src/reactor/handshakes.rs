@@ -12,6 +12,7 @@ use super::Reactor;
 use crate::connection_table::ConnectionSlot;
 use crate::tls::TlsMode;
 use crate::tls::stream::{HANDSHAKE_RECORD, TlsStream};
+use crate::transport::TransportOpening;
 
 /// For a PROXY header and a TLS handshake together.
 pub(super) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
@@ -54,7 +55,11 @@ impl Reactor {
             None if !opens => return self.hold(session),
             Some(TlsMode::Optional) | None => {}
         }
-        if !std::mem::replace(&mut connection.is_opened, true) {
+        if connection.transport.opening != TransportOpening::Nothing {
+            if !std::mem::replace(&mut connection.awaits_opening, true) {
+                self.handshakes.limit(session);
+            }
+        } else if !std::mem::replace(&mut connection.is_opened, true) {
             let peer = connection.peer;
             self.event_loop.opened(session, peer);
         }
@@ -114,7 +119,8 @@ impl Reactor {
         let Some(connection) = connections.at(slot) else {
             return;
         };
-        let is_ready = !connection.is_opened && !connection.is_held && !connection.is_handshaking();
+        let is_waiting = connection.is_held || connection.awaits_opening;
+        let is_ready = !connection.is_opened && !is_waiting && !connection.is_handshaking();
         if let Some(stream) = &mut connection.tls
             && is_ready
         {
@@ -162,6 +168,8 @@ impl Reactor {
                 || connection.is_handshaking()
             {
                 "connection closed: its TLS handshake was not finished in time"
+            } else if connection.awaits_opening {
+                "connection closed: it has not begun its protocol in time"
             } else {
                 if connection.awaits_tls.is_some() && !connection.is_opened {
                     // A silent client counts as a plain one.

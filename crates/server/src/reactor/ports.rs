@@ -3,7 +3,7 @@
 //! While a port is closed, another process can take it. That is an error at the start, but later
 //! the other ports still work: the server opens them, and tries this one again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use config::ListenerName;
@@ -11,7 +11,7 @@ use mio::{Interest, Token};
 
 use super::{ActiveListener, LISTENERS, Reactor};
 use crate::error::ServerError;
-use crate::listeners::{ClosedPort, Listener};
+use crate::listeners::{self, ClosedPort, Listener};
 
 /// Between two attempts to open a port that another process has taken.
 const PORT_RETRY: Duration = Duration::from_secs(1);
@@ -33,6 +33,8 @@ pub struct PortClosures {
     pub failures: BTreeMap<u16, String>,
     /// When these are tried again.
     pub retry_at: Option<Instant>,
+    /// Default ports that another process has taken. They are not tried again.
+    pub skipped: BTreeSet<u16>,
 }
 
 impl PortClosures {
@@ -55,7 +57,8 @@ impl PortClosures {
 
     /// The ports for HTTP are always open.
     pub fn is_open(&self, name: ListenerName, port: u16) -> bool {
-        name.is_http() || !(self.are_all_closed() || self.failures.contains_key(&port))
+        let is_taken = self.failures.contains_key(&port) || self.skipped.contains(&port);
+        name.is_http() || !(self.are_all_closed() || is_taken)
     }
 }
 
@@ -66,7 +69,9 @@ impl Reactor {
             return Ok(());
         }
         for mut port in std::mem::take(&mut self.closed_ports) {
-            self.add_listener(port.open()?)?;
+            if let Some(opened) = self.open_or_skip(&mut port) {
+                self.add_listener(opened?)?;
+            }
         }
         Ok(())
     }
@@ -95,14 +100,35 @@ impl Reactor {
     fn reopen_ports(&mut self) -> Result<(), ServerError> {
         self.closures.failures.clear();
         for mut port in std::mem::take(&mut self.closed_ports) {
-            match port.open() {
-                Ok(listener) => self.add_listener(listener)?,
-                Err(error) => self.keep_closed(port, &error),
+            match self.open_or_skip(&mut port) {
+                Some(Ok(listener)) => self.add_listener(listener)?,
+                Some(Err(error)) => self.keep_closed(port, &error),
+                None => {}
             }
         }
         let is_complete = self.closed_ports.is_empty();
         self.closures.retry_at = (!is_complete).then(|| Instant::now() + PORT_RETRY);
         Ok(())
+    }
+
+    /// `None` for a default port that is taken, at this address or an earlier one. Servers that start together can
+    /// all reserve it.
+    fn open_or_skip(&mut self, port: &mut ClosedPort) -> Option<Result<Listener, ServerError>> {
+        if self.has_skipped(port.at.port()) {
+            return None;
+        }
+        match port.open() {
+            Err(error) if port.is_usual => {
+                listeners::report_skipped(&error);
+                self.closures.skipped.insert(port.at.port());
+                None
+            }
+            opened => Some(opened),
+        }
+    }
+
+    pub fn has_skipped(&self, port: u16) -> bool {
+        self.closures.skipped.contains(&port)
     }
 
     fn keep_closed(&mut self, mut port: ClosedPort, error: &ServerError) {

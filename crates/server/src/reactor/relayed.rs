@@ -9,6 +9,7 @@ use crate::connection_table::ConnectionSlot;
 use crate::relay::RelayOrigin;
 use crate::relay::header::{ClientTls, RelayHeader};
 use crate::tls::stream::TlsStream;
+use crate::transport::ClientTransport;
 
 impl Reactor {
     /// Whether this node leads or is about to, and does not hand over.
@@ -25,7 +26,11 @@ impl Reactor {
             return offer.refuse(LinkErrorKind::Busy, "this node does not lead");
         }
         match RelayHeader::decode(&offer.header) {
-            Ok(RelayHeader::Client { peer, tls }) => self.add_relayed(offer, peer, tls),
+            Ok(RelayHeader::Client {
+                peer,
+                transport,
+                tls,
+            }) => self.add_relayed(offer, peer, transport, tls),
             Ok(RelayHeader::CloseClients { reason }) => {
                 let member = offer.from.number;
                 self.disconnect_clients(Some(member), &reason);
@@ -41,7 +46,13 @@ impl Reactor {
     }
 
     /// Without room, the link is accepted and closed, as a client's own socket is.
-    fn add_relayed(&mut self, offer: RelayOffer, peer: Peer, tls: Option<ClientTls>) {
+    fn add_relayed(
+        &mut self,
+        offer: RelayOffer,
+        peer: Peer,
+        transport: ClientTransport,
+        tls: Option<ClientTls>,
+    ) {
         let Some(cluster) = &mut self.cluster else {
             return;
         };
@@ -53,6 +64,7 @@ impl Reactor {
         {
             connection.tls = Some(Box::new(TlsStream::of_link(link.session)));
             connection.relayed = Some(Box::new(RelayOrigin { member, tls }));
+            connection.transport = transport;
             connection.hold();
             self.routing.relayed.push(session);
             self.evict_unauthenticated();

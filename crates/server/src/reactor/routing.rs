@@ -145,6 +145,7 @@ impl Reactor {
             for session in Vec::from_iter(held.chain(self.routing.relayed.drain(..))) {
                 self.open(session);
                 self.event_loop.connections.resume_reading(session);
+                self.read_opening(session);
             }
         } else if !self.takes_relays() {
             for session in std::mem::take(&mut self.routing.relayed) {
@@ -179,7 +180,11 @@ impl Reactor {
             let Some(connection) = self.event_loop.connections.of(session) else {
                 continue;
             };
-            let (peer, tls) = (connection.peer, connection.client_tls());
+            let (peer, tls, transport) = (
+                connection.peer,
+                connection.client_tls(),
+                connection.transport,
+            );
             if now >= since + limit {
                 let why = failure.map_or(String::new(), |(_, why)| format!(": {why}"));
                 let reason = format!("connection closed: it could not be relayed in time{why}");
@@ -188,7 +193,12 @@ impl Reactor {
             }
             free -= 1;
             self.routing.dialling.insert(session, since);
-            if let Err(why) = self.dial(target, session.0, &RelayHeader::Client { peer, tls }) {
+            let header = RelayHeader::Client {
+                peer,
+                transport,
+                tls,
+            };
+            if let Err(why) = self.dial(target, session.0, &header) {
                 self.relay_dialled(session.0, Err(why));
             }
         }

@@ -87,9 +87,13 @@ impl Reactor {
                     Ok((socket, remote)) => {
                         let protocol = listening.listener.protocol();
                         let has_proxy = listening.listener.expects_proxy_header;
-                        let tls = listening.listener.tls;
+                        let (tls, transport) =
+                            (listening.listener.tls, listening.listener.transport);
                         if let Some((session, peer)) = self.register(protocol, tls, socket, remote)
                         {
+                            if let Some(connection) = self.event_loop.connections.of(session) {
+                                connection.transport = transport;
+                            }
                             if has_proxy {
                                 self.await_proxy_header(session, peer);
                             } else {
@@ -267,7 +271,7 @@ impl Reactor {
         };
         let in_front = connection.unread_is_short();
         let before = if in_front { connection.unread_len() } else { 0 };
-        let is_encrypted = connection.tls.is_some();
+        let (is_encrypted, is_framed) = (connection.tls.is_some(), connection.websocket.is_some());
         let bytes = match connection.read(&mut self.scratch, bytes_max) {
             SocketRead::WouldBlock => return 0,
             SocketRead::Closed => {
@@ -280,11 +284,18 @@ impl Reactor {
             }
             SocketRead::Bytes(bytes) => bytes,
         };
+        let has_pong = connection
+            .websocket
+            .as_ref()
+            .is_some_and(|it| it.has_pong());
         if connection.readable && is_opened {
             self.event_loop.left_input(session);
         }
-        if is_encrypted {
+        if is_encrypted || is_framed {
             self.tls_progressed(session);
+            if has_pong {
+                self.event_loop.connections.mark_dirty(slot);
+            }
             if bytes == before {
                 self.event_loop.connections.queue_read(slot);
                 return 0;
@@ -308,6 +319,9 @@ impl Reactor {
             if exceeds_limit {
                 self.limit_large_frames();
             }
+        }
+        if !is_opened {
+            self.read_opening(session);
         }
         bytes - before
     }

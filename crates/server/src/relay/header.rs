@@ -3,6 +3,7 @@
 //! ```text
 //! client   1 | protocol: u8 | remote: address | local: address | has TLS: u8 | tls | fields of later versions
 //! close    2 | reason: bytes | fields of later versions
+//! protocol bits 0-3: the protocol; 4-5: the opening of the transport; 6: RabbitMQ's dialect of STOMP
 //! address  4 | ip: 4 bytes | port: u16    or    6 | ip: 16 bytes | port: u16 | scope: u32
 //! tls      version: u16 | cipher suite: u16 | has a user: u8 | user: bytes | certificate: bytes
 //! bytes    length: u16 | content
@@ -11,10 +12,11 @@
 use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::Arc;
 
-use gateway::frontend::{Peer, Protocol};
+use gateway::frontend::{Peer, Protocol, StompDialect};
 use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 
 use crate::tls::details::TlsDetails;
+use crate::transport::{ClientTransport, TransportOpening};
 
 /// A certificate with a longer name names no user, and a longer reason is cut.
 const TEXT_BYTES_MAX: usize = 1024;
@@ -26,7 +28,11 @@ const _: () =
 #[derive(Clone, PartialEq, Debug)]
 pub enum RelayHeader {
     /// The bytes of this client follow.
-    Client { peer: Peer, tls: Option<ClientTls> },
+    Client {
+        peer: Peer,
+        transport: ClientTransport,
+        tls: Option<ClientTls>,
+    },
     /// The leader is to close all clients of the sender, as an operator does. No bytes follow.
     CloseClients { reason: String },
 }
@@ -47,14 +53,27 @@ impl RelayHeader {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
-            RelayHeader::Client { peer, tls } => {
+            RelayHeader::Client {
+                peer,
+                transport,
+                tls,
+            } => {
                 let protocol = match peer.protocol {
                     Protocol::Amqp => 1,
                     Protocol::Openwire => 2,
                     Protocol::Rocketmq => 3,
                     Protocol::Stomp => 4,
                 };
-                out.extend([1, protocol]);
+                let opening = match transport.opening {
+                    TransportOpening::Nothing => 0,
+                    TransportOpening::WebSocket => 1,
+                    TransportOpening::Detection => 2,
+                };
+                let dialect = match transport.dialect {
+                    StompDialect::Activemq => 0,
+                    StompDialect::Rabbitmq => 1,
+                };
+                out.extend([1, protocol | opening << 4 | dialect << 6]);
                 write_address(peer.remote, &mut out);
                 write_address(peer.local, &mut out);
                 out.push(tls.is_some().into());
@@ -76,20 +95,18 @@ impl RelayHeader {
         let mut input = RelayHeaderReader(bytes);
         match input.take()? {
             [1] => {
-                let protocol = match input.take()? {
-                    [1] => Protocol::Amqp,
-                    [2] => Protocol::Openwire,
-                    [3] => Protocol::Rocketmq,
-                    [4] => Protocol::Stomp,
-                    _ => return Err(DamagedRelayHeader("its protocol is unknown")),
-                };
+                let (protocol, transport) = input.protocol()?;
                 let peer = Peer {
                     protocol,
                     remote: input.address()?,
                     local: input.address()?,
                 };
                 let tls = input.flag()?.then(|| input.tls()).transpose()?;
-                Ok(RelayHeader::Client { peer, tls })
+                Ok(RelayHeader::Client {
+                    peer,
+                    transport,
+                    tls,
+                })
             }
             [2] => Ok(RelayHeader::CloseClients {
                 reason: input.text()?.to_owned(),
@@ -145,6 +162,31 @@ impl<'a> RelayHeaderReader<'a> {
 
     fn number(&mut self) -> Result<u16, DamagedRelayHeader> {
         self.take().map(u16::from_le_bytes)
+    }
+
+    /// They share a byte, so that an older leader refuses a transport that it does not know.
+    fn protocol(&mut self) -> Result<(Protocol, ClientTransport), DamagedRelayHeader> {
+        const UNKNOWN: DamagedRelayHeader = DamagedRelayHeader("its protocol is unknown");
+        let [byte] = self.take()?;
+        let protocol = match byte & 15 {
+            1 => Protocol::Amqp,
+            2 => Protocol::Openwire,
+            3 => Protocol::Rocketmq,
+            4 => Protocol::Stomp,
+            _ => return Err(UNKNOWN),
+        };
+        let opening = match byte >> 4 & 3 {
+            0 => TransportOpening::Nothing,
+            1 => TransportOpening::WebSocket,
+            2 => TransportOpening::Detection,
+            _ => return Err(UNKNOWN),
+        };
+        let dialect = match byte >> 6 {
+            0 => StompDialect::Activemq,
+            1 => StompDialect::Rabbitmq,
+            _ => return Err(UNKNOWN),
+        };
+        Ok((protocol, ClientTransport { opening, dialect }))
     }
 
     fn flag(&mut self) -> Result<bool, DamagedRelayHeader> {

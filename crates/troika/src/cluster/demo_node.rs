@@ -17,7 +17,7 @@ use api::answer::ServerStatus;
 use api::client::ControlClient;
 use api::question;
 use clap::Args;
-use config::{CLUSTER_PORT, ListenersConfig};
+use config::{CLUSTER_PORT, ListenersConfig, OptionalPort};
 
 use crate::serve::{self, ServeOptions};
 
@@ -60,6 +60,12 @@ impl DemoNode {
             management: usual.management + shift,
             metrics: usual.metrics + shift,
             activemq_api: usual.activemq_api + shift,
+            // Upwards it would meet the ports of OpenWire, as WebSocket's would meet those of management.
+            stomp: usual.stomp.number().map_or(OptionalPort::Closed, |port| {
+                OptionalPort::Chosen(port - shift)
+            }),
+            stomp_ws: OptionalPort::Closed,
+            web_stomp: OptionalPort::Closed,
             ..usual
         };
         let link_port = CLUSTER_PORT + shift;
@@ -104,6 +110,7 @@ impl DemoNode {
         for (listener, port) in self.ports.open() {
             config += &format!("{listener} = {port}\n");
         }
+        config += "stomp_ws = false\nweb_stomp = false\n";
         fs::write(self.file("toml"), config)
     }
 

@@ -38,9 +38,26 @@ const REFUSED: &ReasonedKeys = &[
 const WITHOUT_EFFECT: &ReasonedKeys = &[
     (
         "Troika does not have this protocol or plugin",
-        "mqtt web_mqtt stomp web_stomp stream amqp1_0 shovel federation message_interceptors \
+        "mqtt web_mqtt stream amqp1_0 shovel federation message_interceptors \
          session_max_per_connection link_max_per_session",
     ),
+    (
+        "STOMP clients send CONNECT, and need a login unless they are in access.anonymous_networks",
+        "stomp.default_user stomp.default_pass stomp.implicit_connect web_stomp.use_http_auth",
+    ),
+    (
+        "STOMP clients that name no virtual host work in listeners.openwire_vhost",
+        "stomp.default_vhost",
+    ),
+    (
+        "Troika accepts a WebSocket at any path",
+        "web_stomp.ws_path",
+    ),
+    (
+        "Troika sends a text message if a frame is UTF-8, else a binary one",
+        "web_stomp.ws_frame",
+    ),
+    ("Troika has no such setting for STOMP", "stomp web_stomp"),
     (
         "it is about a cluster of RabbitMQ; those of Troika have the section [cluster]",
         "cluster_formation cluster_partition_handling cluster_keepalive_interval cluster_tags \

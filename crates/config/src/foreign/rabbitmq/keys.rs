@@ -1,5 +1,7 @@
 //! Our setting for each key of `rabbitmq.conf`.
 
+mod stomp;
+
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 
@@ -86,6 +88,7 @@ impl<'a> ConfTranslator<'a> {
         match parts[..] {
             ["listeners", rest] => self.take_listener(rest, line),
             ["management" | "prometheus", _] => self.take_http(line),
+            ["stomp" | "web_stomp", _] => self.take_stomp(line),
             ["ssl_options", rest] => self.take_tls(rest, line),
             ["loopback_users"] if value == "none" => self.add("access.remote_users", GUEST, line),
             ["loopback_users"] => Err("write loopback_users.NAME = true, or none".into()),

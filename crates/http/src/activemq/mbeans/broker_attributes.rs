@@ -118,6 +118,12 @@ fn connectors(server: &MbeanServer<'_>) -> Value {
             ListenerName::Openwires => "ssl",
             ListenerName::Amqp => "amqp",
             ListenerName::Amqps => "amqp+ssl",
+            ListenerName::Stomp => "stomp",
+            ListenerName::Stomps => "stomp+ssl",
+            ListenerName::StompWs | ListenerName::WebStomp => "ws",
+            ListenerName::StompWss | ListenerName::WebStompTls => "wss",
+            ListenerName::Auto => "auto",
+            ListenerName::AutoTls => "auto+ssl",
             ListenerName::Nameserver
             | ListenerName::Remoting
             | ListenerName::RemotingVip

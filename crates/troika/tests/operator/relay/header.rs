@@ -1,5 +1,7 @@
 //! The header of a relay: its parser, and who may send one.
 
+#[path = "../../../../../fuzz/targets/client_openings.rs"]
+mod client_openings;
 #[path = "../../../../../fuzz/targets/relay_header.rs"]
 mod relay_header;
 #[path = "../../../../../fuzz/replay.rs"]
@@ -9,7 +11,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use gateway::frontend::{Peer, Protocol};
+use gateway::frontend::{Peer, Protocol, StompDialect};
 use links::{
     LINK_TOKENS, LinkError, LinkErrorKind, LinkEvent, LinkIdentity, LinkLane, LinkSecret,
     LinkStream, Links,
@@ -19,6 +21,7 @@ use rustls::ProtocolVersion;
 use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 use server::relay::header::{ClientTls, RelayHeader};
 use server::tls::details::TlsDetails;
+use server::transport::{ClientTransport, TransportOpening};
 use store::Rng;
 
 use super::nodes::{RelayingNodes, SECRET, TIMEOUT};
@@ -37,7 +40,20 @@ fn random_header(rng: &mut Rng) -> RelayHeader {
                 (_, ip, port) => SocketAddr::from((Ipv6Addr::from_bits((ip as u128) << 70), port)),
             },
         );
-    let protocol = [Protocol::Amqp, Protocol::Openwire, Protocol::Rocketmq][below(3)];
+    let protocol = [
+        Protocol::Amqp,
+        Protocol::Openwire,
+        Protocol::Rocketmq,
+        Protocol::Stomp,
+    ][below(4)];
+    let transport = ClientTransport {
+        opening: [
+            TransportOpening::Nothing,
+            TransportOpening::WebSocket,
+            TransportOpening::Detection,
+        ][below(3)],
+        dialect: [StompDialect::Activemq, StompDialect::Rabbitmq][below(2)],
+    };
     let tls = (below(3) > 0).then(|| ClientTls {
         details: TlsDetails {
             version: Some([ProtocolVersion::TLSv1_2, ProtocolVersion::TLSv1_3][below(2)]),
@@ -51,12 +67,32 @@ fn random_header(rng: &mut Rng) -> RelayHeader {
         remote,
         local,
     };
-    RelayHeader::Client { peer, tls }
+    RelayHeader::Client {
+        peer,
+        transport,
+        tls,
+    }
 }
 
 #[test]
 fn relay_header_corpus() {
     replay::replay("relay_header", relay_header::run);
+}
+
+/// What follows a header.
+#[test]
+fn client_openings_corpus_with_damage() {
+    replay::replay("client_openings", client_openings::run);
+    for seed in 0..2000 {
+        let rng = &mut Rng(seed);
+        let mut bytes =
+            include_bytes!("../../../../../fuzz/corpus/client_openings/conversation").to_vec();
+        for _ in 0..3 {
+            let at = rng.below(bytes.len() as u64) as usize;
+            bytes[at] = rng.below(256) as u8;
+            client_openings::run(&bytes);
+        }
+    }
 }
 
 #[test]
@@ -95,6 +131,7 @@ fn what_does_not_fit_into_a_header_is_left_out() {
             remote: anywhere,
             local: anywhere,
         },
+        transport: ClientTransport::default(),
         tls: Some(ClientTls {
             details: TlsDetails {
                 version: None,

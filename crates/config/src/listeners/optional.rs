@@ -1,0 +1,241 @@
+//! The listeners that a server can do without: those of STOMP, and those that detect the protocol.
+
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use toml::Value;
+
+use super::{ListenerName, ListenersConfig};
+
+/// A port, or `false`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OptionalPort {
+    /// Nobody has asked for it. It is skipped if it is not available.
+    Usual(u16),
+    Chosen(u16),
+    /// Not set, and without a default.
+    Unset,
+    Closed,
+}
+
+/// Whose behaviour STOMP clients get where the brokers differ.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ConfiguredDialect {
+    #[default]
+    Activemq,
+    Rabbitmq,
+}
+
+impl OptionalPort {
+    pub fn number(self) -> Option<u16> {
+        match self {
+            OptionalPort::Usual(port) | OptionalPort::Chosen(port) => Some(port),
+            OptionalPort::Unset | OptionalPort::Closed => None,
+        }
+    }
+
+    pub(super) fn chosen_mut(&mut self) -> Option<&mut u16> {
+        match self {
+            OptionalPort::Chosen(port) => Some(port),
+            OptionalPort::Usual(_) | OptionalPort::Unset | OptionalPort::Closed => None,
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for OptionalPort {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<OptionalPort, D::Error> {
+        let port = match Value::deserialize(deserializer)? {
+            Value::Integer(port) => port.try_into().ok().map(OptionalPort::Chosen),
+            Value::Boolean(false) => Some(OptionalPort::Closed),
+            _ => None,
+        };
+        port.ok_or_else(|| D::Error::custom("expected a port or false"))
+    }
+}
+
+impl Serialize for OptionalPort {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match *self {
+            OptionalPort::Usual(port) | OptionalPort::Chosen(port) => {
+                serializer.serialize_u16(port)
+            }
+            OptionalPort::Unset => serializer.serialize_none(),
+            OptionalPort::Closed => serializer.serialize_bool(false),
+        }
+    }
+}
+
+impl ListenersConfig {
+    /// Whether a listener is open only by default.
+    pub fn is_usual(&self, name: ListenerName) -> bool {
+        let with_defaults = [
+            (ListenerName::Stomp, self.stomp),
+            (ListenerName::Stomps, self.stomps),
+            (ListenerName::StompWs, self.stomp_ws),
+            (ListenerName::WebStomp, self.web_stomp),
+        ];
+        let mut all = with_defaults.into_iter();
+        all.any(|(known, port)| known == name && matches!(port, OptionalPort::Usual(_)))
+    }
+
+    /// The listeners without which the server does not start, with their ports.
+    pub fn needed(&self) -> impl Iterator<Item = (ListenerName, u16)> {
+        let all = ListenerName::ALL.into_iter();
+        let needed = all.filter(|name| !self.is_usual(*name));
+        needed.filter_map(|name| Some((name, self.port(name)?)))
+    }
+
+    /// A default gives way to any other listener. A server that lets the system choose its OpenWire port runs
+    /// beside another broker, and leaves the usual ports to that one.
+    pub(super) fn optional(&self, port: OptionalPort) -> Option<u16> {
+        let OptionalPort::Usual(usual) = port else {
+            return port.number();
+        };
+        let is_free = self.openwire != 0 && self.needed().all(|(_, other)| other != usual);
+        is_free.then_some(usual)
+    }
+
+    /// Closes the defaults that give way, so that the settings say what is open.
+    pub fn close_unused_defaults(&mut self) {
+        let ports = [self.stomp, self.stomps, self.stomp_ws, self.web_stomp];
+        [self.stomp, self.stomps, self.stomp_ws, self.web_stomp] =
+            ports.map(|port| match (port, self.optional(port)) {
+                (OptionalPort::Usual(_), None) => OptionalPort::Closed,
+                _ => port,
+            });
+    }
+
+    /// The listener whose port is also that of `auto` or `auto_tls`.
+    pub(super) fn host_of(&self, auto: ListenerName) -> Option<ListenerName> {
+        let (port, hosts) = match auto == ListenerName::AutoTls {
+            true => (
+                self.auto_tls,
+                [ListenerName::Openwires, ListenerName::Amqps],
+            ),
+            false => (self.auto, [ListenerName::Openwire, ListenerName::Amqp]),
+        };
+        let port = port.number().filter(|port| *port != 0)?;
+        hosts
+            .into_iter()
+            .find(|host| self.port(*host) == Some(port))
+    }
+
+    /// Whether a list names a listener, also by the name of the one that shares its port.
+    fn is_among(&self, names: &[ListenerName], name: ListenerName) -> bool {
+        let is_guest = |auto: &ListenerName| self.host_of(*auto) == Some(name);
+        let mut guests = [ListenerName::Auto, ListenerName::AutoTls].into_iter();
+        names.contains(&name) || guests.any(|auto| names.contains(&auto) && is_guest(&auto))
+    }
+
+    /// Whether a listener finds the protocol from a client's first bytes.
+    pub fn detects_protocol(&self, name: ListenerName) -> bool {
+        self.is_among(&[ListenerName::Auto, ListenerName::AutoTls], name)
+    }
+
+    pub fn expects_proxy_header(&self, name: ListenerName) -> bool {
+        self.is_among(&self.proxy_protocol, name)
+    }
+
+    /// An operator who requires TLS somewhere gets no plain port by default.
+    pub fn requires_tls(&self, name: ListenerName) -> bool {
+        self.is_among(&self.tls_required, name)
+            || (self.is_usual(name) && !self.tls_required.is_empty())
+    }
+}
+
+/// Whether a text is what a browser sends as `Origin`: a scheme and a host, perhaps with a port.
+pub(super) fn is_origin(text: &str) -> bool {
+    text.split_once("://").is_some_and(|(scheme, host)| {
+        !scheme.is_empty() && !host.is_empty() && !host.contains(['/', '*', ' '])
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::ServerConfig;
+
+    fn parse(text: &str) -> Result<ListenersConfig, String> {
+        let parsed = ServerConfig::parse(Path::new("troika.toml"), text, [], []);
+        parsed.map(|it| it.listeners).map_err(|it| it.to_string())
+    }
+
+    /// `?` marks a port that may be skipped, `+` one that detects, `!` one for which TLS is asked.
+    fn summary(text: &str) -> String {
+        let config = parse(text).unwrap();
+        let is_shown =
+            |name: ListenerName| name.as_str().contains("stomp") || config.detects_protocol(name);
+        let shown = config.open().filter(|(name, _)| is_shown(*name));
+        let words = shown.map(|(name, port)| {
+            let marks = [
+                ("?", config.is_usual(name)),
+                ("+", config.detects_protocol(name)),
+                ("!", config.requires_tls(name)),
+            ];
+            let marks = marks.into_iter().filter(|(_, is_on)| *is_on);
+            format!("{name}={port}{}", String::from_iter(marks.map(|it| it.0)))
+        });
+        Vec::from_iter(words).join(" ")
+    }
+
+    #[test]
+    fn a_default_port_gives_way_and_a_chosen_one_does_not() {
+        let tls = "tls.certificate = 'a.pem'\n[listeners]\n";
+        for (text, expected) in [
+            ("", "stomp=61613? stomp_ws=61614? web_stomp=15674?"),
+            ("listeners.openwire = 0", ""),
+            ("[listeners]\nopenwire = 0\nstomp = 61613", "stomp=61613"),
+            (
+                "[listeners]\nmanagement = 15674\nstomp = false",
+                "stomp_ws=61614?",
+            ),
+            (
+                tls,
+                "stomp=61613? stomps=61612? stomp_ws=61614? web_stomp=15674?",
+            ),
+            (
+                &format!("{tls}stomps = 61614\ntls_required = 'amqp'\nweb_stomp = 7"),
+                "stomp=61613?! stomps=61614 web_stomp=7",
+            ),
+            (
+                &format!(
+                    "{tls}openwire = 0\nstomps = false\nauto = 7\nauto_tls = 5671\ntls_required = 'auto_tls'"
+                ),
+                "amqps=5671+! auto=7+",
+            ),
+            (
+                "[listeners]\nauto = 61616\nstomp_ws = false\nweb_stomp = false",
+                "openwire=61616+ stomp=61613?",
+            ),
+        ] {
+            assert_eq!(summary(text), expected, "{text}");
+        }
+        for (text, expected) in [
+            (
+                "listeners.stomp = 5672",
+                "listeners.amqp and listeners.stomp have the same port",
+            ),
+            (
+                "listeners.auto = 9876",
+                "listeners.nameserver and listeners.auto have the same port",
+            ),
+            (
+                "listeners.stomp = true",
+                "must be a port, from 0 to 65535, or false, not true",
+            ),
+            (
+                "listeners.stomp_wss = 7",
+                "listeners.stomp_wss needs tls.certificate",
+            ),
+            (
+                "listeners.web_origins = 'shop.example'",
+                "such as \"https://shop.example\"",
+            ),
+        ] {
+            let error = parse(text).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

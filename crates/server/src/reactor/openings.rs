@@ -1,0 +1,114 @@
+//! The last step before a front end gets a connection: the upgrade to WebSocket, or the detection of the
+//! protocol. Only the leader takes it; a relay passes these bytes like all others.
+
+use std::net::Ipv4Addr;
+
+use broker::id::SessionId;
+use gateway::frontend::{CloseMode, Connections, Peer, UNAUTHENTICATED_BYTES_MAX};
+
+use super::Reactor;
+use crate::transport::{self, DetectedProtocol, TransportOpening};
+use crate::websocket::WebSocketStream;
+use crate::websocket::handshake::{self, REQUEST_BYTES_MAX, UpgradeOutcome};
+
+impl Reactor {
+    /// Continues with the unread bytes of a connection that awaits its opening. Its session may change.
+    pub(super) fn read_opening(&mut self, session: SessionId) {
+        let opens = self.opens_clients();
+        let connections = &mut self.event_loop.connections;
+        let Some(connection) = connections.of(session) else {
+            return;
+        };
+        if !connection.awaits_opening || connection.pending_close.is_some() {
+            return;
+        }
+        if !opens {
+            return connections.close(session, CloseMode::Now);
+        }
+        let (peer, opening) = (connection.peer, connection.transport.opening);
+        let bytes = connection.take_unread();
+        match opening {
+            TransportOpening::WebSocket => self.upgrade(session, peer, bytes),
+            TransportOpening::Detection => self.detect(session, peer, bytes),
+            TransportOpening::Nothing => unreachable!("such a connection awaits no opening"),
+        }
+    }
+
+    fn detect(&mut self, session: SessionId, peer: Peer, bytes: Vec<u8>) {
+        match transport::detect(&bytes) {
+            DetectedProtocol::Incomplete => self.keep_for_later(session, bytes),
+            DetectedProtocol::Served(protocol) => {
+                self.keep_for_later(session, bytes);
+                let session = self.event_loop.connections.set_protocol(session, protocol);
+                self.finish_opening(session);
+            }
+            DetectedProtocol::Refused { reason, answer } => {
+                self.refuse_opening(session, peer, reason, answer);
+            }
+        }
+    }
+
+    fn upgrade(&mut self, session: SessionId, peer: Peer, mut bytes: Vec<u8>) {
+        match handshake::upgrade(&bytes, &self.lead.config.listeners.web_origins) {
+            UpgradeOutcome::Incomplete => {
+                if bytes.len() >= UNAUTHENTICATED_BYTES_MAX {
+                    let connections = &mut self.event_loop.connections;
+                    connections.expect_frame(session, REQUEST_BYTES_MAX);
+                }
+                self.keep_for_later(session, bytes);
+            }
+            UpgradeOutcome::Accepted {
+                request_bytes,
+                answer,
+                is_foreign_page,
+            } => {
+                let connections = &mut self.event_loop.connections;
+                connections.out(session).extend(answer.bytes());
+                // A browser connects wherever a page tells it to. As behind a proxy that names no client, no
+                // trusted network matches the unspecified address.
+                if is_foreign_page && self.event_loop.access.trusts_address(peer.remote.ip()) {
+                    let remote = (Ipv4Addr::UNSPECIFIED, peer.remote.port()).into();
+                    connections.set_peer(session, Peer { remote, ..peer });
+                }
+                let mut stream = WebSocketStream::new(is_foreign_page, answer.len());
+                let mut early = bytes.split_off(request_bytes);
+                let length = stream.decode(&mut early);
+                early.truncate(length);
+                if let Some(connection) = connections.of(session) {
+                    connection.readable |= stream.is_ended();
+                    connection.websocket = Some(Box::new(stream));
+                }
+                self.keep_for_later(session, early);
+                self.finish_opening(session);
+            }
+            UpgradeOutcome::Refused { reason, answer } => {
+                self.refuse_opening(session, peer, reason, answer.as_bytes());
+            }
+        }
+    }
+
+    fn keep_for_later(&mut self, session: SessionId, bytes: Vec<u8>) {
+        if let Some(connection) = self.event_loop.connections.of(session) {
+            connection.keep_unread(bytes, 0);
+        }
+    }
+
+    fn finish_opening(&mut self, session: SessionId) {
+        if let Some(connection) = self.event_loop.connections.of(session) {
+            connection.awaits_opening = false;
+            connection.transport.opening = TransportOpening::Nothing;
+        }
+        self.open(session);
+        self.event_loop.offer_unread(session);
+    }
+
+    fn refuse_opening(&mut self, session: SessionId, peer: Peer, reason: &str, answer: &[u8]) {
+        if let Some(suppressed) = self.foreign.next_line(self.event_loop.now, &peer) {
+            let (address, port) = (peer.remote, peer.local.port());
+            tracing::warn!(%address, port, reason, suppressed, "client refused");
+        }
+        let connections = &mut self.event_loop.connections;
+        connections.out(session).extend_from_slice(answer);
+        connections.close(session, CloseMode::AfterFlush);
+    }
+}

@@ -1,0 +1,212 @@
+//! WebSocket (RFC 6455) below the STOMP front end, which sees a plain stream of bytes. This module does no I/O.
+//!
+//! Input is unmasked in place and passed on as it arrives. No frame or message is collected, so the length that
+//! a frame announces costs nothing, and the limits of STOMP apply. The libraries for WebSocket collect whole
+//! messages. Output is one message for each STOMP frame: text if it is UTF-8, else binary.
+//!
+//! Caveats: there are no extensions, so no compression. Text messages of a client are not checked for UTF-8.
+
+pub mod handshake;
+
+const CONTINUATION: u8 = 0;
+const TEXT: u8 = 1;
+const BINARY: u8 = 2;
+const CLOSE: u8 = 8;
+const PING: u8 = 9;
+const PONG: u8 = 10;
+
+const FINAL: u8 = 0x80;
+const RESERVED_BITS: u8 = 0x70;
+const MASKED: u8 = 0x80;
+const HEADER_BYTES_MAX: usize = 14;
+const CONTROL_BYTES_MAX: u64 = 125;
+
+const NORMAL_CLOSURE: u16 = 1000;
+const PROTOCOL_ERROR: u16 = 1002;
+
+/// The state of one connection after its handshake.
+#[derive(Default)]
+pub struct WebSocketStream {
+    /// The client is a web page that may not use the rights of the browser's machine or certificate.
+    pub is_foreign_page: bool,
+    /// Bytes at the front of the unsent ones that are frames already.
+    pub(crate) framed_bytes: usize,
+    /// Of the frame that is being read. Incomplete while `frame` is `None`.
+    header: [u8; HEADER_BYTES_MAX],
+    header_bytes: usize,
+    frame: Option<WebSocketFrame>,
+    /// A message is begun, and its last frame is not.
+    is_fragmented: bool,
+    /// Of the control frame that is being read.
+    control: Vec<u8>,
+    /// Only the latest ping is answered.
+    pong: Option<Vec<u8>>,
+    /// No more input counts. `Err`: the client has violated the protocol.
+    end: Option<Result<(), &'static str>>,
+}
+
+struct WebSocketFrame {
+    opcode: u8,
+    /// Rotated, so that its first byte is for the next one.
+    mask: [u8; 4],
+    left_bytes: u64,
+}
+
+impl WebSocketStream {
+    /// `framed_bytes` are unsent bytes of the handshake.
+    pub fn new(is_foreign_page: bool, framed_bytes: usize) -> WebSocketStream {
+        WebSocketStream {
+            is_foreign_page,
+            framed_bytes,
+            ..WebSocketStream::default()
+        }
+    }
+
+    /// Whether the client has closed the stream, or violated the protocol.
+    pub fn is_ended(&self) -> bool {
+        self.end.is_some()
+    }
+
+    pub fn violation(&self) -> Option<&'static str> {
+        self.end?.err()
+    }
+
+    pub fn has_pong(&self) -> bool {
+        self.pong.is_some()
+    }
+
+    /// Consumes all bytes, and moves the content of their messages to the front. Returns its length.
+    pub fn decode(&mut self, bytes: &mut [u8]) -> usize {
+        let (mut read, mut written) = (0, 0);
+        while read < bytes.len() && self.end.is_none() {
+            if let Some(frame) = &mut self.frame {
+                let count = frame.left_bytes.min((bytes.len() - read) as u64) as usize;
+                let piece = read..read + count;
+                frame.unmask(&mut bytes[piece.clone()]);
+                if frame.opcode < CLOSE {
+                    bytes.copy_within(piece, written);
+                    written += count;
+                } else {
+                    self.control.extend_from_slice(&bytes[piece]);
+                }
+                read += count;
+            } else {
+                self.header[self.header_bytes] = bytes[read];
+                self.header_bytes += 1;
+                read += 1;
+                self.end = self.begin_frame().err().map(Err);
+            }
+            if let Some(frame) = self.frame.take_if(|frame| frame.left_bytes == 0) {
+                self.finish_frame(frame.opcode);
+            }
+        }
+        written
+    }
+
+    /// Does nothing until the header is complete.
+    fn begin_frame(&mut self) -> Result<(), &'static str> {
+        let [first, second, ref rest @ ..] = self.header[..self.header_bytes] else {
+            return Ok(());
+        };
+        if second & MASKED == 0 {
+            return Err("a frame is not masked");
+        }
+        let (left_bytes, mask) = match (second & !MASKED, rest) {
+            (short @ ..126, &[a, b, c, d]) => (u64::from(short), [a, b, c, d]),
+            (126, &[high, low, a, b, c, d]) => {
+                (u16::from_be_bytes([high, low]).into(), [a, b, c, d])
+            }
+            (127, &[ref long @ .., a, b, c, d]) if long.len() == 8 => {
+                let length = long.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
+                (length, [a, b, c, d])
+            }
+            _ => return Ok(()),
+        };
+        let (opcode, is_final) = (first & 0x0f, first & FINAL != 0);
+        match opcode {
+            _ if first & RESERVED_BITS != 0 => return Err("a frame uses an extension"),
+            _ if left_bytes > i64::MAX as u64 => return Err("the length of a frame is negative"),
+            CONTINUATION | TEXT | BINARY if (opcode == CONTINUATION) != self.is_fragmented => {
+                return Err("the frames of a message are out of order");
+            }
+            CONTINUATION | TEXT | BINARY => self.is_fragmented = !is_final,
+            CLOSE | PING | PONG if is_final && left_bytes <= CONTROL_BYTES_MAX => {}
+            CLOSE | PING | PONG => return Err("a control frame is fragmented or too long"),
+            _ => return Err("the type of a frame is unknown"),
+        }
+        self.header_bytes = 0;
+        self.frame = Some(WebSocketFrame {
+            opcode,
+            mask,
+            left_bytes,
+        });
+        Ok(())
+    }
+
+    fn finish_frame(&mut self, opcode: u8) {
+        let payload = std::mem::take(&mut self.control);
+        match opcode {
+            PING => self.pong = Some(payload),
+            CLOSE => self.end = Some(Ok(())),
+            _ => {}
+        }
+    }
+
+    /// Replaces the STOMP frames from `start` on with messages, and adds the answer to a ping.
+    pub fn encode(&mut self, out: &mut Vec<u8>, start: usize) {
+        let plain = out.split_off(start);
+        if let Some(payload) = self.pong.take() {
+            write_frame(PONG, &payload, out);
+        }
+        let mut rest = &plain[..];
+        while !rest.is_empty() {
+            let (frame, later) = rest.split_at(stomp::frame_length(rest).unwrap_or(rest.len()));
+            let opcode = str::from_utf8(frame).map_or(BINARY, |_| TEXT);
+            write_frame(opcode, frame, out);
+            rest = later;
+        }
+    }
+
+    /// The last frame of the server.
+    pub fn close_frame(&self) -> Vec<u8> {
+        let code = self.violation().map_or(NORMAL_CLOSURE, |_| PROTOCOL_ERROR);
+        let reason = self.violation().unwrap_or_default().as_bytes();
+        let mut out = Vec::new();
+        write_frame(CLOSE, &[&code.to_be_bytes()[..], reason].concat(), &mut out);
+        out
+    }
+}
+
+impl WebSocketFrame {
+    fn unmask(&mut self, piece: &mut [u8]) {
+        let mask = u32::from_ne_bytes(self.mask);
+        self.left_bytes -= piece.len() as u64;
+        let (words, rest) = piece.as_chunks_mut::<4>();
+        for word in words {
+            *word = (u32::from_ne_bytes(*word) ^ mask).to_ne_bytes();
+        }
+        for (byte, mask) in rest.iter_mut().zip(self.mask) {
+            *byte ^= mask;
+        }
+        self.mask.rotate_left(rest.len());
+    }
+}
+
+fn write_frame(opcode: u8, payload: &[u8], out: &mut Vec<u8>) {
+    out.push(FINAL | opcode);
+    match u16::try_from(payload.len()) {
+        Ok(short @ ..126) => out.push(short as u8),
+        Ok(medium) => {
+            out.push(126);
+            out.extend(medium.to_be_bytes());
+        }
+        Err(_) => {
+            out.push(127);
+            out.extend((payload.len() as u64).to_be_bytes());
+        }
+    }
+    out.extend_from_slice(payload);
+}
+
+#[cfg(test)]
+mod tests;
