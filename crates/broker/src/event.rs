@@ -10,7 +10,7 @@ use crate::id::{
 use crate::index_entry::IndexEntry;
 use crate::message_group::InMessageGroup;
 use crate::properties::Properties;
-use crate::record::Record;
+use crate::record::{DeathReason, Record};
 use crate::refusal::Refusal;
 use crate::shard_state::{Bucket, ReleaseCounts};
 use crate::topology::{TopologyAnswer, TopologyChange, TopologyFact, UserSpec};
@@ -78,6 +78,12 @@ pub enum Event {
         token: Token,
         result: ReadResult,
     },
+    /// A message has expired, was dead-lettered, or was dropped above a length limit. Only a session that watches
+    /// removals gets this, when the removal is decided; it may not be durable yet.
+    Removed {
+        session: SessionId,
+        removed: RemovedMessage,
+    },
     /// The topology has changed.
     Changed(Arc<TopologyFact>),
 }
@@ -95,10 +101,20 @@ impl Event {
             | Event::BrowseEnded { session, .. }
             | Event::Cancelled { session, .. }
             | Event::TimedOut { session, .. }
+            | Event::Removed { session, .. }
             | Event::Read { session, .. } => Some(*session),
             Event::Changed(_) => None,
         }
     }
+}
+
+/// Its record can be read without waiting.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RemovedMessage {
+    pub queue: QueueId,
+    pub message: MessageRef,
+    pub reason: DeathReason,
+    pub is_dead_lettered: bool,
 }
 
 /// The answer to a successful command.
@@ -112,6 +128,11 @@ pub enum CommandAnswer {
         messages: u64,
     },
     Status(QueueStatus),
+    /// All messages of a queue, with those that consumers hold. The size of a long queue is an estimate.
+    Measured {
+        messages: u64,
+        body_bytes: u64,
+    },
     Bounds(PartitionBounds),
     Offset(Option<Position>),
     Message(MessageRef),

@@ -65,6 +65,7 @@ impl From<Event> for InternalEvent {
 fn messages_of(event: &Event) -> Vec<MessageRef> {
     match event {
         Event::Deliver(delivery) => vec![delivery.message],
+        Event::Removed { removed, .. } => vec![removed.message],
         Event::Got { delivery, .. } => delivery.iter().map(|delivery| delivery.message).collect(),
         Event::Read { result, .. } => result
             .messages

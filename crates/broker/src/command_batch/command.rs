@@ -64,6 +64,14 @@ pub enum Command {
         token: Token,
         queue: QueueId,
     },
+    /// Answered with [`CommandAnswer::Measured`](crate::event::CommandAnswer::Measured).
+    Measure {
+        token: Token,
+        queue: QueueId,
+    },
+    /// From now on this session, and no other, gets [`Event::Removed`](crate::event::Event::Removed) for the queues
+    /// of this namespace. `None` ends that. Not answered.
+    WatchRemovals(Option<NamespaceId>),
 
     /// Attaches a consumer. Answered by `Done` before its first delivery.
     Attach {

@@ -25,6 +25,7 @@ impl Node {
         match change {
             TopologyChange::DeclareQueue(spec) => spec.is_temporary(),
             TopologyChange::DeclareAddress(spec) => spec.is_temporary(),
+            TopologyChange::ConfigureQueue(spec) => queue(&spec.name),
             TopologyChange::DeleteQueue { name } => queue(name),
             TopologyChange::DeleteAddress { name, .. } => address(name),
             TopologyChange::Bind { source, target, .. }

@@ -10,7 +10,9 @@ use crate::drops::DropReason;
 use crate::event::Records;
 use crate::id::{Durability, Millis, QueueId};
 use crate::record::{CopyKeys, Death, DeathReason, Envelope, Record};
-use crate::topology::{DeadLetter, QueueOptions, QueueSpec, QueueType, TopologyChange};
+use crate::topology::{
+    DeadLetter, QueueOptions, QueueSpec, QueueType, RemovalOptions, TopologyChange,
+};
 
 /// The maximum number of deaths in an envelope; the oldest are dropped.
 const DEATHS_MAX: usize = 32;
@@ -26,7 +28,8 @@ pub(super) struct DeathOrigin {
 }
 
 impl Node {
-    /// Sends a message to its dead-letter address. Fails if it must stay in its queue.
+    /// Sends a message to its dead-letter address, and returns whether a target has stored it. Fails if it must
+    /// stay in its queue.
     pub(super) fn dead_letter(
         &mut self,
         origin: DeathOrigin,
@@ -34,7 +37,7 @@ impl Node {
         record: Record<'_>,
         now: Millis,
         records: &dyn Records,
-    ) -> Result<(), Obstacle> {
+    ) -> Result<bool, Obstacle> {
         let DeathOrigin {
             queue,
             reason,
@@ -46,7 +49,11 @@ impl Node {
         } = record;
         let mut source = Arc::default();
         let (mut must_arrive, mut queue_type) = (false, QueueType::default());
+        let mut removal = RemovalOptions::default();
         if let Some(queue) = self.visible.queue_by_id(queue) {
+            if let Some(options) = &queue.spec.effective_options().removal {
+                removal.clone_from(options);
+            }
             source = Arc::clone(&queue.spec.name);
             envelope.namespace = queue.spec.namespace;
             must_arrive = queue.spec.effective_options().keeps_dead_letters();
@@ -54,9 +61,13 @@ impl Node {
         }
         if dead_letter.persistent_only && !envelope.persistent {
             self.count_drops(reason.into(), 1);
-            return Ok(());
+            return Ok(false);
         }
-        let key = dead_letter.key.as_deref().unwrap_or(envelope.key);
+        let affixed = removal.key_affixes.as_ref();
+        let affixed = affixed.map(|(prefix, suffix)| format!("{prefix}{}{suffix}", envelope.key));
+        let affixed = affixed.filter(|key| key.len() <= self.planned.limits().name_bytes);
+        let key = affixed.as_deref().or(dead_letter.key.as_deref());
+        let key = key.unwrap_or(envelope.key);
         let namespace = envelope.namespace;
         if dead_letter.create_queue && self.planned.scope(namespace).queue(key).is_none() {
             let options = QueueOptions::default();
@@ -70,7 +81,7 @@ impl Node {
         // An implicitly created dead-letter queue does not dead-letter into itself.
         if dead_letter.create_queue && dead_letter.address.is_empty() && *key == *source {
             self.count_drops(reason.into(), 1);
-            return Ok(());
+            return Ok(false);
         }
         let shown = envelope.copy_keys.cc.iter();
         let keys = std::iter::once(&envelope.key).chain(shown);
@@ -101,6 +112,8 @@ impl Node {
         envelope.deaths.insert(0, death);
         envelope.deaths.truncate(DEATHS_MAX);
         envelope.received = now;
+        envelope.expires = removal.dead_letter_ttl_ms.map(|ms| now.plus(ms));
+        envelope.persistent |= removal.makes_persistent;
         envelope.partition = None;
         envelope.attempts = 0;
         envelope.address = &dead_letter.address;
@@ -142,7 +155,8 @@ impl Node {
         if targets.is_empty() && !targets.found.is_duplicate() {
             self.shards[from].dispatch.dead_letter_lost(queue, now);
         }
-        if !targets.is_empty() {
+        let is_stored = !targets.is_empty();
+        if is_stored {
             self.shards[from].dispatch.dead_lettered(queue);
             let counters = match queue_type {
                 QueueType::Quorum if must_arrive => &mut self.dead_letters.kept,
@@ -152,7 +166,7 @@ impl Node {
             counters.count(reason);
             self.store_republished(from, &envelope, native, targets, None);
         }
-        Ok(())
+        Ok(is_stored)
     }
 
     /// Fails if one of the destinations is full.

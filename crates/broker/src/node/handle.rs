@@ -188,6 +188,13 @@ impl Node {
                 let result = status.map(CommandAnswer::Status).ok_or_else(no_queue);
                 context.answer(session, token, result);
             }
+            Command::Measure { token, queue } => {
+                let result = self.measure(queue).ok_or_else(no_queue);
+                context.answer(session, token, result);
+            }
+            Command::WatchRemovals(namespace) => {
+                self.removal_watcher = namespace.map(|namespace| (session, namespace));
+            }
             Command::Attach {
                 token,
                 consumer,

@@ -53,6 +53,7 @@ mod policy_passes;
 mod publish;
 mod publisher_pace;
 mod queues;
+mod removal_reports;
 mod reports;
 mod republisher;
 mod retention;
@@ -71,7 +72,7 @@ use crate::counters::DeadLetterCounters;
 use crate::dispatch::{PendingLoads, Reads, Removal};
 use crate::drops::DropReason;
 use crate::event::{Effects, Event, OrphanedMessages, Records};
-use crate::id::{Durability, Index, Millis, QueueId, ShardId};
+use crate::id::{Durability, Index, Millis, NamespaceId, QueueId, SessionId, ShardId};
 use crate::per_shard::PerShard;
 pub use crate::shard_state::Retention;
 use crate::shard_state::{Fact, SettleReason};
@@ -129,6 +130,8 @@ pub struct Node {
     created_queues: CreatedQueues,
     shards: PerShard<Shard>,
     pending_removals: PendingRemovals,
+    /// The session that is told of the removals in a namespace.
+    removal_watcher: Option<(SessionId, NamespaceId)>,
     undelivered: UndeliveredRemovals,
     timer_progress: TimerProgress,
     waiting_room: WaitingRoom,
@@ -193,6 +196,7 @@ impl Node {
             created_queues: CreatedQueues::default(),
             shards,
             pending_removals: PendingRemovals::default(),
+            removal_watcher: None,
             undelivered: UndeliveredRemovals::default(),
             timer_progress: TimerProgress::default(),
             waiting_room: WaitingRoom::default(),

@@ -181,13 +181,19 @@ impl Node {
             };
             let (namespace, name) = (queue.spec.namespace, queue.spec.name.clone());
             let is_quorum = queue.spec.queue_type == QueueType::Quorum;
-            let has_target = queue.spec.effective_options().dead_letter.is_some();
+            let options = queue.spec.effective_options();
+            let has_target = options.dead_letter.is_some();
+            let must_be_empty = options.has_removal(|it| it.is_idle_only_if_empty);
             let shard = &self.shards[id.shard()];
             let has_dead_letters = self.is_forwarding_from(id)
                 || has_target && shard.dispatch.has_expired_head(id, &shard.state, now);
             let status = self.status_for_deletion(id);
+            let keeps_messages = must_be_empty
+                && (status.lost_with_queue() > 0
+                    || shard.has_incoming(id)
+                    || self.republisher.has_message_for(id));
             // A quorum queue is also used by a client that holds one of its messages.
-            if status.consumers > 0 || is_quorum && status.unsettled > 0 {
+            if keeps_messages || status.consumers > 0 || is_quorum && status.unsettled > 0 {
                 self.watch_idle(id, now);
             } else if has_dead_letters {
                 let at = now.plus(IDLE_RETRY_MS);

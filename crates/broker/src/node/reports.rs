@@ -10,7 +10,7 @@ use crate::counters::{
     QueueSizes,
 };
 use crate::drops::DropCounters;
-use crate::event::QueueStatus;
+use crate::event::{CommandAnswer, QueueStatus};
 use crate::id::{
     AddressId, ConsumerGroupId, Millis, PartitionId, Position, QueueId, SessionId, ShardId,
 };
@@ -34,6 +34,14 @@ impl Node {
             awaiting_room: self.waiting_for(queue).messages,
             ..status.unwrap_or_default()
         }
+    }
+
+    pub(super) fn measure(&self, queue: QueueId) -> Option<CommandAnswer> {
+        let known = self.shards[queue.shard()].state.queue(queue)?;
+        Some(CommandAnswer::Measured {
+            messages: known.message_count(),
+            body_bytes: known.measure().body_bytes(),
+        })
     }
 
     /// `None` if the queue does not exist.

@@ -13,7 +13,7 @@ use crate::bytes::Undecodable;
 use crate::command_batch::{Destination, Destinations, ForwardOptions, IndexSummary, MessageBatch};
 use crate::dispatch::{Removal, RemovalReason};
 use crate::drops::DropReason;
-use crate::event::{CommandAnswer, Effects, Event, Records};
+use crate::event::{CommandAnswer, Effects, Event, Records, RemovedMessage};
 use crate::id::{Durability, Millis, QueueId, SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
 use crate::record::{CopyKeys, DeathReason, Envelope, Record};
@@ -61,6 +61,12 @@ impl Republisher {
     /// Adds a fact to the next entry of the log.
     pub fn fact(&mut self, fact: Fact) {
         self.0[ShardId::LOG].facts.push(fact);
+    }
+
+    /// Whether the next entry has a message for this queue.
+    pub(super) fn has_message_for(&self, queue: QueueId) -> bool {
+        let heads = &self.0[queue.shard()].batch.heads;
+        heads.iter().any(|head| head.goes_to(queue))
     }
 
     /// The size of the records for the next entry of the log.
@@ -207,13 +213,7 @@ impl Node {
                 break;
             };
             if !self.needs_record(&removal) {
-                // A policy has removed the target for which it waited.
-                let dispatch = &mut self.shard(removal.queue).dispatch;
-                if dispatch.is_undelivered(&removal) {
-                    dispatch.dead_letter_lost(removal.queue, now);
-                }
-                self.count_without_target(&removal);
-                self.removal_decided(&removal, removal.reason.reason());
+                self.drop_without_target(&removal, now);
                 continue;
             }
             let shard = &self.shards[removal.message.shard()];
@@ -241,6 +241,16 @@ impl Node {
         }
     }
 
+    fn drop_without_target(&mut self, removal: &Removal, now: Millis) {
+        // A policy has removed the target for which it waited.
+        let dispatch = &mut self.shard(removal.queue).dispatch;
+        if dispatch.is_undelivered(removal) {
+            dispatch.dead_letter_lost(removal.queue, now);
+        }
+        self.count_without_target(removal);
+        self.removal_decided(removal, removal.reason.reason());
+    }
+
     /// Counts a removed message that has no dead-letter target.
     pub(super) fn count_without_target(&mut self, removal: &Removal) {
         let reason = match (&removal.reason, self.visible.queue_by_id(removal.queue)) {
@@ -266,10 +276,17 @@ impl Node {
     /// The dead-letter target of a removed message; `None` if its queue was deleted.
     fn dead_letter_of<'a>(&'a self, removal: &'a Removal) -> Option<&'a DeadLetter> {
         match &removal.reason {
-            RemovalReason::DeadLettered { fallback, .. } => {
+            RemovalReason::DeadLettered {
+                reason, fallback, ..
+            } => {
                 let queue = self.visible.queue_by_id(removal.queue)?;
                 let options = queue.spec.effective_options();
-                options.dead_letter.as_ref().or(fallback.as_ref())
+                if *reason == DeathReason::Expired && options.has_removal(|it| it.drops_expired) {
+                    return None;
+                }
+                let takes_fallback = !options.has_removal(|it| it.ignores_fallback);
+                let fallback = fallback.as_ref().filter(|_| takes_fallback);
+                options.dead_letter.as_ref().or(fallback)
             }
             RemovalReason::Forward { .. } => None,
         }
@@ -277,7 +294,9 @@ impl Node {
 
     pub(super) fn needs_record(&self, removal: &Removal) -> bool {
         match &removal.reason {
-            RemovalReason::DeadLettered { .. } => self.dead_letter_of(removal).is_some(),
+            RemovalReason::DeadLettered { .. } => {
+                self.dead_letter_of(removal).is_some() || self.is_drop_watched(removal)
+            }
             RemovalReason::Forward { .. } => true,
         }
     }
@@ -296,8 +315,17 @@ impl Node {
                 cause,
                 fallback: _,
             } => {
-                let dead_letter = self.dead_letter_of(removal).cloned();
-                let dead_letter = dead_letter.expect("checked before the record was requested");
+                let removed = |is_dead_lettered| RemovedMessage {
+                    queue: removal.queue,
+                    message: removal.message,
+                    reason: *reason,
+                    is_dead_lettered,
+                };
+                let Some(dead_letter) = self.dead_letter_of(removal).cloned() else {
+                    self.report_removal(removed(false), effects);
+                    self.drop_without_target(removal, now);
+                    return;
+                };
                 let origin = DeathOrigin {
                     queue: removal.queue,
                     reason: *reason,
@@ -305,7 +333,10 @@ impl Node {
                 };
                 let body_size = record.envelope.body.end - record.envelope.body.start;
                 match self.dead_letter(origin, &dead_letter, record, now, records) {
-                    Ok(()) => self.removal_decided(removal, removal.reason.reason()),
+                    Ok(is_stored) => {
+                        self.report_removal(removed(is_stored), effects);
+                        self.removal_decided(removal, removal.reason.reason());
+                    }
                     Err(obstacle) => self.keep_undelivered(removal, obstacle, body_size, now),
                 }
             }

@@ -36,7 +36,7 @@ pub struct LengthLimits {
     pub body_bytes_max: Option<u64>,
     pub pending_max: Option<u64>,
     pub overflow: Overflow,
-    /// Dropped messages are dead-lettered.
+    /// Dropped messages are dead-lettered or reported, so the node decides about each.
     pub has_dead_letter: bool,
 }
 
@@ -57,7 +57,8 @@ impl LengthLimits {
             body_bytes_max,
             pending_max,
             overflow: overflow.unwrap_or_default(),
-            has_dead_letter: options.dead_letter.is_some(),
+            has_dead_letter: options.dead_letter.is_some()
+                || options.has_removal(|it| it.reports_overflow),
         })
     }
 

@@ -13,7 +13,9 @@ use super::encode::text;
 use super::namespace::NamespaceSpec;
 use super::permission::{PermissionSpec, TopicPermissionSpec};
 use super::policy::*;
-use super::queue_options::{DeadLetter, DeadLetterStrategy, DelayedReturns, Overflow, QueueType};
+use super::queue_options::{
+    DeadLetter, DeadLetterStrategy, DelayedReturns, Overflow, QueueType, RemovalOptions,
+};
 use super::spec::*;
 use super::user::{SigningSecret, UserOrigin, UserSpec};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable, put_sized};
@@ -101,6 +103,7 @@ stored_options! {
         66 => options.returns.delay.max_ms,
         71 => declared_by,
         73 => granted_durable,
+        82 => options.removal,
     }
     PolicySpec {
         2 => targets,
@@ -397,6 +400,33 @@ impl OptionValue for DeadLetter {
             persistent_only: reader.flag()?,
             create_queue: reader.flag()?,
         })
+    }
+}
+
+impl OptionValue for Arc<RemovalOptions> {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_flag(self.ignores_fallback);
+        out.put_flag(self.drops_expired);
+        out.put_flag(self.makes_persistent);
+        out.put_option(self.dead_letter_ttl_ms, |out, ms| out.put_number(ms));
+        out.put_option(self.key_affixes.as_ref(), |out, (prefix, suffix)| {
+            out.put_str(prefix);
+            out.put_str(suffix);
+        });
+        out.put_flag(self.reports_overflow);
+        out.put_flag(self.is_idle_only_if_empty);
+    }
+
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, Undecodable> {
+        Ok(Arc::new(RemovalOptions {
+            ignores_fallback: reader.flag()?,
+            drops_expired: reader.flag()?,
+            makes_persistent: reader.flag()?,
+            dead_letter_ttl_ms: reader.option(|reader| reader.number())?,
+            key_affixes: reader.option(|reader| Ok((text(reader)?, text(reader)?)))?,
+            reports_overflow: reader.flag()?,
+            is_idle_only_if_empty: reader.flag()?,
+        }))
     }
 }
 

@@ -14,6 +14,7 @@ use crate::filter;
 use crate::id::{
     AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId, ShardId,
 };
+use crate::node::MACHINE_VERSION_THIRD;
 use crate::refusal::{Refusal, ResourceKind};
 
 /// An allowed change.
@@ -36,6 +37,7 @@ pub enum TopologyAnswer {
         id: QueueId,
         created: bool,
     },
+    QueueConfigured,
     Deleted {
         existed: bool,
     },
@@ -119,6 +121,7 @@ impl TopologyScope<'_> {
                 self.plan_delete_address(name, *condition)
             }
             TopologyChange::DeclareQueue(spec) => self.plan_declare_queue(spec),
+            TopologyChange::ConfigureQueue(spec) => self.plan_configure_queue(spec),
             TopologyChange::DeleteQueue { name } => Ok(self.plan_delete_queue(name)),
             TopologyChange::Bind {
                 source,
@@ -188,6 +191,30 @@ impl TopologyScope<'_> {
         }
     }
 
+    fn plan_configure_queue(&self, wanted: &QueueSpec) -> Result<TopologyPlan, Refusal> {
+        let answer = TopologyAnswer::QueueConfigured;
+        let differs = |known: &QueueSpec| {
+            known.implicit == wanted.implicit && known.options != wanted.options
+        };
+        let Some(known) = self
+            .queue(&wanted.name)
+            .filter(|known| differs(&known.spec))
+        else {
+            return Ok(TopologyPlan::nothing(answer));
+        };
+        let mut spec = QueueSpec {
+            options: wanted.options.clone(),
+            ..known.spec.clone()
+        };
+        self.topology.check_queue_texts(&spec)?;
+        self.topology.check_queue_version(&spec)?;
+        spec.policies = self.queue_policies(&spec);
+        Ok(TopologyPlan::one(
+            TopologyFact::QueueSet { id: known.id, spec },
+            answer,
+        ))
+    }
+
     fn create_queue(&self, spec: QueueSpec) -> Result<TopologyPlan, Refusal> {
         if spec.name.is_empty() {
             return Err(Refusal::Reserved {
@@ -198,6 +225,7 @@ impl TopologyScope<'_> {
         self.open_namespace()?.check_queue_limit(&spec)?;
         self.topology.check_name(&spec.name)?;
         self.topology.check_queue_texts(&spec)?;
+        self.topology.check_queue_version(&spec)?;
         let spec = QueueSpec {
             policies: self.queue_policies(&spec),
             ..spec
@@ -412,6 +440,13 @@ impl TopologyScope<'_> {
 }
 
 impl Topology {
+    fn check_queue_version(&self, spec: &QueueSpec) -> Result<(), Refusal> {
+        match spec.options.removal {
+            Some(_) => self.require_version(MACHINE_VERSION_THIRD, "this destination policy"),
+            None => Ok(()),
+        }
+    }
+
     /// Checks the name of a new object that cannot be without one.
     pub(super) fn check_new_name(&self, name: &str) -> Result<(), Refusal> {
         match name.is_empty() {

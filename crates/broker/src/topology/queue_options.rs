@@ -63,9 +63,43 @@ pub struct QueueOptions {
     /// How long a consumer may take to settle a delivery. The front end applies it to the consumers
     /// that it attaches.
     pub ack_timeout_ms: Option<u64>,
+    /// `None` means the defaults. Needs machine version 3.
+    pub removal: Option<Arc<RemovalOptions>>,
+}
+
+/// Refines how messages leave a queue without being consumed, and when an idle queue is deleted.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RemovalOptions {
+    /// Without a dead-letter target, a rejected message is dropped even if its consumer names a fallback.
+    pub ignores_fallback: bool,
+    /// Expired messages are not dead-lettered.
+    pub drops_expired: bool,
+    /// A dead letter is persistent, whatever the message was.
+    pub makes_persistent: bool,
+    /// The time to live of a dead letter.
+    pub dead_letter_ttl_ms: Option<u64>,
+    /// The key of a dead letter is that of its message between these texts, unless that is too long for a name.
+    pub key_affixes: Option<(Arc<str>, Arc<str>)>,
+    /// Messages that are dropped above a length limit are reported even without a dead-letter target: see
+    /// [`Event::Removed`](crate::event::Event::Removed).
+    pub reports_overflow: bool,
+    /// [`QueueOptions::idle_ms`] deletes the queue only if it is empty.
+    pub is_idle_only_if_empty: bool,
+}
+
+impl RemovalOptions {
+    /// As [`QueueOptions::removal`] has them.
+    pub fn unless_default(self) -> Option<Arc<RemovalOptions>> {
+        (self != RemovalOptions::default()).then(|| Arc::new(self))
+    }
 }
 
 impl QueueOptions {
+    /// Whether one of the removal options is set.
+    pub fn has_removal(&self, option: impl FnOnce(&RemovalOptions) -> bool) -> bool {
+        self.removal.as_deref().is_some_and(option)
+    }
+
     /// Whether a dead letter stays in the queue until its targets have accepted it. A queue that
     /// drops messages for lack of space promises no such thing.
     pub fn keeps_dead_letters(&self) -> bool {

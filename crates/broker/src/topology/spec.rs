@@ -343,6 +343,9 @@ pub enum TopologyChange {
         condition: UnusedCondition,
     },
     DeclareQueue(QueueSpec),
+    /// Gives the queue of this name these options. Does nothing if it is absent, or differs in `implicit`: a client
+    /// may have declared it since the requester looked.
+    ConfigureQueue(QueueSpec),
     /// Deletes the queue with all its messages. The shard has already checked "if unused" and "if
     /// empty".
     DeleteQueue {
@@ -470,7 +473,7 @@ pub enum TopologyFact {
         id: AddressId,
         durability: Durability,
     },
-    /// The queue was created, or an implicit queue was declared explicitly.
+    /// The queue was created or got other options.
     QueueSet {
         id: QueueId,
         spec: QueueSpec,

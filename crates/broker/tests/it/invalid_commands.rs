@@ -253,6 +253,7 @@ fn invalid_commands_are_answered() {
         | Event::BrowseEnded { .. }
         | Event::Cancelled { .. }
         | Event::TimedOut { .. }
+        | Event::Removed { .. }
         | Event::Changed(_) => false,
     });
     assert_eq!(answers.count(), asked);

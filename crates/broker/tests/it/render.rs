@@ -161,6 +161,12 @@ impl ScriptWorld {
                 );
                 Some(format!("unroutable {what} {name}"))
             }
+            Event::Removed { removed, .. } => Some(format!(
+                "removed {} {:?} dead-lettered={}",
+                self.world.message_name(removed.message),
+                removed.reason,
+                removed.is_dead_lettered
+            )),
             Event::Ready { consumer, .. } => Some(format!("ready {}", self.name_of(consumer))),
             Event::BrowseEnded { consumer, .. } => {
                 Some(format!("browse-ended {}", self.name_of(consumer)))
@@ -223,6 +229,10 @@ impl ScriptWorld {
                         ))
                     }
                     Ok(CommandAnswer::Offset(Some(offset))) => Some(format!("offset {offset}")),
+                    Ok(CommandAnswer::Measured {
+                        messages,
+                        body_bytes,
+                    }) => Some(format!("measured messages={messages} bytes={body_bytes}")),
                     Ok(CommandAnswer::Offset(None)) => Some("offset none".into()),
                     Ok(CommandAnswer::Message(message)) => {
                         Some(format!("message {}", self.world.message_name(message)))

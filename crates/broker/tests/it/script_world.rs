@@ -16,7 +16,8 @@ use broker::topology::{
     AddressSpec, BindingTargetName, ConsumerGroupSpec, DeadLetter, DeadLetterStrategy,
     DeduplicationSpec, DelayedReturns, HistorySpec, KeyRetention, KeyWindowSpec, NamespaceSpec,
     Overflow, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets, QueueOptions, QueueSpec,
-    QueueType, RetryDelay, ReturnOptions, Router, TopologyAnswer, TopologyChange, UnusedCondition,
+    QueueType, RemovalOptions, RetryDelay, ReturnOptions, Router, TopologyAnswer, TopologyChange,
+    UnusedCondition,
 };
 
 use super::render;
@@ -347,6 +348,12 @@ impl ScriptWorld {
             }
             "search" => self.search(&words, session, line),
             "locate" => self.locate(&words, session, line),
+            "watch-removals" => {
+                let namespace = (!words.has("off")).then_some(NamespaceId::DEFAULT);
+                self.world
+                    .commands
+                    .push(session, Command::WatchRemovals(namespace));
+            }
             "hold" => self.world.commands.push(session, Command::Pause),
             "resume" => self.world.commands.push(session, Command::Resume),
             "end" => self
@@ -423,6 +430,15 @@ impl ScriptWorld {
             deduplication: deduplication(words),
             dead_letter_strategy: dead_letter_strategy(words),
             ack_timeout_ms: None,
+            removal: RemovalOptions {
+                ignores_fallback: words.has("no-fallback"),
+                drops_expired: words.has("drop-expired"),
+                dead_letter_ttl_ms: words.time("dead-letter-ttl"),
+                reports_overflow: words.has("report-overflow"),
+                is_idle_only_if_empty: words.has("idle-if-empty"),
+                ..RemovalOptions::default()
+            }
+            .unless_default(),
         };
         let durability = if words.has("volatile") || words.has("exclusive") {
             Durability::Volatile

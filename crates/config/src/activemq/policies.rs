@@ -18,7 +18,7 @@ pub struct PolicyEntryConfig {
     pub all_consumers_exclusive_by_default: Option<bool>,
     pub memory_limit: Option<u64>,
     pub producer_flow_control: Option<bool>,
-    /// Persistent messages count for `memory_limit`, too.
+    /// `memory_limit` applies to a queue.
     pub vm_queue_cursor: Option<bool>,
     pub send_fail_if_no_space: Option<bool>,
     pub send_fail_if_no_space_after_timeout: Option<u64>,
@@ -36,6 +36,7 @@ pub struct PolicyEntryConfig {
     pub advisory_for_consumed: Option<bool>,
     pub advisory_for_discarding_messages: Option<bool>,
     pub advisory_for_slow_consumers: Option<bool>,
+    pub advisory_for_fast_producers: Option<bool>,
     pub advisory_when_full: Option<bool>,
     pub include_body_for_advisory: Option<bool>,
 }

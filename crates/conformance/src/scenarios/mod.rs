@@ -262,6 +262,10 @@ fn by_subject() -> Vec<Case> {
     for &class in OPENWIRE_OLD {
         cases.push(java(class, "openwire-5.9"));
     }
+    cases.push(Case {
+        settings: include_str!("../../settings/policies.toml"),
+        ..java("openwire.Policies", "openwire-5.18")
+    });
     cases.push(java("openwire.Spring", "openwire-spring"));
     cases.push(java("amqp.Spring", "amqp-spring"));
     cases.push(java("management.Hop", "management-5"));

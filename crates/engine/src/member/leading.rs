@@ -57,6 +57,7 @@ fn is_about_decision(event: &Event) -> bool {
         | Event::BrowseEnded { .. }
         | Event::Cancelled { .. }
         | Event::TimedOut { .. }
+        | Event::Removed { .. }
         | Event::Read { .. } => false,
     }
 }

@@ -271,6 +271,7 @@ fn count(answer: &CommandAnswer) -> u32 {
         CommandAnswer::Done
         | CommandAnswer::Topology(_)
         | CommandAnswer::Status(_)
+        | CommandAnswer::Measured { .. }
         | CommandAnswer::Bounds(_)
         | CommandAnswer::Offset(_)
         | CommandAnswer::Message(_)

@@ -159,6 +159,7 @@ pub(super) fn queue_options(
         dead_letter_strategy: text("x-dead-letter-strategy")
             .map(|name| dead_letter_strategy(&name)),
         ack_timeout_ms: number("x-consumer-timeout"),
+        removal: None,
         overflow: text("x-overflow").as_deref().map(|name| match name {
             "reject-publish" => Overflow::Refuse,
             "reject-publish-dlx" if !is_quorum => Overflow::RefuseAndDeadLetter,

@@ -294,7 +294,10 @@ impl Frontend for AmqpFrontend {
             }
             // This front end neither browses nor reads partitions; changes arrive through
             // `topology_changed`.
-            Event::BrowseEnded { .. } | Event::Read { .. } | Event::Changed(_) => {}
+            Event::BrowseEnded { .. }
+            | Event::Read { .. }
+            | Event::Removed { .. }
+            | Event::Changed(_) => {}
         }
     }
 

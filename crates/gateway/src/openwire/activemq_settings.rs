@@ -1,5 +1,7 @@
 //! What the settings say about destinations. It stays the same for the life of a front end.
 
+use super::policy::DestinationPolicies;
+
 /// The default is ActiveMQ's behaviour without a configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ActivemqSettings {
@@ -7,4 +9,5 @@ pub struct ActivemqSettings {
     pub queues: Vec<String>,
     /// Topics that exist from the start.
     pub topics: Vec<String>,
+    pub policies: DestinationPolicies,
 }

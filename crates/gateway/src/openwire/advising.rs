@@ -21,6 +21,7 @@ use super::coordinator::OpenwireCoordinator;
 use super::destination::{DestinationName, pattern};
 use super::dispatched::{Dispatched, DispatchedId};
 use super::limits::{ADVISORY_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX};
+use crate::access::Action;
 use crate::frontend::CloseMode;
 
 /// The recipients of an advisory.
@@ -104,7 +105,7 @@ impl OpenwireConnection {
     }
 
     /// Sends an advisory to all watchers, also to those of this connection.
-    fn publish_advisory(&mut self, advisory: &Advisory, scope: &mut OpenwireScope<'_, '_>) {
+    pub fn publish_advisory(&mut self, advisory: &Advisory, scope: &mut OpenwireScope<'_, '_>) {
         let audience = AdvisoryAudience::AllWatchers;
         for (session, key) in scope.shared.watchers.of(advisory.topic()) {
             if session == self.session {
@@ -134,15 +135,19 @@ impl OpenwireConnection {
         if unsent > ADVISORY_UNSENT_BYTES_MAX && !advisory.is_about_temporary() {
             return;
         }
+        if let Some(source) = advisory.source()
+            && (self
+                .client
+                .authorize(Action::Read, source, "read from", scope.cx))
+            .is_err()
+        {
+            return;
+        }
         let Some(consumer) = self.consumers.get_mut(key) else {
             return;
         };
         let sequence = scope.shared.sequence.next();
         let message_id = scope.shared.watchers.next_message_id(sequence);
-        consumer.add_dispatched(Dispatched::settled(
-            DispatchedId::from_wire(&message_id),
-            sequence,
-        ));
         let id = consumer.id.clone();
         let target = match audience {
             AdvisoryAudience::NewWatcher => Some(id.clone()),
@@ -156,6 +161,8 @@ impl OpenwireConnection {
             settings,
             scope.cx.now,
         );
+        let name = message.message_id.as_ref().map(DispatchedId::from_wire);
+        consumer.add_dispatched(Dispatched::settled(name.unwrap_or_default(), sequence));
         let dispatch = MessageDispatch {
             consumer_id: Some(id),
             destination: Some(Destination::topic(advisory.topic())),
@@ -265,10 +272,14 @@ impl OpenwireScope<'_, '_> {
     }
 
     fn advise_queue(&mut self, name: &str, operation: i8) {
-        let advisory = Advisory::of_queue(name, operation);
-        for (session, key) in self.shared.watchers.of(QUEUE) {
+        self.advise(&Advisory::of_queue(name, operation));
+    }
+
+    /// Sends an advisory to all watchers, while no connection is the current one.
+    pub fn advise(&mut self, advisory: &Advisory) {
+        for (session, key) in self.shared.watchers.of(advisory.topic()) {
             self.with_other(session, |connection, scope| {
-                connection.send_advisory(key, &advisory, AdvisoryAudience::AllWatchers, scope);
+                connection.send_advisory(key, advisory, AdvisoryAudience::AllWatchers, scope);
             });
         }
     }

@@ -8,7 +8,7 @@ use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{
     AnyStructure, ConnectionId, ConnectionInfo, ConsumerId, ConsumerInfo, Destination,
     DestinationInfo, JavaString, Message, MessageId, MessageKind, OpenwireCommand,
-    OpenwireIdentity, ProducerInfo, RemoveInfo,
+    OpenwireIdentity, ProducerInfo, RemoveInfo, decode_canonical,
 };
 
 use super::destination::{ADVISORY, DestinationName, split_composite};
@@ -23,17 +23,62 @@ pub(super) const CONNECTION: &str = "ActiveMQ.Advisory.Connection";
 
 pub(super) struct Advisory {
     topic: String,
-    about: AnyStructure<'static>,
-    count: Option<(&'static str, i32)>,
+    about: AdvisorySubject,
+    properties: Vec<(&'static str, OpenwireValue)>,
+    /// Only watchers that may read this destination get the advisory.
+    source: Option<DestinationName>,
+}
+
+pub(super) enum AdvisorySubject {
+    Nothing,
+    Structure(Box<AnyStructure<'static>>),
+    /// A message in its stored form.
+    Message(Vec<u8>),
+    /// The same, which is sent in place of an advisory.
+    Readdressed(Vec<u8>),
 }
 
 impl Advisory {
     fn new(topic: &str, about: AnyStructure<'static>) -> Advisory {
+        Advisory::about(
+            topic.to_owned(),
+            AdvisorySubject::Structure(Box::new(about)),
+        )
+    }
+
+    pub fn about(topic: String, about: AdvisorySubject) -> Advisory {
         Advisory {
-            topic: topic.to_owned(),
+            topic,
             about,
-            count: None,
+            properties: Vec::new(),
+            source: None,
         }
+    }
+
+    pub fn with(mut self, property: &'static str, value: OpenwireValue) -> Advisory {
+        self.properties.push((property, value));
+        self
+    }
+
+    /// The advisory shows a message of this destination.
+    pub fn for_readers_of(mut self, source: &DestinationName) -> Advisory {
+        self.source = Some(source.clone());
+        self
+    }
+
+    pub fn source(&self) -> Option<&DestinationName> {
+        self.source.as_ref()
+    }
+
+    /// About the memory that it takes.
+    pub fn size(&self) -> usize {
+        self.topic.len()
+            + match &self.about {
+                AdvisorySubject::Message(record) | AdvisorySubject::Readdressed(record) => {
+                    record.len()
+                }
+                AdvisorySubject::Nothing | AdvisorySubject::Structure(_) => 0,
+            }
     }
 
     /// A temporary destination was created or removed.
@@ -93,11 +138,8 @@ impl Advisory {
     }
 
     fn of_consumers(place: &DestinationName, about: AnyStructure<'static>, count: i32) -> Advisory {
-        Advisory {
-            topic: consumer_topic(place),
-            about,
-            count: Some(("consumerCount", count)),
-        }
+        Advisory::new(&consumer_topic(place), about)
+            .with("consumerCount", OpenwireValue::Int(count))
     }
 
     /// A producer was opened for this destination, which now has `count`.
@@ -118,11 +160,8 @@ impl Advisory {
     }
 
     fn of_producers(place: &DestinationName, about: AnyStructure<'static>, count: i32) -> Advisory {
-        Advisory {
-            topic: producer_topic(place),
-            about,
-            count: Some(("producerCount", count)),
-        }
+        Advisory::new(&producer_topic(place), about)
+            .with("producerCount", OpenwireValue::Int(count))
     }
 
     pub fn topic(&self) -> &str {
@@ -141,7 +180,22 @@ impl Advisory {
         peer: &Peer,
         settings: &OpenwireSettings,
         now: Millis,
-    ) -> Message<'static> {
+    ) -> Message<'_> {
+        let about = match &self.about {
+            AdvisorySubject::Nothing => None,
+            AdvisorySubject::Structure(structure) => Some(structure.clone()),
+            AdvisorySubject::Message(record) => {
+                let message = decode_canonical(record).ok();
+                message.map(|message| Box::new(OpenwireCommand::Message(message).into()))
+            }
+            AdvisorySubject::Readdressed(record) => {
+                let mut message = decode_canonical(record).unwrap_or_default();
+                message.destination = Some(Destination::topic(self.topic.as_str()));
+                let broker_sequence_id = id.broker_sequence_id;
+                message.message_id.get_or_insert(id).broker_sequence_id = broker_sequence_id;
+                return message;
+            }
+        };
         Message {
             kind: MessageKind::Plain,
             producer_id: id.producer_id.clone(),
@@ -149,7 +203,7 @@ impl Advisory {
             message_id: Some(id),
             message_type: Some("Advisory".into()),
             marshalled_properties: Some(Cow::Owned(self.properties(peer, settings))),
-            data_structure: Some(Box::new(self.about.clone())),
+            data_structure: about,
             target_consumer_id: target,
             broker_in_time: now.0.cast_signed(),
             broker_out_time: now.0.cast_signed(),
@@ -164,9 +218,8 @@ impl Advisory {
             ("originBrokerId".into(), text(&settings.broker_id)),
             ("originBrokerName".into(), text(&settings.broker_name)),
         ];
-        if let Some((name, count)) = self.count {
-            properties.push((name.into(), OpenwireValue::Int(count)));
-        }
+        let own = self.properties.iter();
+        properties.extend(own.map(|(name, value)| ((*name).into(), value.clone())));
         let mut bytes = Vec::new();
         encode_map(&properties, &mut bytes);
         bytes
@@ -183,7 +236,7 @@ pub(super) fn producer_topic(place: &DestinationName) -> String {
 }
 
 /// A comma is escaped, because it would make the name a composite.
-fn topic_of(what: &str, place: &DestinationName) -> String {
+pub(super) fn topic_of(what: &str, place: &DestinationName) -> String {
     let kind = match place.kind.is_topic() {
         true => "Topic",
         false => "Queue",

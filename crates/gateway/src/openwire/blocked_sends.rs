@@ -1,31 +1,41 @@
-//! Holds back sends while an alarm is raised.
+//! Holds back sends while an alarm is raised, or while their destination is full.
 //!
-//! While memory or disk is short, messages are buffered here in their stored form, and their
-//! response (Response or ProducerAck) is delayed. The commit of a transaction with messages waits,
-//! too, and so does the removal of a connection with buffered messages. All other commands are
-//! executed, above all acknowledgements: a client whose send is blocked must be able to free what
-//! it has consumed. When the alarm ends, the buffered commands are executed in order, before later
-//! ones.
+//! Messages are buffered here in their stored form, and their response (Response or ProducerAck) is
+//! delayed. The commit of a transaction with messages waits, too, and so does the removal of a
+//! connection with buffered messages. All other commands are executed, above all acknowledgements: a
+//! client whose send is blocked must be able to free what it has consumed.
+//!
+//! When an alarm ends, the buffered commands are executed in order, before later ones. A full
+//! destination holds only the client's session that sends to it: another session may have to send
+//! before it acknowledges.
 //!
 //! Senders that wait for no response continue to send, so the buffer is limited. When it is full,
 //! the socket is no longer read, as in ActiveMQ.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use openwire::{
-    Message, OpenwireCommand, OpenwireIdentity, RemoveInfo, TransactionInfo, TransactionStep,
-    decode_canonical, encode_canonical,
+    BaseCommand, Message, OpenwireCommand, OpenwireIdentity, RemoveInfo, TransactionInfo,
+    TransactionStep, decode_canonical, encode_canonical,
 };
 
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::error::OpenwireError;
+use super::flow_control::{SpaceRequest, SpaceVerdict};
 use super::input::CommandProgress;
 use super::limits::{BLOCKED_AWAITED_BYTES_MAX, BLOCKED_UNAWAITED_BYTES_MAX};
+
+/// Timeouts of sends are checked together, at most this often.
+const TIMEOUT_CHECK_MS: u64 = 20;
 
 /// The blocked commands of one connection.
 #[derive(Default)]
 pub(super) struct BlockedSends {
-    commands: VecDeque<BlockedCommand>,
+    /// They wait for the end of an alarm, or for their turn.
+    commands: VecDeque<BlockedSend>,
+    /// They wait for room in a destination, and are older than the others.
+    held: VecDeque<BlockedSend>,
+    held_lanes: BTreeSet<i64>,
     /// Messages whose senders wait for a response.
     awaited_bytes: usize,
     unawaited_bytes: usize,
@@ -35,15 +45,20 @@ pub(super) struct BlockedSends {
     is_read_paused: bool,
 }
 
+struct BlockedSend {
+    command: BlockedCommand,
+    space: SpaceRequest,
+}
+
 enum BlockedCommand {
-    Message { record: Vec<u8>, is_awaited: bool },
+    Message { record: Vec<u8>, base: BaseCommand },
     Commit(TransactionInfo),
     Remove(RemoveInfo),
 }
 
 impl BlockedSends {
     pub fn is_empty(&self) -> bool {
-        self.commands.is_empty()
+        self.commands.is_empty() && self.held.is_empty()
     }
 
     /// Whether the socket is not read, because the buffer is full.
@@ -51,39 +66,29 @@ impl BlockedSends {
         self.is_read_paused
     }
 
-    fn push(&mut self, kept: BlockedCommand) {
-        if let Some(bytes) = self.bytes_of(&kept) {
-            *bytes.0 += bytes.1;
-        }
-        self.commands.push_back(kept);
-    }
-
-    fn pop(&mut self) -> Option<BlockedCommand> {
-        let kept = self.commands.pop_front()?;
-        if let Some(bytes) = self.bytes_of(&kept) {
-            *bytes.0 -= bytes.1;
-        }
-        Some(kept)
-    }
-
-    fn push_front(&mut self, kept: BlockedCommand) {
-        if let Some(bytes) = self.bytes_of(&kept) {
-            *bytes.0 += bytes.1;
-        }
-        self.commands.push_front(kept);
+    fn hold(&mut self, kept: BlockedSend) {
+        self.held_lanes.extend(kept.space.lane);
+        self.held.push_back(kept);
     }
 
     /// The counter for a blocked command, and the command's size.
     fn bytes_of(&mut self, kept: &BlockedCommand) -> Option<(&mut usize, usize)> {
         match kept {
-            BlockedCommand::Message { record, is_awaited } => {
-                let count = match is_awaited {
+            BlockedCommand::Message { record, base } => {
+                let count = match base.response_required {
                     true => &mut self.awaited_bytes,
                     false => &mut self.unawaited_bytes,
                 };
                 Some((count, record.len()))
             }
             BlockedCommand::Commit(_) | BlockedCommand::Remove(_) => None,
+        }
+    }
+
+    /// The command has left the buffer.
+    fn release(&mut self, kept: &BlockedCommand) {
+        if let Some((count, bytes)) = self.bytes_of(kept) {
+            *count -= bytes;
         }
     }
 
@@ -94,31 +99,42 @@ impl BlockedSends {
 }
 
 impl OpenwireConnection {
-    /// Whether commands that add messages must wait.
-    pub fn blocks_sends(&self, scope: &OpenwireScope<'_, '_>) -> bool {
+    /// Whether commands that add messages may have to wait.
+    pub fn may_block(&self, scope: &OpenwireScope<'_, '_>) -> bool {
         !self.blocked_sends.is_resuming
-            && (scope.shared.alarms.any() || !self.blocked_sends.is_empty())
+            && (scope.shared.alarms.any()
+                || scope.shared.policy_steps.admitting
+                || !self.blocked_sends.is_empty())
     }
 
-    /// Buffers a message.
+    /// Buffers a message or lets it fail. `None`: it may be sent.
     pub fn block_send(
         &mut self,
         message: &Message<'_>,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<CommandProgress, OpenwireError> {
-        let mut record = Vec::new();
-        encode_canonical(message, &mut record).map_err(|error| {
-            OpenwireError::jms(format!("The message cannot be stored: {error}"))
-        })?;
-        self.blocked_sends.push(BlockedCommand::Message {
-            record,
-            is_awaited: message.base.response_required,
-        });
+    ) -> Option<Result<CommandProgress, OpenwireError>> {
+        // Messages of a transaction are buffered anyway; the commit waits instead.
+        if message.transaction_id.is_some() || !self.may_block(scope) {
+            return None;
+        }
+        let mut space = self.space_for_message(message, scope);
+        match self.judge_new(&mut space, scope) {
+            SpaceVerdict::Go => return None,
+            SpaceVerdict::Fail => return Some(Err(space.error())),
+            SpaceVerdict::Wait => {}
+        }
+        let (mut record, base) = (Vec::new(), message.base);
+        if let Err(error) = encode_canonical(message, &mut record) {
+            return Some(Err(OpenwireError::jms(format!(
+                "The message cannot be stored: {error}"
+            ))));
+        }
+        self.keep_blocked(BlockedCommand::Message { record, base }, space, scope);
         if self.blocked_sends.is_full() && !self.blocked_sends.is_read_paused {
             self.blocked_sends.is_read_paused = true;
             scope.cx.connections.pause_reading(self.session);
         }
-        Ok(CommandProgress::Done)
+        Some(Ok(CommandProgress::Done))
     }
 
     /// Buffers a command that adds messages or must not overtake buffered sends. Returns whether it
@@ -126,64 +142,182 @@ impl OpenwireConnection {
     pub fn block_command(
         &mut self,
         command: &OpenwireCommand<'_>,
-        scope: &OpenwireScope<'_, '_>,
+        scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
-        if !self.blocks_sends(scope) {
+        if !self.may_block(scope) {
             return false;
         }
         match command {
             OpenwireCommand::TransactionInfo(info) if commits_sends(self, info) => {
-                self.blocked_sends
-                    .push(BlockedCommand::Commit(info.clone()));
-                true
+                let mut space = self.space_for_commit(info, scope);
+                let verdict = self.judge_new(&mut space, scope);
+                match verdict {
+                    SpaceVerdict::Go => {}
+                    SpaceVerdict::Fail => self.doom_commit(info),
+                    SpaceVerdict::Wait => {
+                        self.keep_blocked(BlockedCommand::Commit(info.clone()), space, scope)
+                    }
+                }
+                verdict == SpaceVerdict::Wait
             }
             OpenwireCommand::RemoveInfo(info)
-                if !self.blocked_sends.is_empty()
+                if (!self.blocked_sends.commands.is_empty()
+                    || self.blocked_sends.unawaited_bytes > 0)
                     && matches!(info.object_id, Some(OpenwireIdentity::Connection(_))) =>
             {
-                self.blocked_sends
-                    .push(BlockedCommand::Remove(info.clone()));
+                self.keep_blocked(
+                    BlockedCommand::Remove(info.clone()),
+                    SpaceRequest::default(),
+                    scope,
+                );
                 true
             }
             _ => false,
         }
     }
 
+    fn judge_new(
+        &mut self,
+        space: &mut SpaceRequest,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> SpaceVerdict {
+        if scope.shared.alarms.any() {
+            self.judge_alarm(space, scope)
+        } else if self.blocked_sends.commands.is_empty() {
+            self.judge_next(space, scope)
+        } else {
+            SpaceVerdict::Wait
+        }
+    }
+
+    /// Judges the command whose turn it is.
+    fn judge_next(
+        &mut self,
+        space: &mut SpaceRequest,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> SpaceVerdict {
+        let lanes = &self.blocked_sends.held_lanes;
+        match space.lane.is_some_and(|lane| lanes.contains(&lane)) {
+            true => SpaceVerdict::Wait,
+            false => self.judge_limits(space, scope),
+        }
+    }
+
+    fn keep_blocked(
+        &mut self,
+        command: BlockedCommand,
+        space: SpaceRequest,
+        scope: &OpenwireScope<'_, '_>,
+    ) {
+        if let Some(at) = space.fails_at {
+            self.keep_alive.check_at(at);
+        }
+        let blocked = &mut self.blocked_sends;
+        if let Some((count, bytes)) = blocked.bytes_of(&command) {
+            *count += bytes;
+        }
+        match scope.shared.alarms.any() || !blocked.commands.is_empty() {
+            true => blocked.commands.push_back(BlockedSend { command, space }),
+            false => blocked.hold(BlockedSend { command, space }),
+        }
+    }
+
+    /// The commit fails when it is executed.
+    fn doom_commit(&mut self, info: &TransactionInfo) {
+        if let Some(id) = &info.transaction_id {
+            self.transactions.mark_rollback_only(id);
+        }
+    }
+
+    /// A destination may have room, or a send may have timed out.
+    pub fn wake_blocked(&mut self, scope: &mut OpenwireScope<'_, '_>) {
+        if self.blocked_sends.is_empty() || self.lifecycle.is_closing() {
+            return;
+        }
+        let now = scope.cx.now;
+        // To fail, a commit is executed. That must not come between another command and its answer.
+        let may_execute = !self.waiting.is_blocked() && !self.waiting.is_retrying();
+        let mut all = std::mem::take(&mut self.blocked_sends.held);
+        all.append(&mut self.blocked_sends.commands);
+        self.blocked_sends.held_lanes.clear();
+        for kept in all {
+            match kept.space.fails_at {
+                Some(at) if at <= now && may_execute => self.fail_blocked(&kept, scope),
+                Some(at) => {
+                    self.keep_alive.check_at(at.max(now.plus(TIMEOUT_CHECK_MS)));
+                    self.blocked_sends.commands.push_back(kept);
+                }
+                None => self.blocked_sends.commands.push_back(kept),
+            }
+        }
+        self.resume_blocked(scope);
+    }
+
+    fn fail_blocked(&mut self, kept: &BlockedSend, scope: &mut OpenwireScope<'_, '_>) {
+        self.blocked_sends.release(&kept.command);
+        match &kept.command {
+            BlockedCommand::Message { base, .. } => self.fail(*base, &kept.space.error(), scope),
+            BlockedCommand::Commit(info) => {
+                self.doom_commit(info);
+                self.execute_blocked(&kept.command, scope);
+            }
+            BlockedCommand::Remove(_) => unreachable!("a removal needs no space"),
+        }
+    }
+
     /// Executes blocked commands until one must wait for an answer. A command that is being retried
     /// goes first.
     pub fn resume_blocked(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        if scope.shared.alarms.any() || self.blocked_sends.is_empty() {
-            return;
-        }
-        while !self.waiting.is_blocked()
+        while !self.blocked_sends.commands.is_empty()
+            && !scope.shared.alarms.any()
+            && !self.waiting.is_blocked()
             && !self.waiting.is_retrying()
             && !self.lifecycle.is_closing()
-            && let Some(kept) = self.blocked_sends.pop()
+            && let Some(mut kept) = self.blocked_sends.commands.pop_front()
         {
-            self.blocked_sends.is_resuming = true;
-            let step = match &kept {
-                // Cannot fail: the record was encoded by this process.
-                BlockedCommand::Message { record, .. } => decode_canonical(record)
-                    .map_or(CommandProgress::Done, |message| {
-                        self.handle_command(OpenwireCommand::Message(message), scope)
-                    }),
-                BlockedCommand::Commit(info) => {
-                    self.handle_command(OpenwireCommand::TransactionInfo(info.clone()), scope)
+            let verdict = match kept.command {
+                BlockedCommand::Remove(_)
+                    if self.blocked_sends.unawaited_bytes > 0
+                        && !self.blocked_sends.held.is_empty() =>
+                {
+                    SpaceVerdict::Wait
                 }
-                BlockedCommand::Remove(info) => {
-                    self.handle_command(OpenwireCommand::RemoveInfo(info.clone()), scope)
-                }
+                _ => self.judge_next(&mut kept.space, scope),
             };
-            self.blocked_sends.is_resuming = false;
-            match step {
-                CommandProgress::Done => {}
-                CommandProgress::Retry => self.blocked_sends.push_front(kept),
+            match verdict {
+                SpaceVerdict::Wait => self.blocked_sends.hold(kept),
+                SpaceVerdict::Fail => self.fail_blocked(&kept, scope),
+                SpaceVerdict::Go => match self.execute_blocked(&kept.command, scope) {
+                    CommandProgress::Done => self.blocked_sends.release(&kept.command),
+                    CommandProgress::Retry => self.blocked_sends.commands.push_front(kept),
+                },
             }
         }
-        if self.blocked_sends.is_read_paused && self.blocked_sends.is_empty() {
-            self.blocked_sends.is_read_paused = false;
+        let blocked = &mut self.blocked_sends;
+        if blocked.is_read_paused && blocked.commands.is_empty() && !blocked.is_full() {
+            blocked.is_read_paused = false;
             scope.cx.connections.resume_reading(self.session);
         }
+    }
+
+    fn execute_blocked(
+        &mut self,
+        kept: &BlockedCommand,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> CommandProgress {
+        let command = match kept {
+            BlockedCommand::Message { record, .. } => match decode_canonical(record) {
+                Ok(message) => OpenwireCommand::Message(message),
+                // Cannot fail: the record was encoded by this process.
+                Err(_) => return CommandProgress::Done,
+            },
+            BlockedCommand::Commit(info) => OpenwireCommand::TransactionInfo(info.clone()),
+            BlockedCommand::Remove(info) => OpenwireCommand::RemoveInfo(info.clone()),
+        };
+        self.blocked_sends.is_resuming = true;
+        let step = self.handle_command(command, scope);
+        self.blocked_sends.is_resuming = false;
+        step
     }
 }
 

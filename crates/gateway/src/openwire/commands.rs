@@ -134,11 +134,10 @@ impl OpenwireConnection {
                 let transaction = message.transaction_id.clone();
                 let sent = match refused {
                     Some(refusal) => Err(OpenwireError::of(&refusal, RefusedOperation::Other)),
-                    // Messages of a transaction are buffered anyway; the commit waits instead.
-                    None if transaction.is_none() && self.blocks_sends(scope) => {
-                        self.block_send(&message, scope)
-                    }
-                    None => self.send_message(&mut message, scope),
+                    None => match self.block_send(&message, scope) {
+                        Some(blocked) => blocked,
+                        None => self.send_message(&mut message, scope),
+                    },
                 };
                 sent.map_err(|failure| (failure, transaction))
             }

@@ -10,6 +10,7 @@ use openwire::{BaseCommand, ConsumerId, ConsumerInfo};
 use super::attachments::QueueAttachments;
 use super::dispatched::{Dispatched, DispatchedMessages};
 use super::error::OpenwireError;
+use super::message_advisories::ConsumerAdvisories;
 use super::window::PrefetchWindow;
 
 /// Session and consumer number, both assigned by the client.
@@ -28,6 +29,9 @@ pub(super) struct OpenwireConsumer {
     /// Set while the consumer opens.
     pub opening: Option<PendingConsumer>,
     pub counters: DeliveryCounters,
+    /// The policy of one of its queues makes it an exclusive consumer there.
+    pub has_exclusive_queue: bool,
+    pub advisories: ConsumerAdvisories,
 }
 
 /// A consumer that is being opened. The client gets its response when all attachments are answered.
@@ -93,18 +97,24 @@ impl OpenwireConsumer {
         if self.is_durable() {
             Exclusivity::Exclusive
         } else if self.info.exclusive {
-            Exclusivity::SingleActive(match self.info.priority {
-                i8::MAX => TakeOver::Always,
-                _ => TakeOver::FromLowerPriority,
-            })
+            self.single_active()
         } else {
             Exclusivity::Shared
         }
     }
 
+    /// How it shares a queue as an exclusive consumer.
+    pub fn single_active(&self) -> Exclusivity {
+        Exclusivity::SingleActive(match self.info.priority {
+            i8::MAX => TakeOver::Always,
+            _ => TakeOver::FromLowerPriority,
+        })
+    }
+
     /// Records a message sent to the client.
     pub fn add_dispatched(&mut self, dispatched: Dispatched) {
         self.window.dispatched();
+        self.advisories.dispatched += 1;
         self.dispatched.add(dispatched);
     }
 }

@@ -9,6 +9,7 @@ use super::connection::{OpenwireConnection, OpenwireScope};
 use super::consumer::ConsumerKey;
 use super::error::OpenwireError;
 use super::input::CommandProgress;
+use super::message_advisories::ConsumedOrder;
 use super::requeue::{LastDelivered, requeue};
 use super::token::OpenwireToken;
 
@@ -34,7 +35,17 @@ impl OpenwireConnection {
             AttachmentSource::Queue(_) => consumer.filter.clone(),
             AttachmentSource::Topic { .. } => None,
         };
-        let exclusivity = consumer.exclusivity();
+        let mut exclusivity = consumer.exclusivity();
+        let policies = &scope.shared.settings.activemq.policies;
+        if let AttachmentSource::Queue(queue) = &source
+            && !consumer.info.browser
+            && policies
+                .named(queue.kind, &queue.physical_name.to_str())
+                .is_exclusive
+        {
+            consumer.has_exclusive_queue = true;
+            exclusivity = consumer.single_active();
+        }
         let priority = i32::from(consumer.info.priority);
         if let Some(opening) = &mut consumer.opening {
             opening.add_attachment();
@@ -118,6 +129,7 @@ impl OpenwireConnection {
             return;
         };
         consumer.dispatched.remove_queue(gone.queue);
+        consumer.advisories.forget_queue(gone.queue);
         if consumer.attachments.follows_any() {
             scope.shared.followers.insert((self.session, key));
         }
@@ -131,6 +143,7 @@ impl OpenwireConnection {
         seen: LastDelivered,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
+        self.advise_consumed(key, ConsumedOrder::Any, scope);
         let Some(consumer) = self.consumers.remove(key) else {
             return;
         };

@@ -11,6 +11,10 @@ use openwire::WireFormatOptions;
 
 use super::cluster_clients::ClusterClients;
 use super::consumer::{ConsumerKey, OpenwireConsumer};
+use super::housekeeping::Housekeeping;
+use super::memory_usage::MemoryUsage;
+use super::policy::PolicySteps;
+use super::recovery_buffers::RecoveryBuffers;
 use super::registrations::OpenwireRegistrations;
 use super::retained_messages::RetainedMessages;
 use super::settings::OpenwireSettings;
@@ -29,6 +33,10 @@ pub(super) struct OpenwireCoordinator {
     pub temporaries: TemporaryDestinations,
     pub topics: KnownTopics,
     pub retained: RetainedMessages,
+    pub recovery_buffers: RecoveryBuffers,
+    pub policy_steps: PolicySteps,
+    pub memory_usage: MemoryUsage,
+    pub housekeeping: Housekeeping,
     pub watchers: Watchers,
     /// Consumers and producers per destination, for advisories.
     pub consumers: UsageCounts,
@@ -64,6 +72,10 @@ impl OpenwireCoordinator {
         OpenwireCoordinator {
             watchers: Watchers::new(&settings.broker_id),
             cluster_clients: ClusterClients::new(settings.cluster_clients),
+            recovery_buffers: RecoveryBuffers::default(),
+            policy_steps: PolicySteps::of(&settings.activemq.policies),
+            memory_usage: MemoryUsage::default(),
+            housekeeping: Housekeeping::new(&settings.activemq.policies),
             settings,
             options,
             registrations: OpenwireRegistrations::default(),

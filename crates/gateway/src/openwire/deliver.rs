@@ -7,7 +7,7 @@ use broker::command_batch::{AckMode, DeliveryOutcome, Positions};
 use broker::event::Delivery;
 use broker::id::{MessageRef as Name, Millis};
 use broker::message_group::InMessageGroup;
-use broker::record::{Death, DeathReason, Record};
+use broker::record::{DeathReason, Envelope, Record};
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
 use openwire::{
     Destination, JavaString, Message, MessageDispatch, MessageIdRef, OpenwireCommand,
@@ -60,6 +60,9 @@ impl OpenwireConnection {
                 // With a shared window, each queue delivers only what was fetched.
                 if consumer.attachments.is_shared() {
                     self.consumers.touch(key);
+                }
+                if scope.shared.policy_steps.delivering {
+                    self.advise_dispatched(key, delivery, sequence, scope);
                 }
             }
             Err(error) => {
@@ -135,7 +138,7 @@ impl OpenwireConnection {
             }
             let mut message = decode_canonical(record.native).map_err(Unencodable::Record)?;
             readdress(&mut message, &destination);
-            add_dead_letter_properties(&mut message, &record.envelope.deaths);
+            add_dead_letter_properties(&mut message, &record.envelope);
             stamp.apply(&mut message);
             dispatch(self, id, destination, message, &stamp, out)?;
             return Ok((name, record.envelope.expires));
@@ -148,7 +151,7 @@ impl OpenwireConnection {
         let mut message =
             convert::to_openwire::message(&portable, &record.envelope, delivery.message);
         message.destination = Some(destination.clone());
-        add_dead_letter_properties(&mut message, &record.envelope.deaths);
+        add_dead_letter_properties(&mut message, &record.envelope);
         stamp.apply(&mut message);
         let name = foreign_id(delivery.message, like.as_ref());
         dispatch(self, id, destination, message, &stamp, out)?;
@@ -239,8 +242,10 @@ fn readdress(message: &mut Message<'_>, destination: &Destination) {
 
 /// Adds the original destination and the cause of a dead letter, as ActiveMQ's dead-letter strategy
 /// does.
-fn add_dead_letter_properties(message: &mut Message<'_>, deaths: &[Death<'_>]) {
-    let Some(death) = deaths.first() else { return };
+fn add_dead_letter_properties(message: &mut Message<'_>, envelope: &Envelope<'_>) {
+    let Some(death) = envelope.deaths.first() else {
+        return;
+    };
     message.original_destination = Some(match (death.address, death.keys.first()) {
         (TOPICS, Some(topic)) => Destination::topic(&**topic),
         _ => Destination::queue(death.queue),
@@ -248,7 +253,10 @@ fn add_dead_letter_properties(message: &mut Message<'_>, deaths: &[Death<'_>]) {
     if let Some(id) = message.transaction_id.take() {
         message.original_transaction_id = Some(id);
     }
-    message.expiration = 0;
+    // A dead-letter strategy may give it a new time to live, and make it persistent.
+    message.expiration = envelope.expires.map_or(0, |at| at.0.cast_signed());
+    let was_transient = envelope.persistent && !message.persistent;
+    message.persistent |= envelope.persistent;
     let limits = PrimitiveLimits::default();
     let mut properties = message
         .marshalled_properties
@@ -262,6 +270,12 @@ fn add_dead_letter_properties(message: &mut Message<'_>, deaths: &[Death<'_>]) {
     };
     let expires = death.expires.map_or(0, |expires| expires.0.cast_signed());
     set("originalExpiration", OpenwireValue::Long(expires));
+    if was_transient {
+        set(
+            "originalDeliveryMode",
+            OpenwireValue::String("NON_PERSISTENT".into()),
+        );
+    }
     let cause = match (&death.cause, death.reason) {
         (Some(cause), _) => Some(cause.to_string()),
         (None, DeathReason::Expired) => death

@@ -1,5 +1,5 @@
 //! The timer of a connection: limits the handshake, sends keep-alives, closes silent connections,
-//! and ends pulls that have timed out.
+//! ends pulls that have timed out, and checks blocked sends.
 
 use broker::id::Millis;
 use openwire::{KeepAliveInfo, Negotiated, OpenwireCommand};
@@ -141,6 +141,7 @@ impl OpenwireConnection {
             self.close_connection(CloseMode::AfterFlush, scope);
             return;
         }
+        self.wake_blocked(scope);
         self.expire_pulls(scope);
         if let Some(at) = self.next_pull_end() {
             self.keep_alive.check_at(at);

@@ -17,7 +17,7 @@ pub(super) const TEMPORARIES_MAX: usize = 10_000;
 pub(super) const TRANSACTIONS_MAX: usize = 1_024;
 /// Messages of all open transactions of a connection, held in memory until commit.
 pub(super) const TRANSACTION_BYTES_MAX: usize = 64 << 20;
-/// Messages that an alarm blocks, per connection: with and without a sender that waits for the
+/// Blocked messages, per connection: with and without a sender that waits for the
 /// response. Beyond either limit the socket is not read.
 pub(super) const BLOCKED_AWAITED_BYTES_MAX: usize = 64 << 20;
 pub(super) const BLOCKED_UNAWAITED_BYTES_MAX: usize = 256 << 10;
@@ -30,6 +30,12 @@ pub(super) const TOPICS_MAX: usize = 10_000;
 
 /// The largest share of a user in the messages retained for retroactive consumers.
 pub(super) const RETAINED_BYTES_MAX: usize = 16 << 20;
+
+/// The largest share of a user in the messages that recovery policies keep. Each counts 1 KB more than its size.
+pub(super) const RECOVERY_BUFFER_BYTES_MAX: usize = 32 << 20;
+
+/// Per consumer: the advisories that wait for the acknowledgement of their messages. Further ones are not sent.
+pub(super) const CONSUMED_ADVISORY_BYTES_MAX: usize = 1 << 20;
 
 /// Messages that one retroactive subscription recovers; held in memory until they are stored again.
 pub(super) const RECOVERED_BYTES_MAX: usize = 64 << 20;
@@ -44,8 +50,8 @@ pub(super) const AHEAD_MAX: usize = 64;
 pub(super) const ATTACHMENTS_MAX: usize = 4_096;
 /// Parts of one composite destination.
 pub(super) const COMPOSITE_MAX: usize = 256;
-/// Messages waiting for a topic consumer beyond its window; older ones are dropped. Same as
-/// `pendingMessageLimitStrategy` in ActiveMQ's default configuration.
+/// Messages waiting for a topic consumer beyond its window, without a policy; older ones are
+/// dropped. Same as `pendingMessageLimitStrategy` in ActiveMQ's default configuration.
 pub(super) const PENDING_MAX: u64 = 1_000;
 /// Waiting pulls per consumer.
 pub(super) const PULLS_MAX: usize = 1_024;

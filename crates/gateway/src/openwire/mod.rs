@@ -20,6 +20,7 @@
 //! | temporary queue, topic | volatile queue, volatile address of the session |
 //! | prefetch, DELIVERED, pull | credit |
 //! | local transaction | buffered here, one batch at commit |
+//! | destination policy | queue options, and more: see [`policy`] |
 //! | advisory | created when an event occurs, never stored |
 //!
 //! # Invariants
@@ -60,17 +61,24 @@ mod destination;
 mod dispatched;
 mod earlier_copies;
 mod error;
+mod flow_control;
+mod housekeeping;
 mod input;
 mod keep_alive;
 mod lifecycle;
 mod limits;
 mod manage_destination;
+mod memory_usage;
+mod message_advisories;
 mod names;
 mod open_consumer;
 mod open_producer;
 mod operated;
+pub mod policy;
+mod policy_options;
 mod produce;
 mod pull;
+mod recovery_buffers;
 mod refused_change;
 mod registrations;
 mod removal;
@@ -99,6 +107,7 @@ pub use settings::OpenwireSettings;
 
 use std::collections::BTreeSet;
 
+use broker::command_batch::Command as Ask;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
@@ -110,6 +119,7 @@ use crate::serving::ServingNodes;
 use connection::{OpenwireConnection, OpenwireScope};
 use connections::OpenwireConnections;
 use coordinator::OpenwireCoordinator;
+use housekeeping::HOUSEKEEPING_SESSION;
 
 /// The state of all OpenWire connections.
 pub struct OpenwireFrontend {
@@ -225,6 +235,18 @@ impl Frontend for OpenwireFrontend {
                 });
             }
             Event::Done {
+                session: HOUSEKEEPING_SESSION,
+                token,
+                result,
+            } => {
+                for session in self.scoped(cx, |scope| scope.housekeeping_answered(token, result)) {
+                    self.with(session, cx, OpenwireConnection::wake_blocked);
+                }
+            }
+            Event::Removed { removed, .. } => {
+                self.scoped(cx, |scope| scope.advise_removed(&removed))
+            }
+            Event::Done {
                 session,
                 token,
                 result,
@@ -263,6 +285,7 @@ impl Frontend for OpenwireFrontend {
     }
 
     fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+        self.scoped(cx, |scope| scope.follow_topology(fact));
         match fact {
             TopologyFact::QueueSet { id, spec } => {
                 let is_ours = spec.namespace == cx.names.namespace();
@@ -312,6 +335,7 @@ impl Frontend for OpenwireFrontend {
     }
 
     fn tick(&mut self, cx: &mut Context<'_>) {
+        self.scoped(cx, |scope| scope.keep_house());
         while let Some((at, session)) = self.timers.first().copied()
             && at <= cx.now
         {
@@ -320,7 +344,15 @@ impl Frontend for OpenwireFrontend {
     }
 
     fn deadline(&self) -> Option<Millis> {
-        self.timers.first().map(|(at, _)| *at)
+        let timer = self.timers.first().map(|(at, _)| *at);
+        timer
+            .into_iter()
+            .chain(self.shared.housekeeping.deadline())
+            .min()
+    }
+
+    fn take_log_lines(&mut self) -> Vec<String> {
+        self.shared.housekeeping.take_log_lines()
     }
 
     fn time_skipped(&mut self, ms: u64, cx: &mut Context<'_>) {
@@ -343,6 +375,11 @@ impl Frontend for OpenwireFrontend {
         }
         // Kept to reuse its memory.
         self.touched = touched;
+        if let Some(is_watched) = self.shared.watchers.take_removals_change() {
+            let namespace = is_watched.then(|| cx.names.namespace());
+            cx.commands
+                .push(HOUSEKEEPING_SESSION, Ask::WatchRemovals(namespace));
+        }
     }
 
     fn alarms_changed(&mut self, alarms: Alarms, cx: &mut Context<'_>) {

@@ -19,6 +19,7 @@ use super::dispatched::DispatchedMessages;
 use super::earlier_copies::EarlierCopies;
 use super::error::{OpenwireError, RefusedOperation};
 use super::input::CommandProgress;
+use super::message_advisories::ConsumerAdvisories;
 use super::requeue::LastDelivered;
 use super::selection::{ConsumerSources, apply_options, filter, foreign, matching};
 use super::subscription::TopicSubscription;
@@ -87,8 +88,9 @@ impl OpenwireConnection {
         let subscribed = if wanted.topics.is_empty() {
             None
         } else {
+            let policies = &scope.shared.settings.activemq.policies;
             let mut subscription =
-                TopicSubscription::of(self, &info, &wanted.topics, filter.clone())?;
+                TopicSubscription::of(self, &info, &wanted.topics, filter.clone(), policies)?;
             if !wanted.queues.is_empty() {
                 subscription.shares_window(&PrefetchWindow::new(info.prefetch_size));
             }
@@ -171,6 +173,8 @@ impl OpenwireConnection {
             touched: false,
             opening: Some(PendingConsumer::new(base)),
             counters: DeliveryCounters::default(),
+            has_exclusive_queue: false,
+            advisories: ConsumerAdvisories::default(),
         };
         let mode = consumer.queue_ack_mode();
         self.consumers.add(key, consumer);

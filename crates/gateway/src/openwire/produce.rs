@@ -16,7 +16,7 @@ use super::connection::{OpenwireConnection, OpenwireScope};
 use super::destination::{DestinationName, is_plain, split_composite};
 use super::error::OpenwireError;
 use super::input::CommandProgress;
-use super::names::{TOPICS, queue_options};
+use super::names::TOPICS;
 use super::retained_messages::RetainAction;
 use super::token::OpenwireToken;
 use super::view::OpenwireView;
@@ -77,7 +77,7 @@ impl OpenwireConnection {
     pub fn create_queue(&mut self, name: &str, scope: &mut OpenwireScope<'_, '_>) {
         let spec = QueueSpec {
             implicit: true,
-            options: queue_options(name),
+            options: scope.shared.settings.activemq.policies.queue_options(name),
             ..QueueSpec::new(name, Durability::Durable)
         };
         self.change_topology(TopologyChange::DeclareQueue(spec), scope);
@@ -305,6 +305,7 @@ impl OpenwireConnection {
         if scope.shared.routing.destinations.is_empty() && route.others.holds().is_empty() {
             self.counters.dropped += 1;
             scope.shared.counters.dropped += 1;
+            self.apply_policy_to_sent(outgoing, scope);
             return false;
         }
         let envelope = Envelope {
@@ -341,7 +342,29 @@ impl OpenwireConnection {
             route.others.holds(),
             &[&outgoing.record],
         );
+        self.apply_policy_to_sent(outgoing, scope);
         true
+    }
+
+    /// The message was just routed.
+    #[inline]
+    fn apply_policy_to_sent(&mut self, sent: &PreparedMessage, scope: &mut OpenwireScope<'_, '_>) {
+        if !scope.shared.policy_steps.publishing {
+            return;
+        }
+        let (shared, place) = (&mut *scope.shared, &sent.destination);
+        shared.memory_usage.count(place, sent.body.len());
+        let policy = shared.settings.activemq.policies.of(place);
+        if let Some(recovery) = policy.recovery
+            && place.kind == DestinationKind::Topic
+            && let Some(sender) = self.client.user_name()
+        {
+            shared
+                .recovery_buffers
+                .keep(sent, recovery, sender, scope.cx.now);
+        }
+        let advisories = policy.advisories;
+        self.advise_sent(sent, advisories, scope);
     }
 
     /// # Errors

@@ -10,6 +10,7 @@ use super::consumer::ConsumerKey;
 use super::error::OpenwireError;
 use super::input::CommandProgress;
 use super::limits::PULL_IMMEDIATE_MS;
+use super::message_advisories::ConsumedOrder;
 use super::token::OpenwireToken;
 
 impl OpenwireConnection {
@@ -130,6 +131,9 @@ impl OpenwireConnection {
             consumer.attachments.grant(room, |command| {
                 scope.cx.commands.push(self.session, command);
             });
+            if scope.shared.policy_steps.delivering {
+                self.advise_consumed(key, ConsumedOrder::OfDispatch, scope);
+            }
         }
     }
 }

@@ -110,7 +110,8 @@ pub(super) fn requeue(
     cx: &mut Context<'_>,
 ) -> Vec<QueuePositions> {
     let up_to = seen.up_to(consumer);
-    let is_exclusive = matches!(consumer.exclusivity(), Exclusivity::SingleActive(_));
+    let is_exclusive = consumer.has_exclusive_queue
+        || matches!(consumer.exclusivity(), Exclusivity::SingleActive(_));
     let mut held = consumer
         .dispatched
         .iter()

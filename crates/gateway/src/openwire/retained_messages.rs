@@ -1,6 +1,6 @@
 //! Retained messages: a retroactive consumer gets the last message of a topic that its sender
-//! marked as retained. This is ActiveMQ's default behaviour; its other recovery policies are not
-//! supported.
+//! marked as retained. This is ActiveMQ's default behaviour. The messages of a recovery policy
+//! ([`super::recovery_buffers`]) follow it.
 //!
 //! As in ActiveMQ, retained messages are kept in memory only.
 
@@ -13,7 +13,9 @@ use broker::exhaustion::MatcherKind;
 use broker::filter::Predicate;
 use broker::topology::Pattern;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
-use openwire::{CanonicalMessageRef, Destination, Message, Stamp, encode_canonical};
+use openwire::{
+    CanonicalMessageRef, Destination, DestinationKind, Message, Stamp, encode_canonical,
+};
 
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::consumer::ConsumerKey;
@@ -144,39 +146,56 @@ fn marked(
 }
 
 impl OpenwireConnection {
-    /// Sends the retained messages of its topics to a new retroactive consumer.
+    /// Sends the retained and the buffered messages of its topics to a new retroactive consumer.
     pub fn recover(&mut self, key: ConsumerKey, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(consumer) = self.consumers.get(key) else {
+        let Some(consumer) = self.consumers.get(key).filter(|it| !it.info.browser) else {
             return;
         };
-        let wanted = consumer.info.destination.as_ref();
-        let wanted = wanted.filter(|_| consumer.info.retroactive && !consumer.info.browser);
-        let places = wanted
-            .and_then(|to| split_composite(to).ok())
-            .map(|(places, _)| places);
+        let shared = &mut *scope.shared;
+        let last_missed = consumer
+            .attachments
+            .iter()
+            .find_map(|part| shared.recovery_buffers.take_last_missed(part.queue));
+        if shared.retained.records.is_empty() && last_missed.is_none() {
+            return;
+        }
+        let policies = &shared.settings.activemq.policies;
+        if !consumer.info.retroactive && !policies.all().any(|it| it.is_retroactive) {
+            return;
+        }
+        let places = consumer.info.destination.as_ref();
+        let places = places.and_then(|to| split_composite(to).ok());
+        let places = places.iter().flat_map(|(places, _)| places);
+        let places = places.filter(|place| place.kind.is_topic());
+        let patterns: Vec<_> = places
+            .map(|place| Pattern::new(pattern(&place.name)))
+            .collect();
+        let is_wanted = |topic: &str| {
+            patterns.iter().any(|pattern| pattern.matches(topic))
+                && (consumer.info.retroactive
+                    || policies.named(DestinationKind::Topic, topic).is_retroactive)
+        };
         let (exhaustions, namespace) =
             (scope.cx.topology.exhaustions(), scope.cx.names.namespace());
-        let is_wanted = |topic: &str, record: &[u8]| {
-            let on_topic = places.iter().flatten().any(|place| {
-                place.kind.is_topic() && Pattern::new(pattern(&place.name)).matches(topic)
-            });
-            let filter = consumer.filter.as_deref();
-            let matches = |filter: &Predicate| {
+        let is_selected = |topic: &str, record: &[u8]| {
+            consumer.filter.as_deref().is_none_or(|filter: &Predicate| {
                 let matches = filter.try_matches(&OpenwireView::new(record));
                 matches.unwrap_or_else(|OutOfSteps| {
                     exhaustions.note(MatcherKind::Consumer, namespace, topic, "");
                     false
                 })
-            };
-            on_topic && filter.is_none_or(matches)
+            })
         };
-        if scope.shared.retained.records.is_empty() {
-            return;
-        }
-        let found = scope.shared.retained.records.iter();
-        let found: Vec<_> = found
-            .filter(|(topic, record)| is_wanted(topic, &record.bytes))
-            .map(|(topic, record)| (Destination::topic(&**topic), record.bytes.clone()))
+        let retained = shared.retained.records.iter();
+        let retained = retained.filter(|(topic, _)| is_wanted(topic));
+        let retained = retained.map(|(topic, record)| (&**topic, &*record.bytes));
+        let buffers = &shared.recovery_buffers;
+        let buffered =
+            last_missed.map(|last| buffers.missed(last, policies, scope.cx.now, is_wanted));
+        let found: Vec<_> = retained
+            .chain(buffered.into_iter().flatten())
+            .filter(|(topic, record)| is_selected(topic, record))
+            .map(|(topic, record)| (Destination::topic(topic), record.to_vec()))
             .collect();
         for (destination, record) in found {
             self.send_retained(key, &destination, &record, scope);

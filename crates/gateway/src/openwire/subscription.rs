@@ -17,8 +17,8 @@ use super::consumer::ConsumerKey;
 use super::destination::{DestinationName, pattern};
 use super::error::{OpenwireError, RefusedOperation};
 use super::input::CommandProgress;
-use super::limits::PENDING_MAX;
-use super::names::{LISTENER, TOPICS, queue_options, subscription_queue};
+use super::names::{LISTENER, TOPICS, subscription_queue};
+use super::policy::DestinationPolicies;
 use super::selection::foreign;
 use super::subscription_recovery::SubscriptionRecovery;
 use super::window::PrefetchWindow;
@@ -35,16 +35,7 @@ pub(super) struct TopicSubscription {
     arguments: Arc<[u8]>,
     /// Whether a new subscription first gets messages that other durable subscriptions still hold.
     recovers: bool,
-    /// How many messages may wait beyond the consumer's window; `None` if it is durable.
-    pending_max: Option<u64>,
-}
-
-/// The limit that a consumer requests; it cannot be higher than [`PENDING_MAX`].
-fn pending_max(info: &ConsumerInfo) -> u64 {
-    match u64::try_from(info.maximum_pending_message_limit) {
-        Ok(0) | Err(_) => PENDING_MAX,
-        Ok(requested) => requested.min(PENDING_MAX),
-    }
+    options: QueueOptions,
 }
 
 impl TopicSubscription {
@@ -53,8 +44,9 @@ impl TopicSubscription {
         info: &ConsumerInfo,
         topics: &[DestinationName],
         filter: Option<Arc<Predicate>>,
+        policies: &DestinationPolicies,
     ) -> Result<TopicSubscription, OpenwireError> {
-        let edges = topics
+        let edges: Vec<(Arc<str>, Arc<str>)> = topics
             .iter()
             .map(|place| match place.kind {
                 DestinationKind::TempTopic => (Arc::from(&*place.name), Arc::from("")),
@@ -73,7 +65,7 @@ impl TopicSubscription {
                 filter,
                 arguments: [].into(),
                 recovers: false,
-                pending_max: Some(pending_max(info)),
+                options: policies.listener_options(topics, info),
             });
         };
         let client = conn.client.client_id().ok_or_else(|| {
@@ -98,22 +90,23 @@ impl TopicSubscription {
         if let Some(selector) = &info.selector {
             words.extend_from_slice(selector.as_bytes());
         }
+        let queue = subscription_queue(&client.to_str(), &name.to_str());
         Ok(TopicSubscription {
-            queue: subscription_queue(&client.to_str(), &name.to_str()).into(),
+            options: policies.durable_options(&queue, edges.iter().map(|(_, key)| &**key)),
+            queue: queue.into(),
             durability: Durability::Durable,
             owner: None,
             bindings: edges,
             filter,
             arguments: words.into(),
             recovers: info.retroactive,
-            pending_max: None,
         })
     }
 
     /// The consumer shares its window between topics and queues. The broker does not see this
     /// window, so it is added to the limit.
     pub fn shares_window(&mut self, window: &PrefetchWindow) {
-        if let Some(pending_max) = &mut self.pending_max {
+        if let Some(pending_max) = &mut self.options.pending_max {
             *pending_max += u64::from(window.prefetch());
         }
     }
@@ -149,17 +142,10 @@ impl TopicSubscription {
     }
 
     fn spec(&self) -> QueueSpec {
-        let options = match self.durability {
-            Durability::Durable => queue_options(&self.queue),
-            Durability::Volatile => QueueOptions {
-                pending_max: self.pending_max,
-                ..QueueOptions::default()
-            },
-        };
         QueueSpec {
             auto_delete: self.durability == Durability::Volatile,
             owner: self.owner,
-            options,
+            options: self.options.clone(),
             ..QueueSpec::new(Arc::clone(&self.queue), self.durability)
         }
     }

@@ -185,6 +185,10 @@ impl OpenwireConnection {
             .filter(|_| recovering.bytes <= RECOVERED_BYTES_MAX);
         let destinations: Vec<_> = queue.map(Destination::Queue).into_iter().collect();
         let missing = found.iter().filter(|(name, _)| !there.contains(name));
+        // The buffer of a recovery policy has the same messages.
+        if let Some(queue) = queue.filter(|_| missing.clone().next().is_some()) {
+            scope.shared.recovery_buffers.take_last_missed(queue);
+        }
         // One barrier is removed when the copies are in the log.
         let token = OpenwireToken::Retry.token(0);
         scope.cx.commands.begin(self.session);

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use broker::id::Millis;
 use broker::topology::{BindingTarget, TopologyScope};
 use openwire::{DestinationInfo, DestinationKind};
 
@@ -28,17 +29,20 @@ pub(super) struct KnownTopics {
 struct KnownTopic {
     published: u64,
     first_user: Arc<str>,
+    /// Since when it has had no users and no messages, as far as sweeps have seen.
+    idle_since: Option<Millis>,
 }
 
 impl KnownTopics {
     /// Returns whether the topic is new. Topics beyond the user's share are not announced.
-    fn add(&mut self, name: &str, user: &Arc<str>) -> bool {
+    pub fn add(&mut self, name: &str, user: &Arc<str>) -> bool {
         let is_new = !self.topics.contains_key(name) && self.shares.has_room(user, 1, TOPICS_MAX);
         if is_new {
             self.shares.take(user, 1);
             let topic = KnownTopic {
                 published: 0,
                 first_user: Arc::clone(user),
+                idle_since: None,
             };
             self.topics.insert(name.into(), topic);
         }
@@ -57,12 +61,44 @@ impl KnownTopics {
     pub fn count_published(&mut self, name: &str) {
         if let Some(topic) = self.topics.get_mut(name) {
             topic.published += 1;
+            topic.idle_since = None;
         }
     }
 
     /// All known topics, for a new watcher.
     pub fn all(&self, names: TopologyScope<'_>) -> BTreeSet<Box<str>> {
-        let mut known: BTreeSet<_> = self.topics.keys().cloned().collect();
+        let mut known = KnownTopics::subscribed(names);
+        known.extend(self.topics.keys().cloned());
+        known
+    }
+
+    /// Removes the topics that were idle for too long, and returns them. `idle_ms` is `None` for a topic that is in
+    /// use or is never removed.
+    pub fn remove_idle(
+        &mut self,
+        idle_ms: impl Fn(&str) -> Option<u64>,
+        names: TopologyScope<'_>,
+        now: Millis,
+    ) -> Vec<Box<str>> {
+        let mut idle = Vec::new();
+        for (name, topic) in &mut self.topics {
+            match idle_ms(name) {
+                Some(ms) if now.since(*topic.idle_since.get_or_insert(now)) < ms => continue,
+                Some(_) => idle.push(name.clone()),
+                None => {}
+            }
+            topic.idle_since = None;
+        }
+        if !idle.is_empty() {
+            let subscribed = KnownTopics::subscribed(names);
+            idle.retain(|name| !subscribed.contains(name) && self.remove(name));
+        }
+        idle
+    }
+
+    /// The topics that durable subscriptions name.
+    fn subscribed(names: TopologyScope<'_>) -> BTreeSet<Box<str>> {
+        let mut known = BTreeSet::new();
         let Some(topics) = names.address(TOPICS).map(|address| address.id) else {
             return known;
         };
@@ -108,6 +144,7 @@ impl OpenwireConnection {
 
     /// Removes a topic. An unused one is not announced.
     pub fn unregister_topic(&mut self, place: &DestinationName, scope: &mut OpenwireScope<'_, '_>) {
+        scope.shared.recovery_buffers.remove(&place.name);
         if scope.shared.topics.remove(&place.name) {
             self.advise_topic(&place.name, DestinationInfo::REMOVE, scope);
         }

@@ -10,8 +10,10 @@ use openwire::{MessageId, ProducerId};
 
 use super::advisory::{QUEUE, TEMP_QUEUE, TEMP_TOPIC};
 use super::consumer::ConsumerKey;
-use super::destination::{DestinationName, is_wildcard, pattern};
+use super::destination::{ADVISORY, DestinationName, is_wildcard, pattern};
+use super::message_advisories::{DEAD_LETTERED, DISCARDED, EXPIRED};
 use super::selection::is_followed;
+use super::wildcard;
 
 /// Consumers of advisories, by exact topic and by pattern.
 pub(super) struct Watchers {
@@ -23,6 +25,9 @@ pub(super) struct Watchers {
     /// The producer of all advisories, and the number of its messages.
     producer: ProducerId,
     sent: i64,
+    /// Whether somebody watches the advisories of removed messages, and whether the broker reports them.
+    wants_removals: bool,
+    gets_removals: bool,
 }
 
 impl Watchers {
@@ -37,10 +42,13 @@ impl Watchers {
                 session_id: 0,
             },
             sent: 0,
+            wants_removals: false,
+            gets_removals: false,
         }
     }
 
     pub fn add(&mut self, name: &str, session: SessionId, key: ConsumerKey) {
+        self.wants_removals |= is_about_removals(name);
         if is_wildcard(name) {
             self.patterns
                 .push((Pattern::new(pattern(name)), session, key));
@@ -61,6 +69,17 @@ impl Watchers {
         if self.of(QUEUE).is_empty() {
             self.queues.clear();
         }
+        if self.wants_removals {
+            let patterns = self.patterns.iter().map(|(pattern, ..)| pattern.as_str());
+            let mut names = self.exact.keys().map(|name| &**name).chain(patterns);
+            self.wants_removals = names.any(is_about_removals);
+        }
+    }
+
+    /// Whether the broker must report removed messages, if that has changed since the last call.
+    pub fn take_removals_change(&mut self) -> Option<bool> {
+        let before = std::mem::replace(&mut self.gets_removals, self.wants_removals);
+        (before != self.wants_removals).then_some(self.wants_removals)
     }
 
     pub fn of(&self, topic: &str) -> Vec<(SessionId, ConsumerKey)> {
@@ -117,21 +136,50 @@ impl Watchers {
     }
 }
 
+/// Whether a name or pattern of advisory topics may match those of removed messages.
+fn is_about_removals(name: &str) -> bool {
+    let what = name
+        .strip_prefix(ADVISORY)
+        .and_then(|rest| rest.split('.').next());
+    what.is_some_and(|what| {
+        [EXPIRED, DEAD_LETTERED, DISCARDED, "*", ">", Pattern::MANY].contains(&what)
+    })
+}
+
 /// The number of users per destination.
 #[derive(Default)]
-pub(super) struct UsageCounts(HashMap<DestinationName, i32>);
+pub(super) struct UsageCounts {
+    counts: BTreeMap<DestinationName, i32>,
+    wildcards: BTreeSet<DestinationName>,
+}
 
 impl UsageCounts {
     pub fn of(&self, place: &DestinationName) -> i32 {
-        self.0.get(place).copied().unwrap_or(0)
+        self.counts.get(place).copied().unwrap_or(0)
+    }
+
+    /// Whether the destination has a user, by its name or by a wildcard.
+    pub fn covers(&self, place: &DestinationName) -> bool {
+        let matches = |used: &DestinationName| {
+            used.kind == place.kind && wildcard::matches(&used.name, &place.name)
+        };
+        self.counts.contains_key(place) || self.wildcards.iter().any(matches)
+    }
+
+    /// The destinations that have users, sorted.
+    pub fn places(&self) -> impl Iterator<Item = &DestinationName> {
+        self.counts.keys()
     }
 
     pub fn count(&mut self, place: &DestinationName, change: i32) -> i32 {
-        let users = self.0.entry(place.clone()).or_default();
+        let users = self.counts.entry(place.clone()).or_default();
         *users += change;
         let left = *users;
         if left <= 0 {
-            self.0.remove(place);
+            self.counts.remove(place);
+            self.wildcards.remove(place);
+        } else if place.is_wildcard() {
+            self.wildcards.insert(place.clone());
         }
         left
     }

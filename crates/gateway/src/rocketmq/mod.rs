@@ -306,6 +306,7 @@ impl Frontend for RocketmqFrontend {
             | Event::BrowseEnded { .. }
             | Event::Cancelled { .. }
             | Event::TimedOut { .. }
+            | Event::Removed { .. }
             | Event::Changed(_) => {}
         }
     }

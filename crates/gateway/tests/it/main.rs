@@ -43,5 +43,6 @@ mod traffic;
 mod transcript;
 mod transcript_amqp;
 mod transcript_openwire;
+mod transcript_policies;
 mod transcript_rocketmq;
 mod transcript_words;

@@ -384,6 +384,15 @@ pub fn line(command: &OpenwireCommand<'_>) -> String {
                     "connection".to_owned()
                 }
                 Some(AnyStructure::Command(OpenwireCommand::RemoveInfo(_))) => "gone".to_owned(),
+                Some(AnyStructure::Command(OpenwireCommand::Message(shown))) => {
+                    let id = shown.message_id.as_ref().expect("set");
+                    let text = shown
+                        .content
+                        .as_deref()
+                        .map(|it| body::decode_text(it).expect("a text"));
+                    let text = text.map(|text| format!(" {text}")).unwrap_or_default();
+                    format!("message #{}{text}", id.producer_sequence_id)
+                }
                 Some(other) => format!("{other:?}"),
                 None => match (
                     message.kind,

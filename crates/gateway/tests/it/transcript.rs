@@ -20,13 +20,14 @@ use broker::topology::{
 };
 use gateway::amqp::AmqpSettings;
 use gateway::frontend::{Alarms, CloseMode, Frontend, Protocol};
+use gateway::openwire::{ActivemqSettings, OpenwireFrontend, OpenwireSettings};
 
 use crate::harness::GatewayHarness;
 use crate::transcript_amqp::{self, AmqpTranscriptClient};
 use crate::transcript_openwire::OpenwireTranscriptClient;
 use crate::transcript_rocketmq::RocketmqTranscriptClient;
 use crate::transcript_words::{TranscriptLine, TranscriptWords, duration};
-use crate::{amqp_client, openwire_client, rocketmq_client};
+use crate::{amqp_client, openwire_client, rocketmq_client, transcript_policies};
 
 /// A client whose commands and received lines are text.
 pub trait TranscriptClient {
@@ -43,6 +44,8 @@ struct Conversation {
     protocol: Protocol,
     world: GatewayHarness,
     clients: BTreeMap<String, Participant>,
+    /// They take effect at the next `crash`.
+    activemq: ActivemqSettings,
 }
 
 struct Participant {
@@ -75,6 +78,7 @@ impl Conversation {
             protocol,
             world: harness(),
             clients: BTreeMap::new(),
+            activemq: ActivemqSettings::default(),
         }
     }
 
@@ -184,8 +188,16 @@ impl Conversation {
                 *world = GatewayHarness::new(frontends_with(transcript_amqp::settings(words)));
                 world.advance_time(1);
             }
+            "destinations" => transcript_policies::add(&mut self.activemq, words),
             "crash" => {
-                world.crash(frontends());
+                let mut all = frontends();
+                all.retain(|(protocol, _)| *protocol != Protocol::Openwire);
+                let openwire = OpenwireFrontend::new(OpenwireSettings {
+                    activemq: self.activemq.clone(),
+                    ..openwire_client::settings()
+                });
+                all.push((Protocol::Openwire, Box::new(openwire)));
+                world.crash(all);
                 self.clients.clear();
             }
             other => panic!("unknown word {other:?}"),

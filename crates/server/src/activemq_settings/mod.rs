@@ -1,5 +1,7 @@
 //! Converts the table `[activemq]` to the settings of the OpenWire front end.
 
+mod policies;
+
 use config::activemq::ActivemqConfig;
 use gateway::openwire::ActivemqSettings;
 
@@ -7,5 +9,6 @@ pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
     ActivemqSettings {
         queues: config.queues.clone(),
         topics: config.topics.clone(),
+        policies: policies::policies(config),
     }
 }

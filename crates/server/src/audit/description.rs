@@ -30,6 +30,7 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         }
         TopologyChange::DeleteAddress { name, .. } => named(DELETE_ADDRESS, name),
         TopologyChange::DeclareQueue(spec) => named(ChangeKind::DeclareQueue.name(), &spec.name),
+        TopologyChange::ConfigureQueue(spec) => named("configure queue", &spec.name),
         TopologyChange::DeleteQueue { name } => named(ChangeKind::DeleteQueue.name(), name),
         TopologyChange::Bind {
             source,

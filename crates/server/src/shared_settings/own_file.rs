@@ -1,6 +1,7 @@
 //! Hashes a member's file and applies it. All of this is slow, and runs beside the reactor.
 
 use broker::id::NamespaceId;
+use broker::node::MACHINE_VERSION_THIRD;
 use broker::topology::Topology;
 use config::{ServerConfig, password};
 
@@ -216,6 +217,11 @@ impl OwnFile {
         let _alone = handle.lock_rewriting();
         let mut lead = LeadChanges(handle);
         let mut topology = lead.take_topology()?;
+        // An older leader would drop the table from the record.
+        if !self.config.activemq.is_default() {
+            let version = topology.require_version(MACHINE_VERSION_THIRD, "the table [activemq]");
+            version.map_err(ServerError::NeedsUpgrade)?;
+        }
         let vhosts = vhosts::changes(&topology, &self.config);
         let users = users::changes(&topology, &self.config)?;
         try_out(&mut topology, [vhosts.clone(), users.clone()].concat())?;

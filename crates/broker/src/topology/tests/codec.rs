@@ -66,6 +66,7 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             })),
             dead_letter_strategy: Some(DeadLetterStrategy::AtLeastOnce),
             ack_timeout_ms: Some(7),
+            removal: None,
         },
         arguments: [255].into(),
         ..queue("q")

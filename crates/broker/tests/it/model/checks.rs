@@ -196,6 +196,7 @@ impl BrokerModel {
             | Event::BrowseEnded { .. }
             | Event::Cancelled { .. }
             | Event::TimedOut { .. }
+            | Event::Removed { .. }
             | Event::Read { .. }
             | Event::Changed(_) => {}
         }

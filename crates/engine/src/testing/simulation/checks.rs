@@ -78,6 +78,7 @@ impl SimScenario {
                 let known = self.consumers.contains_key(&consumer) || consumer == KEEPING_CONSUMER;
                 ensure(known, || format!("{consumer:?} is told and not there"))
             }
+            Event::Removed { .. } => Err(SimFailure::Violation("nobody watches removals".into())),
             Event::Changed(_) => Ok(()),
         }
     }

@@ -1,0 +1,162 @@
+//! Decides whether a send or a commit may go on, must wait for space, or fails. [`super::blocked_sends`] keeps those
+//! that wait.
+
+use std::collections::BTreeSet;
+
+use broker::id::Millis;
+use openwire::{ExceptionClass, Message, ProducerId, TransactionInfo};
+
+use super::connection::{OpenwireConnection, OpenwireScope};
+use super::destination::{DestinationName, split_composite};
+use super::error::OpenwireError;
+use super::memory_usage::DestinationRoom;
+
+/// What policies say about a command that adds messages.
+#[derive(Default)]
+pub(super) struct SpaceRequest {
+    /// The sends of one session of the client keep their order. A commit has none: its session waits for it.
+    pub lane: Option<i64>,
+    /// Only those whose policy controls sends.
+    places: Vec<DestinationName>,
+    producer: Option<ProducerId>,
+    is_advised: bool,
+    fails_at_once: bool,
+    pub fails_at: Option<Millis>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SpaceVerdict {
+    Go,
+    Wait,
+    Fail,
+}
+
+impl SpaceRequest {
+    fn of(
+        places: impl IntoIterator<Item = DestinationName>,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> SpaceRequest {
+        let mut request = SpaceRequest::default();
+        for place in places {
+            let policy = scope.shared.settings.activemq.policies.of(&place);
+            match policy.space_timeout_ms {
+                Some(0) => request.fails_at_once = true,
+                Some(ms) => {
+                    request.fails_at = request
+                        .fails_at
+                        .into_iter()
+                        .chain([scope.cx.now.plus(ms)])
+                        .min()
+                }
+                None => {}
+            }
+            if policy.controls_sends() {
+                request.places.push(place);
+            }
+        }
+        request
+    }
+
+    /// Clients know the beginning of this text from ActiveMQ.
+    pub fn error(&self) -> OpenwireError {
+        let places: Vec<String> = self.places.iter().map(DestinationName::qualified).collect();
+        let message = format!("Usage Manager Memory Limit reached on {}", places.join(","));
+        OpenwireError::new(ExceptionClass::ResourceAllocation, message)
+    }
+}
+
+impl OpenwireConnection {
+    pub fn space_for_message(
+        &self,
+        message: &Message<'_>,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> SpaceRequest {
+        let destination = message.destination.as_ref();
+        let Some(destination) = destination.filter(|_| scope.shared.policy_steps.admitting) else {
+            return SpaceRequest::default();
+        };
+        let mut places = match self.recent.find(destination) {
+            Some(place) => vec![place.clone()],
+            None => split_composite(destination)
+                .map(|(places, _)| places)
+                .unwrap_or_default(),
+        };
+        // The send fails anyway.
+        places.retain(|place| self.check_send(place, scope.cx).is_ok());
+        let producer = message.producer_id.as_ref();
+        // Sessions that do not exist share a lane, which limits the number of lanes.
+        let known = producer.filter(|id| self.sessions.producer(id).is_some());
+        SpaceRequest {
+            lane: Some(known.map_or(i64::MIN, |id| id.session_id)),
+            producer: known.cloned(),
+            ..SpaceRequest::of(places, scope)
+        }
+    }
+
+    pub fn space_for_commit(
+        &self,
+        info: &TransactionInfo,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> SpaceRequest {
+        let id = info.transaction_id.as_ref();
+        let id = id.filter(|_| scope.shared.policy_steps.admitting);
+        let transaction = id.and_then(|id| self.transactions.get(id).ok());
+        let sends = transaction.into_iter().flat_map(|it| it.sends());
+        let places: BTreeSet<_> = sends.map(|send| &send.destination).collect();
+        SpaceRequest::of(places.into_iter().cloned(), scope)
+    }
+
+    /// The verdict while an alarm is raised.
+    pub fn judge_alarm(
+        &mut self,
+        request: &mut SpaceRequest,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> SpaceVerdict {
+        let usage = match scope.shared.alarms.disk {
+            true => "Main:store",
+            false => "Main:memory",
+        };
+        for place in &request.places {
+            self.advise_full(place, (usage, 0), request.producer.as_ref(), scope);
+        }
+        request.is_advised = true;
+        match request.fails_at_once {
+            true => SpaceVerdict::Fail,
+            false => SpaceVerdict::Wait,
+        }
+    }
+
+    /// The verdict of the memory limits. After `Wait`, the connection is woken when it may have changed.
+    pub fn judge_limits(
+        &mut self,
+        request: &mut SpaceRequest,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> SpaceVerdict {
+        for place in &request.places {
+            let policy = scope.shared.settings.activemq.policies.of(place);
+            let Some(bytes_max) = policy.memory_limit(place.kind) else {
+                continue;
+            };
+            match scope
+                .shared
+                .memory_usage
+                .room(place, bytes_max, self.session, scope.cx)
+            {
+                DestinationRoom::Free => {}
+                DestinationRoom::Unknown => return SpaceVerdict::Wait,
+                DestinationRoom::Full { bytes, until } => {
+                    if !std::mem::replace(&mut request.is_advised, true) {
+                        let usage = format!("Main:memory:{}:memory", place.qualified());
+                        self.advise_full(place, (&usage, bytes), request.producer.as_ref(), scope);
+                    }
+                    if request.fails_at_once {
+                        return SpaceVerdict::Fail;
+                    }
+                    self.keep_alive.check_at(until);
+                    return SpaceVerdict::Wait;
+                }
+            }
+        }
+        SpaceVerdict::Go
+    }
+}
