@@ -1,6 +1,6 @@
 //! The settings in use, and where each of them was set. Users and virtual hosts are no part of it.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use toml::Table;
 
 use super::keys::KEYS;
@@ -19,7 +19,7 @@ pub struct EffectiveSetting {
 impl ServerConfig {
     /// One for each key.
     pub fn effective_settings(&self) -> Vec<EffectiveSetting> {
-        let values = serde_json::to_value(self.clone().in_cluster()).expect("plain data");
+        let values = self.clone().in_cluster().values();
         let setting = |key: &'static str| {
             let value = key.split('.').fold(&values, |value, part| &value[part]);
             EffectiveSetting {
@@ -29,6 +29,15 @@ impl ServerConfig {
             }
         };
         KEYS.into_iter().map(setting).collect()
+    }
+
+    /// All keys, also those that a cluster does not store.
+    fn values(&self) -> Value {
+        let mut values = serde_json::to_value(self).expect("plain data");
+        values["activemq"]["file"] = json!(self.foreign.activemq_file);
+        values["access"]["activemq_anonymous"] = json!(self.access.activemq_anonymous);
+        values["access"]["activemq_anonymous_group"] = json!(self.access.activemq_anonymous_group);
+        values
     }
 
     /// `None` for a default.
@@ -67,8 +76,6 @@ pub(super) fn written_keys(text: &str) -> Vec<&'static str> {
 #[cfg(test)]
 mod tests {
     use std::fs;
-
-    use serde_json::json;
 
     use super::*;
     use crate::ConfigOverride;
@@ -111,7 +118,7 @@ mod tests {
             cluster: Some(crate::ClusterConfig::default()),
             ..ServerConfig::default()
         };
-        let values = serde_json::to_value(config).unwrap();
+        let values = config.values();
         for key in KEYS {
             let pointer = format!("/{}", key.replace('.', "/"));
             assert!(values.pointer(&pointer).is_some(), "{key}");

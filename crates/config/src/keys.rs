@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 97] = [
+pub(super) const KEYS: [&str; 103] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -48,7 +48,10 @@ pub(super) const KEYS: [&str; 97] = [
     "listeners.tls_required",
     "tls.certificate",
     "tls.key",
+    "tls.key_store_password",
+    "tls.key_password",
     "tls.client_ca",
+    "tls.trust_store_password",
     "tls.client_revocations",
     "tls.require_client_certificate",
     "tls.cert_login_from",
@@ -58,6 +61,8 @@ pub(super) const KEYS: [&str; 97] = [
     "access.default_users",
     "access.loopback_users",
     "access.remote_users",
+    "access.activemq_anonymous",
+    "access.activemq_anonymous_group",
     "broker.name",
     "broker.groups",
     "broker.cluster",
@@ -106,6 +111,7 @@ pub(super) const KEYS: [&str; 97] = [
     "definitions.skip_if_unchanged",
     "rabbitmq.file",
     "rabbitmq.volume",
+    "activemq.file",
 ];
 const USER_KEYS: [&str; 6] = [
     "name",
@@ -187,6 +193,10 @@ pub(super) fn check_keys(table: &Table, origin: &ConfigOrigin) -> Result<(), Con
     Ok(())
 }
 
+pub(super) fn is_known(key: &str) -> bool {
+    KEYS.contains(&key) || TABLE_KEYS.contains(&key)
+}
+
 fn is_section(name: &str) -> bool {
     let mut sections = KEYS.iter().filter_map(|key| key.split_once('.'));
     sections.any(|(section, _)| section == name)
@@ -261,6 +271,7 @@ impl ConfigValueKind {
         match key {
             "standby"
             | "access.default_users"
+            | "access.activemq_anonymous"
             | "definitions.skip_if_unchanged"
             | "tls.require_client_certificate" => ConfigValueKind::Choice,
             _ if key.starts_with("openwire.") => ConfigValueKind::Choice,
@@ -380,6 +391,7 @@ fn check_value(key: &str, value: &Value, origin: &ConfigOrigin) -> Result<(), Co
         return Ok(());
     };
     let found = match value {
+        _ if key.ends_with("password") => value.type_str().to_owned(),
         Value::String(text) => format!("{text:?}"),
         Value::Integer(number) => number.to_string(),
         Value::Float(number) => number.to_string(),

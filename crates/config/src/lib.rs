@@ -52,12 +52,13 @@ pub use mistake::toml_mistake;
 pub use openwire::OpenwireConfig;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
 pub use sources::ConfigSources;
-pub use tls::{CertLoginFrom, CertLoginSanType, TlsConfig};
+pub use tls::{CertLoginFrom, CertLoginSanType, StorePassword, TlsConfig};
 pub use user::{PasswordConfig, SecretKey, UserConfig};
 pub use vhost::{DefaultQueueType, VhostConfig};
 
 use crate::networks::Network;
 use foreign::TranslatedSettings;
+use foreign::activemq::XmlSurroundings;
 use keys::{check_keys, plain_value, set};
 use mistake::without_value;
 
@@ -114,6 +115,8 @@ pub struct ServerConfig {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ForeignSettings {
     pub keys: Vec<foreign::TranslatedKey>,
+    /// The key `activemq.file`. Unlike the rest of its table, it belongs to one node.
+    pub activemq_file: Option<PathBuf>,
     /// Our keys, each with the place of the foreign one.
     places: Vec<(&'static str, String)>,
 }
@@ -149,6 +152,12 @@ pub struct AccessConfig {
     /// named here, or have these passwords in `[[users]]`.
     #[serde(deserialize_with = "list::one_or_more")]
     pub remote_users: Vec<String>,
+    /// OpenWire and STOMP clients from all networks may log in without credentials.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub activemq_anonymous: bool,
+    /// The group of clients without credentials, for `activemq.authorization`. Default: `anonymous`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub activemq_anonymous_group: Option<String>,
 }
 
 impl Default for AccessConfig {
@@ -158,6 +167,8 @@ impl Default for AccessConfig {
             default_users: true,
             loopback_users: Vec::new(),
             remote_users: Vec::new(),
+            activemq_anonymous: false,
+            activemq_anonymous_group: None,
         }
     }
 }
@@ -230,13 +241,38 @@ fn rabbitmq_file(table: &Table) -> Option<PathBuf> {
     Some(table.get("rabbitmq")?.get("file")?.as_str()?.into())
 }
 
-impl From<TranslatedSettings> for ForeignSettings {
-    fn from(translation: TranslatedSettings) -> ForeignSettings {
-        let settings = translation.settings.into_iter();
-        ForeignSettings {
-            keys: translation.keys,
-            places: settings.map(|(key, _, place)| (key, place)).collect(),
+impl ForeignSettings {
+    /// Adds to a configuration what it does not set itself.
+    fn apply(
+        &mut self,
+        mut found: TranslatedSettings,
+        table: &mut Table,
+    ) -> Result<(), ConfigError> {
+        found.check()?;
+        found.note_overrides(table);
+        found.fill(table);
+        self.keys.extend(found.keys);
+        let settings = found.settings.into_iter();
+        self.places
+            .extend(settings.map(|(key, _, place)| (key, place)));
+        Ok(())
+    }
+
+    /// Replaces `activemq.file` by what the file says. `has_user`: the environment names one.
+    fn apply_activemq(&mut self, table: &mut Table, has_user: bool) -> Result<(), ConfigError> {
+        let section = table.get_mut("activemq").and_then(Value::as_table_mut);
+        let Some(Value::String(named)) = section.and_then(|section| section.remove("file")) else {
+            return Ok(());
+        };
+        let file = foreign::activemq::find(Path::new(&named)).unwrap_or(named.into());
+        let mut found = foreign::activemq::translate(&file, XmlSurroundings::REAL)?;
+        let is_set = |key| table.get("access").is_some_and(|it| it.get(key).is_some());
+        let is_closed = has_user || table.contains_key("users") || is_set("anonymous_networks");
+        if is_closed || is_set("activemq_anonymous") {
+            found.yield_to_own_access();
         }
+        self.activemq_file = Some(file);
+        self.apply(found, table)
     }
 }
 
@@ -261,14 +297,13 @@ impl ServerConfig {
         flags: &[ConfigOverride],
     ) -> Result<ServerConfig, ConfigError> {
         let mut table = Table::new();
-        if foreign::rabbitmq::is_conf(path, text) {
+        let foreign_key = match foreign::activemq::is_xml(text.as_bytes()) {
+            true => Some("activemq.file"),
+            false => foreign::rabbitmq::is_conf(path, text).then_some("rabbitmq.file"),
+        };
+        if let Some(key) = foreign_key {
             let file = path.to_string_lossy().into_owned();
-            set(
-                &mut table,
-                "rabbitmq.file",
-                file.into(),
-                &ConfigOrigin::Flag,
-            )?;
+            set(&mut table, key, file.into(), &ConfigOrigin::Flag)?;
         } else {
             table = toml::from_str(text).map_err(|error| ConfigError::Syntax {
                 path: path.into(),
@@ -310,10 +345,10 @@ impl ServerConfig {
         let is_image = table
             .get("rabbitmq")
             .is_some_and(|it| it.get("volume").is_some());
-        let mut translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, is_image)?;
-        translation.check()?;
-        translation.note_overrides(&table);
-        translation.fill(&mut table);
+        let translation = foreign::rabbitmq::translate(conf.as_deref(), &unread, is_image)?;
+        let mut foreign = ForeignSettings::default();
+        foreign.apply(translation, &mut table)?;
+        foreign.apply_activemq(&mut table, named_user.is_some())?;
         let is_set = |key| table.get("cluster").is_some_and(|it| it.get(key).is_some());
         let (has_nodes, has_secret_file) = (is_set("nodes"), is_set("secret_file"));
         if let Some(node) = node {
@@ -327,7 +362,7 @@ impl ServerConfig {
                     ConfigError::Value(text.replace('\n', " "))
                 })?;
         config.warnings = warnings;
-        config.foreign = ForeignSettings::from(translation);
+        config.foreign = foreign;
         config.rabbitmq.file = conf;
         if let Some(in_volume) = config.rabbitmq.data_dir(&config.data_dir.0) {
             config.data_dir = DataDir(in_volume);

@@ -18,7 +18,8 @@ fn is_shared_key(key: &str) -> bool {
         "listeners.remoting_vhost",
     ];
     let sections = ["access.", "retention.", "activemq."];
-    sections.iter().any(|section| key.starts_with(section)) || KEYS.contains(&key)
+    let is_in_section = sections.iter().any(|section| key.starts_with(section));
+    (is_in_section && key != "activemq.file") || KEYS.contains(&key)
 }
 
 impl ServerConfig {
@@ -60,6 +61,8 @@ impl ServerConfig {
             default_users,
             loopback_users,
             remote_users,
+            activemq_anonymous,
+            activemq_anonymous_group,
         } = &self.access;
         let networks = anonymous_networks.as_ref().map(|networks| {
             let texts = networks.iter().map(ToString::to_string);
@@ -81,6 +84,9 @@ impl ServerConfig {
         ]);
         if let Value::Array(values) = &mut values {
             values.extend(self.activemq.shared_value());
+            if *activemq_anonymous || activemq_anonymous_group.is_some() {
+                values.push(json!([activemq_anonymous, activemq_anonymous_group]));
+            }
         }
         values.to_string()
     }
@@ -155,6 +161,9 @@ mod tests {
             "access.default_users = false",
             "access.loopback_users = \"ann\"",
             "access.remote_users = \"ann\"",
+            "access.activemq_anonymous = true",
+            "access.activemq_anonymous_group = \"guests\"",
+            "activemq.authorization = []",
             "retention.hours = 1",
             "retention.partition_bytes = 1",
             "activemq.queues = \"x\"",

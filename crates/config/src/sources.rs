@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::effective::written_keys;
-use super::foreign::rabbitmq;
+use super::foreign::{activemq, rabbitmq};
 use super::user::USER_VARIABLES;
 use super::{
     ConfigError, ConfigOverride, ENV_PREFIX, LimitsConfig, LogConfig, RabbitmqNode, ServerConfig,
@@ -67,7 +67,12 @@ impl ServerConfig {
     fn read(sources: &ConfigSources) -> Result<ServerConfig, ConfigError> {
         let file = sources.file.as_deref();
         let path = file.unwrap_or(Path::new("troika.toml"));
-        let (text, file) = match crate::text_file::read(path) {
+        // XML has encodings of its own, and is read again.
+        let decode = |bytes: Vec<u8>| match activemq::is_xml(&bytes) {
+            true => Ok("<".to_owned()),
+            false => crate::text_file::decode(&bytes),
+        };
+        let (text, file) = match std::fs::read(path).and_then(decode) {
             Ok(text) => (text, Some(path.to_owned())),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound && file.is_none() => {
                 (String::new(), None)

@@ -89,6 +89,10 @@ fn every_listed_key_is_read() {
             "tls.cert_login_from" => Value::String("common_name".into()),
             "tls.cert_login_san_type" => Value::String("email".into()),
             "rabbitmq.file" => Value::String(env!("CARGO_MANIFEST_DIR").into()),
+            "activemq.file" => Value::String(format!(
+                "{}/../../fuzz/corpus/activemq_xml/smallest",
+                env!("CARGO_MANIFEST_DIR")
+            )),
             "log.level" => Value::String("warn".into()),
             "amqp.auth_mechanisms" => Value::String("PLAIN,ANONYMOUS".into()),
             "broker.groups" => Value::String("broker-a,broker-b".into()),

@@ -13,6 +13,12 @@ pub struct TlsConfig {
     pub certificate: Option<PathBuf>,
     /// Its private key, not encrypted. Default: the file of the certificate.
     pub key: Option<PathBuf>,
+    /// Opens `certificate` if that is a Java key store, in the format JKS or PKCS#12.
+    pub key_store_password: Option<StorePassword>,
+    /// Of the key in it. Default: that of the store.
+    pub key_password: Option<StorePassword>,
+    /// Opens `client_ca` if that is a Java key store.
+    pub trust_store_password: Option<StorePassword>,
     /// Certificates of the authorities that issue client certificates. Without it, clients are not
     /// asked for one.
     pub client_ca: Option<PathBuf>,
@@ -24,6 +30,23 @@ pub struct TlsConfig {
     pub cert_login_san_type: CertLoginSanType,
     /// Which of several alternative names of that type; the first is 0.
     pub cert_login_san_index: usize,
+}
+
+/// It is neither logged nor shown among the settings.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[serde(transparent)]
+pub struct StorePassword(pub String);
+
+impl std::fmt::Debug for StorePassword {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("StorePassword(…)")
+    }
+}
+
+impl Serialize for StorePassword {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str("…")
+    }
 }
 
 /// The part of a client certificate that is the name of the user.

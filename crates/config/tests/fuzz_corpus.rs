@@ -1,5 +1,7 @@
 //! Replays the corpus of `fuzz/` without a fuzzer, and checks seeded variations of its lines.
 
+#[path = "../../../fuzz/targets/activemq_xml.rs"]
+mod activemq_xml;
 #[path = "../../../fuzz/targets/rabbitmq_conf.rs"]
 mod rabbitmq_conf;
 #[path = "../../../fuzz/replay.rs"]
@@ -85,4 +87,67 @@ fn a_file_means_the_same_in_each_encoding_and_no_report_has_its_password() {
     }
     let counts = [accepted, refused, unreadable];
     assert!(counts.iter().all(|count| *count > SEEDS / 50), "{counts:?}");
+}
+
+const XML: &str = include_str!("../../../fuzz/corpus/activemq_xml/every-kind");
+
+/// What replaces a value or a name.
+#[rustfmt::skip]
+const XML_PIECES: [&str; 18] = [
+    "", ",", "-1", "true", "99999999999999999999", "NaN", "${", "${a}", "${loop}", "${x:${y:1}}", "#bean", "#{1}",
+    "ENC(x)", "&amp;", "&x;", "é", "http://localhost/a", "tcp://[::1]:1?a&amp;=",
+];
+
+#[test]
+fn activemq_xml_corpus() {
+    replay::replay("activemq_xml", activemq_xml::run);
+    activemq_xml::translate(XML.as_bytes())
+        .unwrap()
+        .check()
+        .unwrap();
+}
+
+#[test]
+fn a_changed_xml_means_the_same_in_each_encoding_and_never_loses_its_security() {
+    let (mut accepted, mut refused) = (0, 0);
+    for seed in 0..SEEDS / 16 {
+        let mut choices = SeededChoices(seed);
+        // The odd parts are values.
+        let mut parts: Vec<&str> = XML.split('"').collect();
+        for _ in 0..=choices.below(2) {
+            let at = choices.below(parts.len() / 2) * 2 + 1;
+            parts[at] = choices.one_of(&XML_PIECES);
+        }
+        let mut text = parts.join("\"");
+        if seed % 2 == 0 {
+            let tags: Vec<&str> = XML
+                .split(['<', '>', ' '])
+                .filter_map(|it| it.strip_prefix('/'))
+                .collect();
+            let tag = choices.one_of(&tags);
+            text = text.replace(&format!("<{tag}"), &format!("<x{tag}"));
+            text = text.replace(&format!("</{tag}"), &format!("</x{tag}"));
+        }
+        eprintln!("seed {seed}");
+        let translation = activemq_xml::translate(text.as_bytes());
+        let of_windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let of_windows = Vec::from_iter(of_windows.encode_utf16().flat_map(u16::to_le_bytes));
+        assert_eq!(activemq_xml::translate(&of_windows), translation);
+        let Some(translation) = translation else {
+            continue;
+        };
+        let mut reports = translation.keys.iter().map(ToString::to_string);
+        assert!(reports.all(|report| !report.contains(PASSWORD)), "{text}");
+        if translation.check().is_err() {
+            refused += 1;
+            continue;
+        }
+        accepted += 1;
+        let own = translation.to_toml();
+        assert!(
+            own.contains("default_users = false") && own.contains("authorization = ["),
+            "{text}"
+        );
+    }
+    assert!(accepted > 10 && refused > 10, "{accepted} {refused}");
 }

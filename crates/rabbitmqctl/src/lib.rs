@@ -64,6 +64,7 @@ use terminal::say::{complain_plainly, say};
 
 use call::Call;
 use failure::{CtlError, ExitStatus, UsageError};
+pub use lifecycle::wait_for_end;
 use options::Options;
 use output::Format;
 use verbs::CtlVerb;

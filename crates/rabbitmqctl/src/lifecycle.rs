@@ -59,7 +59,8 @@ fn signal(call: &Call) -> Result<Pid, CtlError> {
     Ok(process)
 }
 
-fn wait_for_end(process: Pid) {
+/// Also for a process that is not a child of this one.
+pub fn wait_for_end(process: Pid) {
     while is_running(process) {
         thread::sleep(RETRY_INTERVAL);
     }

@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
 use broker::topology::{NamespaceAccess, Topology, TopologyScope, UserOrigin, UserSpec};
+use config::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
 use config::networks::Network;
-use config::password;
+use config::{AccessConfig, password};
 use gateway::access::{Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
 use gateway::frontend::{Peer, Protocol};
@@ -36,6 +37,25 @@ pub struct Anonymous {
     /// The configuration has no users. Apache's brokers accept any password until they are
     /// configured, so the passwords of the default users are not checked.
     pub has_default_users: bool,
+    pub activemq: ActivemqAnonymous,
+}
+
+/// Clients of ActiveMQ's protocols that send no credentials.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ActivemqAnonymous {
+    /// They are let in from all networks.
+    pub is_admitted: bool,
+    /// For `activemq.authorization`. Default: `anonymous`.
+    pub group: Option<String>,
+}
+
+impl ActivemqAnonymous {
+    pub fn of(config: &AccessConfig) -> ActivemqAnonymous {
+        ActivemqAnonymous {
+            is_admitted: config.activemq_anonymous,
+            group: config.activemq_anonymous_group.clone(),
+        }
+    }
 }
 
 /// What the server itself adds to the users of the topology.
@@ -127,6 +147,7 @@ impl AccessRules {
         let anonymous = Anonymous {
             networks: Network::loopback(),
             has_default_users: true,
+            activemq: ActivemqAnonymous::default(),
         };
         let passwords = PasswordChecker::new().expect("the system has random bytes");
         AccessRules::new(anonymous, Arc::new(passwords), Arc::default(), None)
@@ -183,6 +204,27 @@ impl Authenticator<'_> {
         has_anonymous_clients && networks.any(|network| network.contains(address))
     }
 
+    /// Whether a peer whose credentials prove nothing is let in. As in ActiveMQ, a server with users lets in
+    /// only those from other networks that send none.
+    fn admits_unproven(&self, peer: &Peer, credentials: Credentials<'_>) -> bool {
+        let anonymous = &self.rules.anonymous;
+        let is_invited = anonymous.activemq.is_admitted
+            && is_of_activemq(peer)
+            // A web page that is not in `listeners.web_origins` has no address.
+            && !peer.remote.ip().is_unspecified()
+            && (anonymous.has_default_users || matches!(credentials, Credentials::Missing));
+        (is_invited || self.admits_anonymous(peer)) && self.ignores(credentials)
+    }
+
+    fn anonymous_user(&self, peer: &Peer) -> User {
+        let group = self.rules.anonymous.activemq.group.as_deref();
+        let tag = || format!("{GROUP_TAG_PREFIX}{}", group.unwrap_or(ANONYMOUS)).into();
+        User {
+            name: ANONYMOUS.into(),
+            tags: is_of_activemq(peer).then(tag).into_iter().collect(),
+        }
+    }
+
     /// Returns the user with these credentials, or the reason for the refusal. For `check`, see
     /// [`verify_password`].
     fn verify_credentials(
@@ -223,6 +265,9 @@ impl Authenticator<'_> {
                 user
             }
         };
+        if !is_of_activemq(peer) && user.tags.iter().any(|tag| &**tag == ACTIVEMQ_ONLY_TAG) {
+            return Err("the user has the tag activemq-only");
+        }
         if !peer.is_loopback() {
             let remote = &self.rules.remote;
             match credentials {
@@ -276,7 +321,7 @@ impl Authenticator<'_> {
                 name: Arc::clone(&user.name),
                 tags: user.tags.iter().map(|tag| Box::from(&**tag)).collect(),
             }),
-            Err(_) if self.admits_anonymous(peer) && self.ignores(credentials) => Ok(anonymous()),
+            Err(_) if self.admits_unproven(peer, credentials) => Ok(self.anonymous_user(peer)),
             Err(reason) => {
                 self.log_denied(peer, credentials, reason);
                 Err(Denied)
@@ -293,7 +338,7 @@ impl Authenticator<'_> {
         let stored = user.map_or("", |user| &user.password_hash);
         // ActiveMQ's clients often send a password that nobody needs. They learn nothing from the
         // time of the answer.
-        let is_ignored = || self.admits_anonymous(peer) && self.ignores(credentials);
+        let is_ignored = || self.admits_unproven(peer, credentials);
         self.rules.passwords.check_fast(password, stored)
             || !password::is_slow(stored) && is_ignored()
     }
@@ -348,7 +393,8 @@ impl Access for Authenticator<'_> {
     }
 
     fn anonymous(&self, peer: &Peer) -> Option<User> {
-        self.admits_anonymous(peer).then(anonymous)
+        self.admits_anonymous(peer)
+            .then(|| self.anonymous_user(peer))
     }
 
     fn has_signing_users(&self) -> bool {
@@ -367,11 +413,8 @@ impl Access for Authenticator<'_> {
     }
 }
 
-fn anonymous() -> User {
-    User {
-        name: ANONYMOUS.into(),
-        tags: Vec::new(),
-    }
+fn is_of_activemq(peer: &Peer) -> bool {
+    !matches!(peer.protocol, Protocol::Amqp | Protocol::Rocketmq)
 }
 
 #[cfg(test)]
@@ -415,6 +458,7 @@ mod tests {
         let anonymous = Anonymous {
             networks: networks.iter().map(|text| text.parse().unwrap()).collect(),
             has_default_users: false,
+            activemq: ActivemqAnonymous::default(),
         };
         admitted_by(anonymous, peer, credentials)
     }
@@ -430,6 +474,43 @@ mod tests {
         let access = rules.access(&topology, Millis(0));
         let user = access.authenticate(peer, credentials).ok()?;
         Some(user.name.to_string())
+    }
+
+    #[test]
+    fn the_anonymous_access_of_activemq_is_for_its_clients_without_credentials() {
+        let wrong = |name| Credentials::Password {
+            name,
+            password: b"wrong",
+        };
+        for (protocol, has_default_users, credentials, user) in [
+            (
+                Protocol::Openwire,
+                false,
+                Credentials::Missing,
+                Some("anonymous"),
+            ),
+            (Protocol::Openwire, false, wrong("ann"), None),
+            (Protocol::Openwire, false, wrong("nobody"), None),
+            (Protocol::Openwire, true, wrong("nobody"), Some("anonymous")),
+            (Protocol::Rocketmq, true, Credentials::Missing, None),
+            (Protocol::Amqp, true, wrong("nobody"), None),
+        ] {
+            let anonymous = Anonymous {
+                networks: Vec::new(),
+                has_default_users,
+                activemq: ActivemqAnonymous {
+                    is_admitted: true,
+                    group: None,
+                },
+            };
+            let foreign_page = peer(protocol, "0.0.0.0:1");
+            assert_eq!(
+                admitted_by(anonymous.clone(), &foreign_page, credentials),
+                None
+            );
+            let found = admitted_by(anonymous, &peer(protocol, FAR), credentials);
+            assert_eq!(found.as_deref(), user, "{protocol:?}");
+        }
     }
 
     #[test]
@@ -543,6 +624,7 @@ mod tests {
             let anonymous = Anonymous {
                 networks: Network::loopback(),
                 has_default_users: true,
+                activemq: ActivemqAnonymous::default(),
             };
             let found = admitted_by(anonymous, &peer(protocol, remote), credentials);
             assert_eq!(found.as_deref(), user, "{password:?} from {remote}");

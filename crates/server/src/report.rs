@@ -29,7 +29,10 @@ pub(crate) fn starting(config: &ServerConfig) {
     for key in &config.foreign.keys {
         match key.outcome {
             KeyOutcome::Taken(_) => tracing::info!("{key}"),
-            KeyOutcome::Changed(_) | KeyOutcome::WithoutEffect(_) | KeyOutcome::Refused(_) => {
+            KeyOutcome::Changed(_)
+            | KeyOutcome::WithoutEffect(_)
+            | KeyOutcome::Omitted(_)
+            | KeyOutcome::Refused(_) => {
                 tracing::warn!("{key}")
             }
         }

@@ -7,7 +7,7 @@
 //! - A new connection uses the newest files. Open connections keep what they began with.
 //! - Files that cannot be used change nothing: the server keeps its certificate and logs the reason.
 //!
-//! Caveats: there is one certificate for all listeners and host names; no encrypted keys; a revocation
+//! Caveats: there is one certificate for all listeners and host names; no encrypted keys in PEM; a revocation
 //! list stays in use after its time.
 
 pub mod certificates;
@@ -16,6 +16,7 @@ mod client_verifier;
 pub mod details;
 pub(crate) mod files;
 pub mod issue;
+mod key_store;
 mod pem;
 pub(crate) mod stream;
 
@@ -25,7 +26,6 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use config::TlsConfig;
 use rustls::crypto::aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::CertificateDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -141,18 +141,22 @@ fn builder() -> rustls::ConfigBuilder<ServerConfig, rustls::WantsVerifier> {
 }
 
 fn read_settings(config: &TlsConfig, certificate: &Path) -> Result<ServerConfig, TlsFileError> {
-    let chain =
-        pem::read(certificate, "certificate").map_err(in_file("certificate", certificate))?;
     // One file may contain both.
     let key_path = config.key.as_deref().unwrap_or(certificate);
-    let mut keys = pem::read(key_path, "private key").map_err(in_file("key", key_path))?;
+    let (chain, key) = match key_store::identity(config, certificate) {
+        Some(stored) => stored.map_err(in_file("certificate", certificate))?,
+        None => {
+            let chain = pem::read(certificate, "certificate")
+                .map_err(in_file("certificate", certificate))?;
+            let keys = pem::read(key_path, "private key").map_err(in_file("key", key_path));
+            (chain, keys?.swap_remove(0))
+        }
+    };
     let builder = match &config.client_ca {
         Some(path) => builder().with_client_cert_verifier(client_verifier(config, path)?),
         None => builder().with_no_client_auth(),
     };
-    let key = provider()
-        .key_provider
-        .load_private_key(keys.swap_remove(0));
+    let key = provider().key_provider.load_private_key(key);
     let key = key.map_err(|error| in_file("key", key_path)(error.to_string()))?;
     let certified = CertifiedKey::new(chain, key);
     match has_own_key(&certified) {
@@ -189,8 +193,7 @@ fn client_verifier(
     path: &Path,
 ) -> Result<Arc<dyn ClientCertVerifier>, TlsFileError> {
     let in_authorities = in_file("client_ca", path);
-    let authorities: Vec<CertificateDer<'_>> =
-        pem::read(path, "certificate").map_err(&in_authorities)?;
+    let authorities = key_store::authorities(config, path).map_err(&in_authorities)?;
     let mut roots = RootCertStore::empty();
     for certificate in &authorities {
         let added = roots.add(certificate.clone());

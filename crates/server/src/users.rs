@@ -11,7 +11,7 @@ use broker::topology::{SigningSecret, Topology, TopologyChange, UserOrigin, User
 use config::networks::Network;
 use config::{PasswordConfig, ServerConfig, UserConfig, password};
 
-use crate::access::Anonymous;
+use crate::access::{ActivemqAnonymous, Anonymous};
 use crate::error::ServerError;
 
 /// Users that a new server has if the configuration has none. The password is the name, and they are
@@ -86,6 +86,7 @@ pub fn anonymous(config: &ServerConfig) -> Anonymous {
     Anonymous {
         networks,
         has_default_users,
+        activemq: ActivemqAnonymous::of(&config.access),
     }
 }
 
@@ -101,6 +102,7 @@ pub(crate) fn admit_others(config: &ServerConfig) -> bool {
     };
     let has_default_users = config.users.is_empty() && access.default_users;
     config.users.iter().any(is_remote)
+        || access.activemq_anonymous
         || (has_default_users && access.remote_users.iter().any(is_released))
         || networks.into_iter().any(|network| !network.is_loopback())
 }

@@ -7,13 +7,13 @@ use config::ServerConfig;
 use config::foreign::TranslatedSettings;
 use terminal::say::{complain_plainly, print};
 
-/// Print the troika.toml that is equivalent to a rabbitmq.conf
+/// Print the troika.toml that is equivalent to a rabbitmq.conf or an activemq.xml
 ///
 /// Standard error says for each key whether it is taken, without effect, or refused. The command fails
-/// if one is refused.
+/// if a server would not start because of a refused one.
 #[derive(Args)]
 pub struct ImportOptions {
-    /// A rabbitmq.conf, or a directory like /etc/rabbitmq
+    /// A rabbitmq.conf, a directory like /etc/rabbitmq, an activemq.xml, or ActiveMQ's directory
     file: PathBuf,
 }
 

@@ -3,10 +3,12 @@
 // They panic when standard output is closed: see `say`.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
+mod activemq;
 mod backup;
 mod certificates;
 mod cluster;
 mod completion;
+mod detach;
 #[cfg(test)]
 mod documents;
 mod import;
@@ -98,6 +100,7 @@ enum Verb {
     Bench(Box<bench::BenchOptions>),
     Completion(completion::CompletionOptions),
     Inspect(inspect::InspectOptions),
+    Activemq(activemq::ActivemqOptions),
     RabbitmqServer(rabbitmq_server::RabbitmqServerOptions),
     /// Run a command of RabbitMQ's tool: `troika rabbitmqctl list_queues`
     #[command(disable_help_flag = true)]
@@ -161,6 +164,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         }
         None => cli::diagnose(&cli.server)?,
         Some(Verb::Serve(flags)) => serve::serve(&flags)?,
+        Some(Verb::Activemq(options)) => return Ok(activemq::run(&options)?),
         Some(Verb::RabbitmqServer(options)) => rabbitmq_server::run(&options)?,
         Some(Verb::HashPassword) => cli::password::hash_password()?,
         Some(Verb::Certificates(options)) => certificates::certificates(&options)?,

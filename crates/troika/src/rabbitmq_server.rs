@@ -2,17 +2,15 @@
 
 use std::env;
 use std::ffi::OsString;
-use std::fs::{self, OpenOptions};
-use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
-use std::os::unix::process::CommandExt;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use clap::Args;
 use cli::local_config;
 use config::{RabbitmqNode, ServerConfig};
 use terminal::say::say;
 
+use crate::detach::detach;
 use crate::serve::{self, ServeOptions};
 
 const NAME: &str = "rabbitmq-server";
@@ -60,7 +58,7 @@ pub fn run(options: &RabbitmqServerOptions) -> Result<(), String> {
         config = load()?;
     }
     if options.detached {
-        return detach(&node, &config);
+        return start_detached(&node, &config);
     }
     if let Some(file) = variable("RABBITMQ_PID_FILE") {
         let written = fs::write(&file, format!("{}\n", std::process::id()));
@@ -80,58 +78,14 @@ fn variable(name: &str) -> Option<PathBuf> {
         .map(PathBuf::from)
 }
 
-/// Starts this command again in the background, and waits for its ready line. If it ends instead, its log is the error.
-fn detach(node: &RabbitmqNode, config: &ServerConfig) -> Result<(), String> {
+/// Starts this command again in the background.
+fn start_detached(node: &RabbitmqNode, config: &ServerConfig) -> Result<(), String> {
     let folder =
         variable("RABBITMQ_LOG_BASE").unwrap_or_else(|| config.data_dir.0.join(LOG_FOLDER));
     let path = folder.join(format!("{}.log", node.name()));
-    let unwritable = |error| format!("cannot write the log {}: {error}", path.display());
-    let mut folders = fs::DirBuilder::new();
-    std::os::unix::fs::DirBuilderExt::mode(&mut folders, 0o700);
-    folders
-        .recursive(true)
-        .create(&folder)
-        .map_err(unwritable)?;
-    let log = OpenOptions::new().append(true).create(true).open(&path);
-    let log = log.map_err(unwritable)?;
-    let start = log.metadata().map_err(unwritable)?.len();
     let words = with_usual_words(env::args_os().collect()).into_iter();
-    let started = env::current_exe().and_then(|program| {
-        let mut command = Command::new(program);
-        command
-            .arg0("troika")
-            .args(words.skip(1).filter(|word| word != DETACHED));
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(log);
-        // Outside the terminal's group, Ctrl-C does not reach it.
-        command.process_group(0).spawn()
-    });
-    let mut server = started.map_err(|error| format!("cannot start the server: {error}"))?;
-    let mut ready = String::new();
-    if let Some(output) = server.stdout.take() {
-        // An error leaves the line empty.
-        let _ = BufReader::new(output).read_line(&mut ready);
-    }
-    if !ready.is_empty() {
-        say!(
-            "{} runs as process {}; its log is {}",
-            node.name(),
-            server.id(),
-            path.display()
-        );
-        return Ok(());
-    }
-    let _ = server.wait();
-    let mut logged = String::new();
-    let _ = fs::File::open(&path).and_then(|mut log| {
-        log.seek(SeekFrom::Start(start))?;
-        log.read_to_string(&mut logged)
-    });
-    let last = logged.lines().last().unwrap_or_default();
-    Err(format!(
-        "the server has not started: {last}; its log is {}",
-        path.display()
-    ))
+    let process = detach(words.skip(1).filter(|word| word != DETACHED), &path)?;
+    let (name, log) = (node.name(), path.display());
+    say!("{name} runs as process {process}; its log is {log}");
+    Ok(())
 }

@@ -21,7 +21,7 @@ use crate::memory;
 /// A flag overrides its environment variable (TROIKA__SECTION__KEY), which overrides the file.
 #[derive(Args, Default)]
 pub struct ServeOptions {
-    /// Configuration file, or a rabbitmq.conf [default: troika.toml, if it exists]
+    /// Configuration file, or a rabbitmq.conf or activemq.xml [default: troika.toml, if it exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// Data directory; created if it does not exist [default: troika-data]

@@ -1,16 +1,18 @@
 //! `[activemq]`: what `activemq.xml` can say about destinations. The keys have ActiveMQ's names in snake case, and
 //! its units: milliseconds and bytes. The members of a cluster share the whole table.
 
+mod authorization;
 mod policies;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{ConfigError, list};
+pub use authorization::{ACTIVEMQ_ONLY_TAG, AuthorizationEntryConfig, GROUP_TAG_PREFIX};
 pub use policies::{DeadLetterConfig, DeadLetterKind, PolicyEntryConfig, RecoveryConfig};
 
 /// The keys that hold tables. Only a file sets them, and their types check them.
-pub(super) const TABLE_KEYS: &[&str] = &["activemq.policies"];
+pub(super) const TABLE_KEYS: &[&str] = &["activemq.authorization", "activemq.policies"];
 
 /// In bytes; the limit of the broker for the name of a queue.
 const NAME_MAX: usize = 255;
@@ -18,6 +20,9 @@ const NAME_MAX: usize = 255;
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ActivemqConfig {
+    /// If it is set, even to an empty list, clients may do only what an entry permits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<Vec<AuthorizationEntryConfig>>,
     /// Queues that are created at start.
     #[serde(deserialize_with = "list::one_or_more")]
     pub queues: Vec<String>,
@@ -54,6 +59,7 @@ impl ActivemqConfig {
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
+        authorization::check(self.authorization.as_deref().unwrap_or_default())?;
         for (key, names) in [("queues", &self.queues), ("topics", &self.topics)] {
             let key = format!("activemq.{key}");
             names.iter().try_for_each(|name| check_name(&key, name))?;

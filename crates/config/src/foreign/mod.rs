@@ -6,6 +6,7 @@
 //! Invariant: every key gets a [`KeyOutcome`]. A key is refused if the server would be less safe or
 //! less available without it than its operator believes.
 
+pub mod activemq;
 pub(crate) mod rabbitmq;
 
 use std::fmt::{self, Write};
@@ -47,6 +48,8 @@ pub enum KeyOutcome {
     Changed(String),
     /// With the reason.
     WithoutEffect(String),
+    /// Refused, with the reason, but the server is as safe without it, and starts.
+    Omitted(String),
     /// With the reason. The server does not start.
     Refused(String),
 }
@@ -58,6 +61,7 @@ impl fmt::Display for TranslatedKey {
             KeyOutcome::Taken(ours) => write!(f, "{place}: {key} is taken as {ours}"),
             KeyOutcome::Changed(how) => write!(f, "{place}: {key} is taken with a change: {how}"),
             KeyOutcome::WithoutEffect(why) => write!(f, "{place}: {key} is without effect: {why}"),
+            KeyOutcome::Omitted(why) => write!(f, "{place}: {key} is refused, and left out: {why}"),
             KeyOutcome::Refused(why) => write!(f, "{place}: {key} is refused: {why}"),
         }
     }
@@ -66,10 +70,13 @@ impl fmt::Display for TranslatedKey {
 impl TranslatedSettings {
     /// Translates a file of another broker, or a folder of them.
     pub fn of_file(path: &Path) -> Result<TranslatedSettings, ConfigError> {
-        rabbitmq::translate(Some(path), &[], false)
+        match activemq::find(path) {
+            Some(file) => activemq::translate(&file, activemq::XmlSurroundings::REAL),
+            None => rabbitmq::translate(Some(path), &[], false),
+        }
     }
 
-    /// Translates the text of such a file. `variable` returns the value of an environment variable.
+    /// Translates the text of a `rabbitmq.conf`. `variable` returns the value of an environment variable.
     pub fn of_text(
         path: &Path,
         text: &str,
@@ -109,8 +116,12 @@ impl TranslatedSettings {
             let Some(own) = own.filter(|own| as_list(own) != as_list(value)) else {
                 continue;
             };
-            let own = serde_json::to_string(own).expect("plain data");
-            let reason = || format!("Troika's own setting {ours} = {own} overrides it");
+            let is_shown = !ours.ends_with("password") && !as_list(own).iter().any(Value::is_table);
+            let own = match is_shown {
+                true => format!(" = {}", inline(own)),
+                false => String::new(),
+            };
+            let reason = || format!("Troika's own setting {ours}{own} overrides it");
             for key in &mut self.keys {
                 let KeyOutcome::Taken(taken) = &key.outcome else {
                     continue;
@@ -164,13 +175,37 @@ impl TranslatedSettings {
             for entry in entries.iter().filter_map(Value::as_table) {
                 let _ = writeln!(text, "{head}");
                 for (key, value) in entry {
-                    // For texts, numbers and lists of them, TOML has the syntax of JSON.
-                    let value = serde_json::to_string(value).expect("plain data");
-                    let _ = writeln!(text, "{key} = {}", value.replace('\u{7f}', "\\u007f"));
+                    let value = match value.as_array() {
+                        Some(tables) if tables.iter().any(Value::is_table) => {
+                            let lines = tables.iter().map(|it| format!("  {},\n", inline(it)));
+                            format!("[\n{}]", String::from_iter(lines))
+                        }
+                        Some(_) | None => inline(value),
+                    };
+                    let _ = writeln!(text, "{key} = {value}");
                 }
                 text.push('\n');
             }
         }
         text
+    }
+}
+
+/// A value in TOML, on one line.
+fn inline(value: &Value) -> String {
+    match value {
+        Value::Table(table) if table.is_empty() => "{}".into(),
+        Value::Table(table) => {
+            let pairs = table
+                .iter()
+                .map(|(key, it)| format!("{key} = {}", inline(it)));
+            format!("{{ {} }}", Vec::from_iter(pairs).join(", "))
+        }
+        Value::Array(list) => format!("[{}]", Vec::from_iter(list.iter().map(inline)).join(",")),
+        // For texts and numbers, TOML has the syntax of JSON.
+        _ => {
+            let json = serde_json::to_string(value).expect("plain data");
+            json.replace('\u{7f}', "\\u007f")
+        }
     }
 }

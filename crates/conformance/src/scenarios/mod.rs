@@ -30,6 +30,7 @@ const GUIDES: &[&str] = &[
     "docs/faults.md",
     "docs/http-api.md",
     "docs/activemq-api.md",
+    "docs/activemq-xml.md",
     "docs/operations.md",
     "docs/configuration.md",
 ];

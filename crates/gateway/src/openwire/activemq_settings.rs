@@ -5,6 +5,8 @@ use super::policy::DestinationPolicies;
 /// The default is ActiveMQ's behaviour without a configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ActivemqSettings {
+    /// If there is a list, clients may do only what it permits.
+    pub authorization: Option<std::sync::Arc<[super::AuthorizationEntry]>>,
     /// Queues that are created at start.
     pub queues: Vec<String>,
     /// Topics that exist from the start.

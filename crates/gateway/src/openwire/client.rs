@@ -5,6 +5,7 @@ use std::sync::Arc;
 use broker::id::SessionId;
 use openwire::{ConnectionId, ConnectionInfo, DestinationKind, ExceptionClass, JavaString};
 
+use super::authorization::ClientRights;
 use super::destination::{DestinationName, is_wildcard, pattern};
 use super::error::OpenwireError;
 use super::limits::NAME_SHOWN_MAX;
@@ -19,6 +20,8 @@ pub(super) struct OpenwireClientInfo {
     /// The answer for which the ConnectionInfo has waited.
     pub login: Option<Result<User, Denied>>,
     permissions: PermissionCache,
+    /// `None` without ActiveMQ's authorization.
+    rights: Option<Box<ClientRights>>,
     /// Without the password.
     info: ConnectionInfo,
 }
@@ -30,6 +33,7 @@ impl OpenwireClientInfo {
             user: None,
             login: None,
             permissions: PermissionCache::default(),
+            rights: None,
             info: ConnectionInfo::default(),
         }
     }
@@ -99,7 +103,13 @@ impl OpenwireClientInfo {
     }
 
     /// The client has logged in.
-    pub fn register(&mut self, user: User, info: ConnectionInfo) {
+    pub fn register(
+        &mut self,
+        user: User,
+        rights: Option<Box<ClientRights>>,
+        info: ConnectionInfo,
+    ) {
+        self.rights = rights;
         self.user = Some(user);
         self.info = ConnectionInfo {
             password: None,
@@ -118,6 +128,7 @@ impl OpenwireClientInfo {
         what: &str,
         cx: &Context<'_>,
     ) -> Result<(), OpenwireError> {
+        self.check_rights(action, place, what, cx)?;
         let resource = match place.kind {
             DestinationKind::Queue => Resource::Queue(&place.name),
             DestinationKind::Topic => Resource::Address(TOPICS),
@@ -140,10 +151,34 @@ impl OpenwireClientInfo {
         if user.as_ref().is_some_and(is_permitted) {
             return Ok(());
         }
-        let user = user.map_or("", |user| &user.name);
+        Err(self.unauthorized(what, place))
+    }
+
+    pub fn has_rights(&self) -> bool {
+        self.rights.is_some()
+    }
+
+    /// Like [`OpenwireClientInfo::authorize`], with ActiveMQ's authorization alone.
+    #[inline]
+    pub fn check_rights(
+        &self,
+        action: Action,
+        place: &DestinationName,
+        what: &str,
+        cx: &Context<'_>,
+    ) -> Result<(), OpenwireError> {
+        match (&self.rights, &self.user) {
+            (None, _) => Ok(()),
+            (Some(rights), Some(user)) if rights.permit(user, action, place, cx) => Ok(()),
+            (Some(_), _) => Err(self.unauthorized(what, place)),
+        }
+    }
+
+    fn unauthorized(&self, what: &str, place: &DestinationName) -> OpenwireError {
+        let user = self.user_name().map_or("", |name| name);
         let place = place.qualified();
         let message = format!("User {user} is not authorized to {what}: {place}");
-        Err(OpenwireError::new(ExceptionClass::Security, message))
+        OpenwireError::new(ExceptionClass::Security, message)
     }
 
     /// A topic is a key of the exchange for topics, so topic permissions apply to its name.

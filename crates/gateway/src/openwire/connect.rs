@@ -9,6 +9,7 @@ use openwire::{
     WireFormatOptions, negotiate,
 };
 
+use super::authorization::ClientRights;
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::error::OpenwireError;
 use super::input::CommandProgress;
@@ -92,7 +93,8 @@ impl OpenwireConnection {
         let connections = &mut scope.cx.connections;
         connections.set_client(self.session, &user.name, &client.to_str());
         connections.set_authenticated(self.session);
-        self.client.register(user, info);
+        let rights = ClientRights::of(self, &user, scope);
+        self.client.register(user, rights, info);
         self.lifecycle.enter(OpenwirePhase::Open);
         self.sessions.open_default();
         self.codec

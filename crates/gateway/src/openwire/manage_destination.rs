@@ -69,6 +69,8 @@ impl OpenwireConnection {
                 self.register_topic(&place, scope);
             }
             DestinationKind::TempQueue | DestinationKind::TempTopic => {
+                self.client
+                    .check_rights(Action::Configure, &place, "create", scope.cx)?;
                 scope.shared.temporaries.check_room(session)?;
                 let user = self.client.user_name().cloned().unwrap_or_default();
                 match owner(&place, scope.cx) {

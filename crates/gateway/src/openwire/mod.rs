@@ -43,6 +43,7 @@ mod activemq_settings;
 mod advising;
 mod advisory;
 mod attachments;
+mod authorization;
 mod blocked_sends;
 mod client;
 mod cluster_clients;
@@ -101,6 +102,7 @@ pub mod wildcard;
 mod window;
 
 pub use activemq_settings::ActivemqSettings;
+pub use authorization::{AuthorizationEntry, AuthorizedPlaces};
 pub use cluster_clients::ClusterClientOptions;
 pub use names::{SubscriptionQueue, queue_options as implicit_options};
 pub use settings::OpenwireSettings;

@@ -58,6 +58,14 @@ impl OpenwireConnection {
             self.client
                 .authorize(Action::Read, place, "read from", scope.cx)?;
         }
+        for place in &places {
+            if place.is_advisory() {
+                self.client
+                    .check_rights(Action::Read, place, "read from", scope.cx)?;
+            } else if !place.is_wildcard() {
+                self.authorize_first_use(place, scope)?;
+            }
+        }
         let wanted = ConsumerSources::by_kind(places);
         let is_durable = info.subscription_name.is_some();
         if is_durable && (!wanted.advisories.is_empty() || !wanted.queues.is_empty()) {
@@ -133,6 +141,7 @@ impl OpenwireConnection {
             // A wildcard below a virtual topic also names a queue, with an implicit binding to all
             // matching topics.
             Some(name) if !place.is_wildcard() || implicit_binding(&name).is_some() => {
+                self.authorize_first_use(place, scope)?;
                 self.create_queue(&name, scope);
                 Ok(CommandProgress::Retry)
             }

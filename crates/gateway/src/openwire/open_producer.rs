@@ -3,9 +3,10 @@
 use openwire::{ProducerInfo, SessionInfo};
 
 use super::connection::{OpenwireConnection, OpenwireScope};
-use super::destination::single;
+use super::destination::{single, split_composite};
 use super::error::OpenwireError;
 use super::input::CommandProgress;
+use crate::access::Action;
 
 impl OpenwireConnection {
     pub fn open_session(
@@ -33,6 +34,12 @@ impl OpenwireConnection {
             self.sessions.check_producer_room()?;
             // A producer creates its queue.
             let destination = info.destination.as_ref();
+            let parts = destination.and_then(|named| split_composite(named).ok());
+            for place in parts.iter().flat_map(|(places, _)| places) {
+                self.client
+                    .check_rights(Action::Write, place, "write to", scope.cx)?;
+                self.authorize_first_use(place, scope)?;
+            }
             let place = destination.and_then(|named| single(named).ok());
             if let Some(place) = &place {
                 // After a failover, a producer may be restored before its temporary destination.

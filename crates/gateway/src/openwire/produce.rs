@@ -146,6 +146,7 @@ impl OpenwireConnection {
     ) -> Result<CommandProgress, OpenwireError> {
         for place in targets {
             self.check_send(place, scope.cx)?;
+            self.authorize_first_use(place, scope)?;
             self.register_topic(place, scope);
         }
         for place in targets {

@@ -58,6 +58,10 @@ impl KnownTopics {
         true
     }
 
+    pub fn contains(&self, name: &str) -> bool {
+        self.topics.contains_key(name)
+    }
+
     pub fn count_published(&mut self, name: &str) {
         if let Some(topic) = self.topics.get_mut(name) {
             topic.published += 1;

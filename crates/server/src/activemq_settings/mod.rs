@@ -1,5 +1,6 @@
 //! Converts the table `[activemq]` to the settings of the OpenWire front end.
 
+mod authorization;
 mod policies;
 
 use config::activemq::ActivemqConfig;
@@ -7,6 +8,7 @@ use gateway::openwire::ActivemqSettings;
 
 pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
     ActivemqSettings {
+        authorization: config.authorization.as_deref().map(authorization::entries),
         queues: config.queues.clone(),
         topics: config.topics.clone(),
         policies: policies::policies(config),

@@ -6,7 +6,7 @@ use config::{AccessConfig, RetentionConfig, ServerConfig};
 use serde::{Deserialize, Serialize};
 
 use super::record::SettingsRecord;
-use crate::access::Anonymous;
+use crate::access::{ActivemqAnonymous, Anonymous};
 use crate::remote_logins::NamedUsers;
 use crate::users;
 
@@ -77,6 +77,7 @@ impl SharedValues {
         Anonymous {
             networks: self.access.anonymous_networks.clone().unwrap_or_default(),
             has_default_users: self.has_default_users,
+            activemq: ActivemqAnonymous::of(&self.access),
         }
     }
 

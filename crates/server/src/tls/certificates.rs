@@ -10,13 +10,18 @@ use x509_cert::der::Decode;
 use x509_cert::time::Time;
 
 use super::client_name::distinguished_name;
+use super::key_store;
 
 /// A row for each certificate. A file that cannot be read has one with the reason.
 pub fn rows(config: &TlsConfig) -> Vec<CertificateRow> {
     let mut rows = Vec::new();
-    for (key, file) in [
-        ("tls.certificate", &config.certificate),
-        ("tls.client_ca", &config.client_ca),
+    for (key, file, read) in [
+        (
+            "tls.certificate",
+            &config.certificate,
+            key_store::chain as fn(_, _) -> _,
+        ),
+        ("tls.client_ca", &config.client_ca, key_store::authorities),
     ] {
         let Some(file) = file else { continue };
         let place = CertificateRow {
@@ -24,7 +29,7 @@ pub fn rows(config: &TlsConfig) -> Vec<CertificateRow> {
             file: file.to_string_lossy().into_owned(),
             ..CertificateRow::default()
         };
-        match read(file) {
+        match read(config, file).and_then(|found| parse(&found)) {
             Ok(certificates) => rows.extend(certificates.iter().map(|one| row(&place, one))),
             Err(error) => rows.push(CertificateRow {
                 error: Some(error),
@@ -37,7 +42,10 @@ pub fn rows(config: &TlsConfig) -> Vec<CertificateRow> {
 
 /// All certificates of a PEM file.
 pub fn read(file: &Path) -> Result<Vec<Certificate>, String> {
-    let certificates: Vec<CertificateDer<'_>> = super::pem::read(file, "certificate")?;
+    parse(&super::pem::read(file, "certificate")?)
+}
+
+fn parse(certificates: &[CertificateDer<'_>]) -> Result<Vec<Certificate>, String> {
     let parse =
         |der: &CertificateDer<'_>| Certificate::from_der(der).map_err(|error| error.to_string());
     certificates.iter().map(parse).collect()

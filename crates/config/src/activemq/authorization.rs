@@ -1,0 +1,49 @@
+//! `[[activemq.authorization]]`: ActiveMQ's `authorizationEntry`, and the tags that put users into groups.
+
+use serde::{Deserialize, Serialize};
+
+use super::check_pattern;
+use crate::{ConfigError, list};
+
+/// A user with the tag `group:admins` is in the group `admins`.
+pub const GROUP_TAG_PREFIX: &str = "group:";
+/// A user with this tag cannot use AMQP or RocketMQ, where the entries do not apply.
+pub const ACTIVEMQ_ONLY_TAG: &str = "activemq-only";
+
+/// Each new destination of a connection is compared with all entries.
+const ENTRIES_MAX: usize = 10_000;
+
+/// The groups that have each right; `*` is every client. It has one of `queue`, `topic` and `temporary`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct AuthorizationEntryConfig {
+    pub queue: Option<String>,
+    pub topic: Option<String>,
+    /// It is for all temporary destinations.
+    pub temporary: bool,
+    #[serde(deserialize_with = "list::one_or_more")]
+    pub read: Vec<String>,
+    #[serde(deserialize_with = "list::one_or_more")]
+    pub write: Vec<String>,
+    /// To create and remove.
+    #[serde(deserialize_with = "list::one_or_more")]
+    pub admin: Vec<String>,
+}
+
+pub(super) fn check(entries: &[AuthorizationEntryConfig]) -> Result<(), ConfigError> {
+    let key = "activemq.authorization";
+    let wrong = |problem: &str| Err(ConfigError::Value(format!("{key}: {problem}")));
+    if entries.len() > ENTRIES_MAX {
+        return wrong(&format!("there may be at most {ENTRIES_MAX} entries"));
+    }
+    for entry in entries {
+        match (&entry.queue, &entry.topic, entry.temporary) {
+            (Some(pattern), None, false) | (None, Some(pattern), false) => {
+                check_pattern(key, pattern)?;
+            }
+            (None, None, true) => {}
+            _ => return wrong("an entry has one of queue, topic and temporary = true"),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,207 @@
+//! `<broker>`: its attributes, its stores and its limits.
+
+use super::beans::NO_CLASSES;
+use super::element::{CONTAINER, USUAL, XmlElement};
+use super::translator::XmlType::{Count, Flag};
+use super::translator::{XmlTranslator, parts};
+use crate::foreign::KeyOutcome::{Omitted, Refused, WithoutEffect};
+
+pub(super) const TUNING: &str = "it tunes a part of ActiveMQ that Troika does not have";
+pub(super) const MISSING: &str = "Troika does not have this";
+pub(super) const NO_NETWORKS: &str =
+    "Troika has no networks of brokers; use one server or a cluster";
+const NO_JMX: &str = "Troika has no JMX; Jolokia is at listeners.activemq_api";
+const OWN_STORE: &str = "Troika keeps messages in data_dir, and does not read or lock ActiveMQ's store; a pair \
+                         that shares one needs standby = true";
+const REPLICATION: &str =
+    "this broker is one of several; use a cluster of Troika, or standby = true";
+
+const TUNING_ATTRIBUTES: &str = "useShutdownHook useLoggingForShutdownErrors systemExitOnShutdown \
+    systemExitOnShutdownExitCode startAsync start restartAllowed dedicatedTaskRunner taskRunnerPriority \
+    persistenceThreadPriority cacheTempDestinations timeBeforePurgeTempDestinations enableStatistics \
+    splitSystemUsageForProducersConsumers producerSystemUsagePortion consumerSystemUsagePortion \
+    maxPurgedDestinationsPerSweep offlineDurableSubscriberTaskSchedule monitorConnectionSplits \
+    useLocalHostBrokerName adjustUsageLimits diskUsageCheckRegrowThreshold schedulePeriodForDiskUsageCheck \
+    storeOpenWireVersion networkConnectorStartAsync supportFailOver mbeanInvocationTimeout \
+    useAuthenticatedPrincipalForJMSXUserID populateUserNameInMBeans brokerId brokerObjectName";
+
+impl XmlTranslator<'_> {
+    pub(super) fn read_broker(&mut self, broker: &XmlElement) {
+        broker.take("this server");
+        self.read_broker_attributes(broker);
+        for child in &broker.children {
+            match &*child.name {
+                "managementContext" => child.ignore(NO_JMX),
+                "shutdownHooks" | "ioExceptionHandler" | "taskRunnerFactory" => {
+                    child.ignore(NO_CLASSES);
+                }
+                "tempDataStore" | "jobSchedulerStore" => child.ignore(OWN_STORE),
+                "memoryManager" | "producerSystemUsage" | "consumerSystemUsage" => {
+                    child.ignore(TUNING);
+                }
+                "persistenceAdapter" | "persistenceFactory" => read_stores(child),
+                "networkConnectors" | "jmsBridgeConnectors" | "proxyConnectors" | "services"
+                    if child.children.is_empty() =>
+                {
+                    child.take(CONTAINER);
+                }
+                "networkConnectors" | "jmsBridgeConnectors" | "proxyConnectors" => {
+                    child.take(CONTAINER);
+                    child.children.iter().for_each(|it| it.refuse(NO_NETWORKS));
+                }
+                "services" | "messageAuthorizationPolicy" => child.refuse(NO_CLASSES),
+                "masterConnector" => child.refuse(REPLICATION),
+                // The others are read below, or unknown.
+                _ => {}
+            }
+        }
+        self.read_connectors(broker);
+        self.read_destinations(broker);
+        self.read_usage(broker);
+        self.read_policies(broker);
+        self.read_interceptors(broker);
+        let plugins = broker.inside("plugins");
+        self.read_security(broker, &plugins);
+        self.read_plugins(&plugins);
+    }
+
+    fn read_broker_attributes(&mut self, broker: &XmlElement) {
+        broker.ignore_attributes(TUNING_ATTRIBUTES, TUNING);
+        broker.ignore_attributes("useJmx", NO_JMX);
+        broker.ignore_attributes(
+            "dataDirectory dataDirectoryFile tmpDataDirectory schedulerDirectory schedulerDirectoryFile",
+            "Troika keeps all data in data_dir",
+        );
+        if broker.written("brokerName") == "localhost" {
+            self.text(broker, "brokerName", USUAL);
+        } else {
+            broker.ignore_attributes("brokerName", "clients and Jolokia see the name localhost");
+        }
+        for (name, why) in [
+            ("persistent", "persistent messages are always stored"),
+            ("advisorySupport", "advisories are always sent"),
+        ] {
+            self.expect(broker, name, true, WithoutEffect(why.into()));
+        }
+        for (name, usual) in [
+            ("deleteAllMessagesOnStartup", false),
+            ("deleteAllScheduledMessagesOnStartup", false),
+            ("allowTempAutoCreationOnSend", false),
+            ("rejectDurableConsumers", false),
+            ("useTempMirroredQueues", false),
+            ("useVirtualDestSubs", false),
+            ("useVirtualDestSubsOnCreation", false),
+            ("anonymousProducerAdvisorySupport", false),
+            ("keepDurableSubsActive", true),
+            ("rollbackOnlyOnAsyncException", true),
+        ] {
+            self.expect(broker, name, usual, Omitted(MISSING.into()));
+        }
+        let unproven = "Troika does not set JMSXUserID, so a sender could claim any";
+        self.expect(
+            broker,
+            "populateJMSXUserID",
+            false,
+            Refused(unproven.into()),
+        );
+        for name in [
+            "waitForSlave",
+            "shutdownOnMasterFailure",
+            "shutdownOnSlaveFailure",
+            "passiveSlave",
+        ] {
+            self.expect(broker, name, false, Refused(REPLICATION.into()));
+        }
+        broker.mark_attributes("masterConnectorURI", &Refused(REPLICATION.into()));
+        broker.mark_attributes("networkConnectorURIs", &Refused(NO_NETWORKS.into()));
+        // Spring's short forms of the elements with these names.
+        let as_element = Refused("write it as an element".into());
+        broker.mark_attributes("plugins transportConnectorURIs sslContext", &as_element);
+        self.copy(broker, "schedulerSupport", Flag, "activemq.scheduler");
+        self.copy(
+            broker,
+            "maxSchedulerRepeatAllowed",
+            Count,
+            "activemq.scheduler_repeat_max",
+        );
+        let timeout = "activemq.offline_durable_subscriber_timeout";
+        self.copy(broker, "offlineDurableSubscriberTimeout", Count, timeout);
+    }
+
+    fn read_destinations(&mut self, broker: &XmlElement) {
+        for destination in broker.inside("destinations") {
+            let key = match &*destination.name {
+                "queue" => "activemq.queues",
+                "topic" => "activemq.topics",
+                _ => continue,
+            };
+            destination.take(key);
+            if let Some(names) = self.physical_name(destination, key) {
+                self.append(key, parts(&names), destination);
+            }
+        }
+    }
+
+    /// Of a `<queue>` or `<topic>`.
+    pub(super) fn physical_name(&self, destination: &XmlElement, ours: &str) -> Option<String> {
+        destination.ignore_attributes(
+            "name",
+            "it names the bean; physicalName names the destination",
+        );
+        self.required(destination, "physicalName", ours)
+    }
+
+    fn read_usage(&mut self, broker: &XmlElement) {
+        for usage in broker.inside("systemUsage") {
+            if usage.name != "systemUsage" {
+                continue;
+            }
+            usage.take(CONTAINER);
+            let key = "activemq.send_fail_if_no_space";
+            self.copy(usage, "sendFailIfNoSpace", Flag, key);
+            let key = "activemq.send_fail_if_no_space_after_timeout";
+            self.copy(usage, "sendFailIfNoSpaceAfterTimeout", Count, key);
+            for limit in &usage.children {
+                match &*limit.name {
+                    "memoryUsage" => limit.ignore(
+                        "waiting messages go to disk; limits.memory_bytes limits the whole process",
+                    ),
+                    "storeUsage" | "tempUsage" | "jobSchedulerUsage" => limit.ignore(
+                        "producers are blocked when less than limits.disk_free_bytes of the disk is free",
+                    ),
+                    _ => {}
+                }
+            }
+        }
+    }
+}
+
+fn read_stores(adapter: &XmlElement) {
+    adapter.take(CONTAINER);
+    for store in &adapter.children {
+        if matches!(
+            &*store.name,
+            "kahaDB"
+                | "mKahaDB"
+                | "levelDB"
+                | "amqPersistenceAdapter"
+                | "amqPersistenceAdapterFactory"
+                | "kahaPersistenceAdapter"
+                | "memoryPersistenceAdapter"
+        ) {
+            store.ignore(OWN_STORE);
+        }
+        for part in store.descendants() {
+            match &*part.name {
+                "replicatedLevelDB" | "locker" => part.refuse(REPLICATION),
+                "jdbcPersistenceAdapter" | "journalPersistenceAdapterFactory" | "journaledJDBC" => {
+                    part.refuse(
+                        "Troika keeps no messages in a database, and takes no lock there; remove this, and \
+                         use a cluster or standby = true for a pair",
+                    );
+                }
+                _ => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! An element of the file, with what has become of it.
+
+use std::cell::RefCell;
+
+use crate::foreign::{KeyOutcome, TranslatedKey};
+
+/// What an element is taken as if only its content matters.
+pub(super) const CONTAINER: &str = "a container";
+/// What a value is taken as if Troika needs no setting for it.
+pub(super) const USUAL: &str = "what Troika always does";
+
+pub(super) struct XmlElement {
+    /// Without its namespace.
+    pub name: String,
+    /// The file with the line.
+    pub place: String,
+    pub attributes: Vec<XmlAttribute>,
+    pub children: Vec<XmlElement>,
+    pub text: String,
+    outcome: RefCell<Option<KeyOutcome>>,
+    /// The outcomes of parts that are not XML: options of a URI, lines of another file.
+    remarks: RefCell<Vec<TranslatedKey>>,
+}
+
+pub(super) struct XmlAttribute {
+    pub name: String,
+    pub place: String,
+    /// As written, with its placeholders.
+    pub value: String,
+    outcome: RefCell<Option<KeyOutcome>>,
+}
+
+impl XmlAttribute {
+    pub fn new(name: &str, place: String, value: &str) -> XmlAttribute {
+        XmlAttribute {
+            name: name.into(),
+            place,
+            value: value.into(),
+            outcome: RefCell::default(),
+        }
+    }
+
+    pub fn mark(&self, outcome: KeyOutcome) {
+        mark(&self.outcome, outcome);
+    }
+
+    fn unread(&self, is_security: bool) -> KeyOutcome {
+        let unknown = "Troika does not know this attribute".into();
+        match &*self.name {
+            "id" | "schemaLocation" | "destroy-method" | "init-method" | "depends-on" => {
+                KeyOutcome::WithoutEffect("it is for Spring".into())
+            }
+            _ if self.value.starts_with('#') => KeyOutcome::Refused(
+                "Troika follows no reference to a bean; write the element in its place".into(),
+            ),
+            _ if is_security => KeyOutcome::Refused(unknown),
+            _ => KeyOutcome::Omitted(unknown),
+        }
+    }
+}
+
+/// A refusal is final.
+fn mark(cell: &RefCell<Option<KeyOutcome>>, outcome: KeyOutcome) {
+    let mut known = cell.borrow_mut();
+    if !matches!(*known, Some(KeyOutcome::Refused(_))) {
+        *known = Some(outcome);
+    }
+}
+
+impl XmlElement {
+    pub fn new(name: &str, place: String) -> XmlElement {
+        XmlElement {
+            name: name.into(),
+            place,
+            attributes: Vec::new(),
+            children: Vec::new(),
+            text: String::new(),
+            outcome: RefCell::default(),
+            remarks: RefCell::default(),
+        }
+    }
+
+    pub fn attribute(&self, name: &str) -> Option<&XmlAttribute> {
+        self.attributes.iter().find(|found| found.name == name)
+    }
+
+    /// The value of an attribute as it is written; empty if there is none.
+    pub fn written(&self, name: &str) -> &str {
+        self.attribute(name).map_or("", |found| &found.value)
+    }
+
+    pub fn named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a XmlElement> {
+        self.children.iter().filter(move |child| child.name == name)
+    }
+
+    /// The elements in those at a path such as `map/authorizationMap`, which are taken as containers.
+    pub fn inside(&self, path: &str) -> Vec<&XmlElement> {
+        let mut found: Vec<&XmlElement> = self.children.iter().collect();
+        for name in path.split('/') {
+            found.retain(|element| element.name == name);
+            found.iter().for_each(|element| element.take(CONTAINER));
+            found = found.into_iter().flat_map(|it| &it.children).collect();
+        }
+        found
+    }
+
+    /// This element and all in it.
+    pub fn descendants(&self) -> Vec<&XmlElement> {
+        let inner = self.children.iter().flat_map(XmlElement::descendants);
+        std::iter::once(self).chain(inner).collect()
+    }
+
+    pub fn mark(&self, outcome: KeyOutcome) {
+        mark(&self.outcome, outcome);
+    }
+
+    pub fn take(&self, ours: &str) {
+        self.mark(KeyOutcome::Taken(ours.into()));
+    }
+
+    /// Like the next two, this holds for all in the element.
+    pub fn ignore(&self, why: &str) {
+        self.mark(KeyOutcome::WithoutEffect(why.into()));
+    }
+
+    pub fn omit(&self, why: &str) {
+        self.mark(KeyOutcome::Omitted(why.into()));
+    }
+
+    pub fn refuse(&self, why: &str) {
+        self.mark(KeyOutcome::Refused(why.into()));
+    }
+
+    /// `names` are separated by blanks.
+    pub fn mark_attributes(&self, names: &str, outcome: &KeyOutcome) {
+        let found = names.split(' ').filter_map(|name| self.attribute(name));
+        found.for_each(|attribute| attribute.mark(outcome.clone()));
+    }
+
+    pub fn ignore_attributes(&self, names: &str, why: &str) {
+        self.mark_attributes(names, &KeyOutcome::WithoutEffect(why.into()));
+    }
+
+    pub fn omit_attributes(&self, names: &str, why: &str) {
+        self.mark_attributes(names, &KeyOutcome::Omitted(why.into()));
+    }
+
+    pub fn remark(&self, place: &str, key: String, outcome: KeyOutcome) {
+        self.remarks.borrow_mut().push(TranslatedKey {
+            place: place.into(),
+            key,
+            outcome,
+        });
+    }
+
+    /// Adds the outcomes of a whole document, in its order.
+    pub fn report(&self, keys: &mut Vec<TranslatedKey>) {
+        self.report_within(ReportScope::Taken, keys);
+    }
+
+    fn report_within(&self, outer: ReportScope, keys: &mut Vec<TranslatedKey>) {
+        let unknown = || KeyOutcome::Refused("Troika does not know this element here".into());
+        let outcome = self.outcome.take();
+        let outcome = outcome.or_else(|| (outer != ReportScope::Settled).then(unknown));
+        let is_security = outer == ReportScope::Security
+            || self.name.ends_with("AuthenticationPlugin")
+            || matches!(&*self.name, "authorizationPlugin" | "sslContext");
+        let scope = match outcome {
+            Some(KeyOutcome::Taken(_) | KeyOutcome::Changed(_)) if is_security => {
+                ReportScope::Security
+            }
+            Some(KeyOutcome::Taken(_) | KeyOutcome::Changed(_)) => ReportScope::Taken,
+            Some(_) | None => ReportScope::Settled,
+        };
+        keys.extend(outcome.map(|outcome| TranslatedKey {
+            place: self.place.clone(),
+            key: format!("<{}>", self.name),
+            outcome,
+        }));
+        for attribute in &self.attributes {
+            let outcome = match (attribute.outcome.take(), scope) {
+                (Some(refused @ KeyOutcome::Refused(_)), _) => refused,
+                (_, ReportScope::Settled) => continue,
+                (known, _) => known.unwrap_or_else(|| attribute.unread(is_security)),
+            };
+            keys.push(TranslatedKey {
+                place: attribute.place.clone(),
+                key: format!("{} of <{}>", attribute.name, self.name),
+                outcome,
+            });
+        }
+        keys.extend(self.remarks.take());
+        for child in &self.children {
+            child.report_within(scope, keys);
+        }
+    }
+}
+
+/// What the outcome of an element means for its unmarked parts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReportScope {
+    /// They are unknown.
+    Taken,
+    /// Also an unknown attribute stops the start.
+    Security,
+    /// They share the outcome.
+    Settled,
+}

@@ -1,0 +1,188 @@
+//! `<jaasAuthenticationPlugin>`: a domain of `login.config`, with its files of users and groups.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::element::XmlElement;
+use super::placeholders::check_clear;
+use super::security::{ANONYMOUS_GROUP, XmlUsers};
+use super::translator::XmlTranslator;
+use super::{ANONYMOUS, properties};
+use crate::foreign::KeyOutcome::{Changed, Refused, Taken};
+
+const PROPERTIES_MODULE: &str = "org.apache.activemq.jaas.PropertiesLoginModule";
+const GUEST_MODULE: &str = "org.apache.activemq.jaas.GuestLoginModule";
+const USERS: &str = "[[users]]";
+
+/// An entry of a domain.
+#[derive(Debug, PartialEq)]
+struct LoginModule {
+    line: usize,
+    class: String,
+    /// `required`, `requisite`, `sufficient` or `optional`.
+    flag: String,
+    options: BTreeMap<String, String>,
+}
+
+impl LoginModule {
+    fn is_sufficient(&self) -> bool {
+        self.flag.eq_ignore_ascii_case("sufficient")
+    }
+}
+
+impl XmlTranslator<'_> {
+    pub(super) fn read_jaas(&mut self, plugin: &XmlElement) {
+        plugin.take("[[users]] and [access]");
+        plugin.ignore_attributes("discoverLoginConfig", "login.config is beside this file");
+        let domain = self.text(plugin, "configuration", "the domain in login.config");
+        let domain = domain.unwrap_or("activemq-domain".into());
+        let named = self
+            .placeholders
+            .system_property("java.security.auth.login.config");
+        let path = named.map_or_else(|| self.folders.conf.join("login.config"), Into::into);
+        let modules = self.read_file(&path).and_then(|bytes| {
+            let found = properties::decode(&bytes).and_then(|text| modules(&text, &domain));
+            found.map_err(|why| format!("{}: {why}", path.display()))
+        });
+        let modules = modules.unwrap_or_else(|why| {
+            plugin.refuse(&why);
+            Vec::new()
+        });
+        // With `sufficient` first, either module lets a client in. Other stacks need both.
+        let are_alternatives = match &modules[..] {
+            [first, second] => first.is_sufficient() && first.class != second.class,
+            other => other.len() < 2,
+        };
+        let folder = path.parent().unwrap_or(&path);
+        for module in &modules {
+            let outcome = match &*module.class {
+                PROPERTIES_MODULE | GUEST_MODULE if !are_alternatives => Refused(
+                    "a domain may have one module for properties and one for guests, the first `sufficient`"
+                        .into(),
+                ),
+                PROPERTIES_MODULE => match self.property_users(module, folder) {
+                    Ok(users) => {
+                        self.add_users(users);
+                        Taken(USERS.into())
+                    }
+                    Err(why) => Refused(why),
+                },
+                GUEST_MODULE => {
+                    let group = module.options.get("org.apache.activemq.jaas.guest.group");
+                    self.set(ANONYMOUS, true, plugin);
+                    self.set(ANONYMOUS_GROUP, group.map_or("guests", String::as_str), plugin);
+                    Changed("only a client without credentials is a guest, named anonymous".into())
+                }
+                _ => Refused("Troika has only PropertiesLoginModule and GuestLoginModule".into()),
+            };
+            let place = format!("{}:{}", path.display(), module.line);
+            plugin.remark(&place, module.class.clone(), outcome);
+        }
+    }
+
+    fn property_users(&self, module: &LoginModule, folder: &Path) -> Result<XmlUsers, String> {
+        let mut folder = folder.to_owned();
+        let mut files = [String::from("user"), String::from("group")];
+        for (option, value) in &module.options {
+            match &**option {
+                "org.apache.activemq.jaas.properties.user" => files[0] = value.clone(),
+                "org.apache.activemq.jaas.properties.group" => files[1] = value.clone(),
+                "baseDir" => folder = self.placeholders.resolve(value)?.into(),
+                // An encrypted password is refused below.
+                "debug" | "reload" | "decrypt" | "algorithm" => {}
+                _ => return Err(format!("Troika does not know its option {option}")),
+            }
+        }
+        let [passwords, groups] =
+            files.map(|name| self.read_properties(&folder.join(self.placeholders.resolve(&name)?)));
+        let mut users = XmlUsers::new();
+        for (name, password) in passwords? {
+            check_clear(&password).map_err(|why| format!("the password of {name}: {why}"))?;
+            users.insert(name, (password, Vec::new()));
+        }
+        for (group, members) in groups? {
+            // ActiveMQ does not remove blanks around a member, so neither do we give it rights.
+            for member in members.split(',') {
+                if let Some((_, groups)) = users.get_mut(member) {
+                    groups.push(group.clone());
+                }
+            }
+        }
+        Ok(users)
+    }
+}
+
+/// The modules of one domain. The error does not quote the file, which may have a password.
+fn modules(text: &str, domain: &str) -> Result<Vec<LoginModule>, String> {
+    let words = words(text)?;
+    let mut rest = &words[..];
+    let mut found = None;
+    while let [(_, name), (_, "{"), inner @ ..] = rest {
+        let mut modules = Vec::new();
+        rest = inner;
+        while let [(line, class), (_, flag), after @ ..] = rest
+            && *class != "}"
+        {
+            let mut options = BTreeMap::new();
+            rest = after;
+            while let [(_, option), (_, "="), (_, value), after @ ..] = rest {
+                options.insert(unquoted(option), unquoted(value));
+                rest = after;
+            }
+            let [(_, ";"), after @ ..] = rest else {
+                return Err(format!("the module in line {line} must end with ;"));
+            };
+            rest = after;
+            modules.push(LoginModule {
+                line: *line,
+                class: unquoted(class),
+                flag: unquoted(flag),
+                options,
+            });
+        }
+        let [(_, "}"), (_, ";"), after @ ..] = rest else {
+            return Err("a domain must end with };".into());
+        };
+        rest = after;
+        if unquoted(name) == domain && found.replace(modules).is_some() {
+            return Err(format!("it has the domain {domain} twice"));
+        }
+    }
+    if let [(line, _), ..] = rest {
+        return Err(format!("line {line} does not begin a domain"));
+    }
+    let found = found.filter(|modules| !modules.is_empty());
+    found.ok_or(format!("it has no module for the domain {domain}"))
+}
+
+fn unquoted(word: &str) -> String {
+    word.trim_matches('"').to_owned()
+}
+
+/// Words, quoted texts and signs with their lines, without comments.
+fn words(mut rest: &str) -> Result<Vec<(usize, &str)>, String> {
+    let is_sign = |c: char| matches!(c, '{' | '}' | ';' | '=');
+    let (mut words, mut line) = (Vec::new(), 1);
+    while let Some(first) = rest.chars().next() {
+        let until = |from: usize, end: &str| {
+            let at = rest[from..].find(end);
+            at.map(|at| from + at + end.len())
+                .ok_or_else(|| format!("the comment or text in line {line} does not end"))
+        };
+        let (length, counts) = match first {
+            '/' if rest.starts_with("/*") => (until(2, "*/")?, false),
+            '/' if rest.starts_with("//") => (until(2, "\n").unwrap_or(rest.len()), false),
+            '"' => (until(1, "\"")?, true),
+            _ if first.is_whitespace() || is_sign(first) => (first.len_utf8(), is_sign(first)),
+            _ => {
+                let end = rest.find(|c: char| c.is_whitespace() || is_sign(c) || c == '"');
+                (end.unwrap_or(rest.len()), true)
+            }
+        };
+        let (word, after) = rest.split_at(length);
+        words.extend(counts.then_some((line, word)));
+        line += word.matches('\n').count();
+        rest = after;
+    }
+    Ok(words)
+}

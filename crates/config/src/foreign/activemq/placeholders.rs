@@ -1,0 +1,117 @@
+//! Replaces `${name}` and `${name:default}`, as Spring does.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use super::files::{ActivemqFolders, XmlSurroundings};
+
+/// Placeholders in the name or value of a placeholder.
+const NESTING_MAX: usize = 16;
+/// The bytes that all replacements of a file may look at.
+const WORK_BYTES_MAX: usize = 8 << 20;
+
+/// The first source that has a name counts: property files, Java's system properties, the environment.
+pub(super) struct Placeholders<'a> {
+    pub of_files: BTreeMap<String, String>,
+    of_system: BTreeMap<String, String>,
+    variable: &'a dyn Fn(&str) -> Option<String>,
+    work_bytes: Cell<usize>,
+}
+
+impl<'a> Placeholders<'a> {
+    pub fn new(folders: &ActivemqFolders, surroundings: XmlSurroundings<'a>) -> Placeholders<'a> {
+        let mut of_system = BTreeMap::new();
+        for (name, folder) in [
+            ("activemq.conf", &folders.conf),
+            ("activemq.base", &folders.base),
+            ("activemq.home", &folders.home),
+            ("activemq.data", &folders.data),
+        ] {
+            of_system.insert(name.into(), folder.to_string_lossy().into_owned());
+        }
+        let options = ["ACTIVEMQ_OPTS", "ACTIVEMQ_SSL_OPTS"].map(surroundings.variable);
+        for word in options
+            .iter()
+            .flatten()
+            .flat_map(|it| it.split_whitespace())
+        {
+            let pair = word.strip_prefix("-D").and_then(|it| it.split_once('='));
+            of_system.extend(pair.map(|(name, value)| (name.into(), value.into())));
+        }
+        Placeholders {
+            of_files: BTreeMap::new(),
+            of_system,
+            variable: surroundings.variable,
+            work_bytes: Cell::new(0),
+        }
+    }
+
+    pub fn system_property(&self, name: &str) -> Option<&str> {
+        self.of_system.get(name).map(String::as_str)
+    }
+
+    /// The value of an attribute. The error has no part of a value, only the name of a placeholder.
+    pub fn resolve(&self, written: &str) -> Result<String, String> {
+        let value = self.expand(written, 0)?;
+        if value.contains("#{") && value.contains('}') {
+            return Err("Troika evaluates no expression of Spring; use a placeholder".into());
+        }
+        if value.contains(char::REPLACEMENT_CHARACTER) {
+            return Err("it is not in the encoding that the file declares".into());
+        }
+        check_clear(&value)?;
+        Ok(value)
+    }
+
+    fn expand(&self, mut rest: &str, depth: usize) -> Result<String, String> {
+        self.work_bytes.set(self.work_bytes.get() + rest.len() + 1);
+        if self.work_bytes.get() > WORK_BYTES_MAX {
+            return Err(format!(
+                "the placeholders of the file expand to more than {WORK_BYTES_MAX} bytes"
+            ));
+        }
+        if depth > NESTING_MAX {
+            return Err(format!(
+                "placeholders refer to each other more than {NESTING_MAX} deep, or in a circle"
+            ));
+        }
+        let mut value = String::new();
+        while let Some((before, after)) = rest.split_once("${")
+            && let Some(end) = closing_brace(after)
+        {
+            let inner = self.expand(&after[..end], depth + 1)?;
+            let (name, default) = match inner.split_once(':') {
+                Some((name, default)) => (name, Some(default.to_owned())),
+                None => (&*inner, None),
+            };
+            let missing = || format!("no property file or environment variable defines {name}");
+            let found = self.find(name).or(default).ok_or_else(missing)?;
+            check_clear(&found)?;
+            value += before;
+            value += &self.expand(&found, depth + 1)?;
+            rest = &after[end + 1..];
+        }
+        Ok(value + rest)
+    }
+
+    fn find(&self, name: &str) -> Option<String> {
+        let known = self.of_files.get(name).or(self.of_system.get(name));
+        known.cloned().or_else(|| (self.variable)(name))
+    }
+}
+
+/// Refuses a value that Jasypt has encrypted: its text must not become a password.
+pub(super) fn check_clear(value: &str) -> Result<(), String> {
+    match value.trim().starts_with("ENC(") && value.trim().ends_with(')') {
+        true => Err("Troika does not decrypt ENC(…); write the value itself".into()),
+        false => Ok(()),
+    }
+}
+
+fn closing_brace(text: &str) -> Option<usize> {
+    let mut open = 1;
+    text.bytes().position(|byte| {
+        open += i32::from(byte == b'{') - i32::from(byte == b'}');
+        open == 0
+    })
+}

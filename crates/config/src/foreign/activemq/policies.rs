@@ -1,0 +1,239 @@
+//! `<destinationPolicy>`.
+
+use toml::{Table, Value};
+
+use super::broker::{MISSING, NO_NETWORKS, TUNING};
+use super::element::{CONTAINER, USUAL, XmlElement};
+use super::translator::XmlType::{self, Bytes, Count, Flag, Fraction, Text};
+use super::translator::{XmlTranslator, for_each_pattern};
+use crate::foreign::KeyOutcome::Omitted;
+
+const POLICIES: &str = "activemq.policies";
+
+const ATTRIBUTES: &[(&str, XmlType)] = &[
+    ("prioritizedMessages", Flag),
+    ("allConsumersExclusiveByDefault", Flag),
+    ("memoryLimit", Bytes),
+    ("producerFlowControl", Flag),
+    ("sendFailIfNoSpace", Flag),
+    ("sendFailIfNoSpaceAfterTimeout", Count),
+    ("alwaysRetroactive", Flag),
+    ("sendAdvisoryIfNoConsumers", Flag),
+    ("advisoryForDelivery", Flag),
+    ("advisoryForConsumed", Flag),
+    ("advisoryForDiscardingMessages", Flag),
+    ("advisoryForSlowConsumers", Flag),
+    ("advisoryForFastProducers", Flag),
+    ("advisoryWhenFull", Flag),
+    ("includeBodyForAdvisory", Flag),
+];
+
+const TUNING_ATTRIBUTES: &str = "maxPageSize maxBrowsePageSize maxExpirePageSize useCache lazyDispatch \
+    optimizedDispatch cursorMemoryHighWaterMark storeUsageHighWaterMark expireMessagesPeriod enableAudit \
+    maxAuditDepth maxQueueAuditDepth maxProducersToAudit minimumMessageSize reduceMemoryFootprint \
+    blockedProducerWarningInterval doOptimzeMessageStorage optimizeMessageStoreInFlightLimit \
+    usePrefetchExtension useTopicSubscriptionInflightStats sendDuplicateFromStoreToDLQ persistJMSRedelivered \
+    gcWithNetworkConsumers";
+
+impl XmlTranslator<'_> {
+    pub(super) fn read_policies(&mut self, broker: &XmlElement) {
+        let period = self.value(broker, "schedulePeriodForDestinationPurge", Count, POLICIES);
+        let collects = period.is_some_and(|ms| ms.as_integer() > Some(0));
+        let is_entry = |element: &&XmlElement| element.name == "policyEntry";
+        let listed = broker.inside("destinationPolicy/policyMap/policyEntries");
+        for entry in listed.into_iter().filter(is_entry) {
+            let patterns = self.patterns(entry, POLICIES);
+            if !patterns.is_empty() {
+                let table = self.policy(entry, collects);
+                self.append(POLICIES, for_each_pattern(patterns, &table), entry);
+            } else if ["tempQueue", "tempTopic"]
+                .iter()
+                .any(|it| entry.attribute(it).is_some())
+            {
+                entry.omit("temporary destinations have no policies");
+            } else {
+                entry.refuse("it needs queue or topic");
+            }
+        }
+        let defaults = broker.inside("destinationPolicy/policyMap/defaultEntry");
+        for entry in defaults.into_iter().filter(is_entry) {
+            entry.ignore_attributes("queue topic", "the default entry is for all destinations");
+            let table = self.policy(entry, collects);
+            self.append(POLICIES, [table], entry);
+        }
+        // Troika limits the pending messages of a topic without an entry. ActiveMQ does not.
+        let is_for_all_topics = |entry: &Value| match entry.get("topic") {
+            Some(pattern) => pattern.as_str() == Some(">"),
+            None => entry.get("queue").is_none(),
+        };
+        let entries = self.settings.get(POLICIES).and_then(Value::as_array);
+        if !entries.is_some_and(|entries| entries.iter().any(is_for_all_topics)) {
+            let all = vec![("topic", ">".to_owned())];
+            self.append(POLICIES, for_each_pattern(all, &Table::new()), broker);
+        }
+    }
+
+    /// `collects`: the broker looks for idle destinations.
+    fn policy(&self, entry: &XmlElement, collects: bool) -> Table {
+        let mut table = self.table(entry, ATTRIBUTES, POLICIES);
+        // The second is the spelling of old versions.
+        let timeouts = ["inactiveTimeoutBeforeGC", "inactiveTimoutBeforeGC"];
+        if collects {
+            table.extend(self.table(entry, &[("gcInactiveDestinations", Flag)], POLICIES));
+            let values = timeouts.map(|name| self.value(entry, name, Count, POLICIES));
+            let values = values.into_iter().flatten();
+            table.extend(values.map(|ms| ("inactive_timeout_before_gc".to_owned(), ms)));
+        } else {
+            let why = "as in ActiveMQ, it needs schedulePeriodForDestinationPurge of <broker>";
+            entry.ignore_attributes("gcInactiveDestinations", why);
+            entry.ignore_attributes(&timeouts.join(" "), why);
+        }
+        entry.ignore_attributes(TUNING_ATTRIBUTES, TUNING);
+        entry.omit_attributes(
+            "queuePrefetch topicPrefetch durableTopicPrefetch queueBrowserPrefetch",
+            "each client chooses its prefetch, with jms.prefetchPolicy in its URL",
+        );
+        entry.omit_attributes(
+            "maxDestinations consumersBeforeDispatchStarts timeBeforeDispatchStarts",
+            MISSING,
+        );
+        for (name, usual) in [
+            ("useConsumerPriority", true),
+            ("strictOrderDispatch", false),
+            ("advisoryForDispatched", false),
+        ] {
+            self.expect(entry, name, usual, Omitted(MISSING.into()));
+        }
+        for part in &entry.children {
+            self.read_policy_part(part, &mut table);
+        }
+        table
+    }
+
+    /// Each part has one element, whose name chooses the strategy.
+    fn read_policy_part(&self, part: &XmlElement, table: &mut Table) {
+        match &*part.name {
+            "pendingSubscriberPolicy"
+            | "pendingDurableSubscriberPolicy"
+            | "messageGroupMapFactory" => {
+                return part.ignore(TUNING);
+            }
+            "networkBridgeFilterFactory" => return part.ignore(NO_NETWORKS),
+            "slowConsumerStrategy" => return part.omit("Troika does not abort slow consumers"),
+            "deadLetterStrategy"
+            | "subscriptionRecoveryPolicy"
+            | "pendingMessageLimitStrategy"
+            | "pendingQueuePolicy"
+            | "dispatchPolicy"
+            | "messageEvictionStrategy" => part.take(CONTAINER),
+            _ => return,
+        }
+        for chosen in &part.children {
+            let entry = match (&*part.name, &*chosen.name) {
+                ("deadLetterStrategy", _) => self
+                    .dead_letter(chosen)
+                    .map(|it| ("dead_letter", it.into())),
+                ("subscriptionRecoveryPolicy", _) => self
+                    .recovery(chosen)
+                    .map(|it| ("subscription_recovery", it.into())),
+                (_, "constantPendingMessageLimitStrategy") => {
+                    chosen.take(POLICIES);
+                    let limit = self.value(chosen, "limit", Count, POLICIES);
+                    limit.map(|limit| ("pending_message_limit", limit))
+                }
+                (_, "prefetchRatePendingMessageLimitStrategy") => {
+                    chosen.take(POLICIES);
+                    let factor = self.value(chosen, "multiplier", Fraction, POLICIES);
+                    let factor = factor.and_then(|it| it.as_float()).unwrap_or(0.5);
+                    let percent = (factor * 100.0).round() as i64;
+                    (percent >= 0).then(|| ("pending_message_limit_percent", percent.into()))
+                }
+                (_, "vmQueueCursor") => {
+                    chosen.take(POLICIES);
+                    Some(("vm_queue_cursor", true.into()))
+                }
+                (_, name) => {
+                    match name {
+                        "storeCursor" | "fileQueueCursor" => chosen.ignore(TUNING),
+                        "roundRobinDispatchPolicy"
+                        | "strictOrderDispatchPolicy"
+                        | "simpleDispatchPolicy"
+                        | "oldestMessageEvictionStrategy" => chosen.take(USUAL),
+                        _ => chosen.omit(MISSING),
+                    }
+                    None
+                }
+            };
+            table.extend(entry.map(|(key, value)| (key.to_owned(), value)));
+        }
+    }
+
+    fn recovery(&self, chosen: &XmlElement) -> Option<Table> {
+        let (policy, attributes): (_, &[_]) = match &*chosen.name {
+            "fixedSizedSubscriptionRecoveryPolicy" => ("fixed_size", &[("maximumSize", Bytes)]),
+            "fixedCountSubscriptionRecoveryPolicy" => ("fixed_count", &[("maximumSize", Count)]),
+            "timedSubscriptionRecoveryPolicy" => ("timed", &[("recoverDuration", Count)]),
+            "lastImageSubscriptionRecoveryPolicy" => ("last_image", &[]),
+            "noSubscriptionRecoveryPolicy" => ("none", &[]),
+            "retainedMessageSubscriptionRecoveryPolicy" if chosen.children.is_empty() => {
+                chosen.take(USUAL);
+                return None;
+            }
+            _ => {
+                chosen.omit(MISSING);
+                return None;
+            }
+        };
+        chosen.ignore_attributes("useSharedBuffer", TUNING);
+        let mut table = self.table(chosen, attributes, POLICIES);
+        table.insert("policy".into(), policy.into());
+        Some(table)
+    }
+
+    fn dead_letter(&self, chosen: &XmlElement) -> Option<Table> {
+        let common = [
+            ("processExpired", Flag),
+            ("processNonPersistent", Flag),
+            ("expiration", Count),
+        ];
+        let individual = [
+            ("queuePrefix", Text),
+            ("queueSuffix", Text),
+            ("topicPrefix", Text),
+            ("topicSuffix", Text),
+            ("destinationPerDurableSubscriber", Flag),
+        ];
+        let (strategy, own): (_, &[_]) = match &*chosen.name {
+            "sharedDeadLetterStrategy" => ("shared", &[]),
+            "individualDeadLetterStrategy" => ("individual", &individual),
+            "discarding" | "discardingDeadLetterStrategy" => ("discarding", &[]),
+            _ => {
+                chosen.omit(MISSING);
+                return None;
+            }
+        };
+        let mut table = self.table(chosen, &[&common, own].concat(), POLICIES);
+        table.insert("strategy".into(), strategy.into());
+        chosen.ignore_attributes("enableAudit maxAuditDepth maxProducersToAudit", TUNING);
+        let only_queues = "dead letters always go to a queue";
+        for name in ["useQueueForQueueMessages", "useQueueForTopicMessages"] {
+            self.expect(chosen, name, true, Omitted(only_queues.into()));
+        }
+        let mut queue = self.text(chosen, "deadLetterQueue", POLICIES);
+        for target in chosen.inside("deadLetterQueue") {
+            match &*target.name {
+                "queue" => {
+                    target.take(POLICIES);
+                    queue = self.physical_name(target, POLICIES);
+                }
+                "topic" => target.omit(only_queues),
+                _ => {}
+            }
+        }
+        if let Some(name) = queue {
+            let name = name.strip_prefix("queue://").unwrap_or(&name);
+            table.insert("dead_letter_queue".into(), name.into());
+        }
+        Some(table)
+    }
+}

@@ -1,0 +1,221 @@
+//! Reads the values of attributes, and collects our settings for them.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use toml::{Table, Value};
+
+use super::element::{USUAL, XmlElement};
+use super::files::{ActivemqFolders, XmlSurroundings};
+use super::placeholders::Placeholders;
+use super::properties;
+use crate::foreign::{KeyOutcome, TranslatedSettings};
+
+/// The type of an attribute.
+#[derive(Clone, Copy)]
+pub(super) enum XmlType {
+    Text,
+    Flag,
+    /// A negative number means "none" to ActiveMQ, and leaves our key unset.
+    Count,
+    Signed,
+    Fraction,
+    /// Like `64 mb`.
+    Bytes,
+}
+
+impl XmlType {
+    pub fn parse(self, text: &str) -> Result<Option<Value>, &'static str> {
+        let word = text.trim().to_ascii_lowercase();
+        let whole = || word.parse::<i64>().map_err(|_| "it must be a whole number");
+        Ok(Some(match self {
+            XmlType::Text => text.into(),
+            XmlType::Flag => match &*word {
+                "true" | "on" | "yes" | "1" => true.into(),
+                "false" | "off" | "no" | "0" => false.into(),
+                _ => return Err("it must be true or false"),
+            },
+            XmlType::Count if whole()? < 0 => return Ok(None),
+            XmlType::Count | XmlType::Signed => whole()?.into(),
+            XmlType::Fraction => {
+                let number = word.parse::<f64>().ok().filter(|it| it.is_finite());
+                number.ok_or("it must be a number")?.into()
+            }
+            XmlType::Bytes => bytes(&word).ok_or("it must be a size like 64 mb")?.into(),
+        }))
+    }
+}
+
+fn bytes(text: &str) -> Option<i64> {
+    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
+    let number: i64 = text[..text.len() - unit.len()].parse().ok()?;
+    number.checked_mul(match unit.trim_start() {
+        "" | "b" => 1,
+        "k" | "kb" => 1 << 10,
+        "m" | "mb" => 1 << 20,
+        "g" | "gb" => 1 << 30,
+        _ => return None,
+    })
+}
+
+/// `inactiveTimeoutBeforeGC` becomes `inactive_timeout_before_gc`.
+fn snake_case(name: &str) -> String {
+    let (mut snake, mut follows_small) = (String::new(), false);
+    for c in name.chars() {
+        if c.is_ascii_uppercase() && follows_small {
+            snake.push('_');
+        }
+        follows_small = c.is_ascii_lowercase();
+        snake.push(c.to_ascii_lowercase());
+    }
+    snake
+}
+
+/// The parts of a list with commas.
+pub(super) fn parts(list: &str) -> impl Iterator<Item = &str> {
+    let parts = list.split(',').map(str::trim);
+    parts.filter(|part| !part.is_empty())
+}
+
+pub(super) struct XmlTranslator<'a> {
+    pub settings: TranslatedSettings,
+    pub placeholders: Placeholders<'a>,
+    pub folders: ActivemqFolders,
+    pub surroundings: XmlSurroundings<'a>,
+}
+
+impl<'a> XmlTranslator<'a> {
+    pub fn new(file: &Path, surroundings: XmlSurroundings<'a>) -> XmlTranslator<'a> {
+        let folders = ActivemqFolders::of(file, surroundings);
+        XmlTranslator {
+            settings: TranslatedSettings::default(),
+            placeholders: Placeholders::new(&folders, surroundings),
+            folders,
+            surroundings,
+        }
+    }
+
+    /// Marks the attribute as taken for our key `ours`. `None` if it is missing, or refused for its value.
+    pub fn value(
+        &self,
+        element: &XmlElement,
+        name: &str,
+        kind: XmlType,
+        ours: &str,
+    ) -> Option<Value> {
+        let attribute = element.attribute(name)?;
+        let text = self.placeholders.resolve(&attribute.value);
+        match text.and_then(|text| Ok(kind.parse(&text)?)) {
+            Ok(value) => {
+                attribute.mark(KeyOutcome::Taken(ours.into()));
+                value
+            }
+            Err(why) => {
+                attribute.mark(KeyOutcome::Refused(why));
+                None
+            }
+        }
+    }
+
+    pub fn text(&self, element: &XmlElement, name: &str, ours: &str) -> Option<String> {
+        let value = self.value(element, name, XmlType::Text, ours)?;
+        value.as_str().map(String::from)
+    }
+
+    /// Refuses an element that lacks the attribute.
+    pub fn required(&self, element: &XmlElement, name: &str, ours: &str) -> Option<String> {
+        if element.attribute(name).is_none() {
+            element.refuse(&format!("it needs the attribute {name}"));
+        }
+        self.text(element, name, ours)
+    }
+
+    pub fn flag(&self, element: &XmlElement, name: &str, ours: &str) -> Option<bool> {
+        self.value(element, name, XmlType::Flag, ours)?.as_bool()
+    }
+
+    /// Takes an element as a table whose keys are the names of these attributes in snake case.
+    pub fn table(&self, element: &XmlElement, known: &[(&str, XmlType)], ours: &str) -> Table {
+        element.take(ours);
+        let entry = |(name, kind): &(&str, XmlType)| {
+            Some((snake_case(name), self.value(element, name, *kind, ours)?))
+        };
+        known.iter().filter_map(entry).collect()
+    }
+
+    /// For a flag of which Troika has only the value `usual`. `otherwise` is the outcome of the other.
+    pub fn expect(&self, element: &XmlElement, name: &str, usual: bool, otherwise: KeyOutcome) {
+        if self.flag(element, name, USUAL) == Some(!usual) {
+            element.mark_attributes(name, &otherwise);
+        }
+    }
+
+    /// The attributes `queue` and `topic`, which may be lists, as pairs of our key and one pattern.
+    pub fn patterns(&self, element: &XmlElement, ours: &str) -> Vec<(&'static str, String)> {
+        let mut patterns = Vec::new();
+        for kind in ["queue", "topic"] {
+            let Some(list) = self.text(element, kind, ours) else {
+                continue;
+            };
+            if parts(&list).next().is_none() {
+                element.mark_attributes(kind, &KeyOutcome::Refused("it is empty".into()));
+            }
+            patterns.extend(parts(&list).map(|part| match part.split_once("://") {
+                Some(("queue", name)) => ("queue", name.to_owned()),
+                Some(("topic", name)) => ("topic", name.to_owned()),
+                Some(_) | None => (kind, part.to_owned()),
+            }));
+        }
+        if element.attribute("queue").is_some() && element.attribute("topic").is_some() {
+            element.refuse("it must have either queue or topic");
+        }
+        patterns
+    }
+
+    pub fn set(&mut self, key: &'static str, value: impl Into<Value>, element: &XmlElement) {
+        self.settings.set(key, value.into(), &element.place);
+    }
+
+    /// Sets a key to the value of an attribute, if there is one.
+    pub fn copy(&mut self, element: &XmlElement, name: &str, kind: XmlType, key: &'static str) {
+        if let Some(value) = self.value(element, name, kind, key) {
+            self.set(key, value, element);
+        }
+    }
+
+    /// Adds to a list, which is set even if `values` is empty.
+    pub fn append<T: Into<Value>>(
+        &mut self,
+        key: &'static str,
+        values: impl IntoIterator<Item = T>,
+        element: &XmlElement,
+    ) {
+        let values = values.into_iter().map(Into::into);
+        let mut settings = self.settings.settings.iter_mut();
+        match settings.find(|(known, ..)| *known == key) {
+            Some((_, Value::Array(list), _)) => list.extend(values),
+            Some(_) | None => self.set(key, Value::Array(values.collect()), element),
+        }
+    }
+
+    pub fn read_file(&self, path: &Path) -> Result<Vec<u8>, String> {
+        let read = (self.surroundings.read)(path);
+        read.map_err(|error| format!("cannot read {}: {error}", path.display()))
+    }
+
+    pub fn read_properties(&self, path: &Path) -> Result<BTreeMap<String, String>, String> {
+        let text = properties::decode(&self.read_file(path)?);
+        let parsed = text.and_then(|text| properties::parse(&text));
+        parsed.map_err(|why| format!("{}: {why}", path.display()))
+    }
+}
+
+/// One copy of a table for each pattern.
+pub(super) fn for_each_pattern(patterns: Vec<(&str, String)>, table: &Table) -> Vec<Table> {
+    let with = |(kind, pattern): (&str, String)| {
+        let mut table = table.clone();
+        table.insert(kind.into(), pattern.into());
+        table
+    };
+    patterns.into_iter().map(with).collect()
+}

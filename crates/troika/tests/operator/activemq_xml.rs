@@ -1,0 +1,119 @@
+//! Servers that start with ActiveMQ's files.
+
+use std::fs;
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::default_passwords::troika;
+use crate::http::{call, start};
+use crate::server::{command, free_address, refusal};
+
+/// A folder of ActiveMQ. Its broker is stopped at the end of the test.
+struct ActivemqFolder(tempfile::TempDir);
+
+impl ActivemqFolder {
+    fn new(openwire: u16, web: u16) -> ActivemqFolder {
+        let folder = ActivemqFolder(tempfile::tempdir().unwrap());
+        fs::create_dir(folder.0.path().join("conf")).unwrap();
+        let connector = format!("<transportConnector uri='tcp://127.0.0.1:{openwire}'/>");
+        let broker =
+            format!("<broker><transportConnectors>{connector}</transportConnectors></broker>");
+        folder.write(
+            "activemq.xml",
+            &format!("<beans>{broker}<import resource='jetty.xml'/></beans>"),
+        );
+        let port = format!("<bean id='jettyPort'><property name='port' value='{web}'/></bean>");
+        folder.write("jetty.xml", &format!("<beans>{port}</beans>"));
+        folder
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.0.path().join("conf").join(name), text).unwrap();
+    }
+
+    fn run(&self, task: &str) -> (Option<i32>, String) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
+        command.current_dir(&self.0).args(["activemq", task]);
+        let output = command.output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat());
+        (output.status.code(), text.unwrap())
+    }
+
+    #[track_caller]
+    fn says(&self, task: &str, code: i32, part: &str) {
+        let (found, text) = self.run(task);
+        assert!(
+            found == Some(code) && text.contains(part),
+            "{task}: {found:?} {text}"
+        );
+    }
+}
+
+impl Drop for ActivemqFolder {
+    fn drop(&mut self) {
+        self.run("stop");
+    }
+}
+
+#[test]
+fn two_folders_run_beside_each_other_and_stop_alone() {
+    let addresses = [(); 4].map(|()| free_address());
+    let [a, b, c, d] = addresses.map(|address| address.port());
+    let (first, second) = (ActivemqFolder::new(a, b), ActivemqFolder::new(c, d));
+    let listening = || addresses.map(|address| TcpStream::connect(address).is_ok());
+    first.says("status", 1, "not running");
+    first.says("start", 0, "runs as process");
+    second.says("restart", 0, "runs as process");
+    first.says("start", 0, "already running");
+    assert_eq!(listening(), [true; 4]);
+    first.write("activemq.xml", "<broker>");
+    first.says("restart", 1, "its last closing tag");
+    first.says("status", 0, "is running");
+    first.says("stop", 0, "has stopped");
+    assert_eq!(listening(), [false, false, true, true]);
+    assert!(second.0.path().join("data/troika").is_dir());
+}
+
+#[test]
+fn the_users_of_the_file_cannot_get_around_its_rights_over_amqp() {
+    let dir = tempfile::tempdir().unwrap();
+    let xml = Path::new(env!("CARGO_MANIFEST_DIR")).join("../conformance/activemq/secured.xml");
+    let users = [
+        ("jms", "'management', 'activemq-only'"),
+        ("any", "'management'"),
+    ]
+    .map(|(name, tags)| format!("[[users]]\nname = '{name}'\npassword = 'p'\ntags = [{tags}]\n"));
+    let own = format!("activemq.file = '{}'\n{}", xml.display(), users.concat());
+    fs::write(dir.path().join("troika.toml"), own).unwrap();
+    let (server, api) = start(dir.path());
+    server.says("<authorizationPlugin> is taken as activemq.authorization");
+    assert!(!server.log().contains("sesame"));
+    assert!(troika(dir.path(), "list users").contains("activemq-only"));
+    troika(dir.path(), "queue declare secret");
+    let get = |user: &str| {
+        let body = r#"{"count": 1, "ackmode": "ack_requeue_true", "encoding": "auto"}"#;
+        call(
+            api,
+            &STANDARD.encode(user),
+            "POST",
+            "/queues/%2F/secret/get",
+            body,
+        )
+        .status
+    };
+    assert_eq!((get("any:p"), get("jms:p") >= 400), (200, true));
+}
+
+#[test]
+fn replication_stops_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let xml = b"<!-- caf\xe9 -->\n<broker><persistenceAdapter><replicatedLevelDB/></persistenceAdapter></broker>";
+    fs::write(dir.path().join("broker.conf"), xml).unwrap();
+    let mut command = command(dir.path());
+    command.args(["--config", "broker.conf"]);
+    assert!(refusal(command).contains("broker.conf:2: <replicatedLevelDB> is refused"));
+}
