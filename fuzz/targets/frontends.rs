@@ -1,4 +1,4 @@
-//! Shared by the three front end targets: a client that sends bytes in pieces, is silent, then
+//! Shared by the front end targets: a client that sends bytes in pieces, is silent, then
 //! disconnects.
 
 use broker::id::SessionId;

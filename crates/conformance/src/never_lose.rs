@@ -1,5 +1,5 @@
 //! Kill rounds: load from clients, SIGKILL at a random time, restart; at the end all records are
-//! checked. There is a load from all three front ends, and one for the options of AMQP queues.
+//! checked. There is a load from all three front ends, one for the options of AMQP queues, and one of STOMP.
 //!
 //! The load programs run through every kill and reconnect by themselves. After the last round they
 //! stop, drains read the remaining messages, and [`delivery_check`] checks the records.
@@ -29,6 +29,8 @@ pub enum BrokerLoad {
     /// AMQP queues with priorities, length limits, delayed messages and dead letters, and a stream,
     /// while their policies change.
     QueueOptions,
+    /// Two queues of STOMP clients, one with transactions.
+    Stomp,
 }
 
 /// Runs the rounds and returns a summary.
@@ -90,12 +92,20 @@ impl BrokerLoad {
                 ("neverlose.RocketMq", "rocketmq-5.3"),
             ],
             BrokerLoad::QueueOptions => &[("neverlose.QueueOptions", "amqp-5")],
+            BrokerLoad::Stomp => &[("stomp_load", "")],
+        }
+    }
+
+    fn language(self) -> ProgramLanguage {
+        match self {
+            BrokerLoad::Protocols | BrokerLoad::QueueOptions => ProgramLanguage::Java,
+            BrokerLoad::Stomp => ProgramLanguage::Python,
         }
     }
 
     pub fn prerequisites(self) -> Vec<ScenarioNeed> {
         let sets = self.programs().iter().map(|(_, set)| *set);
-        sets.flat_map(|set| ProgramLanguage::Java.prerequisites(set))
+        sets.flat_map(|set| self.language().prerequisites(set))
             .collect()
     }
 
@@ -110,7 +120,7 @@ impl BrokerLoad {
                     "jmstx.published",
                     "rocketmq.published",
                 ],
-                "rocketmq.consumed",
+                Some("rocketmq.consumed"),
             ),
             BrokerLoad::QueueOptions => (
                 &[
@@ -120,8 +130,9 @@ impl BrokerLoad {
                     "dead.published",
                     "stream.published",
                 ],
-                "stream.consumed",
+                Some("stream.consumed"),
             ),
+            BrokerLoad::Stomp => (&["stomp.published", "stomptx.published"], None),
         };
         let dir = dir.join("records");
         fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
@@ -143,7 +154,7 @@ impl BrokerLoad {
         let launch = |(program, set): &(&'static str, &'static str)| {
             let records = dir.join("records");
             ProgramLaunch {
-                language: ProgramLanguage::Java,
+                language: self.language(),
                 program,
                 set,
                 arguments: words
@@ -201,6 +212,10 @@ impl BrokerLoad {
                 queue("delayed", DeliveryOrder::Any)?,
                 queue("dead", DeliveryOrder::Any)?,
                 partitions("stream")?,
+            ],
+            BrokerLoad::Stomp => vec![
+                queue("stomp", DeliveryOrder::AsSent)?,
+                transactions("stomptx")?,
             ],
         };
         delivery_check::summarize(verdicts)

@@ -23,7 +23,7 @@ pub struct LoadRecords {
     /// The names of the publishers' files.
     pub publishers: &'static [&'static str],
     /// The file of a consumer that stores offsets.
-    pub offsets: &'static str,
+    pub offsets: Option<&'static str>,
 }
 
 impl LoadRecords {
@@ -54,8 +54,11 @@ impl LoadRecords {
 
     /// Waits until a consumer has stored an offset, without which nothing about offsets is proven.
     pub fn wait_for_offset(&self) -> Result<(), String> {
+        let Some(offsets) = self.offsets else {
+            return Ok(());
+        };
         wait_until("a consumer stores its offset", || {
-            let text = fs::read_to_string(self.dir.join(self.offsets)).unwrap_or_default();
+            let text = fs::read_to_string(self.dir.join(offsets)).unwrap_or_default();
             Ok(text.lines().any(|line| line.starts_with("o ")))
         })
     }

@@ -376,16 +376,18 @@ impl Overview {
     }
 }
 
-const PROTOCOLS: [Protocol; 3] = [Protocol::Amqp, Protocol::Openwire, Protocol::Rocketmq];
+const PROTOCOLS: [Protocol; 4] = [
+    Protocol::Amqp,
+    Protocol::Openwire,
+    Protocol::Rocketmq,
+    Protocol::Stomp,
+];
 
 impl LoopQuery for TakeOverview {
     type Answer = Overview;
 
     fn answer(self, view: &mut LoopView<'_>) -> Overview {
-        let counters = PROTOCOLS.map(|protocol| {
-            let frontend = view.event_loop.frontends.at(protocol);
-            frontend.map(|f| f.counters()).unwrap_or_default()
-        });
+        let counters = PROTOCOLS.map(|protocol| view.event_loop.frontends.counters(protocol).0);
         Overview {
             identity: view.event_loop.engine.identity(),
             alarms: view.event_loop.alarms(),
@@ -454,13 +456,10 @@ impl LoopQuery for CountGone {
 pub struct ReportTraffic;
 
 impl LoopQuery for ReportTraffic {
-    type Answer = [TrafficReport; 3];
+    type Answer = [TrafficReport; 4];
 
-    fn answer(self, view: &mut LoopView<'_>) -> [TrafficReport; 3] {
-        PROTOCOLS.map(|protocol| {
-            let frontend = view.event_loop.frontends.at(protocol);
-            frontend.map_or_else(TrafficReport::default, |f| f.traffic_report())
-        })
+    fn answer(self, view: &mut LoopView<'_>) -> [TrafficReport; 4] {
+        PROTOCOLS.map(|protocol| view.event_loop.frontends.counters(protocol).1)
     }
 }
 

@@ -1,8 +1,10 @@
 //! The front ends of an event loop, one for each protocol at most.
 
+use broker::counters::ClientCounters;
 use broker::id::{Millis, NamespaceId, SessionId};
 
 use crate::frontend::{Context, Frontend, Protocol};
+use crate::report::TrafficReport;
 
 /// Servers have all three front ends. Tests may have fewer.
 #[derive(Default)]
@@ -61,6 +63,24 @@ impl Frontends {
             Some(frontend) => Some(&mut **frontend),
             None => None,
         }
+    }
+
+    /// The messages of a protocol's clients since the start.
+    pub fn counters(&mut self, protocol: Protocol) -> (ClientCounters, TrafficReport) {
+        let Some(frontend) = self.at(protocol) else {
+            return Default::default();
+        };
+        if protocol != Protocol::Stomp {
+            return (frontend.counters(), frontend.traffic_report());
+        }
+        let ((clients, producers), deliveries) = (frontend.stomp_counters(), Vec::new());
+        (
+            clients,
+            TrafficReport {
+                producers,
+                deliveries,
+            },
+        )
     }
 
     pub fn each(&mut self) -> impl Iterator<Item = &mut Box<dyn Frontend>> {

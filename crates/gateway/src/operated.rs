@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use broker::counters::{AddressCounters, ClientCounters};
+use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
 use broker::id::{AddressId, NamespaceId, PartitionId, Position, SessionId};
 
 use crate::frontend::{CloseMode, Context};
@@ -64,6 +64,11 @@ pub trait OperatedFrontend {
     /// More about the messages that [`OperatedFrontend::counters`] counts.
     fn traffic_report(&self) -> TrafficReport {
         TrafficReport::default()
+    }
+
+    /// The messages of STOMP clients, which the other counters leave out.
+    fn stomp_counters(&self) -> (ClientCounters, ProducerCounters) {
+        Default::default()
     }
 
     /// Only AMQP clients are counted.

@@ -4,12 +4,10 @@ use std::borrow::Cow;
 
 use crate::{StompCommand, StompVersion};
 
-/// The version whose escapes a frame has. CONNECT and CONNECTED have none, and STOMP precedes the
-/// negotiation.
+/// The version whose escapes a frame has. The frames of the negotiation have none.
 pub(crate) fn version_of(command: StompCommand, agreed: StompVersion) -> StompVersion {
     match command {
-        StompCommand::Connect | StompCommand::Connected => StompVersion::V1_0,
-        StompCommand::Stomp => StompVersion::V1_2,
+        StompCommand::Connect | StompCommand::Stomp | StompCommand::Connected => StompVersion::V1_0,
         _ => agreed,
     }
 }

@@ -16,7 +16,7 @@ pub enum StompCommand {
     Commit,
     Abort,
     Connect,
-    /// The same as CONNECT, but with escapes.
+    /// The same as CONNECT.
     Stomp,
     Disconnect,
     Message,

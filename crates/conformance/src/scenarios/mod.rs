@@ -3,6 +3,7 @@
 mod access;
 mod cross_protocol;
 pub mod follower;
+mod stomp;
 #[cfg(test)]
 mod tests;
 
@@ -368,6 +369,7 @@ fn by_subject() -> Vec<Case> {
     }));
     cases.extend(encrypted());
     access::access(&mut cases);
+    cases.extend(stomp::cases());
     cross_protocol::declared_queues(&mut cases);
     cross_protocol::matrix(&mut cases);
     cross_protocol::counters(&mut cases);

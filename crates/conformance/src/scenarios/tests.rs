@@ -33,6 +33,8 @@ fn every_program_on_disk_is_run() {
         "boot.Queues".into(),
         "boot.Listeners".into(),
         "hog".into(),
+        "stomp_load".into(),
+        "stomp_peer".into(),
         "cluster.Load".into(),
         "cluster.HalfMessages".into(),
         "cluster.OrderedConsumer".into(),

@@ -31,6 +31,7 @@ pub const MOUNT: SystemTool = tool(&["mount"], "mount");
 pub const CURL: SystemTool = tool(&["curl"], "curl");
 pub const JQ: SystemTool = tool(&["jq"], "jq");
 pub const BUNNY: SystemTool = tool(&["ruby", "-e", "require 'bunny'"], "ruby-bunny");
+pub const RUBY_STOMP: SystemTool = tool(&["ruby", "-e", "require 'stomp'"], "ruby-stomp");
 pub const PHP_AMQPLIB: SystemTool = tool(
     &["php", "-r", "require 'PhpAmqpLib/autoload.php';"],
     "php-cli php-amqplib",

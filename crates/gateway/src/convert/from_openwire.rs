@@ -15,6 +15,7 @@
 //! | JMSTimestamp, if not 0 | timestamp |
 //! | delivery mode, priority, expiration | from the envelope |
 //! | properties | properties, types kept |
+//! | headers `content-type`, `content-encoding`, `amqp-message-id`, `app-id` of STOMP | their fields |
 //!
 //! Caveat: a compressed body that is not zlib, or inflates to more than [`INFLATED_BYTES_MAX`], is
 //! delivered compressed, as bytes with the property `JMS_COMPRESSED`.
@@ -28,7 +29,9 @@ use openwire::{
     CanonicalMessageRef, DestinationKind, DestinationRef, JavaStr, MessageIdRef, MessageKind,
 };
 
+use super::from_amqp::APPLICATION;
 use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination};
+use crate::openwire::STOMP_CONNECTION;
 
 /// Maximum inflated size of a compressed body.
 pub const INFLATED_BYTES_MAX: usize = 64 << 20;
@@ -49,7 +52,7 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
     };
     let mut properties = properties(&message);
     let body = body(&message, &mut properties);
-    PortableMessage {
+    let mut portable = PortableMessage {
         body,
         persistent: envelope.persistent,
         priority: envelope.priority,
@@ -71,6 +74,26 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
         content_type: None,
         content_encoding: None,
         properties,
+    };
+    let sender = message.producer_id.map(|id| id.connection_id.as_bytes());
+    if sender.is_some_and(|id| id.starts_with(STOMP_CONNECTION.as_bytes())) {
+        lift_stomp_headers(&mut portable);
+    }
+    portable
+}
+
+/// Some headers of STOMP are fields in the other protocols.
+fn lift_stomp_headers(portable: &mut PortableMessage<'_>) {
+    for (name, value) in std::mem::take(&mut portable.properties) {
+        match (&*name, value) {
+            ("content-type", PortableValue::Text(text)) => portable.content_type = Some(text),
+            ("content-encoding", PortableValue::Text(text)) => {
+                portable.content_encoding = Some(text)
+            }
+            ("amqp-message-id", PortableValue::Text(text)) => portable.message_id = Some(text),
+            ("app-id", value) => portable.properties.push((APPLICATION.into(), value)),
+            (_, value) => portable.properties.push((name, value)),
+        }
     }
 }
 
@@ -121,7 +144,7 @@ fn body<'a>(message: &CanonicalMessageRef<'a>, properties: &mut Members<'a>) -> 
     owned_body(plain_body(message.kind, &raw))
 }
 
-fn plain_body(kind: MessageKind, plain: &[u8]) -> PortableBody<'_> {
+pub(crate) fn plain_body(kind: MessageKind, plain: &[u8]) -> PortableBody<'_> {
     let limits = PrimitiveLimits::default();
     let read = match kind {
         MessageKind::Text => {
@@ -145,7 +168,7 @@ fn plain_body(kind: MessageKind, plain: &[u8]) -> PortableBody<'_> {
     read.unwrap_or(PortableBody::Bytes(Cow::Borrowed(plain)))
 }
 
-fn scalar(value: OpenwireValueRef<'_>) -> PortableValue<'_> {
+pub(crate) fn scalar(value: OpenwireValueRef<'_>) -> PortableValue<'_> {
     match value {
         OpenwireValueRef::Null => PortableValue::Null,
         OpenwireValueRef::Bool(value) => PortableValue::Bool(value),

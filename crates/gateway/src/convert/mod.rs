@@ -8,7 +8,7 @@
 pub mod from_amqp;
 pub mod from_openwire;
 pub mod from_rocketmq;
-mod json;
+pub(crate) mod json;
 pub mod to_amqp;
 pub mod to_openwire;
 pub mod to_rocketmq;
@@ -108,7 +108,7 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
 }
 
 /// A UTF-16 unit as text; half of a surrogate pair becomes the replacement character.
-fn character(unit: u16) -> String {
+pub(crate) fn character(unit: u16) -> String {
     char::from_u32(unit.into())
         .unwrap_or(char::REPLACEMENT_CHARACTER)
         .to_string()

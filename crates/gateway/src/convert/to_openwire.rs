@@ -30,8 +30,8 @@ use super::{JMS_PRIORITY_DEFAULT, PortableBody, PortableMessage, PortableValue, 
 
 const DROPPED: &str = "TROIKA_DROPPED";
 const REPLY_TO: &str = "TROIKA_REPLY_TO";
-const CONTENT_TYPE: &str = "TROIKA_CONTENT_TYPE";
-const CONTENT_ENCODING: &str = "TROIKA_CONTENT_ENCODING";
+pub(crate) const CONTENT_TYPE: &str = "TROIKA_CONTENT_TYPE";
+pub(crate) const CONTENT_ENCODING: &str = "TROIKA_CONTENT_ENCODING";
 const KEYS: &str = "KEYS";
 
 /// Producer id of all messages from other protocols. With the record's number it gives a message

@@ -161,8 +161,7 @@ impl OpenwireConnection {
                 verdict == SpaceVerdict::Wait
             }
             OpenwireCommand::RemoveInfo(info)
-                if (!self.blocked_sends.commands.is_empty()
-                    || self.blocked_sends.unawaited_bytes > 0)
+                if (!self.blocked_sends.commands.is_empty() || self.removal_awaits_held())
                     && matches!(info.object_id, Some(OpenwireIdentity::Connection(_))) =>
             {
                 self.keep_blocked(
@@ -174,6 +173,13 @@ impl OpenwireConnection {
             }
             _ => false,
         }
+    }
+
+    /// A JMS sender that waits for its response learns of a removal. A STOMP client may disconnect with
+    /// receipts outstanding.
+    fn removal_awaits_held(&self) -> bool {
+        self.blocked_sends.unawaited_bytes > 0
+            || (self.stomp.is_some() && !self.blocked_sends.is_empty())
     }
 
     fn judge_new(
@@ -277,8 +283,7 @@ impl OpenwireConnection {
         {
             let verdict = match kept.command {
                 BlockedCommand::Remove(_)
-                    if self.blocked_sends.unawaited_bytes > 0
-                        && !self.blocked_sends.held.is_empty() =>
+                    if self.removal_awaits_held() && !self.blocked_sends.held.is_empty() =>
                 {
                     SpaceVerdict::Wait
                 }

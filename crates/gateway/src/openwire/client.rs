@@ -129,7 +129,9 @@ impl OpenwireClientInfo {
         cx: &Context<'_>,
     ) -> Result<(), OpenwireError> {
         self.check_rights(action, place, what, cx)?;
+        let exchange = place.exchange().filter(|_| action != Action::Configure);
         let resource = match place.kind {
+            _ if let Some((name, _)) = &exchange => Resource::Address(name),
             DestinationKind::Queue => Resource::Queue(&place.name),
             DestinationKind::Topic => Resource::Address(TOPICS),
             // Temporary destinations need no permission, only their name.
@@ -143,7 +145,9 @@ impl OpenwireClientInfo {
             DestinationKind::TempTopic => Resource::Address(&place.name),
         };
         let is_permitted = |user: &&User| {
+            let mut keys = exchange.iter();
             self.permissions.permits(user, action, resource, cx)
+                && keys.all(|(name, key)| self.permissions.permits_key(user, action, name, key, cx))
                 && (place.kind != DestinationKind::Topic
                     || self.permits_topic(user, action, &place.name, cx))
         };
@@ -176,7 +180,9 @@ impl OpenwireClientInfo {
 
     fn unauthorized(&self, what: &str, place: &DestinationName) -> OpenwireError {
         let user = self.user_name().map_or("", |name| name);
-        let place = place.qualified();
+        let place = place
+            .exchange()
+            .map_or_else(|| place.qualified(), |_| place.name.to_string());
         let message = format!("User {user} is not authorized to {what}: {place}");
         OpenwireError::new(ExceptionClass::Security, message)
     }

@@ -41,7 +41,8 @@ impl OpenwireConnection {
         }
     }
 
-    fn try_command(
+    /// The error names the transaction of the command.
+    pub fn try_command(
         &mut self,
         command: OpenwireCommand<'_>,
         scope: &mut OpenwireScope<'_, '_>,

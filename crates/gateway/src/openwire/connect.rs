@@ -25,8 +25,10 @@ impl OpenwireConnection {
     pub fn open(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         scope.shared.sequence.restart(scope.cx.now);
         self.keep_alive.check_at(scope.cx.now.plus(HANDSHAKE_MS));
-        let info = scope.shared.options.to_info();
-        self.send(&OpenwireCommand::WireFormatInfo(info), scope);
+        if self.stomp.is_none() {
+            let info = scope.shared.options.to_info();
+            self.send(&OpenwireCommand::WireFormatInfo(info), scope);
+        }
     }
 
     /// Both sides' options are known; everything that follows is encoded accordingly.

@@ -20,11 +20,12 @@ use super::keep_alive::KeepAlive;
 use super::lifecycle::OpenwireLifecycle;
 use super::requeue::PendingRequeues;
 use super::sessions::OpenwireSessions;
+use super::stomp::StompConnection;
 use super::subscription_recovery::SubscriptionRecovery;
 use super::token::OpenwireToken;
 use super::transactions::OpenwireTransactions;
 use super::waiting::WaitingCommand;
-use crate::frontend::{Context, Peer};
+use crate::frontend::{Context, Peer, Protocol};
 
 /// What a connection may use during a call.
 pub(super) struct OpenwireScope<'a, 'c> {
@@ -39,6 +40,8 @@ pub(super) struct OpenwireConnection {
     pub client: OpenwireClientInfo,
     pub lifecycle: OpenwireLifecycle,
     pub codec: OpenwireCodec,
+    /// Set if the client speaks STOMP.
+    pub stomp: Option<Box<StompConnection>>,
     pub keep_alive: KeepAlive,
     pub waiting: WaitingCommand,
     pub sessions: OpenwireSessions,
@@ -61,6 +64,7 @@ impl OpenwireConnection {
             client: OpenwireClientInfo::new(peer),
             lifecycle: OpenwireLifecycle::new(),
             codec: OpenwireCodec::new(),
+            stomp: (peer.protocol == Protocol::Stomp).then(|| Box::new(StompConnection::new())),
             keep_alive: KeepAlive::new(now),
             waiting: WaitingCommand::default(),
             sessions: OpenwireSessions::default(),
@@ -75,6 +79,9 @@ impl OpenwireConnection {
     }
 
     pub fn send(&mut self, command: &OpenwireCommand<'_>, scope: &mut OpenwireScope<'_, '_>) {
+        if self.stomp.is_some() {
+            return self.send_stomp(command, scope);
+        }
         self.keep_alive.count_output(scope.cx.now);
         // Cannot fail: all names are bounded, and exception texts are truncated.
         let _ = self

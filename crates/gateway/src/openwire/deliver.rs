@@ -116,6 +116,10 @@ impl OpenwireConnection {
                 && is_queue)
                 .then_some(true),
         };
+        if self.stomp.is_some() {
+            let queue = part.source.destination(None);
+            return self.write_stomp(key, (&record, delivery.message), queue, &stamp, scope);
+        }
         let out = scope.cx.connections.out(delivery.session);
         if StoredLanguage::of(&record) == StoredLanguage::Openwire {
             let opened = self.codec.encoder.open(record.native)?;
@@ -233,7 +237,7 @@ fn dispatch(
 
 /// Sets the destination of a message that is not in its original one: a copy from a virtual topic,
 /// a dead letter, or a message routed by a binding.
-fn readdress(message: &mut Message<'_>, destination: &Destination) {
+pub(super) fn readdress(message: &mut Message<'_>, destination: &Destination) {
     if message.destination.as_ref() != Some(destination) {
         let before = message.destination.replace(destination.clone());
         message.original_destination = before;
@@ -242,7 +246,7 @@ fn readdress(message: &mut Message<'_>, destination: &Destination) {
 
 /// Adds the original destination and the cause of a dead letter, as ActiveMQ's dead-letter strategy
 /// does.
-fn add_dead_letter_properties(message: &mut Message<'_>, envelope: &Envelope<'_>) {
+pub(super) fn add_dead_letter_properties(message: &mut Message<'_>, envelope: &Envelope<'_>) {
     let Some(death) = envelope.deaths.first() else {
         return;
     };

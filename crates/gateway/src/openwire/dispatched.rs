@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use broker::id::{Millis, Position, QueueId};
-use openwire::{JavaString, MessageId, MessageIdRef};
+use openwire::{JavaString, MessageId, MessageIdRef, ProducerId};
 
 use super::abandoned::AbandonedMessages;
 use super::ack_range::{AckedMessages, OpenwireAckRange, keep_ahead, resolve_range};
@@ -202,6 +202,28 @@ impl DispatchedMessages {
             }
             _ => copy.map(NamedMessage::Dispatched),
         }
+    }
+
+    /// The id by which an acknowledgement names the message at this index.
+    pub fn message_id(&self, at: usize) -> Option<MessageId> {
+        let Dispatched { id, sequence, .. } = self.messages.get(at)?;
+        Some(MessageId {
+            text_view: None,
+            producer_id: Some(ProducerId {
+                connection_id: id.connection.clone(),
+                session_id: id.session,
+                value: id.producer,
+            }),
+            producer_sequence_id: id.sequence,
+            broker_sequence_id: *sequence,
+        })
+    }
+
+    /// Removes the last message if it has this dispatch number and is in no queue.
+    pub fn remove_settled(&mut self, sequence: i64) {
+        self.remove_untracked(1);
+        self.messages
+            .pop_back_if(|last| last.sequence == sequence && last.held.is_none());
     }
 
     /// The index of a dispatch number.

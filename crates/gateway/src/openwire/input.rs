@@ -20,6 +20,9 @@ impl OpenwireConnection {
     /// Executes commands from the front of `bytes`. Returns how many bytes are completed.
     pub fn read(&mut self, bytes: &[u8], scope: &mut OpenwireScope<'_, '_>) -> usize {
         self.keep_alive.count_input(scope.cx.now);
+        if self.stomp.is_some() {
+            return self.read_stomp(bytes, scope);
+        }
         let mut at = 0;
         while !self.waiting.is_blocked()
             && !self.lifecycle.is_closing()

@@ -10,11 +10,15 @@ use crate::frontend::CloseMode;
 
 /// While the connection is not read, or its peer does not read, the limit is this many times longer.
 const UNREAD_FACTOR: u64 = 4;
+/// About 35 years.
+const NEVER_MS: u64 = 1 << 40;
 
 pub(super) struct KeepAlive {
     timer: Option<Millis>,
     /// Limit for a silent peer; 0 without keep-alives.
     silence_ms_max: u64,
+    /// A keep-alive is sent after this time without output.
+    interval_ms: u64,
     last_received: Millis,
     last_sent: Millis,
     /// When to close a refused connection.
@@ -38,6 +42,7 @@ impl KeepAlive {
         KeepAlive {
             timer: None,
             silence_ms_max: 0,
+            interval_ms: 0,
             last_received: now,
             last_sent: now,
             close_at: None,
@@ -63,10 +68,19 @@ impl KeepAlive {
     pub fn start(&mut self, agreed: &Negotiated, now: Millis) {
         self.timer = None;
         self.silence_ms_max = u64::try_from(agreed.inactivity_millis_max).unwrap_or(0);
+        self.interval_ms = (self.silence_ms_max / 3).max(1);
         if self.silence_ms_max > 0 {
             let delay_ms = u64::try_from(agreed.inactivity_initial_delay_millis).unwrap_or(0);
             self.check_at(now.plus(delay_ms.max(1)));
         }
+    }
+
+    /// The same for STOMP, where each direction has its own time, or 0 for none.
+    pub fn start_heart_beats(&mut self, interval_ms: u64, silence_ms_max: u64, now: Millis) {
+        let or_never = |ms: u64| if ms == 0 { NEVER_MS } else { ms.min(NEVER_MS) };
+        (self.interval_ms, self.silence_ms_max) = (or_never(interval_ms), or_never(silence_ms_max));
+        let first_ms = self.interval_ms.min(self.silence_ms_max);
+        self.timer = (first_ms < NEVER_MS).then(|| now.plus(first_ms));
     }
 
     pub fn stop(&mut self) {
@@ -110,7 +124,7 @@ impl KeepAlive {
             let seconds = silence_ms_max / 1000;
             return KeepAliveCheck::Silent { seconds };
         }
-        let interval_ms = (self.silence_ms_max / 3).max(1);
+        let interval_ms = self.interval_ms;
         let is_idle = now.since(self.last_sent) >= interval_ms;
         if is_idle {
             self.last_sent = now;
@@ -147,7 +161,8 @@ impl OpenwireConnection {
             self.keep_alive.check_at(at);
         }
         // Silence does not count while reading is paused; an alarm may last long.
-        if self.blocked_sends.is_read_paused() {
+        let is_stomp_paused = self.stomp.as_ref().is_some_and(|it| it.is_read_paused());
+        if self.blocked_sends.is_read_paused() || is_stomp_paused {
             self.keep_alive.count_input(now);
         }
         let has_unsent = scope.cx.connections.unsent(self.session) > 0;

@@ -23,6 +23,8 @@
 //! | destination policy | queue options, and more: see [`policy`] |
 //! | advisory | created when an event occurs, never stored |
 //!
+//! STOMP clients are served by the same connections: see the module `stomp`.
+//!
 //! # Invariants
 //!
 //! - Every command that requests a response gets one, and only after its effects are durable.
@@ -62,6 +64,7 @@ mod destination;
 mod dispatched;
 mod earlier_copies;
 mod error;
+mod exchange_name;
 mod flow_control;
 mod housekeeping;
 mod input;
@@ -89,6 +92,7 @@ mod retained_messages;
 mod selection;
 mod sessions;
 mod settings;
+mod stomp;
 mod subscription;
 mod subscription_recovery;
 mod temporaries;
@@ -101,6 +105,7 @@ mod watchers;
 pub mod wildcard;
 mod window;
 
+pub use self::stomp::STOMP_CONNECTION;
 pub use activemq_settings::ActivemqSettings;
 pub use authorization::{AuthorizationEntry, AuthorizedPlaces};
 pub use cluster_clients::ClusterClientOptions;
@@ -110,6 +115,7 @@ pub use settings::OpenwireSettings;
 use std::collections::BTreeSet;
 
 use broker::command_batch::Command as Ask;
+use broker::counters::{ClientCounters, ProducerCounters};
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
@@ -130,6 +136,9 @@ pub struct OpenwireFrontend {
     timers: BTreeSet<(Millis, SessionId)>,
     /// Connections with windows that changed during this batch.
     touched: Vec<SessionId>,
+    /// The messages of STOMP clients. They take the place of the coordinator's counters while such a
+    /// client is served.
+    stomp_counters: (ClientCounters, ProducerCounters),
 }
 
 impl OpenwireFrontend {
@@ -139,6 +148,7 @@ impl OpenwireFrontend {
             connections: OpenwireConnections::default(),
             timers: BTreeSet::new(),
             touched: Vec::new(),
+            stomp_counters: Default::default(),
         }
     }
 
@@ -155,6 +165,12 @@ impl OpenwireFrontend {
         })
     }
 
+    fn swap_counters(&mut self) {
+        let (clients, producers) = &mut self.stomp_counters;
+        std::mem::swap(clients, &mut self.shared.counters);
+        std::mem::swap(producers, &mut self.shared.producer_counters);
+    }
+
     /// Runs `work` on one connection and updates `timers` and `touched`.
     fn with<T>(
         &mut self,
@@ -165,7 +181,14 @@ impl OpenwireFrontend {
         let mut connection = self.connections.remove(session)?;
         let timer = connection.keep_alive.timer();
         let was_touched = connection.consumers.is_touched();
+        let is_stomp = connection.stomp.is_some();
+        if is_stomp {
+            self.swap_counters();
+        }
         let done = self.scoped(cx, |scope| work(&mut connection, scope));
+        if is_stomp {
+            self.swap_counters();
+        }
         if connection.keep_alive.timer() != timer {
             if let Some(at) = timer {
                 self.timers.remove(&(at, session));

@@ -1,9 +1,10 @@
 //! What the OpenWire front end does for operators.
 
-use broker::counters::{AddressCounters, ClientCounters};
+use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
 use broker::id::{AddressId, SessionId};
 
 use super::OpenwireFrontend;
+use crate::frontend::{CloseMode, Context};
 use crate::operated::OperatedFrontend;
 use crate::report::{ConnectionReport, ConsumerReport, TopicReport, TrafficReport};
 
@@ -17,6 +18,18 @@ impl OperatedFrontend for OpenwireFrontend {
             producers: self.shared.producer_counters,
             deliveries: Vec::new(),
         }
+    }
+
+    fn stomp_counters(&self) -> (ClientCounters, ProducerCounters) {
+        self.stomp_counters
+    }
+
+    fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.with(session, cx, |connection, scope| {
+            connection.explain_close(reason, scope)
+        });
+        cx.connections.set_end_reason(session, reason);
+        cx.connections.close(session, CloseMode::AfterFlush);
     }
 
     fn address_counters(&self, address: AddressId) -> AddressCounters {

@@ -15,6 +15,7 @@ use openwire::{
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::destination::{DestinationName, is_plain, split_composite};
 use super::error::OpenwireError;
+use super::exchange_name::check_exchange;
 use super::input::CommandProgress;
 use super::names::TOPICS;
 use super::retained_messages::RetainAction;
@@ -275,10 +276,13 @@ impl OpenwireConnection {
             scope.shared.topics.count_published(name);
         }
         scope.shared.retained.apply(name, &outgoing.retain);
+        let exchange = outgoing.destination.exchange();
         let (address, key) = match outgoing.destination.kind {
             DestinationKind::Queue | DestinationKind::TempQueue => ("", name),
             DestinationKind::Topic => (TOPICS, name),
-            DestinationKind::TempTopic => (name, ""),
+            DestinationKind::TempTopic => {
+                exchange.as_ref().map_or((name, ""), |(to, key)| (to, key))
+            }
         };
         let Some(routed) = scope.cx.names.address(address) else {
             // A temporary topic was deleted before the commit.
@@ -380,7 +384,10 @@ impl OpenwireConnection {
         let exists = match place.kind {
             DestinationKind::Queue | DestinationKind::Topic => true,
             DestinationKind::TempQueue => cx.names.queue(&place.name).is_some(),
-            DestinationKind::TempTopic => cx.names.address(&place.name).is_some(),
+            DestinationKind::TempTopic => match place.exchange() {
+                Some((exchange, _)) => return check_exchange(&exchange, cx),
+                None => cx.names.address(&place.name).is_some(),
+            },
         };
         if exists {
             return Ok(());

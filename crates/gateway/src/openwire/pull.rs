@@ -123,6 +123,9 @@ impl OpenwireConnection {
 
     /// Grants the broker credit up to each consumer's window; once per batch.
     pub fn grant_credit(&mut self, scope: &mut OpenwireScope<'_, '_>) {
+        if self.stomp.is_some() {
+            self.acknowledge_automatically(scope);
+        }
         for key in self.consumers.take_touched() {
             let Some(consumer) = self.consumers.unmark(key) else {
                 continue;

@@ -35,7 +35,7 @@ pub(super) enum LastDelivered {
 }
 
 impl LastDelivered {
-    const UNKNOWN: i64 = -2;
+    pub const UNKNOWN: i64 = -2;
 
     /// From the last sequence in the removal of one consumer.
     pub fn of_consumer(last: i64) -> LastDelivered {

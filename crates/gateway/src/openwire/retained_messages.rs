@@ -224,6 +224,11 @@ impl OpenwireConnection {
         let name = CanonicalMessageRef::parse(record)
             .ok()
             .and_then(|message| message.message_id);
+        if self.stomp.is_some() {
+            let id = name.map_or_else(DispatchedId::default, |id| DispatchedId::of(id, None));
+            consumer.add_dispatched(Dispatched::settled(id, sequence));
+            return self.send_stomp_record(key, record, &stamp, scope);
+        }
         let out = scope.cx.connections.out(self.session);
         if self
             .codec

@@ -10,7 +10,7 @@ use super::error::OpenwireError;
 use super::limits::{PRODUCERS_MAX, SESSIONS_MAX};
 
 /// The session that exists without being opened; the Java client's own advisory consumer uses it.
-const DEFAULT_SESSION: i64 = -1;
+pub(super) const DEFAULT_SESSION: i64 = -1;
 
 /// Session and producer number, both assigned by the client.
 type ProducerKey = (i64, i64);

@@ -28,7 +28,7 @@ pub const SELECTOR_BYTES_MAX: usize = 16 * 1024;
 const TOO_LARGE: &str = "selector is too large";
 
 /// Prefix of a selector that converts texts to numbers when it compares them with numbers.
-const CONVERTING: &str = "convert_string_expressions:";
+pub(crate) const CONVERTING: &str = "convert_string_expressions:";
 
 /// The grammar of a filter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

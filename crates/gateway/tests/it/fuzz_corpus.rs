@@ -8,6 +8,8 @@ mod frontend_amqp;
 mod frontend_openwire;
 #[path = "../../../../fuzz/targets/frontend_rocketmq.rs"]
 mod frontend_rocketmq;
+#[path = "../../../../fuzz/targets/frontend_stomp.rs"]
+mod frontend_stomp;
 #[path = "../../../../fuzz/targets/frontends.rs"]
 mod frontends;
 #[path = "../../../../fuzz/replay.rs"]
@@ -28,6 +30,11 @@ fn frontend_openwire_corpus() {
 #[test]
 fn frontend_rocketmq_corpus() {
     replay::replay("frontend_rocketmq", frontend_rocketmq::run);
+}
+
+#[test]
+fn frontend_stomp_corpus() {
+    replay::replay("frontend_stomp", frontend_stomp::run);
 }
 
 #[test]

@@ -20,7 +20,9 @@ use broker::properties::Properties;
 use broker::record::Record;
 use broker::topology::{Topology, TopologyChange, TopologyLimits};
 use gateway::event_loop::{ConnectionBuffers, Engine, EventLoop};
-use gateway::frontend::{Alarms, CloseMode, Connections, Frontend, Peer, Protocol, TlsIdentity};
+use gateway::frontend::{
+    Alarms, CloseMode, Connections, Frontend, Peer, Protocol, StompDialect, TlsIdentity,
+};
 use gateway::operated::MovedOffsets;
 use gateway::refused_change::RefusedChange;
 use gateway::report::TrafficReport;
@@ -86,6 +88,7 @@ struct HarnessConnection {
     /// The peer does not read: output stays unsent.
     is_stuck: bool,
     tls_identity: TlsIdentity,
+    stomp_dialect: StompDialect,
     refused_changes: Vec<RefusedChange>,
 }
 
@@ -197,6 +200,12 @@ impl GatewayHarness {
     pub fn set_tls_identity(&mut self, session: SessionId, identity: TlsIdentity) {
         let connection = self.event_loop.connections.of(session);
         connection.expect("connected").tls_identity = identity;
+    }
+
+    /// Must precede CONNECT.
+    pub fn set_stomp_dialect(&mut self, session: SessionId, dialect: StompDialect) {
+        let connection = self.event_loop.connections.of(session);
+        connection.expect("connected").stomp_dialect = dialect;
     }
 
     /// Sends bytes to the front end.
@@ -693,6 +702,10 @@ impl Connections for HarnessConnections {
                 &mut self.1
             }
         }
+    }
+
+    fn stomp_dialect(&self, session: SessionId) -> StompDialect {
+        self.0[&session].stomp_dialect
     }
 
     fn tls_identity(&self, session: SessionId) -> TlsIdentity {

@@ -193,7 +193,7 @@ fn no_more_messages_are_dead_lettered_than_were_abandoned() {
     client.request(&mut world, OpenwireCommand::MessageAck(poison));
     assert!(commit(&mut client, &mut world, 6, 19, 14));
     assert!(commit(&mut client, &mut world, 5, 5, 1), "it may be early");
-    assert_eq!(left(&client, &mut world, "ActiveMQ.DLQ"), []);
+    assert_eq!(left(&client, &mut world, "ActiveMQ.DLQ"), [0; 0]);
     assert_eq!(left(&client, &mut world, "q"), Vec::from_iter(0..5));
 }
 
@@ -286,7 +286,7 @@ fn messages_beyond_the_count_are_not_settled() {
             assert!(received[0].starts_with("ExceptionResponse"), "{received:?}");
         }
     }
-    assert_eq!(left(&client, &mut world, "ActiveMQ.DLQ"), []);
+    assert_eq!(left(&client, &mut world, "ActiveMQ.DLQ"), [0; 0]);
     assert_eq!(left(&client, &mut world, "q"), Vec::from_iter(0..20));
 }
 

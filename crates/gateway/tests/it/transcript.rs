@@ -26,6 +26,7 @@ use crate::harness::GatewayHarness;
 use crate::transcript_amqp::{self, AmqpTranscriptClient};
 use crate::transcript_openwire::OpenwireTranscriptClient;
 use crate::transcript_rocketmq::RocketmqTranscriptClient;
+use crate::transcript_stomp::StompTranscriptClient;
 use crate::transcript_words::{TranscriptLine, TranscriptWords, duration};
 use crate::{amqp_client, openwire_client, rocketmq_client, transcript_policies};
 
@@ -118,14 +119,19 @@ impl Conversation {
     fn connect(&mut self, name: &str, options: &str) {
         let line = TranscriptLine::of(options);
         let mut words = line.words();
-        let protocols = [Protocol::Amqp, Protocol::Openwire, Protocol::Rocketmq];
+        let protocols = [
+            Protocol::Amqp,
+            Protocol::Openwire,
+            Protocol::Rocketmq,
+            Protocol::Stomp,
+        ];
         let named = protocols.into_iter().find(|p| words.has(folder(*p)));
         let world = &mut self.world;
         let client: Box<dyn TranscriptClient> = match named.unwrap_or(self.protocol) {
             Protocol::Amqp => Box::new(AmqpTranscriptClient::connect(world, &mut words)),
             Protocol::Openwire => Box::new(OpenwireTranscriptClient::connect(world, name)),
             Protocol::Rocketmq => Box::new(RocketmqTranscriptClient::connect(world)),
-            Protocol::Stomp => unreachable!("no transcript names it"),
+            Protocol::Stomp => Box::new(StompTranscriptClient::connect(world, &mut words)),
         };
         words.finish();
         let participant = Participant {
@@ -359,6 +365,11 @@ fn openwire_transcripts() {
 #[test]
 fn rocketmq_transcripts() {
     check_folder(Protocol::Rocketmq);
+}
+
+#[test]
+fn stomp_transcripts() {
+    check_folder(Protocol::Stomp);
 }
 
 #[test]

@@ -133,7 +133,7 @@ fn write_attribute(
     Ok(())
 }
 
-/// Attributes of the broker: sums over queues, and counts of the OpenWire clients.
+/// Attributes of the broker: sums over queues, and counts of the OpenWire and STOMP clients.
 fn write_broker(
     queues: &[(&str, QueueReport)],
     scrape: &Scrape<'_>,
@@ -141,9 +141,10 @@ fn write_broker(
 ) -> ScrapeResult {
     let mut totals = scrape.client_totals()?;
     scrape.each_connection(&mut |connection| totals.add(&connection))?;
-    let mut protocols = totals.protocols.iter();
-    let clients = protocols.find(|reading| reading.protocol == Protocol::Openwire);
-    let count = |of: fn(&ProtocolReading) -> usize| clients.map_or(0, of) as u64;
+    let is_ours =
+        |one: &&ProtocolReading| matches!(one.protocol, Protocol::Openwire | Protocol::Stomp);
+    let clients = || totals.protocols.iter().filter(is_ours);
+    let count = |of: fn(&ProtocolReading) -> usize| clients().map(of).sum::<usize>() as u64;
     let sum = |name: &str| {
         let attribute = QUEUE_ATTRIBUTES.iter().find(|one| one.name == name);
         let value = attribute.expect("one of the table").value;

@@ -43,7 +43,7 @@ fn frames_are_decoded() {
             &b"CONNECT\npasscode:a\\cb\n\n\0"[..],
             "CONNECT[passcode=a\\cb]",
         ),
-        (b"STOMP\npasscode:a\\cb\n\n\0", "STOMP[passcode=a:b]"),
+        (b"STOMP\npasscode:a\\cb\n\n\0", "STOMP[passcode=a\\cb]"),
         (b"SUB\na:1\na:2\nb:\n\n\0", "SUBSCRIBE[a=1][b=]"),
         (
             b"SEND\ncontent-length:3\ncontent-length:x\n\na\0b\0",

@@ -1,4 +1,4 @@
-//! Simulates the whole server without sockets and threads. Clients of all three protocols exchange
+//! Simulates the whole server without sockets and threads. Clients of all protocols exchange
 //! bytes with the front ends, and the node uses a disk in memory and a simulated clock.
 //!
 //! Clients publish, consume, settle, commit, roll back, read partitions and store offsets at
@@ -45,6 +45,7 @@ mod rocketmq;
 mod rocketmq_actions;
 mod rocketmq_half_messages;
 mod scenario;
+mod stomp;
 
 use std::ops::Range;
 
@@ -64,7 +65,7 @@ const SEEDS: Range<u64> = 0..48;
 const REGRESSION_SEEDS: [u64; 5] = [5, 234, 780, 1733, 2449];
 
 /// Events that a default run must contain.
-const EXPECTED: [&str; 43] = [
+const EXPECTED: [&str; 49] = [
     "AMQP dead letter",
     "AMQP channel closed",
     "AMQP confirm",
@@ -100,6 +101,12 @@ const EXPECTED: [&str; 43] = [
     "RocketMQ offset kept",
     "RocketMQ read",
     "RocketMQ refusal",
+    "STOMP abort",
+    "STOMP commit",
+    "STOMP message",
+    "STOMP receipt",
+    "STOMP redelivery",
+    "STOMP refusal",
     "alarm",
     "break",
     "change of a policy",

@@ -16,6 +16,7 @@ use super::harness::SimHarness;
 use super::message::{QUEUES, ScenarioQueue, is_delayed};
 use super::openwire::SimOpenwireClient;
 use super::rocketmq::SimRocketmqClient;
+use super::stomp::SimStompClient;
 
 const STEPS: u64 = 250;
 /// A step of three members costs more.
@@ -77,6 +78,10 @@ impl FrontendScenario {
             }
         };
         scenario.declare_topology()?;
+        // The scenarios of the regression seeds have no such client.
+        if matches!(seed % 5, 1 | 2) {
+            scenario.add_client(SimStompClient::default());
+        }
         for _ in 0..steps {
             if let Err(stop) = scenario.step() {
                 scenario.handle_failure(stop)?;

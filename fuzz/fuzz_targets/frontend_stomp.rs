@@ -1,0 +1,18 @@
+#![no_main]
+
+#[allow(dead_code)]
+#[path = "../targets/frontends.rs"]
+mod frontends;
+#[allow(dead_code)]
+#[path = "../../crates/gateway/tests/it/harness.rs"]
+mod harness;
+#[allow(dead_code)]
+#[path = "../../crates/gateway/tests/it/lookup.rs"]
+mod lookup;
+#[allow(dead_code)]
+#[path = "../../crates/gateway/tests/it/openwire_client.rs"]
+mod openwire_client;
+#[path = "../targets/frontend_stomp.rs"]
+mod target;
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| target::run(data));

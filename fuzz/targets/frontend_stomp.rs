@@ -1,0 +1,24 @@
+//! Sends a STOMP client's bytes to a whole node: before the login, or after it, in each version and
+//! dialect.
+
+use gateway::frontend::{Protocol, StompDialect};
+
+use super::frontends::converse;
+use crate::openwire_client;
+
+pub fn run(data: &[u8]) {
+    let Some(([plan, pieces], bytes)) = data.split_first_chunk::<2>() else {
+        return;
+    };
+    let mut world = openwire_client::harness();
+    let session = world.connect(Protocol::Stomp);
+    if plan & 4 != 0 {
+        world.set_stomp_dialect(session, StompDialect::Rabbitmq);
+    }
+    if let Some(minor) = (plan % 4).checked_sub(1) {
+        let connect =
+            format!("CONNECT\naccept-version:1.{minor}\nlogin:guest\npasscode:guest\n\n\0");
+        world.send(session, connect.as_bytes());
+    }
+    converse(&mut world, session, *pieces, bytes);
+}
