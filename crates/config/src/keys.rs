@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 103] = [
+pub(super) const KEYS: [&str; 104] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -89,6 +89,7 @@ pub(super) const KEYS: [&str; 103] = [
     "openwire.rebalance_cluster_clients",
     "activemq.queues",
     "activemq.topics",
+    "activemq.statistics_plugin",
     "activemq.offline_durable_subscriber_timeout",
     "activemq.send_fail_if_no_space",
     "activemq.send_fail_if_no_space_after_timeout",
@@ -276,6 +277,7 @@ impl ConfigValueKind {
             | "tls.require_client_certificate" => ConfigValueKind::Choice,
             _ if key.starts_with("openwire.") => ConfigValueKind::Choice,
             "broker.groups" | "activemq.queues" | "activemq.topics" => ConfigValueKind::Names,
+            "activemq.statistics_plugin" => ConfigValueKind::Choice,
             "activemq.send_fail_if_no_space" => ConfigValueKind::Choice,
             "activemq.offline_durable_subscriber_timeout"
             | "activemq.send_fail_if_no_space_after_timeout" => ConfigValueKind::Number,

@@ -138,6 +138,10 @@ impl Engine for ConversationEngine {
         self.node.topology()
     }
 
+    fn queue_report(&self, queue: broker::id::QueueId) -> Option<broker::counters::QueueReport> {
+        self.node.queue_report(queue)
+    }
+
     fn records(&self) -> &dyn Records {
         &self.log
     }

@@ -246,6 +246,15 @@ impl BrokerEngine {
         self.records.store.disk_full()
     }
 
+    /// See [`Node::set_routing_rules`](broker::node::Node::set_routing_rules).
+    pub fn set_routing_rules(
+        &mut self,
+        namespace: broker::id::NamespaceId,
+        rules: broker::topology::RoutingRules,
+    ) {
+        self.node.set_routing_rules(namespace, rules);
+    }
+
     /// Replaces the retention of the settings.
     pub fn set_retention(&mut self, retention: broker::node::Retention) {
         self.node.set_retention(retention);
@@ -302,6 +311,10 @@ impl Engine for BrokerEngine {
 
     fn topology(&self) -> &Topology {
         self.node.topology()
+    }
+
+    fn queue_report(&self, queue: broker::id::QueueId) -> Option<broker::counters::QueueReport> {
+        self.node.queue_report(queue)
     }
 
     fn records(&self) -> &dyn Records {

@@ -26,8 +26,9 @@
 //!   clients, so that they cannot see or cause another order.
 
 use broker::command_batch::CommandBatch;
+use broker::counters::QueueReport;
 use broker::event::{Event, Records};
-use broker::id::{ConsumerId, Millis, NamespaceId, SessionId};
+use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
 use broker::node::PublisherPace;
 use broker::topology::Topology;
 
@@ -52,6 +53,9 @@ pub trait Engine {
     fn topology(&self) -> &Topology;
 
     fn records(&self) -> &dyn Records;
+
+    /// `None` if the queue does not exist.
+    fn queue_report(&self, queue: QueueId) -> Option<QueueReport>;
 
     /// Takes what the log has finished. `true`: the node must be advanced.
     fn complete(&mut self) -> Result<bool, Self::Error>;
@@ -405,6 +409,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             names: topology.scope(NamespaceId::DEFAULT),
             commands: &mut self.commands,
             records: self.engine.records(),
+            queue_report: &|queue| self.engine.queue_report(queue),
             connections: &mut self.connections,
             access: &self.access.access(topology, self.now),
             entropy: &mut *self.entropy,

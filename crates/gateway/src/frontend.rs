@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use broker::command_batch::{Command, CommandBatch, DeliveryOutcome, Positions};
+use broker::counters::QueueReport;
 use broker::event::{Event, Records};
 use broker::id::{
     ConsumerId, MessageRef, Millis, NamespaceId, QueueId, ReactorId, SessionId, Token,
@@ -149,6 +150,8 @@ pub struct Context<'a> {
     pub commands: &'a mut CommandBatch,
     /// Stored records. Records named by an event are readable while the event is handled.
     pub records: &'a dyn Records,
+    /// The counts of a queue, without the commands of this batch.
+    pub queue_report: &'a dyn Fn(QueueId) -> Option<QueueReport>,
     pub connections: &'a mut dyn Connections,
     pub access: &'a dyn Access,
     /// 64 random bits.

@@ -178,6 +178,18 @@ impl Dispatch {
         self.consumers.contains_key(&consumer)
     }
 
+    /// The options of an attached consumer that is no browser.
+    pub fn receiver(&self, consumer: ConsumerId) -> Option<&ConsumerOptions> {
+        let attached = self.consumers.get(&consumer)?;
+        (!attached.browses()).then_some(&attached.options)
+    }
+
+    fn note_changed(&mut self, queue: QueueId, consumer: ConsumerId) {
+        if let Some(changed) = &mut self.changed_consumers {
+            changed.push((queue, consumer));
+        }
+    }
+
     fn session(&mut self, session: SessionId) -> &mut SessionDispatch {
         self.sessions.entry(session).or_default()
     }
@@ -252,6 +264,7 @@ impl Dispatch {
         }
         self.consumers.insert(consumer, attached);
         self.session(session).consumers.insert(consumer);
+        self.note_changed(queue, consumer);
         self.mark_dirty(queue, shard_state);
         Ok(())
     }
@@ -259,6 +272,7 @@ impl Dispatch {
     /// Detaches a consumer. Returns its queue if it was the last consumer there.
     pub fn detach(&mut self, consumer: ConsumerId, shard_state: &ShardState) -> Option<QueueId> {
         let mut gone = self.consumers.remove(&consumer)?;
+        self.note_changed(gone.queue, consumer);
         if let Some(session) = self.sessions.get_mut(&gone.session) {
             session.consumers.remove(&consumer);
         }

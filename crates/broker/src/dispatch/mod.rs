@@ -104,6 +104,8 @@ pub struct Dispatch {
     pub(crate) lag: DeliveryLag,
     pub(crate) leads: FloodLeads,
     pub(crate) filters: FilterEvaluator,
+    /// The consumers that were attached or detached, if routing depends on them.
+    pub(crate) changed_consumers: Option<Vec<(QueueId, ConsumerId)>>,
     sweep: ExpirySweep,
     /// The queues that refuse messages when they are full.
     refusing: IdMap<QueueId, IncomingMessages>,
@@ -135,6 +137,7 @@ impl Dispatch {
             lag: DeliveryLag::default(),
             leads: FloodLeads::default(),
             filters: FilterEvaluator::default(),
+            changed_consumers: None,
             sweep: ExpirySweep::IDLE,
             refusing: IdMap::default(),
             moved: MovedMessages::default(),

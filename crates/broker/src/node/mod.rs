@@ -58,6 +58,7 @@ mod reports;
 mod republisher;
 mod retention;
 mod routing;
+mod routing_rules;
 mod shard;
 mod slice_digest;
 mod spill;
@@ -141,6 +142,8 @@ pub struct Node {
     next_partition: u64,
     /// The route of the last message that the broker published; kept to reuse its memory.
     latest_route: Route,
+    /// The version of `planned` in which the targets of routing rules were last looked for.
+    targets_checked: u64,
     page_cache: PageCache,
     /// When to check whether a queue has reached its idle limit.
     idle: BTreeSet<(Millis, QueueId)>,
@@ -205,6 +208,7 @@ impl Node {
             history_copies: HistoryCopies::default(),
             next_partition: 0,
             latest_route: Route::default(),
+            targets_checked: 0,
             page_cache: PageCache::default(),
             idle: BTreeSet::new(),
             idle_at: BTreeMap::new(),
@@ -271,6 +275,9 @@ impl Node {
     /// Applies durable log entries, fires delayed messages and delivers messages. Call it after
     /// each of the other methods. While [`Node::has_work`], call [`Node::handle`] again.
     pub fn advance(&mut self, now: Millis, records: &dyn Records, effects: &mut Effects) {
+        if self.planned.has_rules() {
+            self.keep_routing_rules();
+        }
         self.take_removals();
         for shard in ShardId::ALL {
             while !self.is_entry_held(shard)

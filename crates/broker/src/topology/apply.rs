@@ -257,6 +257,11 @@ impl Topology {
 
     pub(super) fn set_queue(&mut self, id: QueueId, spec: &QueueSpec) {
         self.counters.queue = self.counters.queue.max(id.number() + 1);
+        if let Some(rules) = &mut self.rules
+            && !self.queues.contains_key(&id)
+        {
+            rules.add_queue(id, spec);
+        }
         if !spec.name.is_empty() {
             let names = self.names_of(spec.namespace);
             if spec.for_replies && !names.queues.contains_key(&spec.name) {
@@ -281,6 +286,9 @@ impl Topology {
             return;
         };
         self.queues.remove_mut(&id);
+        if let Some(rules) = &mut self.rules {
+            rules.remove_queue(id, &queue.spec);
+        }
         let names = self.names_of(queue.spec.namespace);
         if names.queues.get(&queue.spec.name) == Some(&id) {
             names.queues.remove_mut(&queue.spec.name);

@@ -11,9 +11,9 @@ use super::bindings::{Binding, BindingSet};
 use super::chooser::RandomSequence;
 use super::spec::{BindingTarget, Router};
 use super::visited_set::VisitedSet;
-use super::{Address, Topology};
+use super::{Address, Route, Topology};
 use crate::id::{AddressId, BindingId, QueueId};
-use crate::properties::Properties;
+use crate::properties::{Properties, Released};
 
 /// An address that a message reaches.
 #[derive(Clone)]
@@ -26,8 +26,10 @@ pub struct AddressVisit {
     pub matching: Vec<Arc<Binding>>,
     /// The bindings with the right key whose filter rejects the message.
     pub filtered: BTreeSet<BindingId>,
-    /// The queues that the default address finds by name.
+    /// The queues that the default address finds by name. The first visit also has those that routing rules add.
     pub named: Vec<QueueId>,
+    /// The queues that a routing rule keeps the message from.
+    withheld: BTreeSet<QueueId>,
     /// The address for messages that match no binding, if this is one.
     pub alternate: Option<Arc<Address>>,
 }
@@ -74,7 +76,8 @@ impl AddressVisit {
             BindingTarget::Queue(id) => Some(id),
             BindingTarget::Address(_) => None,
         });
-        bound.chain(self.named.iter().copied())
+        let queues = bound.chain(self.named.iter().copied());
+        queues.filter(|queue| !self.withheld.contains(queue))
     }
 
     fn next<'t>(
@@ -116,7 +119,37 @@ impl Topology {
             }
             visits.push(visit);
         }
+        if self.has_rules() {
+            self.explain_rules(&mut visits, keys, properties);
+        }
         visits
+    }
+
+    /// Corrects the queues of the visits by what the routing rules do.
+    fn explain_rules(
+        &self,
+        visits: &mut [AddressVisit],
+        keys: &[&str],
+        properties: &dyn Properties,
+    ) {
+        let (mut route, properties) = (Route::default(), Released(properties));
+        self.enter(&visits[0].address, keys, &properties, &mut route);
+        while let Some(address) = route
+            .deduplicating
+            .pop()
+            .and_then(|id| self.address_by_id(id))
+        {
+            self.pass(address, keys, &properties, &mut route);
+        }
+        let routed: BTreeSet<QueueId> = route.queues.into_iter().collect();
+        let bound: BTreeSet<QueueId> = visits.iter().flat_map(AddressVisit::queues).collect();
+        // Another message may go where this one did not.
+        if !visits.iter().any(|visit| is_random(&visit.address)) {
+            for visit in visits.iter_mut() {
+                visit.withheld = visit.queues().filter(|id| !routed.contains(id)).collect();
+            }
+        }
+        visits[0].named.extend(routed.difference(&bound));
     }
 
     /// Whether any message can get from an address to a queue or topic: one with this key, or with any.
@@ -180,6 +213,7 @@ impl Topology {
             matching: Vec::new(),
             filtered: BTreeSet::new(),
             named: Vec::new(),
+            withheld: BTreeSet::new(),
             alternate: None,
             address: Arc::clone(&address),
         };
@@ -220,6 +254,10 @@ fn possible_targets<'a>(
     Box::new(targets.into_iter())
 }
 
+fn is_random(address: &Address) -> bool {
+    matches!(address.spec.router, Router::Random | Router::LocalRandom)
+}
+
 /// The bindings to the target that the address chooses; all that it can choose at random.
 fn chosen(
     topology: &Topology,
@@ -227,7 +265,7 @@ fn chosen(
     keys: &[&str],
     properties: &dyn Properties,
 ) -> Vec<Arc<Binding>> {
-    let is_random = matches!(address.spec.router, Router::Random | Router::LocalRandom);
+    let is_random = is_random(address);
     let chooser = topology.chooser_of(address).expect("checked by the caller");
     let target = chooser.choose(keys, properties, &mut RandomSequence::default());
     let bindings = topology.bindings_from(address);

@@ -61,6 +61,9 @@ mod queue_options;
 mod removal_plan;
 mod reservation;
 mod route;
+mod routing_rules;
+mod rule_index;
+mod rule_routing;
 mod scope;
 mod slices;
 mod spec;
@@ -100,6 +103,9 @@ pub use policy::*;
 pub use policy_index::Policy;
 pub use queue_options::*;
 pub use route::{Hold, Route};
+pub use routing_rules::{
+    ForwardRule, NameAffixes, RoutingRules, RulePlace, RuleTarget, SourceKeeps, SubscriptionRule,
+};
 pub use scope::TopologyScope;
 pub use spec::*;
 pub use text_limits::ARGUMENTS_BYTES_MAX;
@@ -180,6 +186,8 @@ pub struct Topology {
     version: u64,
     access_version: u64,
     implicit_binding: ImplicitBindingRule,
+    /// Only while the node leads.
+    rules: Option<Box<rule_index::RuleIndex>>,
     limits: TopologyLimits,
     /// Decides which new objects are logged. Applying does not depend on it.
     is_replicated: bool,
@@ -243,6 +251,7 @@ impl Topology {
             version: 0,
             access_version: 0,
             implicit_binding,
+            rules: None,
             limits,
             is_replicated: false,
             machine_version: crate::node::MACHINE_VERSION,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::bindings::{Binding, BindingSet};
 use super::chooser::{RandomSequence, TargetChooser};
+use super::rule_routing::RuleWalk;
 use super::spec::{BindingTarget, Router};
 use super::visited_set::VisitedSet;
 use super::{Address, Topology};
@@ -36,6 +37,7 @@ pub struct Route {
     pub differs_per_message: bool,
     /// How many index nodes and bindings were examined.
     pub steps: u64,
+    pub(super) by_rules: Option<Box<RuleWalk>>,
     work: Vec<AddressId>,
     visited: VisitedSet<AddressId>,
     entered: VisitedSet<usize>,
@@ -59,10 +61,13 @@ impl Route {
         self.steps = 0;
         self.work.clear();
         self.visited.clear();
+        if let Some(walk) = &mut self.by_rules {
+            walk.clear();
+        }
     }
 
     /// Follows a binding if its filter matches.
-    fn follow(
+    pub(super) fn follow(
         &mut self,
         topology: &Topology,
         binding: &Binding,
@@ -169,16 +174,29 @@ impl Topology {
     }
 
     fn walk(&self, keys: &[&str], properties: &dyn Properties, out: &mut Route) {
+        self.visit_reached(keys, properties, out);
+        if let Some(rules) = &self.rules {
+            self.follow_rules(rules, properties, out);
+        }
+        if out.queues.len() > 1 {
+            out.queues.sort_unstable();
+            out.queues.dedup();
+        }
+    }
+
+    /// Visits the addresses that bindings have reached.
+    pub(super) fn visit_reached(
+        &self,
+        keys: &[&str],
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) {
         while let Some(id) = out.work.pop() {
             if out.visited.insert(id)
                 && let Some(next) = self.address_by_id(id)
             {
                 self.visit(next, keys, properties, out);
             }
-        }
-        if out.queues.len() > 1 {
-            out.queues.sort_unstable();
-            out.queues.dedup();
         }
     }
 
@@ -210,7 +228,9 @@ impl Topology {
         properties: &dyn Properties,
         out: &mut Route,
     ) {
-        let taken = if address.is_default() {
+        let taken = if let Some(rules) = self.rules.as_ref().filter(|it| it.governs(address)) {
+            self.visit_governed(rules, address, keys, properties, out)
+        } else if address.is_default() {
             self.visit_default(address, keys, out)
         } else if let Some(chooser) = self.chooser_of(address) {
             out.follow_one(&chooser, keys, properties)
@@ -271,7 +291,7 @@ fn history_for(address: &Address, properties: &dyn Properties) -> Option<QueueId
 }
 
 /// Returns whether a binding was followed.
-fn visit_bindings(
+pub(super) fn visit_bindings(
     address: &Address,
     keys: &[&str],
     out: &mut Route,

@@ -30,7 +30,7 @@ use super::test_node::{START, round};
 const RECORDED: [&str; MACHINE_VERSION as usize] = [
     "07e05450a187e5d8571d0f2a5112c114739560adad402393b48d02630027cc69",
     "b0af0de1c1ec7fc0bcbee4fe8d27f40e7b30cbaa1a0451eaf6ed855061a63524",
-    "b0af0de1c1ec7fc0bcbee4fe8d27f40e7b30cbaa1a0451eaf6ed855061a63524",
+    "247c10e642e5d2ff98671da958e402126b5607d8b855e3b9051f6f65621a551e",
 ];
 /// The number of slices of version 2's log, and the sum of their hashes, for each of [`SLICE_SIZES`].
 const SLICED: [(usize, u128); 3] = [
@@ -198,6 +198,19 @@ fn log_entries() -> Vec<EntryParts> {
         settled(RANKED, 0),
     ];
     log.push((vec![], facts));
+    // Version 3.
+    let removal = broker::topology::RemovalOptions {
+        drops_expired: true,
+        dead_letter_ttl_ms: Some(9),
+        key_affixes: Some(("a.".into(), ".z".into())),
+        ..Default::default()
+    };
+    let options = QueueOptions {
+        removal: removal.unless_default(),
+        ..QueueOptions::default()
+    };
+    let declared = queue(QueueId(30), QueueType::Classic, options);
+    log.push((vec![], vec![Fact::Topology(declared)]));
     log
 }
 

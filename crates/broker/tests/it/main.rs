@@ -20,6 +20,7 @@ mod removals;
 mod render;
 mod rng;
 mod script;
+mod script_rules;
 mod script_words;
 mod script_world;
 mod sweep;

@@ -42,6 +42,7 @@ impl ScriptWorld {
             let address = match verb {
                 "publish" => "",
                 "append" => target.split('/').next().expect("a topic"),
+                _ if target == "default" => "",
                 _ => target,
             };
             let mut envelope = Envelope::new(Language(1), address, key, now);
@@ -142,6 +143,12 @@ impl ScriptWorld {
             .records
             .with_properties(&record, &mut |properties| {
                 topology.route(address, &envelope.keys(), properties, &mut route);
+                if topology.has_rules() {
+                    let visits = topology.explain(address, &envelope.keys(), properties);
+                    let explained = visits.iter().flat_map(|visit| visit.queues());
+                    let explained = std::collections::BTreeSet::from_iter(explained);
+                    assert!(explained.iter().eq(&route.queues), "{explained:?}");
+                }
             });
         holds.append(&mut route.holds);
         let queues = route.queues.iter().chain(&route.histories);

@@ -186,6 +186,7 @@ impl ScriptWorld {
                 };
                 self.change(session, line, change);
             }
+            "rule" => self.world.add_rule(&words),
             "policy" => self.set_policy(&words, session, line),
             "delete-policy" => {
                 let (name, layer) = (plain[1].into(), layer(&words));

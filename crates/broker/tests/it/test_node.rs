@@ -39,6 +39,7 @@ pub struct TestNode {
     pages: BTreeMap<PageSlot, Vec<u8>>,
     checkpoint: Option<(Vec<u8>, Index)>,
     retention: Option<Retention>,
+    pub rules: Option<broker::topology::RoutingRules>,
     next_token: u64,
     pub events: Vec<Event>,
     pub changes: Vec<ReportedChange>,
@@ -140,6 +141,7 @@ impl TestNode {
             pages: BTreeMap::new(),
             checkpoint: None,
             retention: None,
+            rules: None,
             next_token: 0,
             events: Vec::new(),
             changes: Vec::new(),
@@ -517,6 +519,7 @@ impl TestNode {
         }
         self.set_settled_max(self.settled_max);
         self.node.begin_lead(self.now);
+        self.use_rules();
         self.run();
     }
 
@@ -535,6 +538,7 @@ impl TestNode {
         self.released.clear();
         self.set_settled_max(self.settled_max);
         self.node.begin_lead(self.now);
+        self.use_rules();
         self.run();
     }
 

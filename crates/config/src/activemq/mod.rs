@@ -2,17 +2,31 @@
 //! its units: milliseconds and bytes. The members of a cluster share the whole table.
 
 mod authorization;
+mod plugins;
 mod policies;
+mod virtual_destinations;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{ConfigError, list};
 pub use authorization::{ACTIVEMQ_ONLY_TAG, AuthorizationEntryConfig, GROUP_TAG_PREFIX};
+pub use plugins::{RedeliveryConfig, RedeliveryPolicyConfig, TimeStampingConfig};
 pub use policies::{DeadLetterConfig, DeadLetterKind, PolicyEntryConfig, RecoveryConfig};
+pub use virtual_destinations::{
+    CompositeConfig, CompositeTargetConfig, MirroredQueuesConfig, VirtualTopicConfig,
+};
 
 /// The keys that hold tables. Only a file sets them, and their types check them.
-pub(super) const TABLE_KEYS: &[&str] = &["activemq.authorization", "activemq.policies"];
+pub(super) const TABLE_KEYS: &[&str] = &[
+    "activemq.authorization",
+    "activemq.policies",
+    "activemq.virtual_topics",
+    "activemq.composite_destinations",
+    "activemq.mirrored_queues",
+    "activemq.time_stamping_plugin",
+    "activemq.redelivery_plugin",
+];
 
 /// In bytes; the limit of the broker for the name of a queue.
 const NAME_MAX: usize = 255;
@@ -37,6 +51,18 @@ pub struct ActivemqConfig {
     pub send_fail_if_no_space_after_timeout: u64,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<PolicyEntryConfig>,
+    /// `None`: queues named `Consumer.*.VirtualTopic.>`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub virtual_topics: Option<Vec<VirtualTopicConfig>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub composite_destinations: Vec<CompositeConfig>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mirrored_queues: Option<MirroredQueuesConfig>,
+    pub statistics_plugin: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_stamping_plugin: Option<TimeStampingConfig>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redelivery_plugin: Option<RedeliveryConfig>,
 }
 
 impl ActivemqConfig {
@@ -64,6 +90,10 @@ impl ActivemqConfig {
             let key = format!("activemq.{key}");
             names.iter().try_for_each(|name| check_name(&key, name))?;
         }
+        virtual_destinations::check(self)?;
+        self.redelivery_plugin
+            .iter()
+            .try_for_each(RedeliveryConfig::check)?;
         policies::check(&self.policies)
     }
 }

@@ -260,6 +260,10 @@ fn by_subject() -> Vec<Case> {
     for set in ["openwire-5.15", "openwire-5.18"] {
         cases.push(java("filters.Selectors", set));
     }
+    cases.push(Case {
+        settings: include_str!("../../settings/virtual_destinations.toml"),
+        ..java("openwire.VirtualDestinations", "openwire-5.18")
+    });
     cases.push(java("filters.Sql92", "rocketmq-5.3"));
     for &class in OPENWIRE_OLD {
         cases.push(java(class, "openwire-5.9"));

@@ -22,6 +22,7 @@ use super::earlier_copies::NamedMessage;
 use super::error::OpenwireError;
 use super::input::CommandProgress;
 use super::names::{DEAD_LETTERS, dead_letter};
+use super::redelivery::redeliver;
 use crate::frontend::Context;
 
 impl OpenwireConnection {
@@ -53,6 +54,7 @@ impl OpenwireConnection {
             self.count_acknowledged(key, acknowledged, scope);
         } else {
             let session = self.session;
+            let redelivery = scope.shared.settings.activemq.plugins.redelivery.as_ref();
             match kind {
                 AckType::Delivered => {
                     consumer.window.extend(count);
@@ -78,12 +80,21 @@ impl OpenwireConnection {
                     }
                     let mut named = cumulative(consumer, ack, scope.cx.now)?;
                     if let Some((passed, cause)) = consumer.dispatched.take_abandoned(&named) {
+                        redeliver(redelivery, session, consumer, &passed, ack, scope.cx);
                         reject(session, consumer, passed, cause, scope.cx);
                         named = cumulative(consumer, ack, scope.cx.now)?;
                     }
                     self.accept(key, ack, named, scope)?;
                 }
-                AckType::Poison => poison(session, consumer, ack, scope.cx)?,
+                AckType::Poison => {
+                    if redelivery.is_some()
+                        && ack.transaction_id.is_none()
+                        && let Ok(named) = cumulative(consumer, ack, scope.cx.now)
+                    {
+                        redeliver(redelivery, session, consumer, &named, ack, scope.cx);
+                    }
+                    poison(session, consumer, ack, scope.cx)?;
+                }
                 AckType::Expired => {
                     let named = cumulative(consumer, ack, scope.cx.now)?;
                     settle(

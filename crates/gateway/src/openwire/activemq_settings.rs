@@ -12,4 +12,5 @@ pub struct ActivemqSettings {
     /// Topics that exist from the start.
     pub topics: Vec<String>,
     pub policies: DestinationPolicies,
+    pub plugins: super::ActivemqPlugins,
 }

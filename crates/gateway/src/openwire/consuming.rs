@@ -148,7 +148,11 @@ impl OpenwireConnection {
             return;
         };
         for part in consumer.attachments.iter() {
-            let token = OpenwireToken::Nothing.token(0);
+            // The next message of this connection must not be routed for this consumer.
+            let token = match scope.cx.topology.routes_by_consumers(part.queue) {
+                true => self.barrier(OpenwireToken::Continue, 0),
+                false => OpenwireToken::Nothing.token(0),
+            };
             scope.cx.commands.push(
                 self.session,
                 Ask::Detach {

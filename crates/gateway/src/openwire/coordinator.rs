@@ -21,7 +21,7 @@ use super::settings::OpenwireSettings;
 use super::temporaries::TemporaryDestinations;
 use super::topics::KnownTopics;
 use super::watchers::{UsageCounts, Watchers};
-use crate::frontend::Alarms;
+use crate::frontend::{Alarms, DiskUsage};
 use crate::partition::PartitionChooser;
 
 pub(super) struct OpenwireCoordinator {
@@ -49,6 +49,7 @@ pub(super) struct OpenwireCoordinator {
     pub record_buffer: Vec<u8>,
     /// While an alarm is raised, sends wait.
     pub alarms: Alarms,
+    pub disk: Option<DiskUsage>,
     /// Messages of all connections, including closed ones.
     pub counters: ClientCounters,
     pub producer_counters: ProducerCounters,
@@ -89,6 +90,7 @@ impl OpenwireCoordinator {
             routing: OpenwireRouting::default(),
             record_buffer: Vec::new(),
             alarms: Alarms::NONE,
+            disk: None,
             counters: ClientCounters::default(),
             producer_counters: ProducerCounters::default(),
         }

@@ -17,7 +17,9 @@ use openwire::{
 use super::attachments::AttachmentSource;
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::dispatched::{Dispatched, DispatchedId};
-use super::names::{TOPICS, dead_letter};
+use super::names::{SubscriptionQueue, TOPICS, dead_letter};
+use super::redelivery::{delayed_redeliveries, redelivery_counter};
+use super::virtual_destinations::forwarding_topic;
 use crate::convert;
 use crate::frontend::Context;
 use crate::language::StoredLanguage;
@@ -56,6 +58,11 @@ impl OpenwireConnection {
                 dispatched.held = lease.then_some((delivery.queue, delivery.position));
                 dispatched.in_group = delivery.in_message_group != InMessageGroup::No;
                 dispatched.expires = expires;
+                if scope.shared.settings.activemq.plugins.redelivery.is_some()
+                    && let Some(record) = scope.cx.record(delivery.message)
+                {
+                    dispatched.redeliveries = redelivery_counter(delivery, &record.envelope);
+                }
                 consumer.add_dispatched(dispatched);
                 // With a shared window, each queue delivers only what was fetched.
                 if consumer.attachments.is_shared() {
@@ -101,13 +108,17 @@ impl OpenwireConnection {
         // Topics have no message groups.
         let is_queue = matches!(part.source, AttachmentSource::Queue(_));
         self.keep_alive.count_output(scope.cx.now);
-        // JMS does not distinguish redelivery from attempts: a redelivered message has a counter of
-        // at least 1.
-        let handed_out = i32::from(delivery.redelivered);
+        let delayed = delayed_redeliveries(&record.envelope);
+        let forwarded = match &consumer.info.destination {
+            Some(subscribed) if !is_queue && (delayed > 0 || scope.cx.topology.has_rules()) => {
+                forwarding_topic(subscribed, &record, scope.cx)
+            }
+            Some(_) | None => None,
+        };
+        let redelivery = scope.shared.settings.activemq.plugins.redelivery.as_ref();
         let stamp = Stamp {
-            redelivery_counter: i32::try_from(delivery.counts.attempts)
-                .unwrap_or(i32::MAX)
-                .max(handed_out),
+            redelivery_counter: i32::try_from(redelivery_counter(delivery, &record.envelope))
+                .unwrap_or(i32::MAX),
             broker_sequence_id: Some(sequence),
             arrival: None,
             broker_in_time: Some(record.envelope.received.0.cast_signed()),
@@ -117,7 +128,7 @@ impl OpenwireConnection {
                 .then_some(true),
         };
         if self.stomp.is_some() {
-            let queue = part.source.destination(None);
+            let queue = forwarded.or_else(|| part.source.destination(None));
             return self.write_stomp(key, (&record, delivery.message), queue, &stamp, scope);
         }
         let out = scope.cx.connections.out(delivery.session);
@@ -125,16 +136,15 @@ impl OpenwireConnection {
             let opened = self.codec.encoder.open(record.native)?;
             let addressed = opened.destination();
             let native_topic = addressed.filter(|to| to.kind.is_topic());
-            let destination = part
-                .source
-                .destination(native_topic)
+            let destination = forwarded
+                .or_else(|| part.source.destination(native_topic))
                 .unwrap_or_else(|| of_key(&record));
             let is_there = addressed.is_some_and(|to| is_same(&to, &destination));
             let name = match opened.message_id().filter(|_| keeps_list) {
                 Some(id) => DispatchedId::of(id, like.as_ref()),
                 None => DispatchedId::default(),
             };
-            if is_there && record.envelope.deaths.is_empty() {
+            if is_there && record.envelope.deaths.is_empty() && delayed == 0 {
                 self.codec
                     .encoder
                     .encode_opened(&id, &destination, opened, &stamp, out)?;
@@ -143,6 +153,9 @@ impl OpenwireConnection {
             let mut message = decode_canonical(record.native).map_err(Unencodable::Record)?;
             readdress(&mut message, &destination);
             add_dead_letter_properties(&mut message, &record.envelope);
+            if let Some(plugin) = redelivery {
+                plugin.add_delay(&mut message, delayed);
+            }
             stamp.apply(&mut message);
             dispatch(self, id, destination, message, &stamp, out)?;
             return Ok((name, record.envelope.expires));
@@ -150,12 +163,15 @@ impl OpenwireConnection {
         let portable = convert::portable(&record);
         let destination = match &part.source {
             AttachmentSource::Queue(destination) => destination.clone(),
-            AttachmentSource::Topic { .. } => of_key(&record),
+            AttachmentSource::Topic { .. } => forwarded.unwrap_or_else(|| of_key(&record)),
         };
         let mut message =
             convert::to_openwire::message(&portable, &record.envelope, delivery.message);
         message.destination = Some(destination.clone());
         add_dead_letter_properties(&mut message, &record.envelope);
+        if let Some(plugin) = redelivery {
+            plugin.add_delay(&mut message, delayed);
+        }
         stamp.apply(&mut message);
         let name = foreign_id(delivery.message, like.as_ref());
         dispatch(self, id, destination, message, &stamp, out)?;
@@ -252,6 +268,11 @@ pub(super) fn add_dead_letter_properties(message: &mut Message<'_>, envelope: &E
     };
     message.original_destination = Some(match (death.address, death.keys.first()) {
         (TOPICS, Some(topic)) => Destination::topic(&**topic),
+        // A redelivery goes to the queue of a subscription by its name.
+        ("", _) if SubscriptionQueue::of(death.queue).is_some() => {
+            let topic = message.original_destination.take();
+            topic.unwrap_or_else(|| Destination::queue(death.queue))
+        }
         _ => Destination::queue(death.queue),
     });
     if let Some(id) = message.transaction_id.take() {

@@ -20,6 +20,8 @@ pub(super) struct Dispatched {
     pub held: Option<(QueueId, Position)>,
     pub in_group: bool,
     pub expires: Option<Millis>,
+    /// Counted only for the redelivery plugin.
+    pub redeliveries: u32,
     /// Acknowledged in a transaction that is being committed.
     is_committing: bool,
     /// The client has dropped it, and acknowledges an earlier copy instead.
@@ -35,6 +37,7 @@ impl Dispatched {
             held: None,
             in_group: false,
             expires: None,
+            redeliveries: 0,
             is_committing: false,
             is_dropped: false,
         }
@@ -173,6 +176,19 @@ impl DispatchedMessages {
         let early: Vec<Dispatched> = early.collect();
         let range = self.messages.drain(acked.range);
         range.chain(early.into_iter().rev())
+    }
+
+    /// Offers acknowledged messages to `settle`, which returns whether it has settled one in its queue.
+    pub fn settle_some(
+        &mut self,
+        acked: &AckedMessages,
+        mut settle: impl FnMut(&Dispatched) -> bool,
+    ) {
+        for at in acked.indexes() {
+            if settle(&self.messages[at]) {
+                self.messages[at].held = None;
+            }
+        }
     }
 
     /// Removes the messages of a deleted queue.

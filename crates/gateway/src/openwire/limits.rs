@@ -53,6 +53,9 @@ pub(super) const COMPOSITE_MAX: usize = 256;
 /// Messages waiting for a topic consumer beyond its window, without a policy; older ones are
 /// dropped. Same as `pendingMessageLimitStrategy` in ActiveMQ's default configuration.
 pub(super) const PENDING_MAX: u64 = 1_000;
+/// Replies to one request for statistics, and the queues that it may look at.
+pub(super) const STATISTICS_REPLIES_MAX: usize = 10_000;
+pub(super) const STATISTICS_QUEUES_MAX: usize = 100_000;
 /// Waiting pulls per consumer.
 pub(super) const PULLS_MAX: usize = 1_024;
 

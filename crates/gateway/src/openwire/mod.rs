@@ -78,11 +78,13 @@ mod names;
 mod open_consumer;
 mod open_producer;
 mod operated;
+mod plugins;
 pub mod policy;
 mod policy_options;
 mod produce;
 mod pull;
 mod recovery_buffers;
+mod redelivery;
 mod refused_change;
 mod registrations;
 mod removal;
@@ -92,6 +94,7 @@ mod retained_messages;
 mod selection;
 mod sessions;
 mod settings;
+mod statistics;
 mod stomp;
 mod subscription;
 mod subscription_recovery;
@@ -100,6 +103,7 @@ mod token;
 mod topics;
 mod transactions;
 pub mod view;
+mod virtual_destinations;
 mod waiting;
 mod watchers;
 pub mod wildcard;
@@ -110,7 +114,10 @@ pub use activemq_settings::ActivemqSettings;
 pub use authorization::{AuthorizationEntry, AuthorizedPlaces};
 pub use cluster_clients::ClusterClientOptions;
 pub use names::{SubscriptionQueue, queue_options as implicit_options};
+pub use plugins::{ActivemqPlugins, TimeStampingPlugin};
+pub use redelivery::{RedeliveryPlugin, RedeliveryPolicy};
 pub use settings::OpenwireSettings;
+pub use virtual_destinations::routing_rules;
 
 use std::collections::BTreeSet;
 
@@ -417,6 +424,10 @@ impl Frontend for OpenwireFrontend {
                 connection.resume_blocked(scope);
             });
         }
+    }
+
+    fn disk_measured(&mut self, disk: crate::frontend::DiskUsage) {
+        self.shared.disk = Some(disk);
     }
 
     fn stopping(&mut self, cx: &mut Context<'_>) {

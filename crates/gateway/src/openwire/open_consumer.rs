@@ -26,7 +26,6 @@ use super::subscription::TopicSubscription;
 use super::token::OpenwireToken;
 use super::window::PrefetchWindow;
 use crate::access::Action;
-use crate::implicit_binding::implicit_binding;
 
 impl OpenwireConnection {
     pub fn open_consumer(
@@ -138,9 +137,9 @@ impl OpenwireConnection {
             };
         }
         match place.missing_queue(scope.cx.names) {
-            // A wildcard below a virtual topic also names a queue, with an implicit binding to all
-            // matching topics.
-            Some(name) if !place.is_wildcard() || implicit_binding(&name).is_some() => {
+            // A wildcard below a virtual topic also names a queue, which gets the messages of
+            // all matching topics.
+            Some(name) if !place.is_wildcard() || scope.cx.topology.subscribes_by_name(&name) => {
                 self.authorize_first_use(place, scope)?;
                 self.create_queue(&name, scope);
                 Ok(CommandProgress::Retry)

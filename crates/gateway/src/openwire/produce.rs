@@ -21,6 +21,7 @@ use super::names::TOPICS;
 use super::retained_messages::RetainAction;
 use super::token::OpenwireToken;
 use super::view::OpenwireView;
+use super::virtual_destinations::missing_target;
 use crate::access::Action;
 use crate::frontend::Context;
 use crate::language::StoredLanguage;
@@ -103,6 +104,11 @@ impl OpenwireConnection {
         message: &mut Message<'_>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<CommandProgress, OpenwireError> {
+        if scope.shared.settings.activemq.plugins.see_sends()
+            && let Some(progress) = self.apply_plugins(message, scope)?
+        {
+            return Ok(progress);
+        }
         let Some(destination) = message.destination.clone() else {
             return Err(OpenwireError::new(
                 ExceptionClass::InvalidDestination,
@@ -151,7 +157,8 @@ impl OpenwireConnection {
             self.register_topic(place, scope);
         }
         for place in targets {
-            if let Some(name) = place.missing_queue(scope.cx.names) {
+            let missing = place.missing_queue(scope.cx.names);
+            if let Some(name) = missing.or_else(|| missing_target(place, scope.cx)) {
                 self.create_queue(&name, scope);
                 return Ok(CommandProgress::Retry);
             }
@@ -398,7 +405,7 @@ impl OpenwireConnection {
 
     /// Sends a ProducerAck, which restores the producer's window. The window counts only messages
     /// without a response.
-    fn acknowledge_window(&mut self, message: &Message<'_>, scope: &mut OpenwireScope<'_, '_>) {
+    pub fn acknowledge_window(&mut self, message: &Message<'_>, scope: &mut OpenwireScope<'_, '_>) {
         if message.base.response_required {
             return;
         }

@@ -69,6 +69,10 @@ impl KnownTopics {
         }
     }
 
+    pub fn published(&self, name: &str) -> u64 {
+        self.topics.get(name).map_or(0, |topic| topic.published)
+    }
+
     /// All known topics, for a new watcher.
     pub fn all(&self, names: TopologyScope<'_>) -> BTreeSet<Box<str>> {
         let mut known = KnownTopics::subscribed(names);

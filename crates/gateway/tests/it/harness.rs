@@ -18,7 +18,7 @@ use broker::id::{AddressId, Index, MessageRef, Millis, NamespaceId, SessionId, S
 use broker::node::{Node, NodeConfig, PublisherPace};
 use broker::properties::Properties;
 use broker::record::Record;
-use broker::topology::{Topology, TopologyChange, TopologyLimits};
+use broker::topology::{RoutingRules, Topology, TopologyChange, TopologyLimits};
 use gateway::event_loop::{ConnectionBuffers, Engine, EventLoop};
 use gateway::frontend::{
     Alarms, CloseMode, Connections, Frontend, Peer, Protocol, StompDialect, TlsIdentity,
@@ -46,6 +46,7 @@ pub struct GatewayHarness {
 struct HarnessEngine {
     node: Node,
     config: NodeConfig,
+    rules: RoutingRules,
     log: HarnessLog,
     effects: Effects,
     log_speed: LogSpeed,
@@ -119,6 +120,7 @@ impl GatewayHarness {
         let engine = HarnessEngine {
             node: Node::new(config.clone()),
             config,
+            rules: gateway::openwire::routing_rules(),
             log: HarnessLog::default(),
             effects: Effects::default(),
             log_speed: LogSpeed::AtOnce,
@@ -336,6 +338,13 @@ impl GatewayHarness {
         }
     }
 
+    /// Changes the routing rules of this lead and all later ones.
+    pub fn change_rules(&mut self, change: impl FnOnce(&mut RoutingRules)) {
+        change(&mut self.event_loop.engine.rules);
+        self.event_loop.engine.use_rules();
+        self.run();
+    }
+
     /// Lets the front end of a protocol work in this namespace.
     pub fn place(&mut self, protocol: Protocol, name: &str) {
         let namespace = self.event_loop.engine.topology().namespace(name);
@@ -525,6 +534,12 @@ impl HarnessEngine {
                 .expect("what was logged can be replayed");
         }
         self.node.begin_lead(now);
+        self.use_rules();
+    }
+
+    fn use_rules(&mut self) {
+        let rules = self.rules.clone();
+        self.node.set_routing_rules(NamespaceId::DEFAULT, rules);
     }
 
     /// All records are in memory, so a requested one was deleted or never existed.
@@ -552,6 +567,10 @@ impl Engine for HarnessEngine {
 
     fn topology(&self) -> &Topology {
         self.node.topology()
+    }
+
+    fn queue_report(&self, queue: broker::id::QueueId) -> Option<broker::counters::QueueReport> {
+        self.node.queue_report(queue)
     }
 
     fn records(&self) -> &dyn Records {

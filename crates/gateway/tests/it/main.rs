@@ -47,4 +47,5 @@ mod transcript_openwire;
 mod transcript_policies;
 mod transcript_rocketmq;
 mod transcript_stomp;
+mod transcript_virtual;
 mod transcript_words;

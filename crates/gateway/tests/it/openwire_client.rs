@@ -314,6 +314,20 @@ fn owned(message: &Message<'_>) -> Message<'static> {
     decode_canonical(bytes).expect("just encoded")
 }
 
+/// The main entries of a map with statistics.
+fn statistics(content: &[u8]) -> String {
+    use primitive::OpenwireValue;
+    let entries = primitive::decode_map(content, Default::default()).expect("a map");
+    let shown = entries.iter().filter_map(|(key, value)| match value {
+        OpenwireValue::Long(number) if *number != 0 && *key != *"averageMessageSize" => {
+            Some(format!("{key}={number}"))
+        }
+        OpenwireValue::String(text) if *key == *"destinationName" => Some(text.to_string()),
+        _ => None,
+    });
+    format!("{{{}}}", shown.collect::<Vec<_>>().join(" "))
+}
+
 /// Formats one command of the broker.
 pub fn line(command: &OpenwireCommand<'_>) -> String {
     let thrown = |exception: &Option<Box<Throwable>>| {
@@ -401,6 +415,7 @@ pub fn line(command: &OpenwireCommand<'_>) -> String {
                     (MessageKind::Text, Some(content)) => {
                         body::decode_text(&content).expect("a text").to_string()
                     }
+                    (MessageKind::Map, Some(content)) => statistics(&content),
                     (kind, content) => format!("{kind:?} {content:?}"),
                 },
             };

@@ -20,7 +20,7 @@ use broker::topology::{
 };
 use gateway::amqp::AmqpSettings;
 use gateway::frontend::{Alarms, CloseMode, Frontend, Protocol};
-use gateway::openwire::{ActivemqSettings, OpenwireFrontend, OpenwireSettings};
+use gateway::openwire::{ActivemqSettings, OpenwireFrontend};
 
 use crate::harness::GatewayHarness;
 use crate::transcript_amqp::{self, AmqpTranscriptClient};
@@ -28,7 +28,9 @@ use crate::transcript_openwire::OpenwireTranscriptClient;
 use crate::transcript_rocketmq::RocketmqTranscriptClient;
 use crate::transcript_stomp::StompTranscriptClient;
 use crate::transcript_words::{TranscriptLine, TranscriptWords, duration};
-use crate::{amqp_client, openwire_client, rocketmq_client, transcript_policies};
+use crate::{
+    amqp_client, openwire_client, rocketmq_client, transcript_policies, transcript_virtual,
+};
 
 /// A client whose commands and received lines are text.
 pub trait TranscriptClient {
@@ -63,6 +65,16 @@ fn frontends_with(settings: AmqpSettings) -> Vec<(Protocol, Box<dyn Frontend>)> 
     let mut all = amqp_client::frontends_with(settings);
     all.extend(openwire_client::frontends());
     all.extend(rocketmq_client::frontends());
+    all
+}
+
+fn frontends_for(activemq: &ActivemqSettings) -> Vec<(Protocol, Box<dyn Frontend>)> {
+    let mut settings = openwire_client::settings();
+    settings.activemq = activemq.clone();
+    let mut all = frontends();
+    let mut places = all.iter_mut();
+    let openwire = places.find(|(protocol, _)| *protocol == Protocol::Openwire);
+    openwire.expect("it is installed").1 = Box::new(OpenwireFrontend::new(settings));
     all
 }
 
@@ -195,15 +207,15 @@ impl Conversation {
                 world.advance_time(1);
             }
             "destinations" => transcript_policies::add(&mut self.activemq, words),
+            "virtual" => world.change_rules(|rules| transcript_virtual::add_rule(rules, words)),
+            // Must precede the first client.
+            "plugin" => {
+                self.activemq.plugins = transcript_virtual::plugins(words);
+                *world = GatewayHarness::new(frontends_for(&self.activemq));
+                world.advance_time(1);
+            }
             "crash" => {
-                let mut all = frontends();
-                all.retain(|(protocol, _)| *protocol != Protocol::Openwire);
-                let openwire = OpenwireFrontend::new(OpenwireSettings {
-                    activemq: self.activemq.clone(),
-                    ..openwire_client::settings()
-                });
-                all.push((Protocol::Openwire, Box::new(openwire)));
-                world.crash(all);
+                world.crash(frontends_for(&self.activemq));
                 self.clients.clear();
             }
             other => panic!("unknown word {other:?}"),

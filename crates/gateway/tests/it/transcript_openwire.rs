@@ -39,6 +39,7 @@ impl OpenwireTranscriptClient {
                 if let Some(time) = words.value("expires") {
                     message.expiration = now.plus(duration(time)).0 as i64;
                 }
+                message.reply_to = words.value("reply-to").map(destination);
                 message.message_type = text(words, "type");
                 message.group_id = text(words, "group");
                 message.priority = words.numbered("priority").unwrap_or(message.priority);

@@ -1,7 +1,11 @@
 //! Converts the table `[activemq]` to the settings of the OpenWire front end.
 
 mod authorization;
+mod plugins;
 mod policies;
+mod routing_rules;
+
+pub(crate) use routing_rules::routing_rules;
 
 use config::activemq::ActivemqConfig;
 use gateway::openwire::ActivemqSettings;
@@ -12,5 +16,6 @@ pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
         queues: config.queues.clone(),
         topics: config.topics.clone(),
         policies: policies::policies(config),
+        plugins: plugins::plugins(config),
     }
 }

@@ -14,10 +14,12 @@ use gateway::frontend::{Frontend, Protocol};
 use gateway::frontends::Frontends;
 
 use super::Reactor;
+use crate::activemq_settings::routing_rules;
 use crate::background_job::BackgroundJob;
 use crate::error::ServerError;
 use crate::lead_setup::{self, LoadDefinitions, PreparedLead};
 use crate::mailbox::{ControlHandle, NodeRole};
+use crate::shared_settings::SharedValues;
 use crate::vhosts;
 
 /// Creates the front ends in the order of [`Protocol`]. The number is
@@ -66,6 +68,7 @@ impl Reactor {
         self.mailbox.set_role(NodeRole::Prepares);
         let handle = self.lead.handle.for_server().within_lead()?;
         self.use_shared_settings()?;
+        self.use_routing_rules()?;
         self.is_renewing_lead = false;
         let (config, load) = (self.lead.config.clone(), self.lead.load_definitions);
         let member = self.cluster.as_ref().zip(self.event_loop.engine.replica());
@@ -93,10 +96,23 @@ impl Reactor {
             LeadPhase::Preparing(job) => {
                 if let Some(prepared) = job.take_result() {
                     self.use_shared_settings()?;
+                    self.use_routing_rules()?;
                     self.begin_serving(prepared?);
                 }
             }
         }
+        Ok(())
+    }
+
+    /// Before the first step, in which delayed messages may be due. And again before clients are served: the setup
+    /// may have changed the settings, or created their virtual host.
+    fn use_routing_rules(&mut self) -> Result<(), ServerError> {
+        let shared = SharedValues::in_effect(self.topology()).filter(|_| self.cluster.is_some());
+        let shared = shared.map(|values| values.replace_in(&self.lead.config));
+        let config = shared.as_ref().unwrap_or(&self.lead.config);
+        let namespace = vhosts::find(self.topology(), &config.listeners.openwire_vhost);
+        let rules = routing_rules(&config.activemq)?;
+        self.event_loop.engine.set_routing_rules(namespace, rules);
         Ok(())
     }
 

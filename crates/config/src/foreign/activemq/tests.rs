@@ -417,3 +417,17 @@ fn imports_are_read_and_jetty_gives_its_port() {
         assert_eq!((listeners.openwire, listeners.activemq_api), (7, 8162));
     }
 }
+
+#[test]
+fn the_two_files_of_the_scenario_for_virtual_destinations_say_the_same() {
+    let xml = include_str!("../../../../conformance/settings/virtual_destinations.xml");
+    let toml = include_str!("../../../../conformance/settings/virtual_destinations.toml");
+    let own = ServerConfig::parse(Path::new("troika.toml"), toml, [], []).unwrap();
+    let [translated, own] = [config(xml, &[]), own].map(|config| {
+        let it = config.activemq;
+        let plugins = (it.time_stamping_plugin, it.redelivery_plugin);
+        let rules = (it.virtual_topics, it.composite_destinations);
+        (rules, it.mirrored_queues, it.statistics_plugin, plugins)
+    });
+    assert_eq!(translated, own);
+}

@@ -120,6 +120,10 @@ impl Engine for SimEngine {
         self.engine.topology()
     }
 
+    fn queue_report(&self, queue: broker::id::QueueId) -> Option<broker::counters::QueueReport> {
+        self.engine.node.queue_report(queue)
+    }
+
     fn records(&self) -> &dyn Records {
         &self.engine.records
     }

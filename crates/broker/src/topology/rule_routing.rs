@@ -1,0 +1,289 @@
+//! Routing by [rules](super::RoutingRules).
+//!
+//! A message passes each queue, topic and rule once. So cycles end, and a queue gets one copy, however many ways
+//! lead to it. The rules of a queue apply however the message has reached it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::route::{Route, visit_bindings};
+use super::routing_rules::{ForwardRule, RulePlace, SourceKeeps};
+use super::rule_index::RuleIndex;
+use super::spec::BindingTarget;
+use super::visited_set::VisitedSet;
+use super::{Address, Binding, Topology};
+use crate::budget::OutOfSteps;
+use crate::command_batch::Destination;
+use crate::exhaustion::MatcherKind;
+use crate::id::QueueId;
+use crate::properties::Properties;
+
+/// What the rules have done with one message.
+#[derive(Default)]
+pub(super) struct RuleWalk {
+    /// The number of the route's first queues whose rules were applied.
+    kept: usize,
+    queues: VisitedSet<QueueId>,
+    /// With the order in which they were reached.
+    topics: BTreeMap<Arc<str>, usize>,
+    /// The forward rules that were applied, with whether their source keeps the message.
+    applied: BTreeMap<usize, bool>,
+    /// Reached by rules, and not visited yet.
+    pending: Vec<RulePlace>,
+}
+
+impl RuleWalk {
+    pub fn clear(&mut self) {
+        self.kept = 0;
+        self.queues.clear();
+        self.topics.clear();
+        self.applied.clear();
+        self.pending.clear();
+    }
+}
+
+impl Route {
+    fn rule_walk(&mut self) -> &mut RuleWalk {
+        self.by_rules.get_or_insert_default()
+    }
+
+    /// The topics that the message has reached, in this order. Known only in a topology with rules.
+    pub fn topics(&self) -> Vec<&str> {
+        let mut topics: Vec<_> = self.by_rules.iter().flat_map(|it| &it.topics).collect();
+        topics.sort_unstable_by_key(|(_, order)| **order);
+        topics.into_iter().map(|(name, _)| &**name).collect()
+    }
+}
+
+impl RuleIndex {
+    /// Whether the keys of this address are names of queues or topics.
+    pub fn governs(&self, address: &Address) -> bool {
+        address.id == self.topics
+            || address.is_default() && address.spec.namespace == self.namespace
+    }
+}
+
+impl Topology {
+    /// Visits an address that the rules govern. Returns whether the message was taken.
+    pub(super) fn visit_governed(
+        &self,
+        index: &RuleIndex,
+        address: &Address,
+        keys: &[&str],
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) -> bool {
+        let mut taken = false;
+        for key in keys {
+            taken |= match address.is_default() {
+                true => self.visit_named_queue(index, key, properties, out),
+                false => self.visit_topic(index, address, key, properties, out),
+            };
+        }
+        taken
+    }
+
+    /// Applies the rules of the queues that were reached, and goes on where they lead.
+    pub(super) fn follow_rules(
+        &self,
+        index: &RuleIndex,
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) {
+        loop {
+            let kept = out.rule_walk().kept.min(out.queues.len());
+            for queue in out.queues.split_off(kept) {
+                if out.rule_walk().queues.insert(queue) && self.keeps(index, queue, properties, out)
+                {
+                    out.queues.push(queue);
+                }
+            }
+            out.rule_walk().kept = out.queues.len();
+            match out.rule_walk().pending.pop() {
+                Some(RulePlace::Queue(name)) => {
+                    self.visit_named_queue(index, &name, properties, out);
+                }
+                Some(RulePlace::Topic(name)) => {
+                    if let Some(address) = self.address_by_id(index.topics) {
+                        self.visit_topic(index, address, &name, properties, out);
+                        self.visit_reached(&[&name], properties, out);
+                    }
+                }
+                None => return,
+            }
+        }
+    }
+
+    /// The rules of a queue apply even if it does not exist.
+    fn visit_named_queue(
+        &self,
+        index: &RuleIndex,
+        name: &str,
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) -> bool {
+        out.steps += 1;
+        match self.scope(index.namespace).queue(name) {
+            Some(queue) => {
+                out.queues.push(queue.id);
+                true
+            }
+            None => !self.forward(index, &RulePlace::Queue(name.into()), properties, out),
+        }
+    }
+
+    /// Mirrors and forwards the message of a queue. Returns whether the queue gets it, too.
+    fn keeps(
+        &self,
+        index: &RuleIndex,
+        queue: QueueId,
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) -> bool {
+        let is_shared = |spec: &&super::QueueSpec| {
+            spec.namespace == index.namespace
+                && spec.owner.is_none()
+                && !index.rules.is_internal(&spec.name)
+        };
+        let spec = self.queue_by_id(queue).map(|queue| &queue.spec);
+        let Some(spec) = spec.filter(is_shared) else {
+            return true;
+        };
+        if let Some(mirror) = &index.rules.mirror {
+            let topic = RulePlace::Topic(mirror.around(&spec.name).into());
+            out.rule_walk().pending.push(topic);
+        }
+        let place = RulePlace::Queue(Arc::clone(&spec.name));
+        self.forward(index, &place, properties, out)
+    }
+
+    fn visit_topic(
+        &self,
+        index: &RuleIndex,
+        address: &Address,
+        topic: &str,
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) -> bool {
+        let topics = &mut out.rule_walk().topics;
+        if topics.contains_key(topic) {
+            return true;
+        }
+        let name = Arc::<str>::from(topic);
+        let order = topics.len();
+        topics.insert(Arc::clone(&name), order);
+        let keeps = self.forward(index, &RulePlace::Topic(name), properties, out);
+        let mut rules = index.rules.subscription_rules().iter();
+        if !keeps && !rules.any(|rule| rule.topics.matches(topic)) {
+            return true;
+        }
+        let is_bound = visit_bindings(address, &[topic], out, |out, binding| {
+            !self.is_removed(binding.spec.target)
+                && !self.is_replaced(index, binding)
+                && out.follow(self, binding, properties)
+        });
+        self.visit_subscribers(index, topic, properties, out) || is_bound
+    }
+
+    /// Whether it is an implicit binding, and the rules replace those. It stays, for a lead without such rules.
+    fn is_replaced(&self, index: &RuleIndex, binding: &Binding) -> bool {
+        let (Some(_), BindingTarget::Queue(id)) = (&index.rules.subscriptions, binding.spec.target)
+        else {
+            return false;
+        };
+        let queue = self.queue_by_id(id);
+        let implicit = queue.and_then(|queue| (self.implicit_binding)(&queue.spec.name));
+        binding.spec.arguments.is_empty() && implicit.is_some_and(|it| *it.key == *binding.spec.key)
+    }
+
+    fn visit_subscribers(
+        &self,
+        index: &RuleIndex,
+        topic: &str,
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) -> bool {
+        let before = out.queues.len();
+        let mut visit = |binding: &Arc<Binding>| {
+            let rule = index.rule_of(binding);
+            if let BindingTarget::Queue(queue) = binding.spec.target
+                && rule.topics.matches(topic)
+            {
+                out.differs_per_message |= rule.needs_consumer;
+                if !rule.needs_consumer || self.is_taken(index, queue, properties) {
+                    out.queues.push(queue);
+                }
+            }
+        };
+        let entered = &mut VisitedSet::default();
+        let subscribers = &index.subscribers;
+        let steps = subscribers.visit(topic, entered, &mut |set| set.for_each(&mut visit));
+        out.steps += steps;
+        out.queues.len() > before
+    }
+
+    /// Whether an attached consumer of the queue would take the message.
+    fn is_taken(&self, index: &RuleIndex, queue: QueueId, properties: &dyn Properties) -> bool {
+        let consumers = index.consumers.get(&queue).into_iter();
+        let mut filters = consumers.flat_map(|consumers| consumers.values());
+        filters.any(|filter| {
+            filter.as_ref().is_none_or(|filter| {
+                filter.try_matches(properties).unwrap_or_else(|OutOfSteps| {
+                    self.note_exhausted_consumer(Destination::Queue(queue));
+                    false
+                })
+            })
+        })
+    }
+
+    /// Applies the forward rules of a place. Returns whether the place gets the message, too.
+    fn forward(
+        &self,
+        index: &RuleIndex,
+        place: &RulePlace,
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) -> bool {
+        let mut keeps = None;
+        for number in index.sources.matching(place) {
+            let known = out.rule_walk().applied.get(&number).copied();
+            let rule = &index.rules.forwards[number];
+            let by_rule = known.unwrap_or_else(|| self.apply_rule(index, rule, properties, out));
+            out.rule_walk().applied.insert(number, by_rule);
+            keeps = Some(by_rule || keeps == Some(true));
+        }
+        keeps.unwrap_or(true)
+    }
+
+    fn apply_rule(
+        &self,
+        index: &RuleIndex,
+        rule: &ForwardRule,
+        properties: &dyn Properties,
+        out: &mut Route,
+    ) -> bool {
+        let mut is_matched = false;
+        // The last pending place is visited first.
+        for target in rule.targets.iter().rev() {
+            out.steps += 1;
+            out.differs_per_message |= target.filter.is_some();
+            let matches = target.filter.as_ref().is_none_or(|filter| {
+                filter.try_matches(properties).unwrap_or_else(|OutOfSteps| {
+                    let (source, target) = (rule.source.name(), target.place.name());
+                    self.exhaustions
+                        .note(MatcherKind::Binding, index.namespace, source, target);
+                    false
+                })
+            });
+            if matches {
+                is_matched = true;
+                out.rule_walk().pending.push(target.place.clone());
+            }
+        }
+        match rule.keeps {
+            SourceKeeps::Nothing => false,
+            SourceKeeps::All => true,
+            SourceKeeps::Unmatched => !is_matched,
+        }
+    }
+}
