@@ -4,6 +4,7 @@ mod client;
 mod failures;
 mod header;
 mod nodes;
+mod transports;
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::Shutdown;

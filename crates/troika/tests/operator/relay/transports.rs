@@ -1,0 +1,188 @@
+//! STOMP over TLS and WebSocket, and the port that detects protocols: at the leader and through a follower.
+
+use std::io::{Read, Write};
+use std::net::SocketAddr;
+use std::process::Command;
+
+use super::client::{SteppingClient, dial, encrypted};
+use super::connections;
+use super::nodes::RelayingNodes;
+
+const SETTINGS: &str = r#"
+listeners.proxy_protocol = "web_stomp"
+listeners.web_origins = "https://shop.example"
+access.anonymous_networks = ["127.0.0.0/8", "10.0.0.0/8"]
+users = [{ name = "CN=ann" }, { name = "guest", password = "guest" }]
+"#;
+const CONNECT: &str = "CONNECT\naccept-version:1.2\nhost:/\n\n\0";
+const PROXY: &str = "PROXY TCP4 10.1.2.3 10.0.0.1 40000 15674\r\n";
+
+const TEXT: u8 = 0x81;
+const CLOSE: u8 = 0x88;
+const PING: u8 = 0x89;
+const PONG: u8 = 0x8a;
+
+fn read_until(stream: &mut impl Read, end: &str) -> String {
+    let mut bytes = Vec::new();
+    while !bytes.ends_with(end.as_bytes()) {
+        let mut byte = [0];
+        stream.read_exact(&mut byte).unwrap();
+        bytes.extend(byte);
+    }
+    String::from_utf8(bytes).unwrap()
+}
+
+/// Shorter than 126 bytes.
+fn frame(first: u8, text: &str) -> Vec<u8> {
+    let header = [first, 0x80 | text.len() as u8, 7, 7, 7, 7];
+    header
+        .into_iter()
+        .chain(text.bytes().map(|byte| byte ^ 7))
+        .collect()
+}
+
+/// Shorter than 64 KB.
+fn read_frame(stream: &mut impl Read) -> (u8, String) {
+    let mut two = [0; 2];
+    stream.read_exact(&mut two).unwrap();
+    let [first, short] = two;
+    let length = match short {
+        126 => stream
+            .read_exact(&mut two)
+            .map(|()| u16::from_be_bytes(two))
+            .unwrap(),
+        _ => short.into(),
+    };
+    let mut payload = vec![0; length.into()];
+    stream.read_exact(&mut payload).unwrap();
+    (first, String::from_utf8_lossy(&payload).into_owned())
+}
+
+/// Sends the request and CONNECT in one piece. Returns whether the client is logged in.
+fn log_in(stream: &mut (impl Read + Write), before: &str, headers: &str) -> bool {
+    let request = format!(
+        "{before}GET /ws HTTP/1.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n\
+         Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n{headers}\r\n"
+    );
+    stream
+        .write_all(&[request.into_bytes(), frame(TEXT, CONNECT)].concat())
+        .unwrap();
+    assert!(read_until(stream, "\r\n\r\n").starts_with("HTTP/1.1 101 "));
+    let (_, answer) = read_frame(stream);
+    assert!(
+        answer.starts_with("CONNECTED\n") || answer.starts_with("ERROR\n"),
+        "{answer}"
+    );
+    answer.starts_with("CONNECTED\n")
+}
+
+/// All that the server says before it closes the connection.
+fn refusal(at: SocketAddr, bytes: &[u8]) -> Vec<u8> {
+    let (mut socket, mut answer) = (dial(at), Vec::new());
+    socket.write_all(bytes).unwrap();
+    socket.read_to_end(&mut answer).unwrap();
+    answer
+}
+
+fn check_websocket(nodes: &RelayingNodes, node: usize) {
+    let at = nodes.at(node, "stomp_ws");
+    let mut socket = dial(at);
+    assert!(log_in(
+        &mut socket,
+        "",
+        &format!("Cookie: {}\r\n", "a".repeat(12_000))
+    ));
+    socket.write_all(&frame(PING, "there?")).unwrap();
+    assert_eq!(read_frame(&mut socket), (PONG, "there?".into()));
+    let frames = [
+        frame(TEXT, "SUBSCRIBE\nid:1\ndestination:/topic/t\n\n\0SEND\nde"),
+        frame(TEXT, "stination:/topic/t\n\nhello\0"),
+    ];
+    socket.write_all(&frames.concat()).unwrap();
+    let (kind, message) = read_frame(&mut socket);
+    assert!(kind == TEXT && message.starts_with("MESSAGE\n") && message.contains("\n\nhello\0"));
+    socket.write_all(&frame(CLOSE, "")).unwrap();
+    assert_eq!(read_frame(&mut socket).0, CLOSE);
+    assert_eq!(socket.read(&mut [0]).unwrap(), 0);
+
+    let mut socket = dial(at);
+    assert!(log_in(&mut socket, "", ""));
+    socket.write_all(b"\x81\x01a").unwrap();
+    assert!(read_frame(&mut socket).1.ends_with("a frame is not masked"));
+    assert!(refusal(at, b"GET / HTTP/1.1\r\n\r\n").starts_with(b"HTTP/1.1 426 "));
+}
+
+fn check_origins(nodes: &RelayingNodes, node: usize, leader: usize) {
+    let tls = nodes.root.path().join("tls");
+    for (origin, is_trusted) in [
+        ("https://shop.example", true),
+        ("https://other.example", false),
+    ] {
+        let origin = format!("Origin: {origin}\r\n");
+        assert_eq!(
+            log_in(&mut dial(nodes.at(node, "stomp_ws")), "", &origin),
+            is_trusted
+        );
+        assert_eq!(
+            log_in(&mut dial(nodes.at(node, "web_stomp")), PROXY, &origin),
+            is_trusted
+        );
+        let mut secure = encrypted(dial(nodes.at(node, "stomp_wss")), &tls);
+        assert_eq!(log_in(&mut secure, "", &origin), is_trusted);
+        if is_trusted {
+            let all = connections(nodes, leader);
+            assert!(
+                all.iter()
+                    .any(|it| it["user"] == "CN=ann" && it["protocol"] == "STOMP"),
+                "{all:?}"
+            );
+        }
+    }
+}
+
+fn check_stomp(mut stream: impl Read + Write) {
+    for byte in CONNECT.bytes() {
+        stream.write_all(&[byte]).unwrap();
+    }
+    assert!(read_until(&mut stream, "\0").starts_with("CONNECTED\n"));
+}
+
+fn check_detection(nodes: &RelayingNodes, node: usize) {
+    let at = nodes.at(node, "auto");
+    check_stomp(dial(at));
+    SteppingClient::guest(at);
+    let mut bench = Command::new(env!("CARGO_BIN_EXE_troika"));
+    bench.args(["bench", "openwire", "--quiet", "--messages", "20"]);
+    bench.args([
+        format!("--host={}", at.ip()),
+        format!("--port={}", at.port()),
+    ]);
+    let output = bench.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(
+        refusal(at, b"AMQP\x03\x01\x00\x00"),
+        b"AMQP\x00\x00\x09\x01"
+    );
+    assert_eq!(
+        refusal(at, b"\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"),
+        b"\x20\x02\x00\x01"
+    );
+}
+
+#[test]
+fn all_transports_work_at_the_leader_and_through_a_follower() {
+    let nodes = RelayingNodes::start(SETTINGS);
+    nodes.within_one_lead(|leader, follower| {
+        for node in [leader, follower] {
+            check_detection(&nodes, node);
+            check_stomp(dial(nodes.at(node, "stomp")));
+            check_stomp(encrypted(
+                dial(nodes.at(node, "stomps")),
+                &nodes.root.path().join("tls"),
+            ));
+            check_websocket(&nodes, node);
+            check_origins(&nodes, node, leader);
+        }
+        assert!(nodes.log(leader).contains("it speaks AMQP 1.0"));
+    });
+}
