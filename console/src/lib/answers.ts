@@ -647,6 +647,27 @@ export interface ImportPreview {
   objects: DefinitionNote[];
 }
 
+export interface JmsField {
+  name: string;
+  /** Java's name, such as `long`; or `time`, for milliseconds since 1970. */
+  type: string;
+  /** As text, so that numbers stay exact. Bytes are hexadecimal. */
+  value: string;
+}
+
+/** A message as a JMS client sees it. */
+export interface JmsView {
+  /** Such as `TextMessage`. */
+  class: string;
+  /** The first entries of a map or a stream. Those of a stream are named by their number, from 1 on. */
+  entries: JmsField[];
+  /** Of the whole body. Unknown for other classes. */
+  entry_count: number | null;
+  /** Those that are set, such as `JMSCorrelationID`. */
+  headers: JmsField[];
+  properties: JmsField[];
+}
+
 /** Why a member lags. */
 export type LagCode = "disconnected" | "disk_full" | "below_floor" | "disk_stalled" | "link_stalled" | "too_slow" | "catching_up" | "applying" | "other";
 
@@ -774,6 +795,8 @@ export interface MessageRow {
   held_until_ms?: number | null;
   /** Its place in its queue or topic. A passing message has none. */
   id: string | null;
+  /** Only of a message that a JMS or STOMP client has sent. */
+  jms?: JmsView;
   /** The beginning of the body. */
   payload: string;
   /** The size of the whole body. */
@@ -1702,6 +1725,20 @@ export interface RateSample {
   timestamp: number;
 }
 
+/** A topic in the HTTP API. Only one of JMS has rates. */
+export interface RatedTopic {
+  bindings: BindingRow[];
+  groups: NamedLag[];
+  message_stats?: MessageStats;
+  partitions: PartitionRow[];
+  published_details?: RateDetails;
+  /** Sums over the queues of its subscribers. */
+  queue_totals?: QueueTotals;
+  /** Of a JMS topic. */
+  subscribers: SubscriberRow[];
+  topic: TopicRow;
+}
+
 /** Those to which the policy applies now, and would not any more. */
 export interface ReleasedObjects {
   exchanges: PreviewedNames;
@@ -1802,13 +1839,6 @@ export interface ShownGroup {
   topics: NamedLag[];
 }
 
-export interface ShownTopic {
-  bindings: BindingRow[];
-  groups: NamedLag[];
-  partitions: PartitionRow[];
-  topic: TopicRow;
-}
-
 /** Why messages were not moved. */
 export interface StayingMessages {
   /** For programs and translations. */
@@ -1819,6 +1849,26 @@ export interface StayingMessages {
   queue: string | null;
   /** In English. */
   text: string;
+}
+
+/** A queue that gets the messages of a JMS topic. */
+export interface SubscriberRow {
+  /** Of a durable subscription, or of the only consumer. */
+  client: string | null;
+  /** Of the only consumer. */
+  connection_name: string | null;
+  consumers: number;
+  /** It has a selector. */
+  filtered: boolean;
+  /** The topic, or a name with wildcards. */
+  pattern: string;
+  queue: string;
+  ready: number;
+  /** Of the only consumer. */
+  selector: string | null;
+  /** The name of a durable subscription. */
+  subscription: string | null;
+  unacknowledged: number;
 }
 
 /** A queue that has got messages and ends in a way in which their source does not. */

@@ -1,8 +1,9 @@
-<!-- One topic of RocketMQ or JMS: its queues, and how far each group has read. -->
+<!-- One topic of RocketMQ or JMS: its queues and how far each group has read, or its subscribers. -->
 <script lang="ts">
-  import type { ShownTopic as TopicDetails } from '../lib/answers';
+  import type { RatedTopic } from '../lib/answers';
   import { get, path, request } from '../lib/api';
   import { bytes, count } from '../lib/format';
+  import { range } from '../lib/history';
   import { live } from '../lib/live.svelte';
   import { kindOfQueue } from '../lib/objects';
   import { go, to } from '../lib/route.svelte';
@@ -10,6 +11,7 @@
   import ChangeTopic from '../parts/ChangeTopic.svelte';
   import Confirm from '../parts/Confirm.svelte';
   import Failure from '../parts/Failure.svelte';
+  import JmsTopic from '../parts/JmsTopic.svelte';
   import KindMark from '../parts/KindMark.svelte';
   import Publish from '../parts/Publish.svelte';
   import Title from '../parts/Title.svelte';
@@ -20,7 +22,7 @@
   const url = `/troika/topics${path(vhost, name)}`;
   let dialog = $state<'publish' | 'change' | 'delete' | undefined>();
   const close = () => (dialog = undefined);
-  const topic = live((signal) => get<TopicDetails>(url, signal));
+  const topic = live((signal) => get<RatedTopic>(`${url}?${range(600, 5)}`, signal));
   const isRocketmq = $derived(topic.data?.topic.protocol === 'RocketMQ');
 </script>
 
@@ -40,22 +42,22 @@
 <Failure error={topic.error} />
 {#if topic.data}
   {const { topic: data, partitions, groups, bindings } = $derived(topic.data)}
-  <dl class="figures">
-    <div>
-      <dt>{t('messages')}</dt>
-      <dd>{count(data.messages)}</dd>
-    </div>
-    <div>
-      <dt>{t('published')}</dt>
-      <dd>{count(data.published)}</dd>
-    </div>
-    <div>
-      <dt>{t('published.bytes')}</dt>
-      <dd>{bytes(data.published_bytes)}</dd>
-    </div>
-  </dl>
-
   {#if isRocketmq}
+    <dl class="figures">
+      <div>
+        <dt>{t('messages')}</dt>
+        <dd>{count(data.messages)}</dd>
+      </div>
+      <div>
+        <dt>{t('published')}</dt>
+        <dd>{count(data.published)}</dd>
+      </div>
+      <div>
+        <dt>{t('published.bytes')}</dt>
+        <dd>{bytes(data.published_bytes)}</dd>
+      </div>
+    </dl>
+
     <div class="halves">
       <section>
         <h2>{t('kinds.group')}</h2>
@@ -102,9 +104,11 @@
         </div>
       </section>
     </div>
+  {:else}
+    <JmsTopic {vhost} shown={topic.data} />
   {/if}
 
-  {#if bindings.length > 0}
+  {#if isRocketmq && bindings.length > 0}
     <section>
       <h2>{t('kinds.subscription')}</h2>
       <ul class="plain">

@@ -11,6 +11,7 @@
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Copy from './Copy.svelte';
+  import JmsFields from './JmsFields.svelte';
   import Time from './Time.svelte';
   import Values from './Values.svelte';
 
@@ -31,6 +32,18 @@
     const { headers: _, ...others } = message.properties;
     return others;
   });
+  const jms = $derived(message.jms);
+  const jmsHeaders = $derived(
+    Object.fromEntries(
+      (jms?.headers ?? []).map(({ name, type, value }) => [
+        name,
+        type === 'time' ? exactTime(Number(value)) : value,
+      ]),
+    ),
+  );
+  /** A map or a stream is shown as its entries, until the user chooses a form. */
+  const hasEntries = $derived(jms?.entry_count != null);
+  const showsEntries = $derived(hasEntries && chosen === undefined);
   /** The ids of messages in topics begin with the number of their queue: `@3.1f`. */
   const isInQueue = $derived(message.state !== 'delayed' && !message.id.includes('.'));
   let isResending = $state(false);
@@ -56,7 +69,7 @@
 <article>
   <div class="halves">
     <section>
-      <h3>{t('message.story')}</h3>
+      <h3 aria-level="2">{t('message.story')}</h3>
       <ol class="plain">
         <li>
           <Time at={message.received_ms} />
@@ -88,26 +101,45 @@
         {#if message.redelivered}<li>{t('message.redelivered')}</li>{/if}
       </ol>
     </section>
-    <section>
-      <h3>{t('properties')}</h3>
-      <Values values={properties} none={t('properties.none')} />
-    </section>
-    {#if message.properties.headers && Object.keys(message.properties.headers).length > 0}
+    {#if jms}
       <section>
-        <h3>{t('headers')}</h3>
-        <Values values={message.properties.headers} />
+        <h3 aria-level="2">{t('jms.headers')}</h3>
+        <Values values={jmsHeaders} />
       </section>
+      {#if jms.properties.length > 0}
+        <section>
+          <h3 aria-level="2">{t('properties')}</h3>
+          <JmsFields fields={jms.properties} />
+        </section>
+      {/if}
+    {:else}
+      <section>
+        <h3 aria-level="2">{t('properties')}</h3>
+        <Values values={properties} none={t('properties.none')} />
+      </section>
+      {#if message.properties.headers && Object.keys(message.properties.headers).length > 0}
+        <section>
+          <h3 aria-level="2">{t('headers')}</h3>
+          <Values values={message.properties.headers} />
+        </section>
+      {/if}
     {/if}
   </div>
 
   <div class="tools">
     <div class="tabs" role="group" aria-label={t('body')}>
+      {#if hasEntries}
+        <button type="button" aria-pressed={showsEntries} onclick={() => (chosen = undefined)}>
+          {t('jms.entries')}
+        </button>
+      {/if}
       {#each forms as one (one)}
-        <button type="button" aria-pressed={form === one} onclick={() => (chosen = one)}>
+        <button type="button" aria-pressed={!showsEntries && form === one} onclick={() => (chosen = one)}>
           {t(`form.${one}`)}
         </button>
       {/each}
     </div>
+    {#if jms}<span class="none">{jms.class}</span>{/if}
     <span class="none">{bytes(message.payload_bytes)}</span>
     <Copy text={shown} />
     <button type="button" class="quiet" onclick={download} disabled={!isWhole}>{t('download')}</button>
@@ -119,11 +151,18 @@
       </button>
     {/if}
   </div>
-  {#if !isWhole}
-    <p class="none">{t('message.cut', { shown: count(body.length), all: count(message.payload_bytes) })}</p>
+  {#if jms && showsEntries}
+    {#if jms.entries.length < (jms.entry_count ?? 0)}
+      <p class="none">{t('jms.cut', { shown: count(jms.entries.length), all: count(jms.entry_count) })}</p>
+    {/if}
+    <JmsFields fields={jms.entries} isNumbered={jms.class === 'StreamMessage'} />
+  {:else}
+    {#if !isWhole}
+      <p class="none">{t('message.cut', { shown: count(body.length), all: count(message.payload_bytes) })}</p>
+    {/if}
+    <!-- svelte-ignore a11y_no_noninteractive_tabindex (a region that scrolls) -->
+    <pre tabindex="0" class="name">{shown}</pre>
   {/if}
-  <!-- svelte-ignore a11y_no_noninteractive_tabindex (a region that scrolls) -->
-  <pre tabindex="0" class="name">{shown}</pre>
 </article>
 {#if isResending}
   <Confirm

@@ -24,7 +24,13 @@
   /** The key of the message that is shown whole. */
   let open = $state<string | undefined>();
 
-  function beginning({ payload, payload_encoding }: StoredMessage): string {
+  function beginning({ payload, payload_encoding, jms }: StoredMessage): string {
+    if (jms?.entries.length) {
+      const texts = jms.entries.map(({ name, value }) =>
+        jms.class === 'MapMessage' ? `${name}=${value}` : value,
+      );
+      return texts.join(', ').slice(0, BEGINNING);
+    }
     return payload_encoding === 'string' ? payload.slice(0, BEGINNING) : t('message.binary');
   }
   const keyOf = ({ vhost, queue, topic, id }: StoredMessage) => JSON.stringify([vhost, queue, topic, id]);

@@ -19,6 +19,7 @@ use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::lists;
 use super::rows;
+use super::subscribers;
 use crate::error::ControlError;
 
 /// `name` is the id for a connection.
@@ -71,7 +72,12 @@ impl NamedObject<'_> {
         let handle = self.handle;
         let topic = self.one(ObjectKind::Topic, |row: &TopicRow| &row.name)?;
         let topology = handle.ask(TakeTopology)?;
-        let (partitions, groups) = match lists::scope(&topology, self.vhost)?.address(self.name) {
+        let scope = lists::scope(&topology, self.vhost)?;
+        let subscribers = match topic.queues {
+            None => subscribers::of_topic(handle, scope, self.name)?,
+            Some(_) => Vec::new(),
+        };
+        let (partitions, groups) = match scope.address(self.name) {
             Some(address) if address.spec.partitions.is_some() => {
                 let ids = lists::partitions(address);
                 let reports = lists::partition_reports(handle, &ids)?;
@@ -87,6 +93,7 @@ impl NamedObject<'_> {
             partitions,
             groups,
             bindings: self.bindings(BindingTargetKind::Exchange)?,
+            subscribers,
         })
     }
 

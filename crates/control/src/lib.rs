@@ -63,4 +63,5 @@ mod runtime;
 pub mod service;
 mod settings;
 mod status;
+mod subscribers;
 mod users;

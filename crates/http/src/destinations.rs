@@ -90,7 +90,9 @@ pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<DestinationRow>> {
         }
     }
     if kinds.has("topic") {
-        let rows = topics::topic_rows(request)?.into_iter().map(topic_row);
+        let rows = topics::topic_rows(request)?
+            .into_iter()
+            .map(|row| topic_row(request, row));
         found.extend(rows.map(ListedDestination::Reported));
     }
     if kinds.has("group") {
@@ -179,8 +181,11 @@ fn queue_row(
     }
 }
 
-fn topic_row(topic: TopicRow) -> DestinationRow {
+fn topic_row(request: &ApiRequest, topic: TopicRow) -> DestinationRow {
+    let jms_vhost = topic.vhost.as_deref().filter(|_| topic.queues.is_none());
+    let namespace = jms_vhost.and_then(|vhost| request.topology.namespace(vhost));
     DestinationRow {
+        in_rate: namespace.map(|it| request.node.statistics.topic_rate(it.id, &topic.name)),
         protocol: Some(topic.protocol),
         messages: topic.messages,
         partitions: topic.queues,

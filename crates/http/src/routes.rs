@@ -353,7 +353,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/topics": get(Vhost, topics::topics, "Topics of RocketMQ and JMS");
     "/troika/topics/{vhost}": get(Vhost, topics::topics, "The topics of a virtual host");
     "/troika/topics/{vhost}/{name}":
-        get(Vhost, topics::topic, "A topic with its queues and the lag of its groups"),
+        get(Vhost, topics::topic, "A topic with its queues and groups, or its subscribers and rates"),
         put(Vhost, topics::put_topic, "Creates a RocketMQ topic or sets its queues; fewer may need hide_messages"),
         delete(Vhost, topics::delete_topic, "Deletes a topic of RocketMQ with its messages");
     "/troika/groups": get(Vhost, topics::groups, "Consumer groups of RocketMQ");

@@ -1,6 +1,6 @@
 //! Rates of counters, and totals of the last hour and the last day.
 //!
-//! Queues, exchanges and totals are sampled every [`INTERVAL`], in the small queries that lists use.
+//! Queues, exchanges, JMS topics and totals are sampled every [`INTERVAL`], in the small queries that lists use.
 //! Connections and channels are sampled when they are shown; the first rate of one is its average
 //! since it was opened. Rates and samples belong to one lead, as the counters do.
 //!
@@ -13,6 +13,7 @@ mod counters;
 mod history;
 pub(super) mod rates;
 mod samples;
+mod topics;
 mod totals;
 
 use std::hash::Hash;
@@ -41,7 +42,7 @@ use capacity::ConsumerCapacities;
 use counters::{
     CLIENT_COUNTERS, LENGTHS, QUEUE_COUNTERS, RatedCounter, set_rates, set_values, values,
 };
-use history::{CounterHistory, ExchangeHistory, QueueHistory, UnchangedCounters};
+use history::{CounterHistory, ExchangeHistory, QueueHistory, TopicHistory, UnchangedCounters};
 use rates::{ObjectSample, RateTable, rounded};
 pub(super) use samples::RequestedSamples;
 use samples::SampleRange;
@@ -117,6 +118,8 @@ pub(super) struct Statistics {
     capacities: Mutex<ConsumerCapacities>,
     exchanges: Mutex<RateTable<AddressId, 1>>,
     exchange_history: Mutex<ExchangeHistory>,
+    topics: Mutex<RateTable<u64, 1>>,
+    topic_history: Mutex<TopicHistory>,
     connections: Mutex<RateTable<SessionId, 2>>,
     channels: Mutex<RateTable<(SessionId, u16), CLIENT_COUNTERS>>,
     /// Of the node itself.
@@ -181,6 +184,7 @@ impl Statistics {
             }
         }
         locked(&self.exchanges).forget_before(begun);
+        self.sample_topics(&handle)?;
         let mut clients = ClientCounters::default();
         let overview = handle.ask(TakeOverview)?;
         overview
@@ -236,6 +240,8 @@ impl Statistics {
         *locked(&self.queue_history) = QueueHistory::default();
         *locked(&self.exchanges) = RateTable::default();
         *locked(&self.exchange_history) = ExchangeHistory::default();
+        *locked(&self.topics) = RateTable::default();
+        *locked(&self.topic_history) = TopicHistory::default();
         *locked(&self.connections) = RateTable::default();
         *locked(&self.channels) = RateTable::default();
         *locked(&self.totals) = TotalsHistory::default();

@@ -1,7 +1,7 @@
 //! RocketMQ's and JMS' topics and RocketMQ's consumer groups. RabbitMQ has none, so the fields are
 //! those of `troika list`. Who changes them needs the permissions that RocketMQ clients need.
 
-use api::answer::{ChangeOutcome, GroupRow, ShownGroup, ShownTopic, TopicRow};
+use api::answer::{ChangeOutcome, GroupRow, RatedTopic, ShownGroup, TopicRow};
 use api::bodies::{GroupFields, TopicFields};
 use api::field;
 use api::missing::ObjectKind;
@@ -16,6 +16,7 @@ use super::body::JsonBody;
 use super::list;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
+use super::statistics::RequestedSamples;
 use super::troika::require;
 
 pub(super) fn topics(request: &ApiRequest) -> ApiResult<RowList<TopicRow>> {
@@ -54,10 +55,33 @@ fn rows<Row: ListedRow>(
     Ok(rows)
 }
 
-pub(super) fn topic(request: &ApiRequest) -> ApiResult<ShownTopic> {
+pub(super) fn topic(request: &ApiRequest) -> ApiResult<RatedTopic> {
     let (vhost, name) = names(request)?;
-    let shown = request.ask(&question::show_topic(vhost, name))?;
-    list::reply_one(request, shown.result)
+    let shown = request.ask(&question::show_topic(vhost, name))?.result;
+    let mut rated = RatedTopic {
+        shown,
+        published_details: None,
+        queue_totals: None,
+        message_stats: None,
+    };
+    if let Some(scope) = request
+        .scope()
+        .filter(|_| rated.shown.topic.queues.is_none())
+    {
+        let (statistics, requested) = (&request.node.statistics, RequestedSamples::of(request)?);
+        let queues = rated
+            .shown
+            .subscribers
+            .iter()
+            .filter_map(|one| scope.queue(&one.queue));
+        let queues = Vec::from_iter(queues.map(|queue| queue.id));
+        let (mut totals, mut messages) = statistics.queue_sums(queues.iter().copied());
+        statistics.add_total_samples(&queues, &requested, &mut totals, &mut messages);
+        (rated.queue_totals, rated.message_stats) = (Some(totals), Some(messages));
+        rated.published_details =
+            statistics.topic_details(scope.namespace(), request.path("name"), &requested);
+    }
+    list::reply_one(request, rated)
 }
 
 pub(super) fn put_topic(request: &ApiRequest, body: JsonBody<TopicFields>) -> ApiResult {

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     BindingRow, ChannelRow, ConnectionRow, ConsumerRow, ExchangeRow, GroupRow, QueueRow, TopicRow,
 };
+use crate::rabbitmq::{MessageStats, QueueTotals, RateDetails};
 
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -28,6 +29,46 @@ pub struct ShownTopic {
     pub partitions: Vec<PartitionRow>,
     pub groups: Vec<NamedLag>,
     pub bindings: Vec<BindingRow>,
+    /// Of a JMS topic.
+    #[serde(default)]
+    pub subscribers: Vec<SubscriberRow>,
+}
+
+/// A queue that gets the messages of a JMS topic.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SubscriberRow {
+    pub queue: String,
+    /// The name of a durable subscription.
+    pub subscription: Option<String>,
+    /// Of a durable subscription, or of the only consumer.
+    pub client: Option<String>,
+    /// The topic, or a name with wildcards.
+    pub pattern: String,
+    /// It has a selector.
+    pub filtered: bool,
+    /// Of the only consumer.
+    pub selector: Option<String>,
+    /// Of the only consumer.
+    pub connection_name: Option<String>,
+    pub consumers: usize,
+    pub ready: u64,
+    pub unacknowledged: u64,
+}
+
+/// A topic in the HTTP API. Only one of JMS has rates.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RatedTopic {
+    #[serde(flatten)]
+    pub shown: ShownTopic,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub published_details: Option<RateDetails>,
+    /// Sums over the queues of its subscribers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue_totals: Option<QueueTotals>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_stats: Option<MessageStats>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

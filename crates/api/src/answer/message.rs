@@ -5,6 +5,31 @@ use serde::{Deserialize, Serialize};
 use super::present;
 use crate::rabbitmq::RabbitProperties;
 
+/// A message as a JMS client sees it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct JmsView {
+    /// Such as `TextMessage`.
+    pub class: String,
+    /// Those that are set, such as `JMSCorrelationID`.
+    pub headers: Vec<JmsField>,
+    pub properties: Vec<JmsField>,
+    /// The first entries of a map or a stream. Those of a stream are named by their number, from 1 on.
+    pub entries: Vec<JmsField>,
+    /// Of the whole body. Unknown for other classes.
+    pub entry_count: Option<usize>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct JmsField {
+    pub name: String,
+    /// Java's name, such as `long`; or `time`, for milliseconds since 1970.
+    pub r#type: String,
+    /// As text, so that numbers stay exact. Bytes are hexadecimal.
+    pub value: String,
+}
+
 /// A message of any protocol as an AMQP client sees it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -24,6 +49,9 @@ pub struct MessageRow {
     /// The beginning of the body.
     pub payload: String,
     pub payload_encoding: PayloadEncoding,
+    /// Only of a message that a JMS or STOMP client has sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jms: Option<JmsView>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redelivered: Option<bool>,
     /// Failed attempts to process it.

@@ -308,8 +308,8 @@ fn by_subject() -> Vec<Case> {
     cases.extend(suites::ALL.iter().map(suite));
     let guide = |page: &&'static str| Case::new(format!("guide {page}"), CaseKind::Guide(page));
     cases.extend(GUIDES.iter().map(guide));
-    // A browser opens every page, in the console several times.
-    for program in ["console", "guides"] {
+    // These run in a browser.
+    for program in ["console", "guides", "stomp_browser", "jms_console"] {
         cases.push(Case {
             needs: &[ScenarioNeed::Tool(system::CHROMIUM)],
             ..plain(ProgramLanguage::Node, program)

@@ -20,6 +20,7 @@ mod described_message;
 pub(crate) mod explain;
 mod explained_queue;
 pub(super) mod follow;
+mod jms;
 mod resend;
 mod selection;
 pub(super) mod send;

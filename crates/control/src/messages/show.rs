@@ -320,6 +320,7 @@ pub(super) fn row(
         exchange: envelope.address.to_owned(),
         routing_key: envelope.key.to_owned(),
         dead_lettered: envelope.deaths.iter().map(death).collect(),
+        jms: super::jms::view(record, body_bytes_max),
         ..MessageRow::default()
     };
     gateway::amqp::with_native(record, |raw, body| {

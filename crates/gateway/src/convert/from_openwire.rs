@@ -97,6 +97,33 @@ fn lift_stomp_headers(portable: &mut PortableMessage<'_>) {
     }
 }
 
+/// What operators are shown of a message beside its [`portable`] form.
+pub struct JmsHeading {
+    /// The interface of JMS, such as `MapMessage`.
+    pub class: &'static str,
+    pub destination: Option<String>,
+    pub reply_to: Option<String>,
+}
+
+/// `None` if the record is unreadable.
+pub fn heading(record: &Record<'_>) -> Option<JmsHeading> {
+    let message = CanonicalMessageRef::parse(record.native).ok()?;
+    let text = |destination: DestinationRef<'_>| DestinationRef::to_owned(destination).to_string();
+    Some(JmsHeading {
+        class: match message.kind {
+            MessageKind::Plain => "Message",
+            MessageKind::Bytes => "BytesMessage",
+            MessageKind::Map => "MapMessage",
+            MessageKind::Object => "ObjectMessage",
+            MessageKind::Stream => "StreamMessage",
+            MessageKind::Text => "TextMessage",
+            MessageKind::Blob => "BlobMessage",
+        },
+        destination: message.destination.map(text),
+        reply_to: message.reply_to.map(text),
+    })
+}
+
 /// The JMSMessageID.
 pub fn message_id_text(id: &MessageIdRef<'_>) -> String {
     MessageIdRef::to_owned(*id).to_string()

@@ -21,6 +21,7 @@ const EXCHANGE_SAMPLES_MAX: usize = 1 << 16;
 
 pub(super) type QueueHistory = CounterHistory<QueueId, QUEUE_COUNTERS, QUEUE_SAMPLES_MAX>;
 pub(super) type ExchangeHistory = CounterHistory<AddressId, 1, EXCHANGE_SAMPLES_MAX>;
+pub(super) type TopicHistory = CounterHistory<u64, 1, EXCHANGE_SAMPLES_MAX>;
 
 pub(super) struct CounterHistory<K, const N: usize, const MAX: usize> {
     /// Oldest first.
