@@ -12,6 +12,7 @@ use crate::message_group::InMessageGroup;
 use crate::properties::Properties;
 use crate::record::{DeathReason, Record};
 use crate::refusal::Refusal;
+use crate::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
 use crate::shard_state::{Bucket, ReleaseCounts};
 use crate::topology::{TopologyAnswer, TopologyChange, TopologyFact, UserSpec};
 
@@ -153,6 +154,8 @@ pub struct DelayedMessages {
 pub struct DelayedMessage {
     pub message: MessageRef,
     pub due: Millis,
+    /// It was due, and waits for room in a queue.
+    pub awaits_room: bool,
 }
 
 /// A place in the list of delayed messages.
@@ -376,6 +379,21 @@ pub trait Records {
 
     /// Passes the properties of a record to `look`.
     fn with_properties(&self, record: &Record<'_>, visit: &mut dyn FnMut(&dyn Properties));
+
+    /// The message of a job as its receivers get it; `None` if that is the stored one.
+    fn copy_of_job(
+        &self,
+        _record: &Record<'_>,
+        _schedule: &Schedule<'_>,
+        _copy: JobCopy<'_>,
+    ) -> Option<RewrittenMessage> {
+        None
+    }
+
+    /// The first time of a rule that is later than `after`; `None` if the rule is not understood.
+    fn next_cron_time(&self, _rule: CronRule<'_>, _after: Millis) -> Option<Millis> {
+        None
+    }
 }
 
 /// The bytes of a page as stored in the page file.

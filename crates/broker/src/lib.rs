@@ -52,6 +52,7 @@ pub mod position_set;
 pub mod properties;
 pub mod record;
 pub mod refusal;
+pub mod schedule;
 pub mod shard_state;
 mod state_slice;
 pub mod topology;

@@ -1,10 +1,11 @@
 //! Records: what the log stores for each message. A record is an envelope in the broker's own
-//! format, followed by the message in its native format, which is never changed.
+//! format, followed by the message in its native format, which is never changed. Only the copies of a
+//! [job](crate::schedule) differ from their original.
 //!
 //! ```text
 //! version 1 | flags 16 | language | [priority] | received | [expires] | [delivery time]
 //! | [namespace] | address | key | [partition] | [origin] | [message group] | [copies]
-//! | [attempts | deaths…] | body start | body length | native bytes to the end
+//! | [attempts | deaths…] | [schedule] | body start | body length | native bytes to the end
 //! ```
 
 use std::ops::Range;
@@ -44,6 +45,9 @@ pub struct Envelope<'a> {
     pub attempts: u32,
     /// Newest first.
     pub deaths: Vec<Death<'a>>,
+    /// An encoded [`Schedule`](crate::schedule::Schedule), if the message is a job. It needs machine
+    /// version 3.
+    pub schedule: Option<&'a [u8]>,
     /// The range of the body within the native bytes.
     pub body: Range<u32>,
 }
@@ -145,7 +149,8 @@ const MESSAGE_GROUP: u16 = 128;
 const COPY_KEYS: u16 = 256;
 /// Attempts and deaths.
 const HISTORY: u16 = 512;
-const ALL_FLAGS: u16 = 1023;
+const SCHEDULE: u16 = 1024;
+const ALL_FLAGS: u16 = 2047;
 
 impl<'a> Envelope<'a> {
     /// An envelope with only the required fields.
@@ -166,6 +171,7 @@ impl<'a> Envelope<'a> {
             copy_keys: CopyKeys::default(),
             attempts: 0,
             deaths: Vec::new(),
+            schedule: None,
             body: 0..0,
         }
     }
@@ -208,6 +214,7 @@ impl<'a> Envelope<'a> {
             (MESSAGE_GROUP, self.message_group.is_some()),
             (COPY_KEYS, !self.copy_keys.is_empty()),
             (HISTORY, has_history),
+            (SCHEDULE, self.schedule.is_some()),
         ] {
             flags |= if set { bit } else { 0 };
         }
@@ -246,6 +253,9 @@ impl<'a> Envelope<'a> {
             for death in &self.deaths {
                 death.encode(out);
             }
+        }
+        if let Some(schedule) = self.schedule {
+            out.put_bytes(schedule);
         }
         out.put_number(u64::from(self.body.start));
         out.put_number(u64::from(self.body.end - self.body.start));
@@ -369,6 +379,11 @@ impl<'a> Record<'a> {
         } else {
             (0, Vec::new())
         };
+        let schedule = if has(SCHEDULE) {
+            Some(reader.bytes()?)
+        } else {
+            None
+        };
         let start = reader.u32()?;
         let length = reader.u32()?;
         let native = reader.rest();
@@ -392,6 +407,7 @@ impl<'a> Record<'a> {
             copy_keys: copies,
             attempts,
             deaths,
+            schedule,
             body: start..end,
         };
         Ok(Record { envelope, native })
@@ -447,6 +463,7 @@ mod tests {
         for envelope in [
             full(),
             Envelope {
+                schedule: Some(b"when"),
                 body: 0..4,
                 ..Envelope::new(Language(2), "", "q", Millis(1))
             },

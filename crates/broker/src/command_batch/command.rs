@@ -12,6 +12,7 @@ use crate::id::{
     QueueId, SessionId, Token,
 };
 use crate::per_shard::PerShard;
+use crate::schedule::{DelayedAction, DelayedSelection};
 use crate::topology::TopologyChange;
 
 /// A command of a session. Commands of one session are executed in order.
@@ -165,6 +166,13 @@ pub enum Command {
         token: Token,
         from: Option<DelayedPlace>,
         messages_max: u32,
+    },
+    /// Cancels delayed messages, or sends copies of jobs. Answered with `Purged` and their number, when
+    /// this is durable. It may also select messages that the session publishes before the answer.
+    ScanDelayed {
+        token: Token,
+        selection: Box<DelayedSelection>,
+        action: Box<DelayedAction>,
     },
     /// Finds messages in partitions by a key. Answered with `Found`.
     Search {

@@ -2,6 +2,7 @@
 
 use super::Node;
 use super::batch_context::{BatchContext, BatchTransaction, ShardWrites};
+use super::delayed_scans::DelayedRequest;
 use super::pending_barriers::AfterRemovals;
 use super::queues::no_queue;
 use crate::band::Frontier;
@@ -286,6 +287,21 @@ impl Node {
             } => self
                 .reads()
                 .list_delayed(session, token, from, messages_max),
+            Command::ScanDelayed {
+                token,
+                selection,
+                action,
+            } => {
+                let request = DelayedRequest {
+                    session,
+                    token,
+                    selection: *selection,
+                    action: *action,
+                };
+                if let Err(refusal) = self.delayed_scans.add(request) {
+                    context.answer(session, token, Err(refusal));
+                }
+            }
             Command::Search { token, search } => {
                 let shard = &mut self.shards[ShardId::LOG];
                 let reads = &mut shard.dispatch.reads;

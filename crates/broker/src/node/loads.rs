@@ -44,6 +44,7 @@ impl Node {
         let own = [
             self.pending_removals.iter().next().map(|next| next.message),
             self.timer_progress.next_message(),
+            self.delayed_scans.awaited(),
             self.waiting_room.awaited,
             self.history_copies.awaited,
         ];
@@ -60,6 +61,7 @@ impl Node {
         // A message without a record cannot be forwarded.
         self.drop_due_message(message);
         self.drop_waiting_message(message);
+        self.delayed_scans.record_gone(message);
         for removal in self.pending_removals.take(|d| d.message == message) {
             self.count_drops(DropReason::Deleted, 1);
             self.removal_decided(&removal, removal.reason.reason());

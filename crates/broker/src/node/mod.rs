@@ -35,6 +35,7 @@ mod created_queues;
 mod dead_letters;
 mod deduplication;
 mod deferred_work;
+mod delayed_scans;
 mod deleted_targets;
 mod digest;
 mod disk_full;
@@ -42,6 +43,7 @@ mod full_queues;
 mod handle;
 mod history;
 mod incoming_keys;
+mod jobs;
 mod lead;
 mod live;
 mod loads;
@@ -83,6 +85,7 @@ use crate::topology::{
 pub use checkpoint::{NodeCheckpoint, NodeSnapshot};
 use created_queues::CreatedQueues;
 use deferred_work::DeferredWork;
+use delayed_scans::DelayedScans;
 use deleted_targets::DeletedTargets;
 pub use digest::{MACHINE_VERSION, MACHINE_VERSION_THIRD, StateDigest};
 use full_queues::RefusedMessages;
@@ -135,6 +138,7 @@ pub struct Node {
     removal_watcher: Option<(SessionId, NamespaceId)>,
     undelivered: UndeliveredRemovals,
     timer_progress: TimerProgress,
+    delayed_scans: DelayedScans,
     waiting_room: WaitingRoom,
     republisher: Republisher,
     history_copies: HistoryCopies,
@@ -202,6 +206,7 @@ impl Node {
             removal_watcher: None,
             undelivered: UndeliveredRemovals::default(),
             timer_progress: TimerProgress::default(),
+            delayed_scans: DelayedScans::default(),
             waiting_room: WaitingRoom::default(),
             republisher: Republisher::default(),
             dead_letters: DeadLetterCounters::default(),
@@ -303,6 +308,7 @@ impl Node {
         self.process_refused(now, records);
         self.admit_waiting(now, records, effects);
         self.fire(now, records, effects);
+        self.scan_delayed(now, records, effects);
         self.process_own_refused(now, records);
         self.expire_idle(now, effects);
         self.release_spilled(now, effects);
@@ -391,6 +397,7 @@ impl Node {
             || !self.refused.is_empty()
             || self.pending_barriers.is_ready(&self.shards)
             || self.pending_removals.needs_step
+            || self.delayed_scans.needs_step
             || self.is_deletion_released()
     }
 

@@ -42,6 +42,8 @@ struct RepublishedEntry {
     facts: Vec<Fact>,
     stored: Vec<(SessionId, Token, u16)>,
     done: Vec<(SessionId, Token, Result<CommandAnswer, Refusal>)>,
+    /// An answer waits until all earlier log entries are synced.
+    awaits_sync: bool,
 }
 
 impl Republisher {
@@ -56,6 +58,22 @@ impl Republisher {
     pub(super) fn answer(&mut self, session: SessionId, token: Token, answer: CommandAnswer) {
         let entry = &mut self.0[ShardId::LOG];
         entry.done.push((session, token, Ok(answer)));
+    }
+
+    /// Answers a command when everything before is durable.
+    pub(super) fn answer_when_synced(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        answer: CommandAnswer,
+    ) {
+        self.answer(session, token, answer);
+        self.0[ShardId::LOG].awaits_sync = true;
+    }
+
+    /// Like [`Republisher::fact`], but merges the fact with the last one if it continues its range.
+    pub(super) fn joined_fact(&mut self, fact: Fact) {
+        fact.join(&mut self.0[ShardId::LOG].facts);
     }
 
     /// Adds a fact to the next entry of the log.
@@ -175,12 +193,14 @@ impl Node {
                 facts,
                 stored,
                 done,
+                awaits_sync,
             } = std::mem::take(&mut entries[shard.id]);
             let changes = facts
                 .iter()
                 .filter_map(Fact::topology)
                 .any(|change| change.durability() == Durability::Durable);
             let must_sync = changes
+                || awaits_sync
                 || shard.unsynced.needs_sync_with(batch.records.len())
                 || batch.heads.iter().any(|head| shard.must_sync(head));
             let mut numbered = shard.number(&sources);
@@ -190,6 +210,7 @@ impl Node {
                 origin: EntryOrigin::Republisher,
                 facts: numbered,
                 must_sync,
+                needs_entry: awaits_sync && shard.has_unsynced_entries(),
                 stored,
                 done,
                 ..EntryDraft::default()

@@ -11,17 +11,23 @@
 //! 64 ms; otherwise page by page. No message fires before it is due, or before an earlier one that
 //! may still be in an unread bucket.
 //!
-//! A message for a full queue goes to the [waiting room](super::waiting_room).
+//! A message for a full queue goes to the [waiting room](super::waiting_room). A [job](super::jobs) may be
+//! stored again, and a [scan](super::delayed_scans) may cancel a message in any bucket.
+//!
+//! Invariant: only one fact removes a message from its bucket. A second one could hit another message,
+//! if the bucket is removed and created again in between.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Node;
+use super::routing::RepublishTargets;
 use crate::dispatch::missing_records;
 use crate::drops::DropReason;
-use crate::event::{Effects, Records};
+use crate::event::{DelayedPlace, Effects, Records};
 use crate::id::{Index, MessageRef, Millis, Position, ShardId};
 use crate::index_entry::{EntryFlags, IndexEntry};
-use crate::record::Record;
+use crate::record::{Envelope, Record};
+use crate::schedule::Schedule;
 use crate::shard_state::{
     Bucket, EntryLookup, Fact, HolderKey, IndexPages, PAGE_ENTRIES, ShardState,
 };
@@ -35,12 +41,18 @@ const RESCHEDULED_MAX: usize = 16 * PAGE_ENTRIES;
 const OPENED_MAX: usize = 512 * PAGE_ENTRIES;
 /// The maximum number of messages that have fired but are not stored at their destination yet.
 const FIRED_MAX: usize = 4096;
+/// The maximum number of messages whose cancellation is not applied yet.
+const CANCELLED_MAX: usize = 4096;
 /// The maximum number of pages of one bucket to request at a time.
 const PAGES_AHEAD: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct TimerProgress {
     ready: BTreeMap<DueMessage, TimerPosition>,
+    /// Due jobs that continue, while the disk is full. They would use the space for settlements.
+    postponed: BTreeMap<DueMessage, TimerPosition>,
+    /// Cancelled messages whose `Fired` fact is not applied yet.
+    cancelled: BTreeSet<(Bucket, Position)>,
     /// How far each reached bucket has been read.
     read: BTreeMap<Bucket, Position>,
     /// The numbers of messages whose `Fired` or `Rescheduled` fact is not applied yet.
@@ -67,6 +79,16 @@ struct TimerPosition {
     is_held: bool,
 }
 
+/// What is decided about a message that the state has in a bucket.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum TimerStage {
+    Stored,
+    /// To a finer bucket.
+    Moving,
+    /// It has fired, or was cancelled.
+    Removed,
+}
+
 /// The result of reading finest buckets.
 enum BucketRead {
     Done,
@@ -87,12 +109,29 @@ impl DueMessage {
         }
     }
 
+    fn of(bucket: Bucket, entry: IndexEntry) -> DueMessage {
+        DueMessage {
+            at: bucket.due(entry),
+            index: entry.index(),
+            slot: entry.slot(),
+        }
+    }
+
     fn message(self) -> MessageRef {
         MessageRef::new(ShardId::LOG, self.index, self.slot)
     }
 }
 
 impl TimerPosition {
+    fn of(bucket: Bucket, position: Position, entry: IndexEntry) -> TimerPosition {
+        TimerPosition {
+            bucket,
+            position,
+            size: entry.size(),
+            is_held: entry.flags().has(EntryFlags::HELD),
+        }
+    }
+
     /// `None` for a record that cannot be read.
     fn fired(self, record: Option<&Record<'_>>) -> Fact {
         let envelope = record.filter(|_| self.is_held).map(|one| &one.envelope);
@@ -123,6 +162,10 @@ impl TimerProgress {
                 Fact::Fired { bucket, range, .. } => {
                     if bucket.is_finest() {
                         self.fired -= (range.end.0 - range.start.0) as usize;
+                    }
+                    let cancelled = (*bucket, range.start)..(*bucket, range.end);
+                    while let Some(&place) = self.cancelled.range(cancelled.clone()).next() {
+                        self.cancelled.remove(&place);
                     }
                     bucket
                 }
@@ -183,6 +226,39 @@ impl TimerProgress {
         self.ready.first_key_value().map(|(due, _)| due.message())
     }
 
+    pub fn stage(&self, place: DelayedPlace, entry: IndexEntry) -> TimerStage {
+        let DelayedPlace { bucket, position } = place;
+        let due = DueMessage::of(bucket, entry);
+        if self.cancelled.contains(&(bucket, position)) {
+            TimerStage::Removed
+        } else if self.read.get(&bucket).is_none_or(|read| *read <= position) {
+            TimerStage::Stored
+        } else if !bucket.is_finest() {
+            TimerStage::Moving
+        } else if self.ready.contains_key(&due) || self.postponed.contains_key(&due) {
+            TimerStage::Stored
+        } else {
+            TimerStage::Removed
+        }
+    }
+
+    pub fn can_cancel(&self) -> bool {
+        self.cancelled.len() < CANCELLED_MAX
+    }
+
+    /// Returns the fact that removes a message whose stage is [`TimerStage::Stored`].
+    pub fn cancel(&mut self, place: DelayedPlace, entry: IndexEntry, record: &Record<'_>) -> Fact {
+        let DelayedPlace { bucket, position } = place;
+        self.cancelled.insert((bucket, position));
+        if bucket.is_finest() {
+            let due = DueMessage::of(bucket, entry);
+            self.ready.remove(&due);
+            self.postponed.remove(&due);
+            self.fired += 1;
+        }
+        TimerPosition::of(bucket, position, entry).fired(Some(record))
+    }
+
     /// Removes a message that cannot be read any more.
     fn take(&mut self, message: MessageRef) -> Option<TimerPosition> {
         let (due, _) = self
@@ -198,6 +274,10 @@ impl Node {
     /// Fires the delayed messages that are due.
     pub(super) fn fire(&mut self, now: Millis, records: &dyn Records, effects: &mut Effects) {
         let time = now.max(self.shards[ShardId::LOG].state.time());
+        let progress = &mut self.timer_progress;
+        if !self.disk_full && !progress.postponed.is_empty() {
+            progress.ready.append(&mut progress.postponed);
+        }
         let timers = self.shards[ShardId::LOG].state.timers();
         let mut coarse: Vec<_> = timers
             .coarse_reached(time)
@@ -224,12 +304,24 @@ impl Node {
                 return self.load_due_records(before, now, records, effects);
             };
             self.timer_progress.ready.remove(&due);
-            self.timer_progress.fired += 1;
             let record = Record::decode(bytes).ok();
+            let schedule = record.as_ref().and_then(|one| Schedule::of(&one.envelope));
+            if self.disk_full && schedule.is_some_and(|schedule| schedule.continues()) {
+                self.timer_progress.postponed.insert(due, timer_position);
+                continue;
+            }
+            self.timer_progress.fired += 1;
             self.republisher.fact(timer_position.fired(record.as_ref()));
-            match record {
-                Some(record) => self.route_due(&record, now, records),
-                None => self.count_drops(DropReason::Damaged, 1),
+            let Some(record) = record else {
+                self.count_drops(DropReason::Damaged, 1);
+                continue;
+            };
+            if self.examine_due((due.message(), due.at), &record, now, records) {
+                continue;
+            }
+            match schedule {
+                Some(schedule) => self.fire_job(&record, schedule, now, records),
+                None => self.route_due(&record, now, records),
             }
         }
     }
@@ -238,15 +330,25 @@ impl Node {
     fn route_due(&mut self, record: &Record<'_>, now: Millis, records: &dyn Records) {
         let mut envelope = record.envelope.clone();
         envelope.received = now;
-        let mut targets = self.route(&envelope, record.native, records);
+        let targets = self.route(&envelope, record.native, records);
         if targets.is_empty() && !targets.found.is_duplicate() {
             self.count_drops(DropReason::DelayedUnroutable, 1);
         }
+        self.store_due(&envelope, record.native, targets);
+    }
+
+    /// Stores a message that is due in its targets, or lets it wait for room in them.
+    pub(super) fn store_due(
+        &mut self,
+        envelope: &Envelope<'_>,
+        native: &[u8],
+        mut targets: RepublishTargets,
+    ) {
         let destinations = &mut targets.destinations;
         self.await_room(envelope.body.end - envelope.body.start, destinations);
-        self.admit_republished(&envelope, record.native, destinations, DropReason::Refused);
+        self.admit_republished(envelope, native, destinations, DropReason::Refused);
         if !targets.is_empty() {
-            self.store_republished(ShardId::LOG, &envelope, record.native, targets, None);
+            self.store_republished(ShardId::LOG, envelope, native, targets, None);
         }
     }
 
@@ -286,11 +388,16 @@ impl Node {
             while let Some(first) = pages.next_live(*from)
                 && self.timer_progress.rescheduling < RESCHEDULED_MAX
             {
-                let entries = run(
-                    pages,
-                    first,
-                    RESCHEDULED_MAX - self.timer_progress.rescheduling,
-                );
+                let mut entries_max = RESCHEDULED_MAX - self.timer_progress.rescheduling;
+                let later = (*bucket, first)..(*bucket, pages.next());
+                if let Some((_, cancelled)) = self.timer_progress.cancelled.range(later).next() {
+                    entries_max = entries_max.min((cancelled.0 - first.0) as usize);
+                }
+                if entries_max == 0 {
+                    *from = first.next();
+                    continue;
+                }
+                let entries = run(pages, first, entries_max);
                 if entries.is_empty() {
                     for slot in pages.unread_from(first).take(PAGES_AHEAD) {
                         self.pending_loads.request_page(slot, now, effects);
@@ -326,22 +433,18 @@ impl Node {
             }
             let from = self.timer_progress.read.entry(bucket).or_default();
             while let Some(position) = pages.next_live(*from) {
-                if self.timer_progress.ready.len() >= READY_MAX {
+                let waiting = self.timer_progress.ready.len() + self.timer_progress.postponed.len();
+                if waiting >= READY_MAX {
                     return BucketRead::Full;
+                }
+                if self.timer_progress.cancelled.contains(&(bucket, position)) {
+                    *from = position.next();
+                    continue;
                 }
                 match pages.get(position) {
                     EntryLookup::Entry(entry) => {
-                        let due = DueMessage {
-                            at: bucket.due(entry),
-                            index: entry.index(),
-                            slot: entry.slot(),
-                        };
-                        let timer_position = TimerPosition {
-                            bucket,
-                            position,
-                            size: entry.size(),
-                            is_held: entry.flags().has(EntryFlags::HELD),
-                        };
+                        let due = DueMessage::of(bucket, entry);
+                        let timer_position = TimerPosition::of(bucket, position, entry);
                         self.timer_progress.ready.insert(due, timer_position);
                         *from = position.next();
                     }

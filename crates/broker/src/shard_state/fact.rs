@@ -34,7 +34,7 @@ pub enum Fact {
         queue: QueueId,
         positions: PositionSet,
     },
-    /// Delayed messages were due and have been routed.
+    /// Delayed messages were due and have been routed, or were cancelled.
     Fired {
         bucket: Bucket,
         range: Range<Position>,

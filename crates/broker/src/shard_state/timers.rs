@@ -28,8 +28,7 @@
 //!
 //! A message that is overdue when it is stored counts as due at the start of the current finest
 //! bucket. A message that is due in more than two years usually needs a coarsest bucket of its own,
-//! about 300 bytes. A delayed message cannot be cancelled; a fact for that would need bucket and
-//! position, like `Fired`.
+//! about 300 bytes.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -205,7 +204,7 @@ impl Timers {
         self.emptied.push(bucket);
     }
 
-    /// Removes messages that have been routed, and returns their number.
+    /// Removes messages that have been routed or cancelled, and returns their number.
     pub(super) fn fired(
         &mut self,
         bucket: Bucket,

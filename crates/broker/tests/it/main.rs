@@ -9,6 +9,7 @@ mod filtering;
 mod fuzz_corpus;
 mod golden;
 mod invalid_commands;
+mod jobs;
 mod large_messages;
 mod leads;
 mod lookup;

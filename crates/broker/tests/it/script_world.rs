@@ -278,6 +278,8 @@ impl ScriptWorld {
                 from: None,
                 messages_max: 10,
             }),
+            "job" => self.job(&words, session),
+            "cancel-delayed" | "list-jobs" => self.scan_delayed(&words, session, line),
             "sizes" => {
                 let queue = self.world.queue(plain[1]);
                 let sizes = self.world.node.queue_sizes(queue);

@@ -6,9 +6,13 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker::event::Records;
-use broker::id::{Index, MessageRef};
+use broker::id::{Index, MessageRef, Millis};
 use broker::properties::{Properties, Value};
 use broker::record::Record;
+use broker::schedule::CronRule;
+
+use super::script_words::duration;
+use super::test_node::START;
 
 #[derive(Default)]
 pub struct TestRecords {
@@ -70,6 +74,12 @@ impl Records for TestRecords {
         look(&BodyProperties(
             std::str::from_utf8(record.native).expect("names are text"),
         ));
+    }
+
+    /// The expression is a duration, and the times are its multiples.
+    fn next_cron_time(&self, rule: CronRule<'_>, after: Millis) -> Option<Millis> {
+        let ms = duration(rule.expression);
+        Some(START.plus((after.since(START) / ms + 1) * ms))
     }
 }
 

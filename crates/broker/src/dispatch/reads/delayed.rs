@@ -37,6 +37,7 @@ impl DelayedList {
                                 Some(_) => shard_state.time(),
                                 None => place.bucket.due(entry),
                             },
+                            awaits_room: place.bucket.awaited_queue().is_some(),
                         }),
                         EntryLookup::Spilled(slot) => {
                             self.from = next;

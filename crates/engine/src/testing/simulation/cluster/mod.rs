@@ -56,7 +56,7 @@ const TICK_MS_MAX: u64 = 7;
 /// What the machines join as. The first founds the cluster.
 pub(crate) type ClusterLayout = [MemberKind; MEMBERS];
 
-const ALL_DATA: ClusterLayout = [MemberKind::Data; MEMBERS];
+pub(super) const ALL_DATA: ClusterLayout = [MemberKind::Data; MEMBERS];
 const WITH_WITNESS: ClusterLayout = [MemberKind::Data, MemberKind::Data, MemberKind::Witness];
 const WITH_LEARNERS: ClusterLayout = [MemberKind::Data, MemberKind::Learner, MemberKind::Learner];
 

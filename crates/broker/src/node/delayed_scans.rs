@@ -1,0 +1,322 @@
+//! Cancels or lists the delayed messages that match a selection.
+//!
+//! A scan goes from the coarsest buckets to the finest. Rescheduling moves messages in the same
+//! direction, so it misses none. A job that fires is stored again behind the scan, so the scan also
+//! examines each message that fires while it runs. Scans run one after the other, in bounded steps.
+//!
+//! # Caveats
+//!
+//! No index leads from a job or a message to its bucket. A scan for one message reads the index pages up
+//! to it, and a scan for one job the records, too. A listing keeps a hash of each job until it ends.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::Node;
+use super::timers::TimerStage;
+use crate::dispatch::missing_records;
+use crate::drops::DropReason;
+use crate::event::{CommandAnswer, DelayedPlace, Effects, Records};
+use crate::id::{Index, MessageRef, Millis, Position, SessionId, ShardId, Token};
+use crate::index_entry::IndexEntry;
+use crate::message_group::MessageGroupKey;
+use crate::record::Record;
+use crate::refusal::Refusal;
+use crate::schedule::{DelayedAction, DelayedSelection, Schedule};
+use crate::shard_state::{Bucket, EntryLookup, ShardState};
+
+/// Further scans are refused.
+const SCANS_MAX: usize = 1024;
+/// One step looks at this many messages and buckets.
+const STEP_ENTRIES_MAX: usize = 2048;
+
+#[derive(Debug, Default)]
+pub(super) struct DelayedScans {
+    waiting: VecDeque<DelayedRequest>,
+    running: Option<Box<DelayedScan>>,
+    /// The last step has ended at its limit.
+    pub needs_step: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct DelayedRequest {
+    pub session: SessionId,
+    pub token: Token,
+    pub selection: DelayedSelection,
+    pub action: DelayedAction,
+}
+
+#[derive(Debug)]
+struct DelayedScan {
+    request: DelayedRequest,
+    /// The last log entry whose messages count. The scan begins when it is applied.
+    last: Index,
+    /// `None` before the first bucket.
+    place: Option<DelayedPlace>,
+    is_finished: bool,
+    messages: u64,
+    /// A job that moves to a finer bucket is found twice.
+    listed: BTreeSet<u64>,
+    /// The record for which it waits, and one that cannot be read.
+    awaited: Option<MessageRef>,
+    gone: Option<MessageRef>,
+}
+
+/// Whether a scan can go on in this step.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum ScanFlow {
+    Continue,
+    /// It waits for a load or for the log.
+    Wait,
+}
+
+impl DelayedScans {
+    pub fn add(&mut self, request: DelayedRequest) -> Result<(), Refusal> {
+        if self.waiting.len() >= SCANS_MAX {
+            return Err(Refusal::LimitReached {
+                limit: "searches of delayed messages",
+                max: SCANS_MAX as u64,
+            });
+        }
+        self.waiting.push_back(request);
+        Ok(())
+    }
+
+    pub fn awaited(&self) -> Option<MessageRef> {
+        self.running.as_ref()?.awaited
+    }
+
+    /// A message without a record is skipped. It is dropped when it is due.
+    pub fn record_gone(&mut self, message: MessageRef) {
+        if let Some(scan) = &mut self.running
+            && scan.awaited == Some(message)
+        {
+            scan.gone = scan.awaited.take();
+        }
+    }
+}
+
+impl DelayedScan {
+    fn may_match(&self, message: MessageRef, due: Millis) -> bool {
+        !self.is_finished
+            && message.index() <= self.last
+            && self.gone != Some(message)
+            && self.request.selection.may_match(message, due)
+    }
+
+    /// Continues with the next finer or earlier bucket.
+    fn leave(&mut self, bucket: Option<Bucket>, state: &ShardState) {
+        let position = Position(0);
+        let next = state.timers().before(bucket);
+        self.place = next.map(|bucket| DelayedPlace { bucket, position });
+        self.is_finished = self.place.is_none();
+    }
+
+    /// The records that it needs next, as far as their index entries are in memory.
+    fn missing(
+        &self,
+        DelayedPlace { bucket, position }: DelayedPlace,
+        state: &ShardState,
+        records: &dyn Records,
+    ) -> Vec<MessageRef> {
+        let Some(pages) = state.timers().bucket(bucket) else {
+            return Vec::new();
+        };
+        let live = std::iter::successors(Some(position), |last| pages.next_live(last.next()));
+        let entries = live
+            .take(STEP_ENTRIES_MAX)
+            .map_while(|position| match pages.get(position) {
+                EntryLookup::Entry(entry) => Some(entry),
+                EntryLookup::Spilled(_) | EntryLookup::Absent => None,
+            });
+        let wanted =
+            entries.filter(|entry| self.may_match(state.message(*entry), bucket.due(*entry)));
+        missing_records(
+            wanted.map(|entry| (state.message(entry), entry.size())),
+            records,
+        )
+    }
+}
+
+impl Node {
+    /// The number of delayed messages, including those that wait for room.
+    pub fn delayed_messages(&self) -> u64 {
+        self.shards[ShardId::LOG].state.timers().live()
+    }
+
+    /// Continues the running scan, or begins the next one.
+    pub(super) fn scan_delayed(
+        &mut self,
+        now: Millis,
+        records: &dyn Records,
+        effects: &mut Effects,
+    ) {
+        self.delayed_scans.needs_step = false;
+        let running = self.delayed_scans.running.take();
+        let Some(mut scan) = running.or_else(|| self.begin_scan()) else {
+            return;
+        };
+        scan.awaited = None;
+        let mut flow = match scan.last <= self.shards[ShardId::LOG].state.applied() {
+            true => ScanFlow::Continue,
+            false => ScanFlow::Wait,
+        };
+        for _ in 0..STEP_ENTRIES_MAX {
+            if scan.is_finished || flow == ScanFlow::Wait {
+                break;
+            }
+            flow = self.scan_next(&mut scan, now, records, effects);
+        }
+        if scan.is_finished {
+            let DelayedRequest { session, token, .. } = scan.request;
+            let messages = scan.messages;
+            self.republisher
+                .answer_when_synced(session, token, CommandAnswer::Purged { messages });
+        } else {
+            self.delayed_scans.needs_step = flow == ScanFlow::Continue;
+            self.delayed_scans.running = Some(scan);
+        }
+    }
+
+    fn begin_scan(&mut self) -> Option<Box<DelayedScan>> {
+        let request = self.delayed_scans.waiting.pop_front()?;
+        let log = &self.shards[ShardId::LOG];
+        let mut with_messages = log.pending.iter().filter(|entry| !entry.heads.is_empty());
+        let last = match self.republisher.log_bytes() {
+            0 => with_messages.next_back().and_then(|entry| entry.index),
+            _ => Some(log.upcoming()),
+        };
+        Some(Box::new(DelayedScan {
+            request,
+            last: last.unwrap_or(log.state.applied()),
+            place: None,
+            is_finished: false,
+            messages: 0,
+            listed: BTreeSet::new(),
+            awaited: None,
+            gone: None,
+        }))
+    }
+
+    /// Looks at one message, or goes to the next bucket.
+    fn scan_next(
+        &mut self,
+        scan: &mut DelayedScan,
+        now: Millis,
+        records: &dyn Records,
+        effects: &mut Effects,
+    ) -> ScanFlow {
+        let state = &self.shards[ShardId::LOG].state;
+        let found = scan.place.and_then(|DelayedPlace { bucket, position }| {
+            let pages = state.timers().bucket(bucket)?;
+            let position = pages.next_live(position)?;
+            let is_waiting = bucket.awaited_queue().is_some();
+            (!is_waiting).then(|| (DelayedPlace { bucket, position }, pages.get(position)))
+        });
+        let Some((place, lookup)) = found else {
+            scan.leave(scan.place.map(|place| place.bucket), state);
+            return ScanFlow::Continue;
+        };
+        scan.place = Some(place);
+        let flow = match lookup {
+            EntryLookup::Entry(entry) => self.scan_entry(scan, place, entry, now, records, effects),
+            EntryLookup::Spilled(slot) => {
+                self.pending_loads.request_page(slot, now, effects);
+                ScanFlow::Wait
+            }
+            EntryLookup::Absent => unreachable!("found live"),
+        };
+        if flow == ScanFlow::Continue {
+            let position = place.position.next();
+            scan.place = Some(DelayedPlace { position, ..place });
+        }
+        flow
+    }
+
+    fn scan_entry(
+        &mut self,
+        scan: &mut DelayedScan,
+        place: DelayedPlace,
+        entry: IndexEntry,
+        now: Millis,
+        records: &dyn Records,
+        effects: &mut Effects,
+    ) -> ScanFlow {
+        let state = &self.shards[ShardId::LOG].state;
+        let message = state.message(entry);
+        if !scan.may_match(message, place.bucket.due(entry)) {
+            return ScanFlow::Continue;
+        }
+        match self.timer_progress.stage(place, entry) {
+            TimerStage::Removed => return ScanFlow::Continue,
+            // It must be in its next bucket before the scan gets there.
+            TimerStage::Moving => return ScanFlow::Wait,
+            TimerStage::Stored => {}
+        }
+        if !self.can_republish() || !self.timer_progress.can_cancel() {
+            return ScanFlow::Wait;
+        }
+        let Some(bytes) = records.record(message) else {
+            scan.awaited = Some(message);
+            let missing = scan.missing(place, state, records);
+            self.pending_loads.request_records(missing, now, effects);
+            return ScanFlow::Wait;
+        };
+        if let Ok(record) = Record::decode(bytes)
+            && self.examine(scan, &record, now, records)
+        {
+            let fact = self.timer_progress.cancel(place, entry, &record);
+            self.republisher.joined_fact(fact);
+        }
+        ScanFlow::Continue
+    }
+
+    /// Shows a message that is about to fire to the running scan. Returns whether it is cancelled.
+    pub(super) fn examine_due(
+        &mut self,
+        (message, due): (MessageRef, Millis),
+        record: &Record<'_>,
+        now: Millis,
+        records: &dyn Records,
+    ) -> bool {
+        let Some(mut scan) = self.delayed_scans.running.take() else {
+            return false;
+        };
+        let is_cancelled =
+            scan.may_match(message, due) && self.examine(&mut scan, record, now, records);
+        self.delayed_scans.running = Some(scan);
+        is_cancelled
+    }
+
+    /// Counts and lists a message that matches. Returns whether it must be removed.
+    fn examine(
+        &mut self,
+        scan: &mut DelayedScan,
+        record: &Record<'_>,
+        now: Millis,
+        records: &dyn Records,
+    ) -> bool {
+        if !scan.request.selection.matches(&record.envelope) {
+            return false;
+        }
+        scan.is_finished = scan.request.selection.is_single();
+        match &scan.request.action {
+            DelayedAction::Cancel => {
+                scan.messages += 1;
+                self.count_drops(DropReason::Purged, 1);
+                true
+            }
+            DelayedAction::List(listing) => {
+                if let Some(schedule) = Schedule::of(&record.envelope)
+                    && scan
+                        .listed
+                        .insert(MessageGroupKey::of(schedule.job.as_bytes()).0)
+                {
+                    scan.messages += 1;
+                    let numbered = (listing, scan.messages);
+                    scan.is_finished |= !self.list_job(record, schedule, numbered, now, records);
+                }
+                false
+            }
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Fires [jobs](crate::schedule): stores the occurrence, and the job again if it continues.
+
+use super::Node;
+use crate::command_batch::Destination;
+use crate::drops::DropReason;
+use crate::event::Records;
+use crate::id::{Durability, Millis, ShardId};
+use crate::record::{Envelope, Record};
+use crate::schedule::{JobCopy, JobListing, Repeats, RewrittenMessage, Schedule};
+use crate::topology::{QueueSpec, TopologyChange};
+
+impl Node {
+    /// A job ends early if its address or its queue is gone for good.
+    pub(super) fn fire_job(
+        &mut self,
+        record: &Record<'_>,
+        schedule: Schedule<'_>,
+        now: Millis,
+        records: &dyn Records,
+    ) {
+        let envelope = &record.envelope;
+        if schedule.creates_queue && !self.has_target(envelope) {
+            let change = TopologyChange::DeclareQueue(QueueSpec {
+                implicit: true,
+                options: (self.implicit_options)(envelope.key),
+                ..QueueSpec::new(envelope.key, Durability::Durable)
+            });
+            self.plan(envelope.namespace, &change);
+        }
+        if !self.has_target(envelope) {
+            return self.count_drops(DropReason::DelayedUnroutable, 1);
+        }
+        let next = Schedule {
+            fired: schedule.fired + 1,
+            ..schedule
+        };
+        let Some(rule) = schedule.cron else {
+            self.send_occurrence(record, schedule, now, records);
+            if let Some(repeats) = schedule.repeats.after_one() {
+                let due = now.plus(schedule.period_ms);
+                self.arm(record, Schedule { repeats, ..next }, now, due);
+            }
+            return;
+        };
+        if schedule.repeats == Repeats::Never {
+            self.send_occurrence(record, schedule, now, records);
+        } else {
+            let series = Schedule {
+                job: &format!("{}:{}", schedule.job, next.fired),
+                fired: 0,
+                cron: None,
+                ..schedule
+            };
+            self.arm(record, series, now, now.plus(schedule.delay_ms));
+        }
+        match records.next_cron_time(rule, now) {
+            Some(due) => self.arm(record, next, now, due),
+            None => self.count_drops(DropReason::Damaged, 1),
+        }
+    }
+
+    /// Whether the address exists, or the queue if the message is sent straight to one.
+    fn has_target(&self, envelope: &Envelope<'_>) -> bool {
+        let names = self.planned.scope(envelope.namespace);
+        match envelope.address {
+            "" => names.queue(envelope.key).is_some(),
+            address => names.address(address).is_some(),
+        }
+    }
+
+    fn arm(&mut self, record: &Record<'_>, schedule: Schedule<'_>, now: Millis, due: Millis) {
+        let schedule = schedule.encode();
+        let envelope = Envelope {
+            received: now,
+            delivery_time: Some(due),
+            schedule: Some(&schedule),
+            ..record.envelope.clone()
+        };
+        let timer = Destination::Timer(due).into();
+        self.store_republished(ShardId::LOG, &envelope, record.native, timer, None);
+    }
+
+    /// An address without a matching binding drops it, like a message that is published now.
+    fn send_occurrence(
+        &mut self,
+        record: &Record<'_>,
+        schedule: Schedule<'_>,
+        now: Millis,
+        records: &dyn Records,
+    ) {
+        let rewritten = records.copy_of_job(record, &schedule, JobCopy::Due(now));
+        let mut copy = copy_of(record, rewritten.as_ref(), now);
+        let expires = schedule.ttl_ms.map(|ms| now.plus(ms));
+        copy.envelope.expires = expires.or(copy.envelope.expires);
+        let targets = self.route(&copy.envelope, copy.native, records);
+        self.store_due(&copy.envelope, copy.native, targets);
+    }
+
+    /// Sends a copy of a job for a listing. Returns false if nothing can receive it.
+    pub(super) fn list_job(
+        &mut self,
+        record: &Record<'_>,
+        schedule: Schedule<'_>,
+        (listing, number): (&JobListing, u64),
+        now: Millis,
+        records: &dyn Records,
+    ) -> bool {
+        let request = &listing.request;
+        let rewritten = records.copy_of_job(record, &schedule, JobCopy::Listed { request, number });
+        let Record { envelope, native } = copy_of(record, rewritten.as_ref(), now);
+        let envelope = Envelope {
+            address: &listing.address,
+            key: &listing.key,
+            persistent: false,
+            expires: None,
+            ..envelope
+        };
+        let mut targets = self.route(&envelope, native, records);
+        let destinations = &mut targets.destinations;
+        self.admit_republished(&envelope, native, destinations, DropReason::Refused);
+        if !targets.is_empty() {
+            self.store_republished(ShardId::LOG, &envelope, native, targets, None);
+        }
+        self.has_target(&envelope)
+    }
+}
+
+/// The message of a job as an ordinary message that arrives now.
+fn copy_of<'a>(
+    job: &Record<'a>,
+    rewritten: Option<&'a RewrittenMessage>,
+    now: Millis,
+) -> Record<'a> {
+    let (native, body) = match rewritten {
+        Some(message) => (&message.native[..], &message.body),
+        None => (job.native, &job.envelope.body),
+    };
+    let envelope = Envelope {
+        received: now,
+        delivery_time: None,
+        schedule: None,
+        body: body.clone(),
+        ..job.envelope.clone()
+    };
+    Record { envelope, native }
+}
