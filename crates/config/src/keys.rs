@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 104] = [
+pub(super) const KEYS: [&str; 107] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -93,6 +93,9 @@ pub(super) const KEYS: [&str; 104] = [
     "activemq.offline_durable_subscriber_timeout",
     "activemq.send_fail_if_no_space",
     "activemq.send_fail_if_no_space_after_timeout",
+    "activemq.scheduler",
+    "activemq.scheduler_repeat_max",
+    "activemq.scheduler_time_zone",
     "limits.connections",
     "limits.unauthenticated_connections",
     "limits.outbox_bytes",
@@ -281,6 +284,8 @@ impl ConfigValueKind {
             "activemq.send_fail_if_no_space" => ConfigValueKind::Choice,
             "activemq.offline_durable_subscriber_timeout"
             | "activemq.send_fail_if_no_space_after_timeout" => ConfigValueKind::Number,
+            "activemq.scheduler" => ConfigValueKind::Choice,
+            "activemq.scheduler_repeat_max" => ConfigValueKind::Number,
             "broker.advertised_host" => ConfigValueKind::Address,
             "listeners.bind" | "cluster.nodes" => ConfigValueKind::Addresses,
             "listeners.proxies" | "access.anonymous_networks" => ConfigValueKind::Networks,

@@ -93,6 +93,8 @@ fn every_listed_key_is_read() {
                 "{}/../../fuzz/corpus/activemq_xml/smallest",
                 env!("CARGO_MANIFEST_DIR")
             )),
+            "activemq.scheduler" => Value::Boolean(false),
+            "activemq.scheduler_time_zone" => Value::String("Asia/Shanghai".into()),
             "log.level" => Value::String("warn".into()),
             "amqp.auth_mechanisms" => Value::String("PLAIN,ANONYMOUS".into()),
             "broker.groups" => Value::String("broker-a,broker-b".into()),
@@ -122,6 +124,11 @@ fn a_virtual_host_has_a_default_queue_type() {
 #[test]
 fn what_cannot_be_used_is_named() {
     for (text, env, message) in [
+        (
+            "activemq.scheduler_time_zone = 'Mars/Olympus'",
+            ("X", ""),
+            "activemq.scheduler_time_zone: \"Mars/Olympus\" is no time zone, such as Europe/Berlin",
+        ),
         (
             "[listeners]\namq = 1",
             ("X", ""),

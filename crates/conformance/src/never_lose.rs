@@ -24,7 +24,7 @@ const LOAD_MS_MAX: u64 = 5000;
 /// The programs that work during the rounds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BrokerLoad {
-    /// One queue or topic of each protocol, and transactions.
+    /// One queue or topic of each protocol, transactions, and scheduled messages that repeat.
     Protocols,
     /// AMQP queues with priorities, length limits, delayed messages and dead letters, and a stream,
     /// while their policies change.
@@ -118,6 +118,7 @@ impl BrokerLoad {
                     "amqptx.published",
                     "jms.published",
                     "jmstx.published",
+                    "jobs.published",
                     "rocketmq.published",
                 ],
                 Some("rocketmq.consumed"),
@@ -204,6 +205,7 @@ impl BrokerLoad {
                 transactions("amqptx")?,
                 queue("jms", DeliveryOrder::AsSent)?,
                 transactions("jmstx")?,
+                queue("jobs", DeliveryOrder::Any)?,
                 partitions("rocketmq")?,
             ],
             BrokerLoad::QueueOptions => vec![

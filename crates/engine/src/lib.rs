@@ -56,6 +56,7 @@ use broker::id::{Index, MessageRef, Millis, SessionId, ShardId};
 use broker::node::{Node, PublisherPace};
 use broker::properties::Properties;
 use broker::record::Record;
+use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
 use broker::topology::Topology;
 use gateway::event_loop::Engine;
 use store::{
@@ -128,6 +129,19 @@ impl Records for StoredRecords {
 
     fn with_properties(&self, record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
         gateway::view::with_properties(record, look);
+    }
+
+    fn copy_of_job(
+        &self,
+        record: &Record<'_>,
+        schedule: &Schedule<'_>,
+        copy: JobCopy<'_>,
+    ) -> Option<RewrittenMessage> {
+        gateway::openwire::scheduler::copy_of_job(record, schedule, copy)
+    }
+
+    fn next_cron_time(&self, rule: CronRule<'_>, after: Millis) -> Option<Millis> {
+        gateway::openwire::scheduler::next_cron_time(rule, after)
     }
 }
 

@@ -31,7 +31,7 @@ pub(super) const TABLE_KEYS: &[&str] = &[
 /// In bytes; the limit of the broker for the name of a queue.
 const NAME_MAX: usize = 255;
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ActivemqConfig {
     /// If it is set, even to an empty list, clients may do only what an entry permits.
@@ -49,6 +49,12 @@ pub struct ActivemqConfig {
     pub send_fail_if_no_space: bool,
     /// It fails after this time. 0: never.
     pub send_fail_if_no_space_after_timeout: u64,
+    /// Whether the properties `AMQ_SCHEDULED_*` have an effect.
+    pub scheduler: bool,
+    /// The highest `AMQ_SCHEDULED_REPEAT`.
+    pub scheduler_repeat_max: u32,
+    /// For `AMQ_SCHEDULED_CRON`: a name of the IANA database. Default: that of the system.
+    pub scheduler_time_zone: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<PolicyEntryConfig>,
     /// `None`: queues named `Consumer.*.VirtualTopic.>`.
@@ -63,6 +69,29 @@ pub struct ActivemqConfig {
     pub time_stamping_plugin: Option<TimeStampingConfig>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redelivery_plugin: Option<RedeliveryConfig>,
+}
+
+impl Default for ActivemqConfig {
+    fn default() -> ActivemqConfig {
+        ActivemqConfig {
+            authorization: None,
+            queues: Vec::new(),
+            topics: Vec::new(),
+            offline_durable_subscriber_timeout: 0,
+            send_fail_if_no_space: false,
+            send_fail_if_no_space_after_timeout: 0,
+            scheduler: true,
+            scheduler_repeat_max: 1000,
+            scheduler_time_zone: None,
+            policies: Vec::new(),
+            virtual_topics: None,
+            composite_destinations: Vec::new(),
+            mirrored_queues: None,
+            statistics_plugin: false,
+            time_stamping_plugin: None,
+            redelivery_plugin: None,
+        }
+    }
 }
 
 impl ActivemqConfig {
@@ -94,6 +123,13 @@ impl ActivemqConfig {
         self.redelivery_plugin
             .iter()
             .try_for_each(RedeliveryConfig::check)?;
+        if let Some(name) = &self.scheduler_time_zone
+            && jiff::tz::TimeZone::get(name).is_err()
+        {
+            return Err(ConfigError::Value(format!(
+                "activemq.scheduler_time_zone: \"{name}\" is no time zone, such as Europe/Berlin"
+            )));
+        }
         policies::check(&self.policies)
     }
 }

@@ -129,6 +129,7 @@ const OPENWIRE: &[&str] = &[
     "openwire.Texts",
     "openwire.Rollbacks",
     "openwire.RollbacksAndFailover",
+    "openwire.Scheduler",
 ];
 
 /// Scenarios that the oldest client version passes against the original broker. It fails the

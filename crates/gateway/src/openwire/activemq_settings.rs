@@ -1,6 +1,7 @@
 //! What the settings say about destinations. It stays the same for the life of a front end.
 
 use super::policy::DestinationPolicies;
+use super::scheduler::SchedulerSettings;
 
 /// The default is ActiveMQ's behaviour without a configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -13,4 +14,5 @@ pub struct ActivemqSettings {
     pub topics: Vec<String>,
     pub policies: DestinationPolicies,
     pub plugins: super::ActivemqPlugins,
+    pub scheduler: SchedulerSettings,
 }

@@ -247,6 +247,7 @@ impl OpenwireConnection {
             }
             OpenwireToken::Requeued => self.requeued(number, scope),
             OpenwireToken::Ended => self.session_ended(scope),
+            OpenwireToken::Jobs => self.jobs_managed(number, result, scope),
         }
     }
 

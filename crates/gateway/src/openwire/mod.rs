@@ -21,6 +21,7 @@
 //! | prefetch, DELIVERED, pull | credit |
 //! | local transaction | buffered here, one batch at commit |
 //! | destination policy | queue options, and more: see [`policy`] |
+//! | scheduled message | job of the broker, routed when it is due |
 //! | advisory | created when an event occurs, never stored |
 //!
 //! STOMP clients are served by the same connections: see the module `stomp`.
@@ -34,7 +35,7 @@
 //!
 //! # Caveats
 //!
-//! XA transactions, network bridges and the scheduler are not supported; see
+//! XA transactions and network bridges are not supported; see
 //! `docs/protocols/openwire.md`. Advisories ignore windows: a peer that does not read them gets
 //! only those of temporary destinations, and is finally closed.
 
@@ -91,6 +92,7 @@ mod removal;
 mod report;
 mod requeue;
 mod retained_messages;
+pub mod scheduler;
 mod selection;
 mod sessions;
 mod settings;

@@ -19,6 +19,7 @@ use super::exchange_name::check_exchange;
 use super::input::CommandProgress;
 use super::names::TOPICS;
 use super::retained_messages::RetainAction;
+use super::scheduler::{ScheduledJob, is_management};
 use super::token::OpenwireToken;
 use super::view::OpenwireView;
 use super::virtual_destinations::missing_target;
@@ -44,6 +45,7 @@ pub(super) struct PreparedMessage {
     pub group: Option<Box<str>>,
     pub message_group: Option<MessageGroup>,
     pub retain: RetainAction,
+    pub job: Option<Box<ScheduledJob>>,
 }
 
 impl DestinationName {
@@ -55,7 +57,7 @@ impl DestinationName {
 
     /// A message for a queue that does not exist creates it. A reply to an AMQP client that is gone
     /// is dropped instead.
-    fn is_created_on_use(&self) -> bool {
+    pub fn is_created_on_use(&self) -> bool {
         self.kind == DestinationKind::Queue && !is_reply_queue(&self.name)
     }
 }
@@ -123,6 +125,11 @@ impl OpenwireConnection {
             Some(DestinationName::new(destination.kind, name))
         });
         match plain {
+            Some(place)
+                if is_management(&place) && scope.shared.settings.activemq.scheduler.is_on =>
+            {
+                return self.manage_jobs(message, &place, scope);
+            }
             Some(place) => {
                 if self.prepare(std::slice::from_ref(&place), scope)? == CommandProgress::Retry {
                     return Ok(CommandProgress::Retry);
@@ -179,10 +186,12 @@ impl OpenwireConnection {
         // Selectors may refer to this field.
         message.broker_in_time = scope.cx.now.0.cast_signed();
         let sender = self.client.user_name();
-        let retain = scope
-            .shared
-            .retained
-            .retain_action(message, &place, sender)?;
+        let job = ScheduledJob::of(message, &place, copy, scope)?;
+        let retained = &scope.shared.retained;
+        let retain = match job {
+            Some(_) => RetainAction::Nothing,
+            None => retained.retain_action(message, &place, sender)?,
+        };
         let body = encode_canonical(message, &mut record).map_err(|error| {
             OpenwireError::jms(format!("The message cannot be stored: {error}"))
         })?;
@@ -202,6 +211,7 @@ impl OpenwireConnection {
             group: message.group_id.as_ref().map(|group| group.to_str().into()),
             message_group: message_group(message),
             retain,
+            job,
         })
     }
 
@@ -297,6 +307,10 @@ impl OpenwireConnection {
             scope.shared.counters.dropped += 1;
             return false;
         };
+        if let Some(job) = &outgoing.job {
+            self.publish_job((outgoing, job), (address, key), token, scope);
+            return true;
+        }
         let view = OpenwireView::new(&outgoing.record);
         let route = scope
             .shared

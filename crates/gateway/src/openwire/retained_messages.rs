@@ -124,6 +124,11 @@ impl RetainedMessages {
     }
 }
 
+/// Whether the sender wants a message to be retained.
+pub(super) fn is_marked(message: &Message<'_>, place: &DestinationName) -> bool {
+    marked(message, place).is_some()
+}
+
 /// The properties of a message to be retained; `None` for other messages.
 fn marked(
     message: &Message<'_>,

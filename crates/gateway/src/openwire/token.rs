@@ -23,10 +23,12 @@ pub(super) enum OpenwireToken {
     Requeued,
     /// All resources of a removed connection are released.
     Ended,
+    /// This command has browsed or removed jobs of the scheduler.
+    Jobs,
 }
 
 impl OpenwireToken {
-    const ALL: [OpenwireToken; 9] = [
+    const ALL: [OpenwireToken; 10] = [
         OpenwireToken::Nothing,
         OpenwireToken::Response,
         OpenwireToken::Retry,
@@ -36,6 +38,7 @@ impl OpenwireToken {
         OpenwireToken::Pull,
         OpenwireToken::Requeued,
         OpenwireToken::Ended,
+        OpenwireToken::Jobs,
     ];
 
     pub fn token(self, number: u64) -> Token {

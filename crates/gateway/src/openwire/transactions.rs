@@ -193,6 +193,7 @@ mod tests {
             group: None,
             message_group: None,
             retain: RetainAction::Nothing,
+            job: None,
         }
     }
 

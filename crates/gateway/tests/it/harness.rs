@@ -18,6 +18,7 @@ use broker::id::{AddressId, Index, MessageRef, Millis, NamespaceId, SessionId, S
 use broker::node::{Node, NodeConfig, PublisherPace};
 use broker::properties::Properties;
 use broker::record::Record;
+use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
 use broker::topology::{RoutingRules, Topology, TopologyChange, TopologyLimits};
 use gateway::event_loop::{ConnectionBuffers, Engine, EventLoop};
 use gateway::frontend::{
@@ -668,6 +669,19 @@ impl Records for HarnessLog {
 
     fn with_properties(&self, record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
         gateway::view::with_properties(record, look);
+    }
+
+    fn copy_of_job(
+        &self,
+        record: &Record<'_>,
+        schedule: &Schedule<'_>,
+        copy: JobCopy<'_>,
+    ) -> Option<RewrittenMessage> {
+        gateway::openwire::scheduler::copy_of_job(record, schedule, copy)
+    }
+
+    fn next_cron_time(&self, rule: CronRule<'_>, after: Millis) -> Option<Millis> {
+        gateway::openwire::scheduler::next_cron_time(rule, after)
     }
 }
 

@@ -19,6 +19,7 @@ mod openwire_client;
 mod openwire_consuming;
 mod openwire_groups;
 mod openwire_interop;
+mod openwire_scheduler;
 mod openwire_sessions;
 mod openwire_topics;
 mod permissions;

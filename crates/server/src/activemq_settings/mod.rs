@@ -4,6 +4,7 @@ mod authorization;
 mod plugins;
 mod policies;
 mod routing_rules;
+mod scheduler;
 
 pub(crate) use routing_rules::routing_rules;
 
@@ -17,5 +18,6 @@ pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
         topics: config.topics.clone(),
         policies: policies::policies(config),
         plugins: plugins::plugins(config),
+        scheduler: scheduler::scheduler_settings(config),
     }
 }

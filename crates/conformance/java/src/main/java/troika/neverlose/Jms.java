@@ -11,19 +11,24 @@ import troika.Scenario;
 /** JMS load: synchronous persistent sends with answered acknowledgements, and transactions on both sides. */
 public final class Jms {
   private static final int PER_TRANSACTION = 10;
+  private static final int PER_JOB = 3;
 
   public static void main(String[] argv) {
     Scenario.run(argv, s -> {
       String queue = s.name("neverlose.jms");
       String tx = s.name("neverlose.jmstx");
+      String jobs = s.name("neverlose.jobs");
+      AtomicLong nextJob = new AtomicLong(1);
       AtomicLong next = new AtomicLong(1);
       AtomicLong nextTx = new AtomicLong(1);
       Record.roles(
           s,
           Map.of(
+              "jobs.published", r -> schedule(s, jobs, nextJob, r),
               "jms.published", r -> send(s, queue, next, r),
               "jmstx.published", r -> sendTransacted(s, tx, nextTx, r)),
           Map.of(
+              "jobs.consumed", r -> consume(s, jobs, r),
               "jms.consumed", r -> consume(s, queue, r),
               "jmstx.consumed", r -> consumeTransacted(s, tx, r)));
     });
@@ -62,6 +67,34 @@ public final class Jms {
     }
   }
 
+  /** Each job is due several times, and each time counts as a message. */
+  static void schedule(Scenario s, String name, AtomicLong next, Record record) throws Exception {
+    ActiveMQConnection c = connect(s);
+    try {
+      Session session = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
+      MessageProducer producer = session.createProducer(session.createQueue(name));
+      while (!Record.stopped()) {
+        long first = next.getAndAdd(PER_JOB);
+        Message job = session.createTextMessage(String.valueOf(first));
+        job.setLongProperty("AMQ_SCHEDULED_PERIOD", 100);
+        job.setIntProperty("AMQ_SCHEDULED_REPEAT", PER_JOB - 1);
+        producer.send(job);
+        for (long id = first; id < first + PER_JOB; id++) record.write("c " + id);
+        Thread.sleep(20);
+      }
+    } finally {
+      c.close();
+    }
+  }
+
+  /** The id of a repetition ends with its number, from 1. */
+  static String id(Message m) throws JMSException {
+    String text = ((TextMessage) m).getText().trim();
+    if (!m.propertyExists("scheduledJobId")) return text;
+    String id = m.getJMSMessageID();
+    return String.valueOf(Long.parseLong(text) + Long.parseLong(id.substring(id.lastIndexOf(':') + 1)) - 1);
+  }
+
   /**
    * Counts how often a connection has gone on at another server. What was held comes again then, and an
    * acknowledgement of it that was still to be sent is dropped by the client without a word.
@@ -98,7 +131,7 @@ public final class Jms {
   }
 
   static String delivery(Message m) throws JMSException {
-    return "d " + ((TextMessage) m).getText().trim() + (m.getJMSRedelivered() ? " 1" : " 0");
+    return "d " + id(m) + (m.getJMSRedelivered() ? " 1" : " 0");
   }
 
   static void consume(Scenario s, String name, Record record) throws Exception {
@@ -116,7 +149,7 @@ public final class Jms {
           Message m = consumer.receive(held.isEmpty() && Record.drains(s) ? Record.QUIET_MS : 200);
           if (m == null) break;
           deliveries.write(m);
-          held.add(((TextMessage) m).getText().trim());
+          held.add(id(m));
           last = m;
         }
         if (last != null) {

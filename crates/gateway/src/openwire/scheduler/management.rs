@@ -1,0 +1,135 @@
+//! The destination `ActiveMQ.Scheduler.Management`: a message to it browses or removes jobs.
+//!
+//! A request takes effect at once, also in a transaction. The next commands of its connection wait for it.
+
+use broker::command_batch::Command;
+use broker::id::Millis;
+use broker::refusal::Refusal;
+use broker::schedule::{DelayedAction, DelayedSelection, JobListing};
+use openwire::{BaseCommand, DestinationKind, ExceptionClass, Message, encode_canonical};
+
+use super::{JOB_ID, SchedulerProperties, malformed};
+use crate::access::Action;
+use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
+use crate::openwire::destination::{DestinationName, single};
+use crate::openwire::error::{OpenwireError, RefusedOperation};
+use crate::openwire::input::CommandProgress;
+use crate::openwire::names::TOPICS;
+use crate::openwire::token::OpenwireToken;
+
+const MANAGEMENT: &[u8] = b"ActiveMQ.Scheduler.Management";
+const ACTION: &str = "AMQ_SCHEDULER_ACTION";
+const START_TIME: &str = "ACTION_START_TIME";
+const END_TIME: &str = "ACTION_END_TIME";
+
+/// As in ActiveMQ, any name that begins with it counts, in any case.
+#[inline]
+pub(in crate::openwire) fn is_management(place: &DestinationName) -> bool {
+    let start = place.name.as_bytes().get(..MANAGEMENT.len());
+    start.is_some_and(|start| start.eq_ignore_ascii_case(MANAGEMENT))
+}
+
+impl OpenwireConnection {
+    /// A request concerns the jobs of all users, so it needs the permission to configure, too.
+    pub(in crate::openwire) fn manage_jobs(
+        &mut self,
+        message: &Message<'_>,
+        place: &DestinationName,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<CommandProgress, OpenwireError> {
+        self.check_send(place, scope.cx)?;
+        self.client
+            .authorize(Action::Configure, place, "manage", scope.cx)?;
+        let properties = SchedulerProperties::of(message)?;
+        let mut selection = DelayedSelection {
+            only_jobs: true,
+            namespace: Some(scope.cx.names.namespace()),
+            ..DelayedSelection::default()
+        };
+        let action = properties.text(ACTION)?;
+        let action = match action.as_deref().unwrap_or_default() {
+            "BROWSE" => {
+                let reply_to = message.reply_to.as_ref().ok_or_else(|| {
+                    OpenwireError::new(
+                        ExceptionClass::InvalidDestination,
+                        "BROWSE needs JMSReplyTo",
+                    )
+                })?;
+                let reply = single(reply_to)?;
+                self.check_send(&reply, scope.cx)?;
+                if let Some(name) = reply.missing_queue(scope.cx.names) {
+                    self.create_queue(&name, scope);
+                    return Ok(CommandProgress::Retry);
+                }
+                DelayedAction::List(listing(&reply, (scope.cx.entropy)())?)
+            }
+            "REMOVE" => {
+                let job = properties.text(JOB_ID)?;
+                let job = job.ok_or_else(|| malformed(format!("REMOVE needs {JOB_ID}")))?;
+                selection.job = Some(job.into());
+                DelayedAction::Cancel
+            }
+            "REMOVEALL" => DelayedAction::Cancel,
+            _ => {
+                return Err(malformed(format!(
+                    "{ACTION} must be BROWSE, REMOVE or REMOVEALL"
+                )));
+            }
+        };
+        let (start, end) = (properties.number(START_TIME)?, properties.number(END_TIME)?);
+        if selection.job.is_none() && (start.is_some() || end.is_some()) {
+            let time = |ms: i64| Millis(ms.max(0).cast_unsigned()).plus(scope.cx.ahead_ms);
+            selection.due = Some(start.map_or(Millis(0), time)..=time(end.unwrap_or(i64::MAX)));
+        }
+        let base = message.base;
+        let number =
+            (u64::from(base.command_id.cast_unsigned()) << 1) | u64::from(base.response_required);
+        let command = Command::ScanDelayed {
+            token: self.barrier(OpenwireToken::Jobs, number),
+            selection: Box::new(selection),
+            action: Box::new(action),
+        };
+        scope.cx.commands.push(self.session, command);
+        self.acknowledge_window(message, scope);
+        Ok(CommandProgress::Done)
+    }
+
+    /// The broker has executed a request, or refused it.
+    pub(in crate::openwire) fn jobs_managed(
+        &mut self,
+        number: u64,
+        result: Result<(), Refusal>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let base = BaseCommand {
+            command_id: ((number >> 1) as u32).cast_signed(),
+            response_required: number & 1 == 1,
+        };
+        match result.map_err(|refusal| OpenwireError::of(&refusal, RefusedOperation::Other)) {
+            Ok(()) => self.respond(base, scope),
+            Err(failure) => self.fail(base, &failure, scope),
+        }
+        self.barrier_removed(scope);
+    }
+}
+
+/// Its request is a message with the destination of the copies, and the beginning of their ids.
+fn listing(reply: &DestinationName, random: u64) -> Result<JobListing, OpenwireError> {
+    let message = Message {
+        reply_to: Some(reply.destination()),
+        correlation_id: Some(format!("ID:jobs-{random:016x}").into()),
+        ..Message::default()
+    };
+    let mut request = Vec::new();
+    encode_canonical(&message, &mut request).map_err(|error| malformed(error.to_string()))?;
+    let (address, key) = match reply.kind {
+        DestinationKind::Queue | DestinationKind::TempQueue => ("", &*reply.name),
+        DestinationKind::Topic => (TOPICS, &*reply.name),
+        DestinationKind::TempTopic => (&*reply.name, ""),
+    };
+    Ok(JobListing {
+        address: address.into(),
+        key: key.into(),
+        request: request.into(),
+    })
+}
