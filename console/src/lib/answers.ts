@@ -812,6 +812,8 @@ export interface MessageRow {
   received_ms: number;
   redelivered?: boolean;
   routing_key: string;
+  /** Of a message that ActiveMQ's scheduler holds. */
+  schedule?: ScheduleRow;
   state?: FoundState;
   topic?: string;
   topics?: string[];
@@ -1761,6 +1763,29 @@ export interface SampleRetention {
   basic: number[];
   detailed: number[];
   global: number[];
+}
+
+/** When a job of the scheduler is due again. */
+export interface ScheduleRow {
+  cron?: string;
+  /** Its `scheduledJobId`. */
+  job: string;
+  period_ms: number;
+  /** Deliveries after the next one; -1 if they never end. With `cron`, those after each of its times. */
+  repeats: number;
+  time_zone?: string;
+}
+
+/** Scheduled or delayed messages of any protocol that match all given fields. */
+export interface ScheduledSelection {
+  /** Needed to cancel messages without `to` or `id`. */
+  all?: boolean;
+  /** The id in the row of a message, or that of a job. */
+  id?: string | null;
+  /** Where they were sent: an exchange, a RocketMQ topic, `queue://NAME` or `topic://NAME`. */
+  to?: string | null;
+  /** Default: all. */
+  vhost?: string | null;
 }
 
 /** Whether a user has a key for the requests of RocketMQ clients. The key is never shown. */

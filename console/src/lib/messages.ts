@@ -71,6 +71,16 @@ export async function peekMessages(source: Source, limit: number): Promise<Found
   return { messages, isComplete: messages.length < limit };
 }
 
+type ScheduledMessages = Omit<SearchResult, 'messages'> & { messages: StoredMessage[] };
+
+/** The messages that are due first. `examined` is the number of all. */
+export function listScheduled(limit: number, signal: AbortSignal): Promise<ScheduledMessages> {
+  return get(`/troika/scheduled?${query({}, { limit, body_bytes: PREVIEW_BYTES_MAX })}`, signal);
+}
+
+export const cancelScheduled = (id: string): Promise<unknown> =>
+  request('POST', '/troika/scheduled/cancel', { id });
+
 /** Searches everything. */
 export async function findMessages(selection: Selection, limit: number): Promise<FoundMessages> {
   const wanted = query(selection, { limit, body_bytes: PREVIEW_BYTES_MAX });

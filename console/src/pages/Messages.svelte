@@ -18,12 +18,15 @@
   import Explain from '../parts/Explain.svelte';
   import Failure from '../parts/Failure.svelte';
   import MessageList from '../parts/MessageList.svelte';
+  import Scheduled from '../parts/Scheduled.svelte';
   import Title from '../parts/Title.svelte';
   import TransferDialog from '../parts/TransferDialog.svelte';
 
   const LIMIT = 50;
   const SUGGESTED_MAX = 20;
   const isExplaining = $derived(route.query.get('view') === 'explain');
+  const isScheduled = $derived(route.query.get('view') === 'scheduled');
+  const isFinding = $derived(!isExplaining && !isScheduled);
 
   const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
   const given = (name: string) => route.query.get(name) ?? '';
@@ -88,21 +91,26 @@
   }
 
   const { vhost: _, ...conditions } = asked;
-  if (!isExplaining && (given('searched') || Object.values(conditions).some(Boolean))) search();
+  if (isFinding && (given('searched') || Object.values(conditions).some(Boolean))) search();
 </script>
 
 <Title title={t('page.messages')} />
 <div class="tabs main" role="group" aria-label={t('page.messages')}>
-  <button aria-pressed={!isExplaining} onclick={() => change({ view: undefined })}>
+  <button aria-pressed={isFinding} onclick={() => change({ view: undefined })}>
     {t('messages.find')}
   </button>
   <button aria-pressed={isExplaining} onclick={() => change({ view: 'explain' })}>
     {t('messages.explain')}
   </button>
+  <button aria-pressed={isScheduled} onclick={() => change({ view: 'scheduled' })}>
+    {t('scheduled')}
+  </button>
 </div>
 
 {#if isExplaining}
   <Explain vhosts={vhosts.data?.map(({ name }) => name) ?? ['/']} />
+{:else if isScheduled}
+  <Scheduled />
 {:else}
   <form onsubmit={submit}>
     <div class="fields">

@@ -120,6 +120,32 @@ pub struct FindRequest {
     pub body_bytes_max: usize,
 }
 
+/// Scheduled or delayed messages of any protocol that match all given fields.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+pub struct ScheduledSelection {
+    /// Default: all.
+    pub vhost: Option<String>,
+    /// Where they were sent: an exchange, a RocketMQ topic, `queue://NAME` or `topic://NAME`.
+    pub to: Option<String>,
+    /// The id in the row of a message, or that of a job.
+    pub id: Option<String>,
+    /// Needed to cancel messages without `to` or `id`.
+    pub all: bool,
+}
+
+/// Scheduled messages to list.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ScheduledRequest {
+    #[serde(default)]
+    pub selection: ScheduledSelection,
+    pub limit: usize,
+    /// Longer bodies are cut.
+    pub body_bytes_max: usize,
+}
+
 /// Messages to show while they pass.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -14,7 +14,8 @@ use crate::answer::{
 };
 use crate::client::ControlClientError;
 use crate::message_request::{
-    ExplainRequest, FindRequest, FollowRequest, PeekRequest, SelectedMessages, SendRequest,
+    ExplainRequest, FindRequest, FollowRequest, PeekRequest, ScheduledRequest, SelectedMessages,
+    SendRequest,
 };
 use crate::request::{
     BackupRequest, ChangeRequest, ClearPassword, ControlRequest, FieldNames, ListRequest,
@@ -227,6 +228,10 @@ pub fn peek(request: PeekRequest) -> Question<MessageRow, SearchExtent> {
 
 pub fn find(request: FindRequest) -> Question<MessageRow, SearchExtent> {
     Question::new(ControlRequest::Find(request))
+}
+
+pub fn scheduled(request: ScheduledRequest) -> Question<MessageRow, SearchExtent> {
+    Question::new(ControlRequest::Scheduled(request))
 }
 
 pub fn open_tap(request: FollowRequest) -> Question<NoRow, OpenedTap> {

@@ -17,7 +17,8 @@ use super::object_request::{BindingChange, GroupReset, NewExchange, TopicDeclara
 use crate::affiliation::AffiliationCommand;
 use crate::cluster::ClusterCommand;
 use crate::message_request::{
-    ExplainRequest, FindRequest, FollowRequest, PeekRequest, SelectedMessages, SendRequest,
+    ExplainRequest, FindRequest, FollowRequest, PeekRequest, ScheduledRequest, ScheduledSelection,
+    SelectedMessages, SendRequest,
 };
 use crate::missing::MissingObject;
 
@@ -86,6 +87,8 @@ pub enum ControlRequest {
     Peek(PeekRequest),
     /// Returns messages that match, with their queues and topics.
     Find(FindRequest),
+    /// Returns messages that are not due yet, the earliest first.
+    Scheduled(ScheduledRequest),
     /// Starts to copy messages while they pass. Returns the number of this tap.
     OpenTap(FollowRequest),
     /// Returns what has passed since the last reading. A tap ends if it is not read for 10 s.
@@ -222,6 +225,7 @@ pub enum ChangeRequest {
     /// Moves dead letters back to the queues in which they were dead-lettered last.
     RetryMessages(SelectedMessages),
     DeleteMessages(SelectedMessages),
+    CancelScheduled(ScheduledSelection),
     DeclareExchange(NewExchange),
     DeleteExchange {
         #[serde(default = "default_vhost")]

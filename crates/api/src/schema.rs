@@ -133,6 +133,6 @@ named! {
 named! {
     add_bodies:
     bodies::{GroupFields, TopicFields, TransferFields,}
-    message_request::{ExplainRequest,}
+    message_request::{ExplainRequest, ScheduledSelection,}
     object_request::{GroupReset,}
 }

@@ -133,6 +133,7 @@ impl ChangedObject {
             | ChangeRequest::MoveMessages { .. }
             | ChangeRequest::RetryMessages(_)
             | ChangeRequest::DeleteMessages(_)
+            | ChangeRequest::CancelScheduled(_)
             | ChangeRequest::SetAlarmLimit { .. }
             | ChangeRequest::ForceAlarm { .. }
             | ChangeRequest::SuspendListeners

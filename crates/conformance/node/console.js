@@ -238,6 +238,25 @@ async function retry_a_dead_letter() {
   check();
 }
 
+async function cancel_a_scheduled_message() {
+  const later = name('console-later');
+  const channel = await connection.createConfirmChannel();
+  await channel.assertExchange(later, 'x-delayed-message', { arguments: { 'x-delayed-type': 'direct' } });
+  channel.publish(later, 'key', Buffer.from('not yet'), { headers: { 'x-delay': 3_600_000 } });
+  await channel.waitForConfirms();
+  await channel.close();
+  await page.goto(at('messages'));
+  await page.getByRole('button', { name: 'Scheduled' }).click();
+  const row = page.getByRole('row').filter({ has: page.getByRole('cell', { name: later, exact: true }) });
+  await row.getByRole('button', { expanded: false }).click();
+  await page.getByText('It is delayed until').waitFor();
+  await row.getByRole('button', { name: 'Cancel delivery' }).click();
+  await dialog().getByRole('button', { name: 'Cancel delivery' }).click();
+  await page.getByText('The delivery was cancelled').waitFor();
+  await row.waitFor({ state: 'detached' });
+  check();
+}
+
 /** Two queues are bound to the exchange, and two messages fail in one of them. */
 async function send_one_message_again() {
   const [events, failing, other, dead] = ['events', 'failing', 'other', 'failed'].map((one) => name(`again-${one}`));
@@ -559,6 +578,7 @@ const PAGES = [
   ['groups', '/', name('console-group')],
   ['messages'],
   ['messages', { vhost: '/', queue: hostile }],
+  ['messages', { view: 'scheduled' }],
   ['dead-letters'],
   ['connections'],
   ['users'],
@@ -633,6 +653,7 @@ run(
   preview_a_policy,
   save_forms_unchanged,
   retry_a_dead_letter,
+  cancel_a_scheduled_message,
   send_one_message_again,
   bind_a_stream_and_remove_the_binding,
   create_a_topic_and_reset_a_group,

@@ -10,7 +10,7 @@ use serde_json::Value;
 use server::alarm::AlarmChange;
 
 use super::addresses::DelayedMessageFate;
-use super::messages::{send, transfer};
+use super::messages::{scheduled, send, transfer};
 use super::runtime::{
     ChangeAlarm, CloseClients, SetChannelMax, SuspendListeners, resume_listeners,
 };
@@ -159,6 +159,9 @@ impl ControlState {
             }
             ChangeRequest::DeleteMessages(messages) => {
                 transfer::delete_messages(handle, messages).map(Into::into)
+            }
+            ChangeRequest::CancelScheduled(wanted) => {
+                scheduled::cancel(handle, wanted).map(messages)
             }
             ChangeRequest::DeclareExchange(declaration) => {
                 addresses::declare_exchange(handle, declaration)?;

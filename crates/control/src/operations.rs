@@ -144,6 +144,13 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
         }
         ChangeRequest::RetryMessages(messages) => selected("retry dead letters", messages, None),
         ChangeRequest::DeleteMessages(messages) => selected("delete messages", messages, None),
+        ChangeRequest::CancelScheduled(wanted) => {
+            let name = wanted.id.as_deref().or(wanted.to.as_deref());
+            AuditedAction {
+                vhost: wanted.vhost.clone(),
+                ..done("cancel scheduled messages", name.unwrap_or_default())
+            }
+        }
         ChangeRequest::ResetGroup(reset) => AuditedAction {
             vhost: Some(reset.vhost.clone()),
             value: json!({ "topic": reset.topic, "start": reset.start }),
@@ -251,6 +258,7 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::MoveMessages { .. }
         | ChangeRequest::RetryMessages(_)
         | ChangeRequest::DeleteMessages(_)
+        | ChangeRequest::CancelScheduled(_)
         | ChangeRequest::ResetGroup(_)
         | ChangeRequest::SetAlarmLimit { .. }
         | ChangeRequest::ForceAlarm { .. }

@@ -29,7 +29,7 @@ use server::server_log::ServerLog;
 use server::tls::ServerTls;
 
 use super::diagnosis::pauses::SettlementPauses;
-use super::messages::{dead_letters, explain, follow, show};
+use super::messages::{dead_letters, explain, follow, scheduled, show};
 use super::page::EmitRow;
 use super::rabbitmq::parameters::DefaultParameters;
 use super::{
@@ -316,6 +316,9 @@ impl ControlState {
             ControlRequest::Diagnose => result(diagnosis::diagnose(self)),
             ControlRequest::Explain(request) => result(explain::explain(&self.handle, request)),
             ControlRequest::Peek(request) => result(show::peek(&self.handle, request, emit)),
+            ControlRequest::Scheduled(request) => {
+                result(scheduled::list(&self.handle, request, emit))
+            }
             ControlRequest::Find(request) => result(show::find(&self.handle, request, emit)),
             ControlRequest::OpenTap(request) => result(follow::open(&self.handle, request)),
             ControlRequest::ReadTap {

@@ -393,6 +393,10 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         post(Vhost, troika::delete, "Deletes the messages of a queue that the body selects; all only with all: true");
     "/troika/messages/{vhost}/{name}/move":
         post(Vhost, troika::move_messages, "Moves messages to another queue; 409 if some stay, as it is full");
+    "/troika/scheduled":
+        get(Administrator, troika::scheduled, "Scheduled and delayed messages, the earliest first");
+    "/troika/scheduled/cancel":
+        post(Administrator, troika::cancel_scheduled, "Cancels those that the body selects; all only with all: true");
     "/troika/dead-letters": get(Vhost, troika::dead_letters, "Dead letters by queue, origin and reason");
     "/troika/dead-letters/{vhost}":
         get(Vhost, troika::dead_letters, "The dead letters of a virtual host");

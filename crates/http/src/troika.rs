@@ -5,16 +5,18 @@
 //! and to remove them, write to put them elsewhere.
 
 use api::answer::{
-    DeadLetterRow, Diagnosis, Explanation, FoundMessages, MessageRow, TransferOutcome,
+    ChangeOutcome, DeadLetterRow, Diagnosis, Explanation, FoundMessages, MessageRow,
+    TransferOutcome,
 };
 use api::bodies::TransferFields;
 use api::cluster::ClusterStatus;
 use api::json::to_json;
 use api::message_request::{
-    ExplainRequest, FindRequest, MessageSelection, PeekRequest, SelectedMessages,
+    ExplainRequest, FindRequest, MessageSelection, PeekRequest, ScheduledRequest,
+    ScheduledSelection, SelectedMessages,
 };
 use api::question::{self, NoRow, Question};
-use api::request::ERROR_KINDS;
+use api::request::{ChangeRequest, ERROR_KINDS};
 use api::schema::{AnswerLines, RowList};
 use api::{field, fields};
 use broker::topology::Action;
@@ -86,6 +88,36 @@ pub(super) fn find(request: &ApiRequest) -> ApiResult<FoundMessages> {
         examined: found.result.examined.unwrap_or(0),
         complete: found.result.complete,
     }))
+}
+
+pub(super) fn scheduled(request: &ApiRequest) -> ApiResult<FoundMessages> {
+    let (limit, body_bytes_max) = limits(request)?;
+    let query = |name| request.query(name).map(str::to_owned);
+    let found = request.ask(&question::scheduled(ScheduledRequest {
+        selection: ScheduledSelection {
+            vhost: query("vhost"),
+            to: query("to"),
+            id: query("id"),
+            all: false,
+        },
+        limit,
+        body_bytes_max,
+    }))?;
+    Ok(ApiReply::json(&FoundMessages {
+        messages: found.rows,
+        examined: found.result.examined.unwrap_or(0),
+        complete: found.result.complete,
+    }))
+}
+
+pub(super) fn cancel_scheduled(
+    request: &ApiRequest,
+    body: JsonBody<ScheduledSelection>,
+) -> ApiResult<ChangeOutcome> {
+    let change = ChangeRequest::CancelScheduled(body.read(request)?);
+    Ok(ApiReply::json(
+        &request.ask(&question::change(change))?.result,
+    ))
 }
 
 /// How many messages are shown, and how much of each body.

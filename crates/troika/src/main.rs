@@ -66,6 +66,8 @@ enum Verb {
     #[command(subcommand)]
     DeadLetters(cli::DeadLettersVerb),
     #[command(subcommand)]
+    Scheduled(cli::ScheduledVerb),
+    #[command(subcommand)]
     Queue(cli::QueueVerb),
     #[command(subcommand)]
     Exchange(cli::ExchangeVerb),
@@ -188,6 +190,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Changes(options)) => cli::changes(&options)?,
         Some(Verb::Log(options)) => cli::log(&options)?,
         Some(Verb::Report(options)) => cli::report(&options)?,
+        Some(Verb::Scheduled(verb)) => cli::scheduled(verb)?,
         Some(Verb::DeadLetters(verb)) => cli::dead_letters(verb)?,
         Some(Verb::Group(verb)) => cli::change_group(verb)?,
         Some(Verb::Cluster(task)) => cluster::run(task)?,

@@ -78,6 +78,9 @@ pub struct MessageRow {
     pub client: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delayed_until_ms: Option<u64>,
+    /// Of a message that ActiveMQ's scheduler holds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<ScheduleRow>,
     /// What has happened to a passing message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub event: Option<PassageEvent>,
@@ -126,6 +129,21 @@ pub enum FoundState {
 pub enum PassageEvent {
     Stored,
     Delivered,
+}
+
+/// When a job of the scheduler is due again.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ScheduleRow {
+    /// Its `scheduledJobId`.
+    pub job: String,
+    /// Deliveries after the next one; -1 if they never end. With `cron`, those after each of its times.
+    pub repeats: i64,
+    pub period_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cron: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 /// How often a message was dead-lettered in one queue for one reason.

@@ -32,6 +32,7 @@ impl RequestPlace {
             | ControlRequest::Explain(_)
             | ControlRequest::Peek(_)
             | ControlRequest::Find(_)
+            | ControlRequest::Scheduled(_)
             | ControlRequest::OpenTap(_)
             | ControlRequest::ReadTap { .. }
             | ControlRequest::DeadLetters { .. }
@@ -101,6 +102,7 @@ impl RequestPlace {
             | ChangeRequest::MoveMessages { .. }
             | ChangeRequest::RetryMessages(_)
             | ChangeRequest::DeleteMessages(_)
+            | ChangeRequest::CancelScheduled(_)
             | ChangeRequest::DeclareExchange(_)
             | ChangeRequest::DeleteExchange { .. }
             | ChangeRequest::Bind(_)

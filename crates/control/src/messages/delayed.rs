@@ -1,7 +1,7 @@
 //! Reads delayed messages: those that an exchange holds, and those that their sender or a consumer
 //! has delayed. They are in no queue yet.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::vec::IntoIter;
 
 use broker::command_batch::Command;
@@ -67,7 +67,7 @@ pub(super) struct DelayedBrowser {
     session: ControlSession,
     /// Where the list continues; `None` at its end.
     next: Option<DelayedPlace>,
-    listed: Vec<DelayedMessage>,
+    listed: VecDeque<DelayedMessage>,
     read: IntoIter<(DelayedMessage, Vec<u8>)>,
 }
 
@@ -76,7 +76,7 @@ impl DelayedBrowser {
         let mut browser = DelayedBrowser {
             session: open_reader(handle)?,
             next: None,
-            listed: Vec::new(),
+            listed: VecDeque::new(),
             read: Vec::new().into_iter(),
         };
         browser.list()?;
@@ -99,6 +99,29 @@ impl DelayedBrowser {
         }
     }
 
+    /// Lists all messages before a record is read. Of those that `keeps`, only the earliest are left for
+    /// [`DelayedBrowser::next`], in the order in which they are due.
+    pub fn keep_earliest(
+        &mut self,
+        count: usize,
+        keeps: &mut dyn FnMut(&DelayedMessage) -> bool,
+    ) -> Result<(), ControlError> {
+        let mut earliest = Vec::new();
+        loop {
+            earliest.extend(self.listed.drain(..).filter(&mut *keeps));
+            if earliest.len() >= 2 * count || self.next.is_none() {
+                earliest.sort_unstable_by_key(|one| (one.due, one.message));
+                earliest.dedup();
+                earliest.truncate(count);
+            }
+            if self.next.is_none() {
+                self.listed = earliest.into();
+                return Ok(());
+            }
+            self.list()?;
+        }
+    }
+
     fn list(&mut self) -> Result<(), ControlError> {
         let answer = self.session.run(vec![Command::ListDelayed {
             token: Token(0),
@@ -109,7 +132,7 @@ impl DelayedBrowser {
             if let Event::Done { result, .. } = event
                 && let CommandAnswer::Delayed(list) = result?
             {
-                self.listed = list.messages;
+                self.listed = list.messages.into();
                 self.next = list.next;
             }
         }
@@ -118,8 +141,7 @@ impl DelayedBrowser {
 
     /// Reads the next records. Messages that were due meanwhile are left out.
     fn read_some(&mut self) -> Result<(), LoopEnded> {
-        let rest = self.listed.split_off(READ_MAX.min(self.listed.len()));
-        let wanted = std::mem::replace(&mut self.listed, rest);
+        let wanted = Vec::from_iter(self.listed.drain(..READ_MAX.min(self.listed.len())));
         let find = |(number, one): (u64, &DelayedMessage)| Command::Find {
             token: Token(number),
             message: one.message,
@@ -139,6 +161,8 @@ impl DelayedBrowser {
                 read.push((wanted[token.0 as usize], record));
             }
         }
+        // Records in memory are answered before those on disk.
+        read.sort_unstable_by_key(|(one, _)| (one.due, one.message));
         self.read = read.into_iter();
         Ok(())
     }

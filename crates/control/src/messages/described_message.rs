@@ -21,22 +21,27 @@ pub(super) struct DescribedMessage<'r> {
     body: usize,
 }
 
+/// `queue://NAME` and `topic://NAME` are destinations of JMS, which are keys of exchanges.
+pub(super) fn address_and_key(destination: &str) -> (&str, Option<&str>) {
+    let jms = |scheme| destination.strip_prefix(scheme);
+    match (jms("queue://"), jms("topic://")) {
+        (Some(queue), _) => ("", Some(queue)),
+        (None, Some(topic)) => ("amq.topic", Some(topic)),
+        (None, None) => (destination, None),
+    }
+}
+
 impl DescribedMessage<'_> {
     const PERSISTENT: u8 = 2;
 
-    /// `queue://NAME` and `topic://NAME` are destinations of JMS, which are keys of exchanges.
     pub fn new<'r>(
         destination: &'r str,
         key: &'r str,
         headers: &Map<String, Value>,
         body: &[u8],
     ) -> Result<DescribedMessage<'r>, ControlError> {
-        let jms = |scheme| destination.strip_prefix(scheme);
-        let (exchange, key) = match (jms("queue://"), jms("topic://")) {
-            (Some(queue), _) => ("", queue),
-            (None, Some(topic)) => ("amq.topic", topic),
-            (None, None) => (destination, key),
-        };
+        let (exchange, own_key) = address_and_key(destination);
+        let key = own_key.unwrap_or(key);
         let headers = arguments::to_table(headers).map_err(ControlError::Invalid)?;
         let headers = headers.to_bytes();
         let table = TableRef::parse(&headers).ok();

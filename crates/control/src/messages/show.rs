@@ -23,6 +23,7 @@ use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
 use super::browse::{BrowsedMessage, MessageBrowser, MessageStore};
 use super::delayed::DelayedBrowser;
+use super::scheduled::delayed_row;
 use super::selection::{MessageFilter, MessagePlace};
 use crate::error::ControlError;
 use crate::lists;
@@ -31,7 +32,7 @@ use crate::queries::{ReportConnection, SLICE_MAX};
 use crate::rabbitmq::message::properties;
 use crate::rabbitmq::objects::connection_name;
 
-const SEARCH_MAX: Duration = Duration::from_secs(20);
+pub(super) const SEARCH_MAX: Duration = Duration::from_secs(20);
 
 /// Emits the first messages of a queue or topic that match.
 pub(crate) fn peek(
@@ -157,13 +158,8 @@ pub(crate) fn find(
         {
             continue;
         }
-        emit(to_json(&MessageRow {
-            id: Some(format!("~{:x}", message.message.as_u64())),
-            vhost: Some(vhost.map(str::to_owned)),
-            state: Some(FoundState::Delayed),
-            delayed_until_ms: Some(message.due.0),
-            ..row(None, &record, request.body_bytes_max)
-        }));
+        let row = delayed_row(&topology, message, &record, request.body_bytes_max);
+        emit(to_json(&row));
         count += 1;
     }
     Ok(SearchExtent {

@@ -43,6 +43,7 @@ const LAST_CHANGES: &str = r#"
 POST /troika/dead-letters/{vhost}/{name}/retry {"limit":1}
 POST /troika/messages/{vhost}/{name}/move {"to":"q","limit":1}
 POST /troika/messages/{vhost}/{name}/delete {"all":true}
+POST /troika/scheduled/cancel {"all":true}
 "#;
 
 struct DescribedApi {

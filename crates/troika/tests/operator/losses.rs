@@ -184,7 +184,7 @@ fn waiting_dead_letters_do_not_end_with_their_policy_unnoticed() {
 }
 
 /// Sends a RocketMQ message that is due in two hours.
-fn send_delayed(at: SocketAddr, topic: &str) {
+pub fn send_delayed(at: SocketAddr, topic: &str) {
     let fields = [
         ("a", "PG"),
         ("b", topic),

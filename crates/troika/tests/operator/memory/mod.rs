@@ -285,6 +285,20 @@ fn delayed_messages() {
 }
 
 #[test]
+fn scheduled_messages() {
+    let amount = MemoryScale::chosen();
+    let (messages, server) = (amount.messages(), MemoryTestServer::start());
+    let properties = [
+        ("AMQ_SCHEDULED_PERIOD", "7200000"),
+        ("AMQ_SCHEDULED_REPEAT", "3"),
+    ];
+    let port = server.openwire_port();
+    crate::jms_producer::send_scheduled(port, "q", &properties, messages, amount.body_bytes());
+    let what = format!("{} scheduled JMS messages of 1 KB", number(messages));
+    check_resident(&what, &server, 35 * MB);
+}
+
+#[test]
 fn a_filtered_consumer_behind_others_messages() {
     let amount = MemoryScale::chosen();
     let messages = amount.messages();

@@ -1,0 +1,85 @@
+//! Operators list and cancel the scheduled messages of all protocols.
+
+use serde_json::{Value, json};
+
+use crate::control::{done, fails, json as shown};
+use crate::http::{GUEST, call, start, start_at};
+use crate::jms_producer::send_scheduled;
+use crate::losses::send_delayed;
+
+fn column(rows: &Value, name: &str) -> Vec<Value> {
+    let rows = rows.as_array().unwrap().iter();
+    rows.map(|row| row[name].clone()).collect()
+}
+
+#[test]
+fn scheduled_messages_are_listed_and_cancelled() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (server, at) = start_at(dir, "remoting");
+    done(dir, "topic declare Later");
+    send_delayed(at, "Later");
+    drop(server);
+    let (server, at) = start_at(dir, "openwire");
+    let repeating = [
+        ("AMQ_SCHEDULED_PERIOD", "3600000"),
+        ("AMQ_SCHEDULED_REPEAT", "3"),
+    ];
+    send_scheduled(at.port(), "reports", &repeating, 1, 10);
+    drop(server);
+    let (_server, api) = start(dir);
+    done(
+        dir,
+        "exchange declare later --type x-delayed-message --argument x-delayed-type=direct",
+    );
+    for _ in 0..2 {
+        done(dir, "send later k --body x -H x-delay=86400000");
+    }
+
+    let rows = shown(dir, "scheduled list");
+    assert_eq!(column(&rows, "exchange"), ["", "Later", "later", "later"]);
+    let job = json!({"job": "ID:jobs-1:1:1:1", "repeats": 3, "period_ms": 3_600_000});
+    assert_eq!((&rows[0]["schedule"], &rows[0]["id"]), (&job, &job["job"]));
+    let text = done(dir, "scheduled list --limit 1");
+    assert!(
+        text.contains("queue://reports") && text.contains("3 more, every 1h"),
+        "{text}"
+    );
+    assert!(
+        text.ends_with("1 scheduled message of 4 in the server; more may match\n"),
+        "{text}"
+    );
+    let listed = call(api, GUEST, "GET", "/troika/scheduled?to=later", "");
+    let listed: Value = serde_json::from_str(&listed.body).unwrap();
+    assert_eq!(column(&listed["messages"], "id"), column(&rows, "id")[2..]);
+
+    fails(dir, "scheduled cancel", 2);
+    let cancel = |body: Value| {
+        call(
+            api,
+            GUEST,
+            "POST",
+            "/troika/scheduled/cancel",
+            &body.to_string(),
+        )
+    };
+    assert_eq!(cancel(json!({})).status, 400);
+    assert_eq!(cancel(json!({"id": rows[2]["id"]})).status, 200);
+    assert_eq!(cancel(json!({"id": rows[2]["id"]})).status, 404);
+    assert!(fails(dir, "scheduled cancel ID:other", 1).contains("no scheduled message"));
+    done(dir, "vhost add empty");
+    for (words, messages) in [
+        ("--all --vhost empty", 0),
+        ("--to topic://reports", 0),
+        ("ID:jobs-1:1:1:1", 1),
+        ("--to Later", 1),
+        ("--all", 1),
+    ] {
+        let said = done(dir, &format!("scheduled cancel {words}"));
+        assert_eq!(said, format!("cancelled messages: {messages}\n"), "{words}");
+    }
+    assert_eq!(done(dir, "scheduled list"), "0 scheduled messages\n");
+    // It holds no message any more.
+    done(dir, "exchange delete later");
+    assert!(done(dir, "changes").contains("cancel scheduled messages"));
+}
