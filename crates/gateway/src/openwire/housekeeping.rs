@@ -48,6 +48,8 @@ pub(super) enum HousekeepingToken {
     Changed,
     /// The sends before the measurement with this number are stored.
     Synced(u64),
+    /// The status of one subscription of a measured topic.
+    Pending(u64),
     Measured(u64),
 }
 
@@ -56,17 +58,19 @@ impl HousekeepingToken {
         Token(match self {
             HousekeepingToken::Nothing => 0,
             HousekeepingToken::Changed => 1,
-            HousekeepingToken::Synced(number) => number << 2 | 2,
-            HousekeepingToken::Measured(number) => number << 2 | 3,
+            HousekeepingToken::Synced(number) => number << 3 | 2,
+            HousekeepingToken::Pending(number) => number << 3 | 3,
+            HousekeepingToken::Measured(number) => number << 3 | 4,
         })
     }
 
     fn of(token: Token) -> HousekeepingToken {
-        match token.0 & 3 {
+        match token.0 & 7 {
             0 => HousekeepingToken::Nothing,
             1 => HousekeepingToken::Changed,
-            2 => HousekeepingToken::Synced(token.0 >> 2),
-            _ => HousekeepingToken::Measured(token.0 >> 2),
+            2 => HousekeepingToken::Synced(token.0 >> 3),
+            3 => HousekeepingToken::Pending(token.0 >> 3),
+            _ => HousekeepingToken::Measured(token.0 >> 3),
         }
     }
 }
@@ -235,10 +239,16 @@ impl OpenwireScope<'_, '_> {
                     housekeeping.log_lines.push(line);
                 }
             }
-            (HousekeepingToken::Nothing | HousekeepingToken::Changed, _) => {}
-            (HousekeepingToken::Synced(number), _) => {
-                self.shared.memory_usage.synced(number, self.cx)
+            (HousekeepingToken::Pending(number), Ok(CommandAnswer::Status(status))) => {
+                self.shared.memory_usage.note_pending(number, status.ready);
             }
+            (
+                HousekeepingToken::Nothing
+                | HousekeepingToken::Changed
+                | HousekeepingToken::Pending(_),
+                _,
+            ) => {}
+            (HousekeepingToken::Synced(number), _) => self.measure(number),
             (HousekeepingToken::Measured(number), result) => {
                 return self.measured(number, result.ok());
             }

@@ -1,6 +1,7 @@
 //! How much of its memory limit a destination uses, as ActiveMQ counts it: 1 KB for each message, and its body.
 //!
-//! A queue uses all its messages. A topic uses those that its slowest subscriber has received and not acknowledged.
+//! A queue uses all its messages. A topic uses those that wait for its slowest non-durable subscriber beyond the
+//! prefetch; what a subscriber has received does not count.
 //!
 //! Acknowledgements cost nothing here. Each send adds to an upper bound, and the destination is measured when that
 //! reaches the limit. Sends wait meanwhile. A full destination is measured again only for a send that waits.
@@ -9,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use broker::command_batch::Command as Ask;
+use broker::command_batch::{AckMode, Command as Ask};
 use broker::event::CommandAnswer;
 use broker::id::{Millis, SessionId};
 use openwire::MESSAGE_WINDOW_BYTES;
@@ -47,6 +48,8 @@ struct DestinationUsage {
 struct UsageMeasurement {
     place: DestinationName,
     waiting: BTreeSet<SessionId>,
+    /// Of a topic: the most messages that wait for one subscriber.
+    pending_max: u64,
 }
 
 /// Whether a destination takes another message.
@@ -91,6 +94,7 @@ impl MemoryUsage {
             .or_insert_with(|| UsageMeasurement {
                 place: place.clone(),
                 waiting: BTreeSet::new(),
+                pending_max: 0,
             });
         measurement.waiting.insert(session);
         DestinationRoom::Unknown
@@ -107,13 +111,38 @@ impl MemoryUsage {
         }
     }
 
-    /// The earlier sends are stored. For a topic, a second barrier lets their deliveries arrive.
-    pub fn synced(&self, number: u64, cx: &mut Context<'_>) {
-        let Some(UsageMeasurement { place, .. }) = self.measurements.get(&number) else {
+    /// The queue of a subscriber has this many ready messages.
+    pub fn note_pending(&mut self, number: u64, messages: u64) {
+        if let Some(measurement) = self.measurements.get_mut(&number) {
+            measurement.pending_max = measurement.pending_max.max(messages);
+        }
+    }
+}
+
+impl OpenwireScope<'_, '_> {
+    /// The sends before a measurement are stored, so the broker is asked.
+    pub fn measure(&mut self, number: u64) {
+        let Some(UsageMeasurement { place, .. }) =
+            self.shared.memory_usage.measurements.get(&number)
+        else {
             return;
         };
         let token = HousekeepingToken::Measured(number).token();
-        let queue = cx
+        if place.kind.is_topic() {
+            let consumers = self.others.iter().flat_map(|it| it.consumers.iter());
+            let subscribers = consumers.filter(|it| !it.is_durable() && subscribes(it, place));
+            let parts = subscribers.flat_map(|it| it.attachments.iter());
+            let parts = parts.filter(|part| part.ack_mode == AckMode::Auto);
+            let queues: BTreeSet<_> = parts.map(|part| part.queue).collect();
+            let token = HousekeepingToken::Pending(number).token();
+            for queue in queues {
+                self.cx
+                    .commands
+                    .push(HOUSEKEEPING_SESSION, Ask::Status { token, queue });
+            }
+        }
+        let queue = self
+            .cx
             .names
             .queue(&place.name)
             .filter(|_| !place.kind.is_topic());
@@ -121,15 +150,18 @@ impl MemoryUsage {
             Some(queue) => Ask::Measure { token, queue },
             None => Ask::Barrier { token },
         };
-        cx.commands.push(HOUSEKEEPING_SESSION, command);
+        self.cx.commands.push(HOUSEKEEPING_SESSION, command);
     }
-}
 
-impl OpenwireScope<'_, '_> {
     /// Ends a measurement. Returns the connections that have waited for it.
     pub fn measured(&mut self, number: u64, answer: Option<CommandAnswer>) -> Vec<SessionId> {
         let memory = &mut self.shared.memory_usage;
-        let Some(UsageMeasurement { place, waiting }) = memory.measurements.remove(&number) else {
+        let Some(UsageMeasurement {
+            place,
+            waiting,
+            pending_max,
+        }) = memory.measurements.remove(&number)
+        else {
             return Vec::new();
         };
         let usage = memory.destinations.entry(place.clone()).or_default();
@@ -138,16 +170,8 @@ impl OpenwireScope<'_, '_> {
                 messages,
                 body_bytes,
             }) => messages * MESSAGE_WINDOW_BYTES as u64 + body_bytes,
-            _ if place.kind.is_topic() => {
-                let consumers = self.others.iter().flat_map(|it| it.consumers.iter());
-                let subscribers =
-                    consumers.filter(|it| it.dispatched.len() > 0 && subscribes(it, &place));
-                let messages = subscribers.map(|it| it.dispatched.len()).max();
-                u64::from(messages.unwrap_or(0))
-                    * usage.message_bytes.max(MESSAGE_WINDOW_BYTES as u64)
-            }
-            // The queue does not exist.
-            _ => 0,
+            // A topic, or a queue that does not exist.
+            _ => pending_max * usage.message_bytes.max(MESSAGE_WINDOW_BYTES as u64),
         };
         let policy = self.shared.settings.activemq.policies.of(&place);
         let valid_ms = match policy.memory_limit(place.kind) {

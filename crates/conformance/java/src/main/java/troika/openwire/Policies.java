@@ -244,6 +244,8 @@ public final class Policies {
 
   private void waitsWhenFull(Destination full) throws Exception {
     ActiveMQConnection c = Jms.open(s);
+    // What a subscriber has received does not count for its topic.
+    c.getPrefetchPolicy().setTopicPrefetch(2);
     Session sending = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
     MessageConsumer consumer = c.createSession(false, Session.AUTO_ACKNOWLEDGE).createConsumer(full);
     MessageConsumer fast = watch("FastProducer.*.FULL.wait");
