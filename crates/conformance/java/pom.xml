@@ -250,6 +250,32 @@
       </dependencies>
     </profile>
     <profile>
+      <id>openwire-6</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.activemq</groupId>
+          <artifactId>activemq-client</artifactId>
+          <version>6.1.8</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>openwire-5.7</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.activemq</groupId>
+          <artifactId>activemq-all</artifactId>
+          <version>5.7.0</version>
+          <exclusions>
+            <exclusion>
+              <groupId>*</groupId>
+              <artifactId>*</artifactId>
+            </exclusion>
+          </exclusions>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
       <id>openwire-5.9</id>
       <dependencies>
         <dependency>

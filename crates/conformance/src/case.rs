@@ -22,7 +22,7 @@ impl ProgramLanguage {
     /// What a program needs. `set` is its set of jars.
     pub fn prerequisites(self, set: &'static str) -> Vec<ScenarioNeed> {
         match self {
-            ProgramLanguage::Java => vec![ScenarioNeed::JavaClasses, ScenarioNeed::Jars(set)],
+            ProgramLanguage::Java => vec![ScenarioNeed::classes_for(set), ScenarioNeed::Jars(set)],
             ProgramLanguage::Python => vec![ScenarioNeed::PythonPackages],
             ProgramLanguage::Node => vec![ScenarioNeed::NodePackages],
             ProgramLanguage::Go => vec![ScenarioNeed::GoPrograms],

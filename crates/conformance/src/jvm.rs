@@ -27,7 +27,7 @@ const ARCHIVE: &str = "classes.jsa";
 
 /// The command for a class below package `troika`. `dir` is the directory of its scenario.
 pub fn command(class: &str, set: &'static str, dir: &Path) -> Result<Command, String> {
-    let classes = ScenarioNeed::JavaClasses.installed()?;
+    let classes = ScenarioNeed::classes_for(set).installed()?;
     let jars = class_path(set)?;
     let mut java = java();
     let archive = entry(set, &jars).path().join(ARCHIVE);

@@ -14,6 +14,7 @@ use crate::case::{
 use crate::cluster;
 use crate::never_lose::BrokerLoad;
 use crate::suites::{self, PackageSuite};
+use crate::toolchain::JAKARTA;
 use crate::toolchain::{ScenarioNeed, system};
 
 /// Documents whose commands are executed.
@@ -273,6 +274,14 @@ fn by_subject() -> Vec<Case> {
         settings: include_str!("../../settings/policies.toml"),
         ..java("openwire.Policies", "openwire-5.18")
     });
+    cases.push(java("openwire.Topics", "openwire-5.7"));
+    for class in [
+        "openwire.MessageTypes",
+        "openwire.Transactions",
+        "openwire.Topics",
+    ] {
+        cases.push(java(class, JAKARTA));
+    }
     cases.push(java("openwire.Spring", "openwire-spring"));
     cases.push(java("amqp.Spring", "amqp-spring"));
     cases.push(java("management.Hop", "management-5"));

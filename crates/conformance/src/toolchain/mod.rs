@@ -68,6 +68,16 @@ pub const JVM_OPTIONS: [&str; 5] = [
     "-XX:-BytecodeVerificationRemote",
 ];
 
+/// The set of jars with ActiveMQ's client 6, and the scenarios for it.
+pub const JAKARTA: &str = "openwire-6";
+const JAKARTA_SOURCES: [&str; 5] = [
+    "Scenario.java",
+    "openwire/Jms.java",
+    "openwire/MessageTypes.java",
+    "openwire/Topics.java",
+    "openwire/Transactions.java",
+];
+
 /// Something that a scenario needs besides the server.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ScenarioNeed {
@@ -85,6 +95,8 @@ pub enum ScenarioNeed {
     Jars(&'static str),
     /// The compiled Java scenarios.
     JavaClasses,
+    /// Those in [`JAKARTA_SOURCES`], compiled with `jakarta.jms` in place of `javax.jms`.
+    JakartaClasses,
     /// The files of Debian's package `prometheus`.
     Prometheus,
     /// The files of Debian's package `rabbitmq-server`, and of its Erlang.
@@ -102,6 +114,14 @@ pub enum ScenarioNeed {
 type Installation = Arc<OnceLock<Result<PathBuf, String>>>;
 
 impl ScenarioNeed {
+    /// The compiled scenarios for a set of jars.
+    pub fn classes_for(set: &str) -> ScenarioNeed {
+        match set {
+            JAKARTA => ScenarioNeed::JakartaClasses,
+            _ => ScenarioNeed::JavaClasses,
+        }
+    }
+
     /// Its directory, which is empty for a tool. The first call of a run installs what is missing.
     pub fn installed(self) -> Result<PathBuf, String> {
         static ALL: Mutex<BTreeMap<ScenarioNeed, Installation>> = Mutex::new(BTreeMap::new());
@@ -120,7 +140,9 @@ impl ScenarioNeed {
             }
             ScenarioNeed::NodePackages => vec![system::NODE, system::NPM],
             ScenarioNeed::GoPrograms => vec![system::GO],
-            ScenarioNeed::Jars(_) | ScenarioNeed::JavaClasses => vec![system::JAVA, system::MAVEN],
+            ScenarioNeed::Jars(_) | ScenarioNeed::JavaClasses | ScenarioNeed::JakartaClasses => {
+                vec![system::JAVA, system::MAVEN]
+            }
             ScenarioNeed::Prometheus
             | ScenarioNeed::Rabbitmq
             | ScenarioNeed::Haproxy
@@ -142,6 +164,9 @@ impl ScenarioNeed {
             ScenarioNeed::GoPrograms => go_programs(&ours.join("go")),
             ScenarioNeed::Jars(set) => jars(&ours.join("java/pom.xml"), set),
             ScenarioNeed::JavaClasses => java_classes(&ours.join("java/src")),
+            ScenarioNeed::JakartaClasses => {
+                jakarta_classes(&ours.join("java/src/main/java/troika"))
+            }
             ScenarioNeed::Prometheus => debian_packages("prometheus", PROMETHEUS),
             ScenarioNeed::Rabbitmq => debian_packages("rabbitmq", RABBITMQ),
             ScenarioNeed::Haproxy => debian_packages("haproxy", HAPROXY),
@@ -294,17 +319,36 @@ pub fn jars(pom: &Path, profile: &str) -> Result<PathBuf, String> {
 
 fn java_classes(source: &Path) -> Result<PathBuf, String> {
     let (jars, sources) = (ScenarioNeed::Jars("compile").installed()?, sources(source)?);
-    CacheEntry::own("java", (&jars, &sources)).fill(|into| {
-        let mut javac = Command::new("javac");
-        javac
-            .args(JVM_OPTIONS.map(|option| format!("-J{option}")))
-            .args(["--release", "17", "-encoding", "UTF-8", "-g", "-proc:none"])
-            .arg("-cp")
-            .arg(jars.join("*"))
-            .arg("-d")
-            .arg(into);
-        quiet(javac.args(sources.keys()))
+    CacheEntry::own("java", (&jars, &sources))
+        .fill(|into| quiet(javac(&jars, into).args(sources.keys())))
+}
+
+fn jakarta_classes(source: &Path) -> Result<PathBuf, String> {
+    let jars = ScenarioNeed::Jars(JAKARTA).installed()?;
+    let texts = JAKARTA_SOURCES.iter().map(|name| read(&source.join(name)));
+    let texts: Vec<String> = texts.collect::<Result<_, _>>()?;
+    CacheEntry::own("jakarta", (&jars, &texts)).fill(|into| {
+        let mut javac = javac(&jars, into);
+        for (name, text) in JAKARTA_SOURCES.iter().zip(&texts) {
+            let path = into.join(name.trim_start_matches("openwire/"));
+            let written = fs::write(&path, text.replace("javax.jms", "jakarta.jms"));
+            written.map_err(|error| format!("{}: {error}", path.display()))?;
+            javac.arg(path);
+        }
+        quiet(&mut javac)
     })
+}
+
+fn javac(jars: &Path, into: &Path) -> Command {
+    let mut javac = Command::new("javac");
+    javac
+        .args(JVM_OPTIONS.map(|option| format!("-J{option}")))
+        .args(["--release", "17", "-encoding", "UTF-8", "-g", "-proc:none"])
+        .arg("-cp")
+        .arg(jars.join("*"))
+        .arg("-d")
+        .arg(into);
+    javac
 }
 
 fn read(path: &Path) -> Result<String, String> {
