@@ -274,6 +274,13 @@ pub enum ChangeRequest {
     DeleteParameter {
         name: String,
     },
+    /// Commits a prepared XA transaction in place of its transaction manager.
+    CommitTransaction {
+        xid: String,
+    },
+    RollBackTransaction {
+        xid: String,
+    },
     /// Changes a limit of the alarms until the next start.
     SetAlarmLimit {
         resource: AlarmResource,
@@ -514,6 +521,8 @@ pub enum ListedObjects {
     Permissions,
     TopicPermissions,
     Parameters,
+    /// Prepared XA transactions.
+    Transactions,
     /// The configuration in use, and the place where each key is set.
     Settings,
     /// Of the server and of authorities.

@@ -134,6 +134,8 @@ pub enum CommandAnswer {
         messages: u64,
         body_bytes: u64,
     },
+    /// The prepared branches, by name.
+    Branches(Vec<BranchReport>),
     Bounds(PartitionBounds),
     Offset(Option<Position>),
     Message(MessageRef),
@@ -165,6 +167,19 @@ pub struct DelayedPlace {
     pub(crate) position: Position,
 }
 
+/// A prepared branch.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct BranchReport {
+    pub name: Arc<str>,
+    pub user: Arc<str>,
+    /// When it was prepared.
+    pub time: Millis,
+    pub sends: u64,
+    pub acknowledgements: u64,
+    /// The first of the queues that it uses.
+    pub queues: Vec<QueueId>,
+}
+
 /// A message in a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FoundMessage {
@@ -177,6 +192,7 @@ pub struct FoundMessage {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct QueueStatus {
     pub ready: u64,
+    /// Delivered, or acknowledged by a prepared branch.
     pub unsettled: u64,
     /// Returned messages that are ready again after a delay.
     pub delayed: u64,

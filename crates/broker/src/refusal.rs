@@ -105,6 +105,8 @@ pub enum Refusal {
     DiskFull,
     /// The transaction is unknown or was rolled back.
     NoTransaction,
+    /// A branch with this name is prepared, and takes no more work.
+    AlreadyPrepared,
     /// The message no longer exists, or does not support this command.
     NoMessage,
 }
@@ -208,6 +210,7 @@ impl Refusal {
                 format!("queue \"{name}\" keeps no messages: they expire at once")
             }
             Refusal::DiskFull => "the disk is full".to_owned(),
+            Refusal::AlreadyPrepared => "the transaction is already prepared".to_owned(),
             Refusal::NoTransaction => "no such transaction".to_owned(),
             Refusal::NoMessage => "no such message".to_owned(),
         }

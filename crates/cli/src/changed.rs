@@ -3,7 +3,7 @@
 
 use api::answer::{
     BindingRow, BindingTargetKind, ConnectionRow, ExchangeRow, GroupRow, QueueRow, TopicRow,
-    UserRow, VhostRow,
+    TransactionRow, UserRow, VhostRow,
 };
 use api::field;
 use api::json::to_json;
@@ -125,6 +125,10 @@ impl ChangedObject {
                 user,
                 exchange,
             } => changed!(None => RabbitTopicPermission: user, vhost, exchange),
+            ChangeRequest::CommitTransaction { xid }
+            | ChangeRequest::RollBackTransaction { xid } => {
+                changed!(None => TransactionRow: xid)
+            }
             ChangeRequest::CloseConnection { id, .. } => changed!(None => ConnectionRow: id),
             ChangeRequest::SetVhostLimits { .. }
             | ChangeRequest::ChangeVhostLimits { .. }

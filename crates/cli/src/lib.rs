@@ -36,6 +36,7 @@ mod show;
 pub mod snippet;
 pub mod status;
 pub mod trace;
+mod transaction;
 mod user;
 mod vhost;
 
@@ -80,6 +81,7 @@ pub use send::{SendOptions, send};
 pub use snippet::{SnippetOptions, snippet};
 pub use status::{StatusOptions, status};
 pub use trace::{TraceOptions, trace};
+pub use transaction::{TransactionVerb, change_transaction};
 pub use user::{UserVerb, change_user};
 pub use vhost::{VhostVerb, change_vhost};
 

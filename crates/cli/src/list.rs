@@ -2,7 +2,7 @@
 
 use api::answer::{
     BindingRow, CertificateRow, ChannelRow, ConnectionRow, ConsumerRow, ExchangeRow, GroupRow,
-    QueueRow, SettingRow, TopicRow, UserRow, VhostRow,
+    QueueRow, SettingRow, TopicRow, TransactionRow, UserRow, VhostRow,
 };
 use api::question::ListTotal;
 use api::rabbitmq::{RabbitParameter, RabbitPermission, RabbitPolicy, RabbitTopicPermission};
@@ -83,7 +83,7 @@ impl ListKind {
     }
 }
 
-const KINDS: [ListKind; 17] = [
+const KINDS: [ListKind; 18] = [
     ListKind {
         name: "queues",
         objects: ListedObjects::Queues,
@@ -173,6 +173,11 @@ const KINDS: [ListKind; 17] = [
         name: "parameters",
         objects: ListedObjects::Parameters,
         columns: &fields!(RabbitParameter: name, value),
+    },
+    ListKind {
+        name: "transactions",
+        objects: ListedObjects::Transactions,
+        columns: &fields!(TransactionRow: xid, user, age_s, sends, acknowledgements, queues),
     },
     ListKind {
         name: "settings",

@@ -1,5 +1,5 @@
 //! Kill rounds: load from clients, SIGKILL at a random time, restart; at the end all records are
-//! checked. There is a load from all three front ends, one for the options of AMQP queues, and one of STOMP.
+//! checked. There is a load from all three front ends, one for the options of AMQP queues, one of STOMP and one of XA.
 //!
 //! The load programs run through every kill and reconnect by themselves. After the last round they
 //! stop, drains read the remaining messages, and [`delivery_check`] checks the records.
@@ -31,6 +31,8 @@ pub enum BrokerLoad {
     QueueOptions,
     /// Two queues of STOMP clients, one with transactions.
     Stomp,
+    /// Sends and acknowledgements in XA transactions, which are mostly prepared.
+    Xa,
 }
 
 /// Runs the rounds and returns a summary.
@@ -93,12 +95,15 @@ impl BrokerLoad {
             ],
             BrokerLoad::QueueOptions => &[("neverlose.QueueOptions", "amqp-5")],
             BrokerLoad::Stomp => &[("stomp_load", "")],
+            BrokerLoad::Xa => &[("neverlose.Xa", "openwire-5.18")],
         }
     }
 
     fn language(self) -> ProgramLanguage {
         match self {
-            BrokerLoad::Protocols | BrokerLoad::QueueOptions => ProgramLanguage::Java,
+            BrokerLoad::Protocols | BrokerLoad::QueueOptions | BrokerLoad::Xa => {
+                ProgramLanguage::Java
+            }
             BrokerLoad::Stomp => ProgramLanguage::Python,
         }
     }
@@ -134,6 +139,7 @@ impl BrokerLoad {
                 Some("stream.consumed"),
             ),
             BrokerLoad::Stomp => (&["stomp.published", "stomptx.published"], None),
+            BrokerLoad::Xa => (&["xa.published"], None),
         };
         let dir = dir.join("records");
         fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
@@ -219,6 +225,7 @@ impl BrokerLoad {
                 queue("stomp", DeliveryOrder::AsSent)?,
                 transactions("stomptx")?,
             ],
+            BrokerLoad::Xa => vec![transactions("xa")?],
         };
         delivery_check::summarize(verdicts)
     }

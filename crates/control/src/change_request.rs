@@ -4,6 +4,7 @@ use api::answer::{ChangeOutcome, TransferOutcome};
 use api::json::to_json;
 use api::request::{ChangeRequest, UserChange};
 use broker::command_batch::DeleteCondition;
+use broker::shard_state::TransactionDecision;
 use broker::topology::UnusedCondition;
 use config::LEVELS;
 use serde_json::Value;
@@ -15,7 +16,9 @@ use super::runtime::{
     ChangeAlarm, CloseClients, SetChannelMax, SuspendListeners, resume_listeners,
 };
 use super::service::ControlState;
-use super::{addresses, bindings, changes, group_offsets, groups, parameters, policies, users};
+use super::{
+    addresses, bindings, changes, group_offsets, groups, parameters, policies, transactions, users,
+};
 use crate::error::ControlError;
 use crate::rabbitmq::{self, without_effect};
 
@@ -190,6 +193,12 @@ impl ControlState {
             }
             ChangeRequest::DeleteParameter { name } => {
                 parameters::delete(handle, &self.default_parameters, name).map(done)
+            }
+            ChangeRequest::CommitTransaction { xid } => {
+                transactions::decide(handle, xid, TransactionDecision::Commit).map(done)
+            }
+            ChangeRequest::RollBackTransaction { xid } => {
+                transactions::decide(handle, xid, TransactionDecision::Abort).map(done)
             }
             ChangeRequest::SetAlarmLimit { resource, bytes } => {
                 let change = AlarmChange::Limit(*resource, *bytes);

@@ -64,4 +64,5 @@ pub mod service;
 mod settings;
 mod status;
 mod subscribers;
+mod transactions;
 mod users;

@@ -23,7 +23,7 @@ use super::queries::{
     ReportConnection, ReportConnections, ReportConsumers, ReportConsumersOf, ReportCursors,
     ReportGroups, ReportPartitions, ReportQueues, ReportTopics, SLICE_MAX,
 };
-use super::{access_lists, parameters, rows, settings};
+use super::{access_lists, parameters, rows, settings, transactions};
 use crate::error::ControlError;
 use crate::kinds::is_exchange;
 use crate::rabbitmq;
@@ -95,6 +95,7 @@ pub(super) fn list(
         ListedObjects::Permissions => access_lists::permissions(handle, request, emit),
         ListedObjects::TopicPermissions => access_lists::topic_permissions(handle, request, emit),
         ListedObjects::Parameters => parameters::list(handle, request, emit),
+        ListedObjects::Transactions => transactions::list(handle, request, emit),
         ListedObjects::Settings => settings::list(handle, request, emit),
         ListedObjects::Certificates => settings::list_certificates(handle, request, emit),
     }

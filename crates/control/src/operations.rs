@@ -168,6 +168,8 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
             resource,
             is_raised: false,
         } => done("end raised alarm", alarm(resource)),
+        ChangeRequest::CommitTransaction { xid } => done("commit prepared transaction", xid),
+        ChangeRequest::RollBackTransaction { xid } => done("roll back prepared transaction", xid),
         ChangeRequest::SuspendListeners => done("suspend listeners", ""),
         ChangeRequest::ResumeListeners => done("resume listeners", ""),
         ChangeRequest::CloseClients { reason: _ } => done("close all connections of the node", ""),
@@ -262,6 +264,8 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::ResetGroup(_)
         | ChangeRequest::SetAlarmLimit { .. }
         | ChangeRequest::ForceAlarm { .. }
+        | ChangeRequest::CommitTransaction { .. }
+        | ChangeRequest::RollBackTransaction { .. }
         | ChangeRequest::SuspendListeners
         | ChangeRequest::ResumeListeners
         | ChangeRequest::CloseClients { .. }

@@ -80,6 +80,8 @@ enum Verb {
     #[command(subcommand)]
     Connection(cli::ConnectionVerb),
     #[command(subcommand)]
+    Transaction(cli::TransactionVerb),
+    #[command(subcommand)]
     User(cli::UserVerb),
     #[command(subcommand)]
     Permission(cli::PermissionVerb),
@@ -176,6 +178,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Connection(verb)) => cli::change_connection(verb)?,
         Some(Verb::Vhost(verb)) => cli::change_vhost(verb)?,
         Some(Verb::Policy(verb)) => cli::change_policy(verb)?,
+        Some(Verb::Transaction(verb)) => cli::change_transaction(verb)?,
         Some(Verb::Parameter(verb)) => cli::change_parameter(verb)?,
         Some(Verb::Definitions(verb)) => cli::definitions(verb)?,
         Some(Verb::User(verb)) => cli::change_user(verb)?,

@@ -16,6 +16,7 @@ mod message;
 mod node;
 mod object;
 mod policy_preview;
+mod transaction;
 
 use serde::{Deserialize, Deserializer};
 
@@ -28,6 +29,7 @@ pub use message::*;
 pub use node::*;
 pub use object::*;
 pub use policy_preview::*;
+pub use transaction::*;
 
 /// Reads a field that is there, even if it is `null`.
 pub(crate) fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(

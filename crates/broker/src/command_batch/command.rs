@@ -3,7 +3,10 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use super::{AckMode, BatchSlot, ConsumerOptions, Credit, DeliveryOutcome, IfDeleted, Positions};
+use super::{
+    AckMode, BatchSlot, BranchCommand, ConsumerOptions, Credit, DeliveryOutcome, IfDeleted,
+    Positions,
+};
 use crate::drops::DropReason;
 use crate::event::DelayedPlace;
 use crate::filter::Predicate;
@@ -36,6 +39,8 @@ pub enum Command {
     Commit {
         token: Token,
     },
+    /// Boxed because it is rare.
+    Branch(Box<BranchCommand>),
 
     /// Changes the topology. A barrier: the session must send no other command until `Done`
     /// arrives.

@@ -1,10 +1,12 @@
 //! Command batches: the messages that a reactor read in one iteration, in the layout of the log,
 //! and the commands of all its sessions in order of arrival.
 
+mod branch;
 mod command;
 mod consume;
 mod message_batch;
 
+pub use branch::{BranchCommand, BranchPreparation};
 pub use command::{Command, DeleteCondition, KeySearch, OffsetBoundary, PartitionRead};
 pub use consume::{
     AckMode, ConsumerOptions, Credit, DeliveryOutcome, Exclusivity, ForwardOptions, Positions,
@@ -32,6 +34,8 @@ pub struct CommandBatch {
     pub(crate) floods: Vec<Range<usize>>,
     /// Between [`CommandBatch::begin`] and [`CommandBatch::commit`].
     in_transaction: bool,
+    /// The transaction is a branch.
+    is_preparing: bool,
     /// The size of the last message batch. The next one is probably similar, so its first message
     /// reserves this much space.
     expected: BatchSize,
@@ -138,6 +142,9 @@ impl CommandBatch {
     /// Stores a message in all its destinations. `native` is the message in its native format, in
     /// parts that are written back to back; `envelope.body` is a range of them.
     pub fn publish(&mut self, session: SessionId, publish: PublishCommand<'_>, native: &[&[u8]]) {
+        if self.is_preparing && self.route_after_commit(session, publish, native) {
+            return;
+        }
         let summary = IndexSummary::of(publish.envelope, publish.tag_hash);
         self.publish_with(session, publish, summary, native);
     }
@@ -196,6 +203,9 @@ impl CommandBatch {
         holds: &[Hold],
         native: &[&[u8]],
     ) {
+        if self.is_preparing && self.route_after_commit(session, publish, native) {
+            return;
+        }
         let has_destinations = !publish.destinations.is_empty() || holds.is_empty();
         for (number, hold) in (1..).zip(holds) {
             let is_last = number == holds.len() && !has_destinations;
@@ -241,11 +251,16 @@ impl CommandBatch {
     pub fn begin(&mut self, session: SessionId) {
         assert!(!self.in_transaction, "transactions do not nest");
         self.in_transaction = true;
+        self.close_log_batch();
+        self.push(session, Command::Begin);
+    }
+
+    /// The next message for the log begins a new entry.
+    fn close_log_batch(&mut self) {
         let batches = &mut self.batches[ShardId::LOG];
         if batches.last().is_some_and(|batch| !batch.heads.is_empty()) {
             batches.push(MessageBatch::default());
         }
-        self.push(session, Command::Begin);
     }
 
     /// Ends the transaction; answered by [`Event::Done`](crate::event::Event::Done) when it is
@@ -253,6 +268,9 @@ impl CommandBatch {
     pub fn commit(&mut self, session: SessionId, token: Token) {
         assert!(self.in_transaction, "commit closes a transaction");
         self.in_transaction = false;
+        if std::mem::take(&mut self.is_preparing) {
+            self.close_log_batch();
+        }
         self.push(session, Command::Commit { token });
     }
 }

@@ -431,6 +431,7 @@ impl Dispatch {
                 session: holder, ..
             } => *holder == session,
             OutstandingState::Settling
+            | OutstandingState::Prepared { .. }
             | OutstandingState::Returning { .. }
             | OutstandingState::Delayed { .. }
             | OutstandingState::Undelivered { .. } => false,

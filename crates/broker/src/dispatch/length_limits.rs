@@ -299,7 +299,7 @@ impl QueueDispatch {
             .as_deref()
             .map(ReadyBytes::outstanding_total);
         MessageTotals {
-            messages: self.leases.total(),
+            messages: self.leases.total() + u64::from(self.prepared),
             body_bytes: body_bytes.unwrap_or(0),
         }
     }

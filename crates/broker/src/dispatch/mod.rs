@@ -32,6 +32,7 @@ mod message_groups;
 mod parked;
 mod pending_facts;
 mod pending_loads;
+mod prepared;
 mod queue;
 mod reads;
 mod ready_bytes;

@@ -37,6 +37,8 @@ pub(super) struct QueueDispatch {
     pub outstanding: IdMap<Position, OutstandingState>,
     /// The outstanding positions that are leased.
     pub leases: LeaseAges,
+    /// The number of outstanding positions that are prepared.
+    pub prepared: u32,
     /// The outstanding positions that are undelivered dead letters.
     pub undelivered: MessageTotals,
     /// Since when it drops or refuses messages at its limit.
@@ -97,6 +99,12 @@ pub(super) enum OutstandingState {
         generation: LeaseGeneration,
     },
     Settling,
+    /// Acknowledged by a prepared branch.
+    Prepared {
+        session: SessionId,
+        /// The session has not released it.
+        is_held: bool,
+    },
     /// Free again when its new counts are logged, and after this time.
     Returning {
         delay_ms: u64,
@@ -251,6 +259,7 @@ impl QueueDispatch {
             }),
             Some(
                 OutstandingState::Settling
+                | OutstandingState::Prepared { .. }
                 | OutstandingState::Returning { .. }
                 | OutstandingState::Delayed { .. }
                 | OutstandingState::Undelivered { .. },

@@ -20,7 +20,7 @@ impl Dispatch {
         };
         Some(QueueStatus {
             ready: state.ready(known),
-            unsettled: state.leases.total(),
+            unsettled: state.leases.total() + u64::from(state.prepared),
             delayed: state.delayed.len() as u64,
             undelivered: state.undelivered.messages,
             awaiting_room: 0,
@@ -71,7 +71,9 @@ impl Dispatch {
             None if state.is_free(position) => MessageState::Ready,
             // It is being purged.
             None => MessageState::Settled,
-            Some(OutstandingState::Settling) => MessageState::Settled,
+            Some(OutstandingState::Settling | OutstandingState::Prepared { .. }) => {
+                MessageState::Settled
+            }
             Some(OutstandingState::Undelivered { .. }) => MessageState::Undelivered,
             Some(OutstandingState::Leased { session, .. }) => MessageState::Delivered(*session),
             Some(OutstandingState::Returning { .. } | OutstandingState::Delayed { .. }) => {

@@ -182,7 +182,7 @@ impl<'a> DeliveryStep<'a> {
                 return NextMessage::Stalled;
             };
             let is_shown = match queue.outstanding.get(&position) {
-                Some(OutstandingState::Settling) => false,
+                Some(OutstandingState::Settling | OutstandingState::Prepared { .. }) => false,
                 Some(OutstandingState::Undelivered { .. }) => {
                     consumer.options.ack_mode == AckMode::Inspect
                 }

@@ -66,6 +66,8 @@ impl Dispatch {
                         self.settleable(session, queue, *position, shard_state)
                     {
                         self.return_delivery(queue, *position, outcome, redelivered, shard_state);
+                    } else {
+                        self.release_prepared(session, queue, *position);
                     }
                 }
             }

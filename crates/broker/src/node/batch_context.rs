@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::branches::BranchDraft;
 use super::shard::{EntryDraft, Shard};
 use crate::command_batch::{BatchSlot, MessageBatch, MessageHead, record_ranges};
 use crate::event::{CommandAnswer, Effects, Event, Records};
@@ -45,9 +46,18 @@ pub(super) struct BatchTransaction {
     pub in_batch: bool,
     /// The transaction sends a message elsewhere, which must wait for its record.
     pub has_removals: bool,
+    /// Set if the transaction is only prepared.
+    pub branch: Option<Box<BranchDraft>>,
+    /// Other commands that are answered with its outcome.
+    pub waiting: Vec<(SessionId, Token)>,
 }
 
 impl BatchContext<'_> {
+    /// The branch that the open transaction prepares.
+    pub fn branch(&mut self) -> Option<&mut BranchDraft> {
+        self.transaction.as_mut()?.branch.as_deref_mut()
+    }
+
     /// The log entry of the log shard; topology changes and answers follow its order.
     pub fn log_draft(&mut self) -> &mut EntryDraft {
         &mut self.writes[ShardId::LOG].draft

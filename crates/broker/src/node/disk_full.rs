@@ -15,7 +15,7 @@ use std::vec::IntoIter;
 
 use super::Node;
 use super::batch_context::BatchContext;
-use crate::command_batch::{BatchSlot, Command, Destinations};
+use crate::command_batch::{BatchSlot, BranchCommand, Command, Destinations};
 use crate::id::{Durability, SessionId, ShardId};
 use crate::per_shard::PerShard;
 use crate::refusal::Refusal;
@@ -42,10 +42,14 @@ impl Node {
             }
             return;
         }
-        // The other commands of a transaction have no answers of their own.
         for (session, command) in rest.by_ref() {
             if let Command::Commit { token } = command {
                 return context.answer(session, token, Err(refusal));
+            }
+            if let Command::Branch(command) = &command
+                && let BranchCommand::Acknowledge { token, .. } = **command
+            {
+                context.answer(session, token, Err(refusal.clone()));
             }
             if let Command::Publish { copies, .. } = command {
                 self.drop_copies(copies, context);

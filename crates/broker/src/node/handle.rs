@@ -2,6 +2,7 @@
 
 use super::Node;
 use super::batch_context::{BatchContext, BatchTransaction, ShardWrites};
+use super::branches::preparation_of;
 use super::delayed_scans::DelayedRequest;
 use super::pending_barriers::AfterRemovals;
 use super::queues::no_queue;
@@ -52,7 +53,8 @@ impl Node {
             if matches!(command, Command::Begin) {
                 self.finish_settlement(session, &mut context);
             }
-            if self.must_wait(session, &command) {
+            // A transaction can have commands of several sessions.
+            if context.transaction.is_none() && self.must_wait(session, &command) {
                 self.defer_command(session, command);
                 continue;
             }
@@ -78,6 +80,15 @@ impl Node {
         rest: &[(SessionId, Command)],
         context: &mut BatchContext<'_>,
     ) -> Option<Refusal> {
+        if matches!(command, Command::Begin)
+            && let Some(preparation) = preparation_of(rest)
+        {
+            match self.admit_branch(preparation, rest) {
+                Ok(true) => {}
+                Ok(false) => return None,
+                Err(refusal) => return Some(refusal),
+            }
+        }
         if self.disk_full && self.needs_disk(command, rest) {
             Some(Refusal::DiskFull)
         } else if matches!(command, Command::Begin) && self.may_refuse() {
@@ -113,6 +124,7 @@ impl Node {
             Command::Barrier { token } => self.barrier_after_removals(session, token, context),
             Command::Begin => context.transaction = Some(BatchTransaction::default()),
             Command::Commit { token } => self.commit(session, token, context),
+            Command::Branch(command) => self.execute_branch(session, *command, context),
             Command::Change {
                 token,
                 namespace,
@@ -370,6 +382,9 @@ impl Node {
             .transaction
             .take()
             .expect("a commit follows a begin");
+        if transaction.branch.is_some() {
+            return self.prepare_branch((session, token), transaction, context);
+        }
         let ShardWrites {
             draft, producers, ..
         } = &mut context.writes[ShardId::LOG];
@@ -396,6 +411,9 @@ impl Node {
         }
         draft.must_sync = true;
         draft.needs_entry |= !draft.facts.is_empty();
+        for (session, token) in transaction.waiting {
+            draft.done.push((session, token, Ok(CommandAnswer::Done)));
+        }
         let is_ready = !transaction.has_removals
             || self
                 .pending_barriers

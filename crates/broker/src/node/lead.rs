@@ -66,7 +66,8 @@ impl Node {
         Ok(())
     }
 
-    /// Begins to lead: aborts transactions without a decision and starts to look at all queues.
+    /// Begins to lead: aborts transactions without a decision, except prepared branches, and starts to look
+    /// at all queues.
     pub fn begin_lead(&mut self, now: Millis) {
         assert!(self.has_followed(), "decided entries are applied first");
         self.planned = self.visible.clone();
@@ -85,6 +86,7 @@ impl Node {
         for (transaction, _) in unfinished {
             self.republisher.fact(Fact::Finished { transaction });
         }
+        self.restore_branches();
         self.restore_waiting_room();
         let closed: Vec<_> = self.planned.closed_namespaces().collect();
         for namespace in closed {

@@ -28,6 +28,7 @@
 //! between the two, the message is redelivered; the commit was not answered in this case.
 
 mod batch_context;
+mod branches;
 mod change_reports;
 mod checkpoint;
 mod commits;
@@ -82,6 +83,7 @@ use crate::shard_state::{Fact, SettleReason};
 use crate::topology::{
     AddressSpec, ImplicitBindingRule, QueueOptions, Route, Topology, TopologyFact, TopologyLimits,
 };
+use branches::BranchTable;
 pub use checkpoint::{NodeCheckpoint, NodeSnapshot};
 use created_queues::CreatedQueues;
 use deferred_work::DeferredWork;
@@ -137,6 +139,7 @@ pub struct Node {
     /// The session that is told of the removals in a namespace.
     removal_watcher: Option<(SessionId, NamespaceId)>,
     undelivered: UndeliveredRemovals,
+    branches: BranchTable,
     timer_progress: TimerProgress,
     delayed_scans: DelayedScans,
     waiting_room: WaitingRoom,
@@ -205,6 +208,7 @@ impl Node {
             pending_removals: PendingRemovals::default(),
             removal_watcher: None,
             undelivered: UndeliveredRemovals::default(),
+            branches: BranchTable::default(),
             timer_progress: TimerProgress::default(),
             delayed_scans: DelayedScans::default(),
             waiting_room: WaitingRoom::default(),
@@ -368,6 +372,7 @@ impl Node {
                     partition,
                     below: _,
                 } => self.retention.trimmed(*partition),
+                Fact::Decided { transaction, .. } => self.branches.applied(*transaction),
                 Fact::Settled { .. }
                 | Fact::Returned { .. }
                 | Fact::Marked { .. }
@@ -376,7 +381,7 @@ impl Node {
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
                 | Fact::Prepared { .. }
-                | Fact::Decided { .. }
+                | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Forwarded { .. } => {}
             }

@@ -22,7 +22,8 @@ impl Node {
         if_deleted: IfDeleted,
         context: &mut BatchContext<'_>,
     ) {
-        let again = self.is_duplicate(producer.as_ref());
+        let again = self.is_duplicate(producer.as_ref())
+            || context.branch().is_some_and(|branch| branch.is_repeated());
         // The first step, so that a duplicate is confirmed even if its queue is full.
         let mut found = match again {
             true => MessageKeys::default(),
@@ -53,7 +54,13 @@ impl Node {
             deleted += self.deleted_targets.take_from(&mut head.destinations);
             is_stored |= !head.destinations.as_slice().is_empty();
             writes.draft.must_sync |= self.shards[shard].must_sync(head);
-            if may_refuse {
+            // A prepared message takes no room until its commit.
+            if may_refuse
+                && context
+                    .transaction
+                    .as_ref()
+                    .is_none_or(|open| open.branch.is_none())
+            {
                 self.expect_message(shard, head);
             }
         }
@@ -89,7 +96,15 @@ impl Node {
             };
         }
         if is_logged && let Some(transaction) = &mut context.transaction {
-            transaction.in_batch = true;
+            match &mut transaction.branch {
+                None => transaction.in_batch = true,
+                // A repetition stores nothing that would wait for a decision.
+                Some(_) if again => {}
+                Some(branch) => {
+                    transaction.in_batch = true;
+                    branch.add_send(context.writes[shard].head(copy));
+                }
+            }
         }
         if let Some(token) = token {
             let draft = &mut context.writes[shard].draft;

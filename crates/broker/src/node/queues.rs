@@ -103,6 +103,7 @@ impl Node {
         if condition.if_empty
             && (status.ready + status.delayed + status.undelivered + status.awaiting_room > 0
                 || self.has_incoming(queue.id, context)
+                || self.has_prepared(queue.id)
                 || self.is_removing_from(queue.id))
         {
             return Err(Refusal::NotEmpty { name: name.into() });
@@ -188,10 +189,11 @@ impl Node {
             let has_dead_letters = self.is_forwarding_from(id)
                 || has_target && shard.dispatch.has_expired_head(id, &shard.state, now);
             let status = self.status_for_deletion(id);
-            let keeps_messages = must_be_empty
-                && (status.lost_with_queue() > 0
-                    || shard.has_incoming(id)
-                    || self.republisher.has_message_for(id));
+            let keeps_messages = self.has_prepared(id)
+                || must_be_empty
+                    && (status.lost_with_queue() > 0
+                        || shard.has_incoming(id)
+                        || self.republisher.has_message_for(id));
             // A quorum queue is also used by a client that holds one of its messages.
             if keeps_messages || status.consumers > 0 || is_quorum && status.unsettled > 0 {
                 self.watch_idle(id, now);

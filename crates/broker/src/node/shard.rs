@@ -369,7 +369,7 @@ impl Shard {
             let released = self.released_by(index, &heads, &facts);
             let applied = self.state.apply(index, time, &heads, &facts);
             // The messages of an undecided transaction are not stored yet.
-            if self.state.undecided().next().is_none() {
+            if !self.state.has_undecided() {
                 self.incoming_keys.applied(index);
             }
             self.apply_removed(&applied, effects);
@@ -447,6 +447,7 @@ impl Shard {
                 | Fact::Producer { .. }
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }
+                | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Forwarded { .. } => {}
             }

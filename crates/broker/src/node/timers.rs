@@ -184,6 +184,7 @@ impl TimerProgress {
                 | Fact::Producer { .. }
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }
+                | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Forwarded { .. }
                 | Fact::Topology(_) => continue,

@@ -105,6 +105,7 @@ impl ShardState {
                 | Fact::Trimmed { .. }
                 | Fact::Cursor { .. }
                 | Fact::Producer { .. }
+                | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Topology(_) => {}
             }
@@ -244,6 +245,13 @@ impl ShardState {
                 self.timers
                     .reschedule(*bucket, *first, entries, &mut self.freed);
             }
+            Fact::Branched {
+                transaction,
+                branch,
+            } => {
+                self.prepared.entry(*transaction).or_default();
+                self.branches.insert(*transaction, (**branch).clone());
+            }
             Fact::Finished { transaction } => {
                 self.decided.remove(transaction);
             }
@@ -284,6 +292,7 @@ impl ShardState {
         applied: &mut AppliedChanges,
     ) {
         self.decided.insert(transaction, decision);
+        self.branches.decide(transaction, decision);
         let held = self.prepared.remove(&transaction).unwrap_or_default();
         match decision {
             TransactionDecision::Commit => {

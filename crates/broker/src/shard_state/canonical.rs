@@ -32,6 +32,7 @@ impl ShardState {
         self.encode_forwards(out);
         self.keys.encode(out);
         self.held.encode(out);
+        self.encode_sections(out);
     }
 
     /// The index entries of all live messages, in the order of [`ShardState::encode_canonical`].

@@ -1,5 +1,6 @@
 //! Encodes and decodes the shard state for checkpoints.
 
+use super::branches::StoredBranches;
 use super::held::HeldMessages;
 use super::key_windows::KeyWindows;
 use super::{
@@ -10,6 +11,9 @@ use crate::band::Band;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::MessageHead;
 use crate::id::{ConsumerGroupId, Index, MessageRef, Millis, Position, QueueId, ShardId};
+
+/// The tags of the sections at the end. A section without content is left out.
+const BRANCHES: u8 = 1;
 
 impl ShardState {
     /// Encodes the shard state as of the last applied log entry. Call [`ShardState::spill`] first.
@@ -86,7 +90,9 @@ impl ShardState {
         let has_keys = !self.keys.is_empty();
         let mut queues = self.queues.values();
         let has_releases = queues.any(|queue| queue.all_releases().next().is_some());
-        let has_held = !self.held.is_empty();
+        let mut sections = Vec::new();
+        self.encode_sections(&mut sections);
+        let has_held = !self.held.is_empty() || !sections.is_empty();
         if has_bands || has_keys || has_releases || has_held {
             self.encode_lower_bands(out);
         }
@@ -98,6 +104,15 @@ impl ShardState {
         }
         if has_held {
             self.held.encode(out);
+        }
+        out.append(&mut sections);
+    }
+
+    /// The parts of machine version 3, each behind its tag.
+    pub(super) fn encode_sections(&self, out: &mut Vec<u8>) {
+        if !self.branches.is_empty() {
+            out.put_u8(BRANCHES);
+            self.branches.encode(out);
         }
     }
 
@@ -243,6 +258,12 @@ impl ShardState {
         }
         if !reader.is_empty() {
             state.held = HeldMessages::decode(reader)?;
+        }
+        while !reader.is_empty() {
+            match reader.u8()? {
+                BRANCHES => state.branches = StoredBranches::decode(reader)?,
+                _ => return Err(Undecodable("section of the state")),
+            }
         }
         Ok(state)
     }

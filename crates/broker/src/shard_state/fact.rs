@@ -7,7 +7,7 @@ mod tests;
 
 use std::ops::Range;
 
-use super::{Bucket, HolderKey, ReleaseCounts};
+use super::{Bucket, HolderKey, PreparedBranch, ReleaseCounts};
 use crate::id::{ConsumerGroupId, PartitionId, Position, QueueId, ShardId};
 use crate::index_entry::IndexEntry;
 use crate::position_set::PositionSet;
@@ -66,6 +66,11 @@ pub enum Fact {
     /// The messages of this log entry wait for the decision on their transaction.
     Prepared {
         transaction: u64,
+    },
+    /// The transaction is complete, and waits for a coordinator outside the broker.
+    Branched {
+        transaction: u64,
+        branch: Box<PreparedBranch>,
     },
     Decided {
         transaction: u64,
@@ -159,6 +164,7 @@ impl Fact {
             | Fact::Rescheduled { .. }
             | Fact::Prepared { .. }
             | Fact::Decided { .. }
+            | Fact::Branched { .. }
             | Fact::Finished { .. }
             | Fact::Forwarded { .. } => None,
         }

@@ -9,6 +9,7 @@
 //! one, and the only participant of a transaction is the shard that decides it.
 
 mod apply;
+mod branches;
 mod canonical;
 mod checkpoint;
 mod fact;
@@ -29,6 +30,7 @@ mod tests;
 mod timers;
 
 pub use apply::{AppliedChanges, SettledRange};
+pub use branches::PreparedBranch;
 pub use fact::{Fact, SettleReason, TransactionDecision};
 pub use held::HolderKey;
 pub use key_windows::KnownKey;
@@ -55,6 +57,7 @@ use crate::id::{
 };
 use crate::index_entry::IndexEntry;
 use crate::map::IdMap;
+use branches::StoredBranches;
 use held::HeldMessages;
 use key_windows::KeyWindows;
 use producers::ProducerSequences;
@@ -72,6 +75,8 @@ pub struct ShardState {
     held: HeldMessages,
     /// Messages of open transactions, by transaction.
     prepared: BTreeMap<u64, Vec<(Index, u16, MessageHead)>>,
+    /// Each has an entry in `prepared`.
+    branches: StoredBranches,
     /// Decisions that some participant does not know yet.
     decided: BTreeMap<u64, TransactionDecision>,
     applied: Index,
@@ -90,7 +95,7 @@ pub struct ShardState {
 /// The result of [`ShardState::first_live_index`].
 pub struct LiveIndexEstimate {
     pub index: Index,
-    /// The cost of the search: the number of queues, partitions and timer buckets.
+    /// The cost of the search: the number of queues, partitions, timer buckets and transactions.
     pub visited: usize,
 }
 
@@ -115,6 +120,7 @@ impl ShardState {
             keys: KeyWindows::default(),
             held: HeldMessages::default(),
             prepared: BTreeMap::new(),
+            branches: StoredBranches::default(),
             decided: BTreeMap::new(),
             applied: Index(0),
             time: Millis(0),
@@ -250,15 +256,21 @@ impl ShardState {
             .map(|(number, decision)| (*number, *decision))
     }
 
-    /// Transactions without a decision: their messages are in no queue.
+    /// Transactions without a decision, except prepared branches: their messages are in no queue.
     pub fn undecided(&self) -> impl Iterator<Item = u64> + '_ {
-        self.prepared.keys().copied()
+        let transactions = self.prepared.keys().copied();
+        transactions.filter(|transaction| !self.branches.contains(*transaction))
     }
 
-    /// Whether an undecided transaction has a message for this queue.
+    /// Whether [`ShardState::undecided`] has any.
+    pub fn has_undecided(&self) -> bool {
+        self.prepared.len() > self.branches.count()
+    }
+
+    /// Whether one of [`ShardState::undecided`] has a message for this queue.
     pub fn is_prepared(&self, queue: QueueId) -> bool {
-        let mut prepared = self.prepared.values().flatten();
-        prepared.any(|(_, _, head)| head.goes_to(queue))
+        let mut prepared = self.undecided().flat_map(|one| self.prepared_messages(one));
+        self.has_undecided() && prepared.any(|head| head.goes_to(queue))
     }
 
     /// All queues, ordered by id.
@@ -284,11 +296,13 @@ impl ShardState {
 
     /// Estimates the first log entry from `from` on that has a live message, for a cache.
     pub fn first_live_index(&self, from: Index) -> LiveIndexEstimate {
-        let prepared = self.prepared.values().flatten().map(|(index, ..)| *index);
-        let prepared = prepared.filter(|index| *index >= from).min();
+        let prepared = self.prepared.values().filter_map(|held| {
+            let older = held.partition_point(|(index, ..)| *index < from);
+            held.get(older).map(|(index, ..)| *index)
+        });
         let mut estimate = LiveIndexEstimate {
-            index: prepared.unwrap_or(self.applied.next()),
-            visited: 0,
+            index: prepared.min().unwrap_or(self.applied.next()),
+            visited: self.prepared.len(),
         };
         for pages in self.all_pages() {
             estimate.visited += 1;

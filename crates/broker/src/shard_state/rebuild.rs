@@ -265,6 +265,7 @@ impl ShardState {
                 | Fact::Marked { .. }
                 | Fact::Fired { .. }
                 | Fact::Forwarded { .. }
+                | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Trimmed { .. }
                 | Fact::Cursor { .. }
@@ -394,6 +395,11 @@ impl ShardState {
             all.exact += rebuilt.exact;
             all.incomplete += rebuilt.incomplete;
             all.lost += rebuilt.lost;
+            if let PageOwner::Queue(id, _) = owner
+                && rebuilt.exact < rebuilt.pages
+            {
+                self.branches.forget_acknowledged(id);
+            }
             if let PageOwner::Queue(id, _) = owner
                 && let Some(queue) = self.queues.get_mut(&id)
                 && let Some(front) = front

@@ -81,12 +81,16 @@ impl ShardState {
     pub(crate) fn slice_prepared(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {
         for (transaction, held) in self.prepared.range(..=from[0]).rev() {
             let from = key_within(*transaction, from);
-            out.counted(from, held.iter(), |(index, slot, head), out| {
-                out.put_number(index.0);
-                out.put_number(u64::from(*slot));
-                out.put_number(u64::from(head.size));
-                head.encode_meta(out);
-            })?;
+            // The key of a branch is below those of its messages.
+            if from[1] > 0 {
+                out.counted(from, held.iter(), |(index, slot, head), out| {
+                    out.put_number(index.0);
+                    out.put_number(u64::from(*slot));
+                    out.put_number(u64::from(head.size));
+                    head.encode_meta(out);
+                })?;
+            }
+            self.branches.slice_one(*transaction, out)?;
         }
         ControlFlow::Continue(())
     }
@@ -95,7 +99,8 @@ impl ShardState {
         let mut decided = self.decided.range(..=from[0]).rev();
         decided.try_for_each(|(number, decision)| {
             out.item([*number, 0, 0], |out| decision.encode(out))
-        })
+        })?;
+        self.branches.slice_committed(from, out)
     }
 
     pub(crate) fn slice_keys(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {

@@ -17,7 +17,9 @@ use broker::index_entry::{EntryFlags, IndexEntry};
 use broker::node::{MACHINE_VERSION, Node, StateDigest, StateSlice};
 use broker::position_set::PositionSet;
 use broker::properties::Value;
-use broker::shard_state::{Bucket, Fact, ReleaseCounts, SettleReason, TransactionDecision};
+use broker::shard_state::{
+    Bucket, Fact, PreparedBranch, ReleaseCounts, SettleReason, TransactionDecision,
+};
 use broker::topology::{
     DeduplicationSpec, KeyRetention, KeyWindowSpec, NamespaceSpec, PermissionSpec, PolicyLayer,
     PolicySpec, QueueOptions, QueueSpec, QueueType, TopicPermissionSpec, TopologyFact,
@@ -211,7 +213,48 @@ fn log_entries() -> Vec<EntryParts> {
     };
     let declared = queue(QueueId(30), QueueType::Classic, options);
     log.push((vec![], vec![Fact::Topology(declared)]));
+    log.extend(branch_entries(log.len() as u64 + 1));
     log
+}
+
+fn branched(transaction: u64, acknowledged: u64) -> Fact {
+    let positions = PositionSet::range(Position(acknowledged)..Position(acknowledged + 2));
+    let branch = PreparedBranch {
+        name: format!("7:{transaction:02x}:").into(),
+        user: "ann".into(),
+        time: START,
+        fingerprint: Some(u64::MAX - transaction),
+        acknowledged: vec![(JOBS, positions)],
+    };
+    Fact::Branched {
+        transaction,
+        branch: Box::new(branch),
+    }
+}
+
+/// Version 3: two prepared branches, of which the second is committed. `first` is the next index.
+fn branch_entries(first: u64) -> [EntryParts; 3] {
+    let prepared = |transaction, acknowledged| {
+        let facts = [
+            Fact::Prepared { transaction },
+            branched(transaction, acknowledged),
+        ];
+        (vec![head(Destination::Queue(PLAIN)); 2], facts.into())
+    };
+    let transaction = first + 1;
+    let decision = TransactionDecision::Commit;
+    let decided = vec![
+        Fact::Decided {
+            transaction,
+            decision,
+        },
+        Fact::Finished { transaction },
+    ];
+    [
+        prepared(first, 200),
+        prepared(transaction, 300),
+        (vec![], decided),
+    ]
 }
 
 fn settled(queue: QueueId, position: u64) -> Fact {
@@ -337,6 +380,31 @@ fn the_recorded_log_has_its_slices_from_every_checkpoint() {
 }
 
 #[test]
+fn branches_are_in_every_checkpoint_and_in_slices_of_every_size() {
+    let mut log = recorded(2);
+    let older = log.len();
+    log.extend(branch_entries(older as u64 + 1).iter().map(encode));
+    let sliced = |node: &ReplayingNode| SLICE_SIZES.map(|size| round(&node.node, size));
+    let whole = ReplayingNode::after(&log);
+    // With the smallest size each item is a slice: two messages and their branch, one more queued pair, and
+    // one fingerprint.
+    assert_eq!(sliced(&whole)[0].len(), SLICED[0].0 + 3 + 2 + 1);
+    for checkpointed in older..=log.len() {
+        let mut node = ReplayingNode::after(&log[..checkpointed]);
+        node.restart();
+        log[checkpointed..]
+            .iter()
+            .for_each(|entry| node.apply(entry));
+        assert_eq!(
+            node.digests(),
+            whole.digests(),
+            "restored at {checkpointed}"
+        );
+        assert_eq!(sliced(&node), sliced(&whole), "restored at {checkpointed}");
+    }
+}
+
+#[test]
 fn the_same_producers_are_evicted() {
     let mut node = ReplayingNode::after(&recorded(1));
     for user in ["ann", "bob", "cid"] {
@@ -378,6 +446,8 @@ fn each_part_of_the_state_changes_the_digest() {
     expect_different(other_key(20), &other_key(21));
     let other_position = |position| after((vec![], vec![settled(JOBS, position)]));
     expect_different(other_position(100), &other_position(101));
+    let other_acknowledged = |position| after((vec![], vec![branched(99, position)]));
+    expect_different(other_acknowledged(100), &other_acknowledged(101));
     for fact in [
         Fact::Marked {
             queue: JOBS,

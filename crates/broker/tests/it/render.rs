@@ -233,6 +233,7 @@ impl ScriptWorld {
                         messages,
                         body_bytes,
                     }) => Some(format!("measured messages={messages} bytes={body_bytes}")),
+                    Ok(CommandAnswer::Branches(list)) => Some(super::branches::render(&list)),
                     Ok(CommandAnswer::Offset(None)) => Some("offset none".into()),
                     Ok(CommandAnswer::Message(message)) => {
                         Some(format!("message {}", self.world.message_name(message)))

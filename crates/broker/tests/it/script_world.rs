@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::command_batch::{
-    Command, ConsumerOptions, Credit, DeleteCondition, Exclusivity, OffsetBoundary, StreamStart,
-    TakeOver,
+    BranchCommand, Command, ConsumerOptions, Credit, DeleteCondition, Exclusivity, OffsetBoundary,
+    StreamStart, TakeOver,
 };
 use broker::event::CommandAnswer;
 use broker::id::{
@@ -296,7 +296,18 @@ impl ScriptWorld {
                 self.world.commands.begin(session);
                 self.in_transaction = true;
             }
-            "commit" => {
+            "branch" => {
+                self.begin_branch(&words, session);
+                self.in_transaction = true;
+            }
+            "acknowledge" => self.acknowledge(&words, line),
+            "decide" => self.decide(&words, session, line),
+            "branches" => self.ask(session, line, |token| BranchCommand::List { token }.into()),
+            "machine-version" => {
+                let version = plain[1].parse().expect("a number");
+                self.world.node.set_machine_version(version);
+            }
+            "commit" | "prepare" => {
                 let token = self.world.token();
                 self.pending_commands.insert(token, line.into());
                 self.world.commands.commit(session, token);

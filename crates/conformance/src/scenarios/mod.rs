@@ -119,6 +119,7 @@ const OPENWIRE: &[&str] = &[
     "openwire.MessageTypes",
     "openwire.AckModes",
     "openwire.Transactions",
+    "openwire.Xa",
     "openwire.TempAndAdvisories",
     "openwire.Topics",
     "openwire.QueueFeatures",
@@ -421,6 +422,12 @@ fn by_subject() -> Vec<Case> {
         (
             "never_lose queue options forgetful",
             CaseKind::NeverLose(BrokerLoad::QueueOptions),
+            ServerSetup::Forgetful,
+            &[],
+        ),
+        (
+            "never_lose XA forgetful",
+            CaseKind::NeverLose(BrokerLoad::Xa),
             ServerSetup::Forgetful,
             &[],
         ),

@@ -20,6 +20,8 @@ fn every_program_on_disk_is_run() {
         "differential/wire".into(),
         "Scenario".into(),
         "Certificates".into(),
+        "BranchId".into(),
+        "neverlose.Xa".into(),
         "openwire.Jms".into(),
         "rocketmq.Rocket".into(),
         "matrix.Texts".into(),

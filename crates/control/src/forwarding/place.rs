@@ -67,6 +67,7 @@ impl RequestPlace {
             | ListedObjects::Users
             | ListedObjects::Permissions
             | ListedObjects::TopicPermissions
+            | ListedObjects::Transactions
             | ListedObjects::Parameters => RequestPlace::Leader,
         }
     }
@@ -114,6 +115,8 @@ impl RequestPlace {
             | ChangeRequest::ResetGroup(_)
             | ChangeRequest::SetParameter { .. }
             | ChangeRequest::DeleteParameter { .. }
+            | ChangeRequest::CommitTransaction { .. }
+            | ChangeRequest::RollBackTransaction { .. }
             | ChangeRequest::Trace { .. }
             | ChangeRequest::CloseConnection { .. } => RequestPlace::Leader,
         }

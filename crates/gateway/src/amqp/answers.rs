@@ -272,6 +272,7 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Topology(_)
         | CommandAnswer::Status(_)
         | CommandAnswer::Measured { .. }
+        | CommandAnswer::Branches(_)
         | CommandAnswer::Bounds(_)
         | CommandAnswer::Offset(_)
         | CommandAnswer::Message(_)

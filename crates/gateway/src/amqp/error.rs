@@ -209,6 +209,7 @@ impl From<Refusal> for AmqpError {
             | Refusal::QueueFull { .. }
             | Refusal::KeepsNothing { .. }
             | Refusal::DiskFull
+            | Refusal::AlreadyPrepared
             | Refusal::NoTransaction
             | Refusal::NoMessage => AmqpError::precondition(in_words),
         }

@@ -13,7 +13,7 @@
 
 use broker::command_batch::{DeliveryOutcome, Positions};
 use broker::id::{Millis, SessionId};
-use openwire::{AckType, MessageAck, MessageId, Throwable};
+use openwire::{AckType, MessageAck, MessageId, Throwable, TransactionId};
 
 use super::ack_range::AckedMessages;
 use super::connection::{OpenwireConnection, OpenwireScope};
@@ -45,6 +45,12 @@ impl OpenwireConnection {
             .get_mut(key)
             .filter(|known| known.dispatched.has_received())
         else {
+            // The message will be delivered again, so its branch must not be committed.
+            if let Some(id @ TransactionId::Xa(_)) = &ack.transaction_id
+                && matches!(kind, AckType::Standard | AckType::Individual)
+            {
+                self.transactions.mark_rollback_only(id);
+            }
             self.settle_then_respond(ack.base, scope);
             return Ok(CommandProgress::Done);
         };

@@ -15,8 +15,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use openwire::{
-    BaseCommand, Message, OpenwireCommand, OpenwireIdentity, RemoveInfo, TransactionInfo,
-    TransactionStep, decode_canonical, encode_canonical,
+    BaseCommand, Message, OpenwireCommand, OpenwireIdentity, RemoveInfo, TransactionId,
+    TransactionInfo, TransactionStep, decode_canonical, encode_canonical,
 };
 
 use super::connection::{OpenwireConnection, OpenwireScope};
@@ -326,13 +326,15 @@ impl OpenwireConnection {
     }
 }
 
-/// Whether this commits a transaction that contains messages.
+/// Whether this commits or prepares a transaction that contains messages.
 fn commits_sends(conn: &OpenwireConnection, info: &TransactionInfo) -> bool {
+    let id = info.transaction_id.as_ref();
     let commits = match TransactionStep::from_wire(info.step) {
-        Some(TransactionStep::CommitOnePhase | TransactionStep::CommitTwoPhase) => true,
+        Some(TransactionStep::CommitOnePhase | TransactionStep::Prepare) => true,
+        // The messages of a prepared branch are stored already.
+        Some(TransactionStep::CommitTwoPhase) => matches!(id, Some(TransactionId::Local(_))),
         Some(
             TransactionStep::Begin
-            | TransactionStep::Prepare
             | TransactionStep::Rollback
             | TransactionStep::Recover
             | TransactionStep::Forget
@@ -340,7 +342,6 @@ fn commits_sends(conn: &OpenwireConnection, info: &TransactionInfo) -> bool {
         )
         | None => false,
     };
-    let id = info.transaction_id.as_ref();
     let transaction = id.and_then(|id| conn.transactions.get(id).ok());
     commits && transaction.is_some_and(|transaction| !transaction.sends().is_empty())
 }

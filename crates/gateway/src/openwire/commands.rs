@@ -241,6 +241,7 @@ impl OpenwireConnection {
                     .map_err(|refusal| OpenwireError::of(&refusal, RefusedOperation::Committing));
                 self.committed(number, result, scope);
             }
+            OpenwireToken::Branch => self.branch_answered(number, result, scope),
             OpenwireToken::Pull => {
                 // The queue was deleted: there is no message.
                 self.pulled(Attached(number), None, scope);

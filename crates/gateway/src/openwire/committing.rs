@@ -6,14 +6,11 @@
 //! transaction.
 
 use broker::command_batch::{DeliveryOutcome, Positions};
-use openwire::{
-    BaseCommand, DataArrayResponse, ExceptionClass, OpenwireCommand, TransactionId,
-    TransactionInfo, TransactionStep,
-};
+use openwire::{BaseCommand, ExceptionClass, TransactionId, TransactionInfo, TransactionStep};
 
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::consumer::ConsumerKey;
-use super::error::OpenwireError;
+use super::error::{OpenwireError, XaErrorCode};
 use super::input::CommandProgress;
 use super::token::OpenwireToken;
 use crate::frontend::Context;
@@ -27,16 +24,17 @@ impl OpenwireConnection {
         let step = TransactionStep::from_wire(info.step).ok_or_else(|| {
             OpenwireError::jms(format!("Unknown transaction info type: {}", info.step))
         })?;
-        // Transactions are never prepared, so there is nothing to recover.
         if step == TransactionStep::Recover {
-            let nothing = DataArrayResponse::to(info.base.command_id, Vec::new());
-            self.send(&OpenwireCommand::DataArrayResponse(nothing), scope);
+            self.recover_branches(info.base, scope);
             return Ok(CommandProgress::Done);
         }
         let id = info
             .transaction_id
             .as_ref()
             .ok_or_else(|| OpenwireError::jms("Transaction ID is null"))?;
+        if let TransactionId::Xa(xid) = id {
+            return self.transact_xa(info.base, step, xid, scope);
+        }
         match step {
             TransactionStep::Begin => {
                 self.transactions.begin(id)?;
@@ -58,7 +56,10 @@ impl OpenwireConnection {
                 self.respond(info.base, scope);
                 Ok(CommandProgress::Done)
             }
-            TransactionStep::Prepare | TransactionStep::Recover => Err(OpenwireError::xa()),
+            TransactionStep::Prepare | TransactionStep::Recover => Err(OpenwireError::xa(
+                XaErrorCode::Protocol,
+                "A local transaction cannot be prepared",
+            )),
         }
     }
 
@@ -119,7 +120,26 @@ impl OpenwireConnection {
         if result.is_ok() {
             self.count_confirmed(transaction.sends().len() as u64, scope);
         }
-        for &(key, sequence) in transaction.acknowledged() {
+        self.end_acknowledged(transaction.acknowledged(), &result, scope);
+        let base = BaseCommand {
+            command_id: ((number >> 1) as u32).cast_signed(),
+            response_required: number & 1 == 1,
+        };
+        match result {
+            Ok(()) => self.respond(base, scope),
+            Err(failure) => self.fail(base, &failure, scope),
+        }
+    }
+
+    /// Removes the messages of a committed transaction from their consumers. Otherwise the client can
+    /// acknowledge them again.
+    pub fn end_acknowledged<E>(
+        &mut self,
+        acknowledged: &[(ConsumerKey, i64)],
+        result: &Result<(), E>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        for &(key, sequence) in acknowledged {
             if result.is_ok() {
                 self.count_acknowledged(key, 1, scope);
             }
@@ -137,14 +157,6 @@ impl OpenwireConnection {
                 consumer.window.contract(1);
             }
             self.consumers.touch(key);
-        }
-        let base = BaseCommand {
-            command_id: ((number >> 1) as u32).cast_signed(),
-            response_required: number & 1 == 1,
-        };
-        match result {
-            Ok(()) => self.respond(base, scope),
-            Err(failure) => self.fail(base, &failure, scope),
         }
     }
 }

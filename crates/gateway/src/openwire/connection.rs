@@ -25,6 +25,7 @@ use super::subscription_recovery::SubscriptionRecovery;
 use super::token::OpenwireToken;
 use super::transactions::OpenwireTransactions;
 use super::waiting::WaitingCommand;
+use super::xa::XaRequests;
 use crate::frontend::{Context, Peer, Protocol};
 
 /// What a connection may use during a call.
@@ -47,6 +48,7 @@ pub(super) struct OpenwireConnection {
     pub sessions: OpenwireSessions,
     pub consumers: OpenwireConsumers,
     pub transactions: OpenwireTransactions,
+    pub xa: XaRequests,
     /// Unseen deliveries of closed consumers, returned after the seen ones.
     pub requeues: PendingRequeues,
     /// Set while a retroactive subscription is created.
@@ -70,6 +72,7 @@ impl OpenwireConnection {
             sessions: OpenwireSessions::default(),
             consumers: OpenwireConsumers::default(),
             transactions: OpenwireTransactions::default(),
+            xa: XaRequests::default(),
             requeues: PendingRequeues::default(),
             recovering: None,
             blocked_sends: BlockedSends::default(),

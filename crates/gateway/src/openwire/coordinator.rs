@@ -21,6 +21,7 @@ use super::settings::OpenwireSettings;
 use super::temporaries::TemporaryDestinations;
 use super::topics::KnownTopics;
 use super::watchers::{UsageCounts, Watchers};
+use super::xa_branches::ActiveBranches;
 use crate::frontend::{Alarms, DiskUsage};
 use crate::partition::PartitionChooser;
 
@@ -30,6 +31,7 @@ pub(super) struct OpenwireCoordinator {
     pub options: WireFormatOptions,
     pub registrations: OpenwireRegistrations,
     pub cluster_clients: ClusterClients,
+    pub branches: ActiveBranches,
     pub temporaries: TemporaryDestinations,
     pub topics: KnownTopics,
     pub retained: RetainedMessages,
@@ -80,6 +82,7 @@ impl OpenwireCoordinator {
             settings,
             options,
             registrations: OpenwireRegistrations::default(),
+            branches: ActiveBranches::default(),
             temporaries: TemporaryDestinations::default(),
             topics: KnownTopics::default(),
             retained: RetainedMessages::default(),

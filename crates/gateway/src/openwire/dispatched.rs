@@ -321,6 +321,12 @@ impl DispatchedMessages {
         self.abandoned.take_before(acked)
     }
 
+    /// Whether a message is there, and no other transaction is committing it.
+    pub fn can_commit(&self, sequence: i64) -> bool {
+        let at = self.find_sequence(sequence);
+        at.is_some_and(|at| !self.messages[at].is_committing)
+    }
+
     /// The commit of an acknowledged message begins. Returns the position to settle; `None` if the
     /// message is already settled, or back in its queue.
     pub fn start_commit(&mut self, sequence: i64) -> Option<(QueueId, Position)> {

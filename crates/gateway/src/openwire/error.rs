@@ -9,7 +9,22 @@ pub(super) struct OpenwireError {
     pub class: ExceptionClass,
     pub message: String,
     /// The code of an XAException.
-    pub xa: Option<i32>,
+    pub xa: Option<XaErrorCode>,
+}
+
+/// The codes of the XA specification that clients receive.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum XaErrorCode {
+    /// XA_RBROLLBACK
+    RolledBack = 100,
+    /// XA_RBOTHER
+    RolledBackOther = 104,
+    /// XAER_NOTA
+    Unknown = -4,
+    /// XAER_INVAL
+    Invalid = -5,
+    /// XAER_PROTO
+    Protocol = -6,
 }
 
 /// The refused operation; it determines some texts.
@@ -56,20 +71,17 @@ impl OpenwireError {
         OpenwireError::jms("Networks of brokers are not supported")
     }
 
-    /// Distributed transactions are not supported yet.
-    pub fn xa() -> OpenwireError {
-        const XAER_RMERR: i32 = -3;
-        let message = "XA transactions are not supported".to_owned();
+    pub fn xa(code: XaErrorCode, message: impl Into<String>) -> OpenwireError {
         OpenwireError {
             class: ExceptionClass::Xa,
-            message,
-            xa: Some(XAER_RMERR),
+            message: message.into(),
+            xa: Some(code),
         }
     }
 
     pub fn throwable(&self) -> Throwable {
         match self.xa {
-            Some(code) => Throwable::xa(&self.message, code),
+            Some(code) => Throwable::xa(&self.message, code as i32),
             None => Throwable::new(self.class, &self.message),
         }
     }
@@ -122,6 +134,7 @@ impl OpenwireError {
             | (Refusal::InUse { .. }, _)
             | (Refusal::NotEmpty { .. }, _)
             | (Refusal::UpgradeNeeded { .. }, _)
+            | (Refusal::AlreadyPrepared, _)
             | (Refusal::NoTransaction, _)
             | (Refusal::NoMessage, _) => OpenwireError::jms(text),
             (Refusal::LimitReached { .. }, _)

@@ -23,6 +23,8 @@ pub(super) const BLOCKED_AWAITED_BYTES_MAX: usize = 64 << 20;
 pub(super) const BLOCKED_UNAWAITED_BYTES_MAX: usize = 256 << 10;
 /// Acknowledgements and messages per transaction.
 pub(super) const TRANSACTION_STEPS_MAX: usize = 1_000_000;
+/// The global id and the branch qualifier of an Xid, each. The XA specification allows 64.
+pub(super) const XID_PART_BYTES_MAX: usize = 128;
 
 /// The largest share of a user in the topics announced to new watchers. Topics beyond it work, but
 /// have no advisories.

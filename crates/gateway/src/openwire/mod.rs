@@ -22,6 +22,7 @@
 //! | local transaction | buffered here, one batch at commit |
 //! | destination policy | queue options, and more: see [`policy`] |
 //! | scheduled message | job of the broker, routed when it is due |
+//! | XA transaction | buffered here until it is prepared, then a branch of the broker |
 //! | advisory | created when an event occurs, never stored |
 //!
 //! STOMP clients are served by the same connections: see the module `stomp`.
@@ -35,7 +36,7 @@
 //!
 //! # Caveats
 //!
-//! XA transactions and network bridges are not supported; see
+//! Network bridges are not supported; see
 //! `docs/protocols/openwire.md`. Advisories ignore windows: a peer that does not read them gets
 //! only those of temporary destinations, and is finally closed.
 
@@ -110,6 +111,9 @@ mod waiting;
 mod watchers;
 pub mod wildcard;
 mod window;
+mod xa;
+mod xa_branches;
+mod xid;
 
 pub use self::stomp::STOMP_CONNECTION;
 pub use activemq_settings::ActivemqSettings;
@@ -125,7 +129,7 @@ use std::collections::BTreeSet;
 
 use broker::command_batch::Command as Ask;
 use broker::counters::{ClientCounters, ProducerCounters};
-use broker::event::Event;
+use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 
@@ -279,6 +283,15 @@ impl Frontend for OpenwireFrontend {
             }
             Event::Removed { removed, .. } => {
                 self.scoped(cx, |scope| scope.advise_removed(&removed))
+            }
+            Event::Done {
+                session,
+                token,
+                result: Ok(CommandAnswer::Branches(branches)),
+            } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.branches_listed(token, &branches, scope);
+                });
             }
             Event::Done {
                 session,

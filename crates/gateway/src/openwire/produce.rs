@@ -292,7 +292,9 @@ impl OpenwireConnection {
         if outgoing.destination.kind == DestinationKind::Topic {
             scope.shared.topics.count_published(name);
         }
-        scope.shared.retained.apply(name, &outgoing.retain);
+        if !scope.cx.commands.is_preparing() {
+            scope.shared.retained.apply(name, &outgoing.retain);
+        }
         let exchange = outgoing.destination.exchange();
         let (address, key) = match outgoing.destination.kind {
             DestinationKind::Queue | DestinationKind::TempQueue => ("", name),
@@ -375,7 +377,7 @@ impl OpenwireConnection {
     /// The message was just routed.
     #[inline]
     fn apply_policy_to_sent(&mut self, sent: &PreparedMessage, scope: &mut OpenwireScope<'_, '_>) {
-        if !scope.shared.policy_steps.publishing {
+        if !scope.shared.policy_steps.publishing || scope.cx.commands.is_preparing() {
             return;
         }
         let (shared, place) = (&mut *scope.shared, &sent.destination);
@@ -391,6 +393,13 @@ impl OpenwireConnection {
         }
         let advisories = policy.advisories;
         self.advise_sent(sent, advisories, scope);
+    }
+
+    /// A prepared message is committed: it has the effects outside its queues that others have at once.
+    pub fn show_sent(&mut self, sent: &PreparedMessage, scope: &mut OpenwireScope<'_, '_>) {
+        let retained = &mut scope.shared.retained;
+        retained.apply(&sent.destination.name, &sent.retain);
+        self.apply_policy_to_sent(sent, scope);
     }
 
     /// # Errors

@@ -25,6 +25,8 @@ pub(super) enum OpenwireToken {
     Ended,
     /// This command has browsed or removed jobs of the scheduler.
     Jobs,
+    /// A step of an XA transaction is answered, or a branch is decided.
+    Branch,
 }
 
 impl OpenwireToken {
@@ -39,6 +41,7 @@ impl OpenwireToken {
         OpenwireToken::Requeued,
         OpenwireToken::Ended,
         OpenwireToken::Jobs,
+        OpenwireToken::Branch,
     ];
 
     pub fn token(self, number: u64) -> Token {

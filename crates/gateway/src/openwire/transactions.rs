@@ -1,13 +1,16 @@
-//! The local transactions of a connection: sends and acknowledgements are buffered until commit.
+//! The local transactions of a connection, and its parts of XA branches: sends and acknowledgements are
+//! buffered until they are committed or prepared.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use openwire::TransactionId;
 
 use super::consumer::ConsumerKey;
-use super::error::OpenwireError;
+use super::error::{OpenwireError, XaErrorCode};
 use super::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, TRANSACTIONS_MAX};
 use super::produce::PreparedMessage;
+use super::xid::branch_name;
 
 /// The buffered operations of one transaction.
 #[derive(Default)]
@@ -16,6 +19,8 @@ pub(super) struct OpenwireTransaction {
     acknowledged: Vec<(ConsumerKey, i64)>,
     bytes: usize,
     is_rollback_only: bool,
+    /// In a branch of a failover client, the producer's number of the last persistent message.
+    last_sequence: u64,
 }
 
 impl OpenwireTransaction {
@@ -32,6 +37,14 @@ impl OpenwireTransaction {
         &self.acknowledged
     }
 
+    pub fn into_steps(self) -> (Vec<PreparedMessage>, Vec<(ConsumerKey, i64)>) {
+        (self.sends, self.acknowledged)
+    }
+
+    pub fn last_sequence(&self) -> u64 {
+        self.last_sequence
+    }
+
     /// A command failed that requested no response, so the transaction cannot be committed.
     pub fn is_rollback_only(&self) -> bool {
         self.is_rollback_only
@@ -46,21 +59,30 @@ impl OpenwireTransaction {
     }
 }
 
-/// The number of a local transaction.
-fn local(id: &TransactionId) -> Result<i64, OpenwireError> {
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum TransactionKey {
+    Local(i64),
+    Branch(Arc<str>),
+}
+
+fn key(id: &TransactionId) -> Result<TransactionKey, OpenwireError> {
     match id {
-        TransactionId::Local(local) => Ok(local.value),
-        TransactionId::Xa(_) => Err(OpenwireError::xa()),
+        TransactionId::Local(local) => Ok(TransactionKey::Local(local.value)),
+        TransactionId::Xa(xid) => branch_name(xid).map(TransactionKey::Branch),
     }
 }
 
-fn not_started(id: &TransactionId) -> OpenwireError {
-    OpenwireError::jms(format!("Transaction '{id}' has not been started."))
+pub(super) fn not_started(id: &TransactionId) -> OpenwireError {
+    let text = format!("Transaction '{id}' has not been started.");
+    match id {
+        TransactionId::Local(_) => OpenwireError::jms(text),
+        TransactionId::Xa(_) => OpenwireError::xa(XaErrorCode::Unknown, text),
+    }
 }
 
 #[derive(Default)]
 pub(super) struct OpenwireTransactions {
-    open: BTreeMap<i64, OpenwireTransaction>,
+    open: BTreeMap<TransactionKey, OpenwireTransaction>,
     /// Bytes buffered by all open transactions.
     bytes: usize,
     /// Transactions being written to the log, by the number of their commit.
@@ -71,26 +93,26 @@ impl OpenwireTransactions {
     /// Opens a transaction. A failover client may begin one again.
     ///
     /// # Errors
-    /// The client has [`TRANSACTIONS_MAX`] transactions, or this is an XA transaction.
+    /// The client has [`TRANSACTIONS_MAX`] transactions, or the Xid is too long.
     pub fn begin(&mut self, id: &TransactionId) -> Result<(), OpenwireError> {
-        let number = local(id)?;
-        if self.open.len() >= TRANSACTIONS_MAX {
+        let key = key(id)?;
+        if self.open.len() >= TRANSACTIONS_MAX && !self.open.contains_key(&key) {
             let what = "openwire-transactions";
             return Err(OpenwireError::limit(what, TRANSACTIONS_MAX));
         }
-        self.open.entry(number).or_default();
+        self.open.entry(key).or_default();
         Ok(())
     }
 
     /// # Errors
     /// The transaction is not open.
     pub fn get(&self, id: &TransactionId) -> Result<&OpenwireTransaction, OpenwireError> {
-        let transaction = self.open.get(&local(id)?);
+        let transaction = self.open.get(&key(id)?);
         transaction.ok_or_else(|| not_started(id))
     }
 
     fn get_mut(&mut self, id: &TransactionId) -> Result<&mut OpenwireTransaction, OpenwireError> {
-        let transaction = self.open.get_mut(&local(id)?);
+        let transaction = self.open.get_mut(&key(id)?);
         transaction.ok_or_else(|| not_started(id))
     }
 
@@ -99,7 +121,7 @@ impl OpenwireTransactions {
     pub fn add_send(
         &mut self,
         id: &TransactionId,
-        message: PreparedMessage,
+        mut message: PreparedMessage,
     ) -> Result<(), OpenwireError> {
         let bytes = message.record.len();
         if self.bytes + bytes > TRANSACTION_BYTES_MAX {
@@ -108,6 +130,12 @@ impl OpenwireTransactions {
         }
         let transaction = self.get_mut(id)?;
         transaction.check_room()?;
+        // Branches end in any order, so a producer's numbers cannot tell their duplicates.
+        if matches!(id, TransactionId::Xa(_))
+            && let Some((_, sequence)) = message.producer.take()
+        {
+            transaction.last_sequence = sequence;
+        }
         transaction.bytes += bytes;
         transaction.sends.push(message);
         self.bytes += bytes;
@@ -142,7 +170,7 @@ impl OpenwireTransactions {
     /// # Errors
     /// The transaction is not open.
     pub fn end(&mut self, id: &TransactionId) -> Result<OpenwireTransaction, OpenwireError> {
-        let ended = self.open.remove(&local(id)?);
+        let ended = self.open.remove(&key(id)?);
         let ended = ended.ok_or_else(|| not_started(id))?;
         self.bytes -= ended.bytes;
         Ok(ended)
@@ -156,6 +184,14 @@ impl OpenwireTransactions {
     /// The commit is answered.
     pub fn committed(&mut self, number: u64) -> Option<OpenwireTransaction> {
         self.committing.remove(&number)
+    }
+
+    /// The open parts of XA branches, with their names.
+    pub fn branch_parts(&self) -> impl Iterator<Item = (&Arc<str>, &OpenwireTransaction)> {
+        self.open.iter().filter_map(|(key, part)| match key {
+            TransactionKey::Branch(name) => Some((name, part)),
+            TransactionKey::Local(_) => None,
+        })
     }
 
     /// Discards all open transactions.

@@ -118,6 +118,7 @@ impl From<&Refusal> for RocketmqError {
             | Refusal::NameTooLong { .. }
             | Refusal::TooLong { .. }
             | Refusal::KeepsNothing { .. }
+            | Refusal::AlreadyPrepared
             | Refusal::NoTransaction
             | Refusal::NoMessage => ResponseCode::SystemError,
         };

@@ -22,6 +22,7 @@ mod openwire_interop;
 mod openwire_scheduler;
 mod openwire_sessions;
 mod openwire_topics;
+mod openwire_xa;
 mod permissions;
 mod resource_limits;
 mod rocketmq_access;

@@ -128,11 +128,7 @@ fn replay(name: &str, capture: &str) -> Vec<String> {
     let mut world = harness();
     let mut sides: BTreeMap<String, CaptureConnection> = BTreeMap::new();
     let mut differences = Vec::new();
-    // The third connection of this capture tests only XA, which is not supported yet.
-    let lines = capture
-        .lines()
-        .filter(|line| !(name == "bodies" && line.get(1..2) == Some("3")));
-    for text in lines {
+    for text in capture.lines() {
         let Some((head, hex)) = text.split_once(' ') else {
             continue;
         };

@@ -370,6 +370,9 @@ pub fn line(command: &OpenwireCommand<'_>) -> String {
         OpenwireCommand::KeepAliveInfo(_) => "KeepAliveInfo".to_owned(),
         OpenwireCommand::ShutdownInfo(_) => "ShutdownInfo".to_owned(),
         OpenwireCommand::ProducerAck(ack) => format!("ProducerAck {}", ack.size),
+        OpenwireCommand::IntegerResponse(vote) => {
+            format!("IntegerResponse {} {}", vote.correlation_id, vote.result)
+        }
         OpenwireCommand::DataArrayResponse(response) => {
             let data = response.data.as_ref().map_or(-1, |data| data.len() as i64);
             format!("DataArrayResponse {} {data}", response.correlation_id)

@@ -399,44 +399,6 @@ fn a_bridge_is_refused() {
 }
 
 #[test]
-fn distributed_transactions_are_refused() {
-    let mut world = harness();
-    let mut client = OpenwireTestClient::open(&mut world, "ID:1");
-    let id = TransactionId::Xa(XaTransactionId {
-        format_id: 1,
-        global_transaction_id: Some([1].into()),
-        branch_qualifier: Some([2].into()),
-    });
-    let step = |step: TransactionStep| {
-        OpenwireCommand::TransactionInfo(TransactionInfo {
-            transaction_id: Some(id.clone()),
-            step: step.to_wire(),
-            ..TransactionInfo::default()
-        })
-    };
-    let refused = "XAException: XA transactions are not supported xaErrorCode:-3";
-    client.send_commands(&mut world, [step(TransactionStep::Begin)]);
-    assert_eq!(
-        client.receive(&mut world),
-        [format!("ConnectionError {refused}")]
-    );
-    assert_eq!(
-        client.request(&mut world, step(TransactionStep::Prepare)),
-        [format!("ExceptionResponse 4 {refused}")]
-    );
-    assert_eq!(
-        client.request(&mut world, step(TransactionStep::Recover)),
-        ["DataArrayResponse 5 0"]
-    );
-    let mut message = client.text(queue("q"), "m");
-    message.transaction_id = Some(id.clone());
-    assert_eq!(
-        client.request(&mut world, OpenwireCommand::Message(message)),
-        [format!("ExceptionResponse 6 {refused}")]
-    );
-}
-
-#[test]
 fn async_senders_are_read_paused_not_closed() {
     let mut world = harness();
     let mut client = OpenwireTestClient::open(&mut world, "ID:1");

@@ -12,6 +12,7 @@ use openwire::*;
 
 use crate::harness::GatewayHarness;
 use crate::openwire_client::OpenwireTestClient;
+use crate::openwire_xa::{step, xid};
 use crate::transcript::TranscriptClient;
 use crate::transcript_words::{TranscriptLine, TranscriptWords, duration};
 
@@ -35,7 +36,8 @@ impl OpenwireTranscriptClient {
                 message.persistent = !words.has("volatile");
                 message.transaction_id = words
                     .numbered("transaction")
-                    .and_then(|n| client.transaction(n));
+                    .and_then(|n| client.transaction(n))
+                    .or(words.numbered("xid").map(xid));
                 if let Some(time) = words.value("expires") {
                     message.expiration = now.plus(duration(time)).0 as i64;
                 }
@@ -105,6 +107,21 @@ impl OpenwireTranscriptClient {
                 };
                 client.step(number, step)
             }
+            "Xa" => {
+                let id = xid(words.number());
+                let what = match words.next() {
+                    "begin" => TransactionStep::Begin,
+                    "end" => TransactionStep::End,
+                    "prepare" => TransactionStep::Prepare,
+                    "commit" => TransactionStep::CommitTwoPhase,
+                    "commit-one-phase" => TransactionStep::CommitOnePhase,
+                    "rollback" => TransactionStep::Rollback,
+                    "forget" => TransactionStep::Forget,
+                    "recover" => TransactionStep::Recover,
+                    other => panic!("unknown word {other:?}"),
+                };
+                step(id, what)
+            }
             "SessionInfo" => client.session_info(words.number()),
             "KeepAliveInfo" => OpenwireCommand::KeepAliveInfo(KeepAliveInfo::default()),
             "ShutdownInfo" => OpenwireCommand::ShutdownInfo(ShutdownInfo::default()),
@@ -120,6 +137,7 @@ impl OpenwireTranscriptClient {
         let kind = kind.into_iter().find(|kind| format!("{kind:?}") == named);
         let kind = kind.unwrap_or_else(|| panic!("unknown word {named:?}"));
         let transaction = words.numbered("transaction");
+        let branch = words.numbered("xid").map(xid);
         let count = words.numbered("count");
         let first = self.received(words.next());
         let last = words.next_if_any().map(|text| self.received(text));
@@ -130,7 +148,9 @@ impl OpenwireTranscriptClient {
         let own = given.filter(|given| Some(&given.consumer) == ack.consumer_id.as_ref());
         ack.message_count = count.unwrap_or(own.count() as i32);
         ack.first_message_id = ack.first_message_id.filter(|_| has_first);
-        ack.transaction_id = transaction.and_then(|number| self.0.transaction(number));
+        ack.transaction_id = transaction
+            .and_then(|number| self.0.transaction(number))
+            .or(branch);
         ack
     }
 

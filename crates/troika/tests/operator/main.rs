@@ -51,6 +51,7 @@ mod standby;
 mod start;
 mod surface;
 mod surprises;
+mod transactions;
 mod two_machines;
 mod unread;
 mod upgrade;

@@ -10,7 +10,7 @@ use crate::id::{AddressId, ConsumerGroupId, Millis, PartitionId, Position, Queue
 use crate::index_entry::EntryFlags;
 use crate::position_set::PositionSet;
 use crate::record::MESSAGE_VERSION;
-use crate::shard_state::{Bucket, HolderKey, ReleaseCounts, pages};
+use crate::shard_state::{Bucket, HolderKey, PreparedBranch, ReleaseCounts, pages};
 use crate::topology::TopologyFact;
 
 const SETTLED: u8 = 1;
@@ -30,6 +30,8 @@ const FORWARDED: u8 = 13;
 const RETURNED_COUNTED: u8 = 50;
 /// With the holder.
 const FIRED_HELD: u8 = 51;
+/// From machine version 3 on.
+const BRANCHED: u8 = 52;
 
 impl Fact {
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -126,6 +128,14 @@ impl Fact {
                 out.put_u8(DECIDED);
                 out.put_number(*transaction);
                 decision.encode(out);
+            }
+            Fact::Branched {
+                transaction,
+                branch,
+            } => {
+                out.put_u8(BRANCHED);
+                out.put_number(*transaction);
+                branch.encode(out);
             }
             Fact::Finished { transaction } => {
                 out.put_u8(FINISHED);
@@ -227,6 +237,10 @@ impl Fact {
                     decision,
                 }
             }
+            BRANCHED => Fact::Branched {
+                transaction: reader.number()?,
+                branch: Box::new(PreparedBranch::decode(reader)?),
+            },
             FINISHED => Fact::Finished {
                 transaction: reader.number()?,
             },

@@ -118,6 +118,19 @@ fn facts_keep_their_bytes() {
         ),
         (Fact::Finished { transaction: 4 }, "0c04"),
         (
+            Fact::Branched {
+                transaction: 4,
+                branch: Box::new(PreparedBranch {
+                    name: "x".into(),
+                    user: "u".into(),
+                    time: Millis(9),
+                    fingerprint: Some(7),
+                    acknowledged: vec![(QueueId(2), PositionSet::range(Position(3)..Position(5)))],
+                }),
+            },
+            "3404017801750901070102010302",
+        ),
+        (
             Fact::Forwarded {
                 source: ShardId::VOLATILE,
                 target: ShardId::LOG,

@@ -60,6 +60,12 @@ fn random_scenarios() {
 }
 
 #[test]
+fn xa_branches_survive_elections() {
+    let expected = ["XA commit", "XA recovery", "lead lost"];
+    frontends::run_with_xa(SimSetup::Cluster(ALL_DATA), 4, &expected);
+}
+
+#[test]
 fn random_scenarios_with_a_witness() {
     let expected = [
         "confirmed",

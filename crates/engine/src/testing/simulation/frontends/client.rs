@@ -58,6 +58,14 @@ pub(super) trait SimClient {
     /// The queues from which the client has free credit.
     fn consumed_queues(&self) -> Vec<ScenarioQueue>;
 
+    /// Whether it has an XA branch for which no decision is answered.
+    fn has_branch(&self) -> bool {
+        false
+    }
+
+    /// Sends the decision on that branch.
+    fn decide(&mut self, _context: &mut SimContext<'_>) {}
+
     /// Starts to consume from all queues.
     fn drain_queues(&mut self, context: &mut SimContext<'_>);
 

@@ -14,6 +14,7 @@
 //! - The messages of a sender stay in order. In AMQP a sender is a channel.
 //! - Redelivered messages are marked, and no others.
 //! - Transactions and dead letters are atomic.
+//! - A prepared XA branch stays until it is decided, and hides what it sends and acknowledges.
 //! - Prefetch limits hold.
 //! - Offsets have no gaps, and their messages do not change.
 //! - Every request is answered.
@@ -40,6 +41,7 @@ mod openwire;
 mod openwire_actions;
 mod openwire_settling;
 mod openwire_transactions;
+mod openwire_xa;
 pub(crate) mod pipes;
 mod rocketmq;
 mod rocketmq_actions;
@@ -63,6 +65,9 @@ const SEEDS: Range<u64> = 0..48;
 /// 2449: after an orderly stop, new messages were marked as redelivered in a queue that nobody had used
 /// since a crash.
 const REGRESSION_SEEDS: [u64; 5] = [5, 234, 780, 1733, 2449];
+
+/// From this seed on, every other scenario has XA transactions.
+const FIRST_XA_SEED: u64 = 1_000;
 
 /// Events that a default run must contain.
 const EXPECTED: [&str; 49] = [
@@ -134,6 +139,29 @@ fn random_scenarios() {
         "simulation::frontends",
         |seed| run(seed, InjectedBug::NoBug),
     );
+}
+
+/// Runs the first scenarios with XA transactions, which must contain these events.
+pub(super) fn run_with_xa(setup: SimSetup, scenarios: usize, expected: &[&'static str]) {
+    let mut counts = SimCounters::default();
+    for seed in (FIRST_XA_SEED..).step_by(2).take(scenarios) {
+        let seen = run_on(setup, seed, InjectedBug::NoBug);
+        counts.add(&seen.unwrap_or_else(|failure| panic!("seed {seed}: {failure}")));
+    }
+    assert_eq!(counts.missing(expected), Vec::<&str>::new(), "{counts:?}");
+}
+
+#[test]
+fn xa_branches_survive_crashes() {
+    let expected = [
+        "XA branch at a change of the lead",
+        "XA branch at a crash",
+        "XA commit",
+        "XA read-only",
+        "XA recovery",
+        "XA rollback",
+    ];
+    run_with_xa(SimSetup::Single, 8, &expected);
 }
 
 #[test]

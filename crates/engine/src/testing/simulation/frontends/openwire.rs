@@ -13,6 +13,7 @@ use super::super::failure::{SimResult, ensure};
 use super::super::judge::{HolderId, JudgedDelivery, ReceivedMessage, ReceiverId, SenderId};
 use super::client::{SimClient, SimContext, unexpected};
 use super::message::{MessageKey, ScenarioQueue, ScenarioTarget, check_body};
+use super::openwire_xa::SimBranch;
 
 const CLIENT: &str = "an OpenWire client";
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -75,7 +76,7 @@ pub(super) struct SimOpenwireConsumer {
 
 impl SimOpenwireConsumer {
     /// Acknowledgements in a transaction were committed.
-    fn committed(&mut self) {
+    pub fn committed(&mut self) {
         self.earlier.drain(..self.earlier_enlisted);
         self.earlier_enlisted = 0;
         self.unsettled.retain(|given| !given.enlisted);
@@ -104,6 +105,9 @@ pub(super) enum SimOpenwireRequest {
     /// The atomic group of the transaction.
     Commit(usize),
     Rollback,
+    Prepare,
+    Recover,
+    Decide,
     Consume(i64),
     CloseConsumer(i64),
     Shutdown,
@@ -123,6 +127,7 @@ pub(super) struct SimOpenwireTransaction {
     pub number: i64,
     pub group: usize,
     pub sender: SenderId,
+    pub is_xa: bool,
 }
 
 pub(super) struct SimOpenwireSession {
@@ -141,6 +146,9 @@ pub(super) struct SimOpenwireSession {
     pub sending: BTreeMap<i64, SimOpenwireSend>,
     pub transaction: Option<SimOpenwireTransaction>,
     pub next_transaction: i64,
+    /// Its transactions are XA transactions, and frequent.
+    pub has_xa: bool,
+    pub branch: Option<SimBranch>,
     /// Acknowledgements that were sent without requesting an answer, by command id.
     pub unconfirmed_acks: Vec<(i32, MessageKey)>,
 }
@@ -172,6 +180,8 @@ impl SimOpenwireClient {
                 sending: BTreeMap::new(),
                 transaction: None,
                 next_transaction: 0,
+                has_xa: false,
+                branch: None,
                 unconfirmed_acks: Vec::new(),
             },
             receiver: client.receiver,
@@ -282,6 +292,14 @@ impl SimClient for SimOpenwireClient {
         consumers.map(|known| known.queue).collect()
     }
 
+    fn has_branch(&self) -> bool {
+        self.session.branch.is_some()
+    }
+
+    fn decide(&mut self, context: &mut SimContext<'_>) {
+        self.session.decide(context);
+    }
+
     fn drain_queues(&mut self, context: &mut SimContext<'_>) {
         self.session.drain_queues(context);
     }
@@ -321,6 +339,8 @@ impl SimOpenwireSession {
                 response.exception.as_deref(),
                 context,
             ),
+            OpenwireCommand::IntegerResponse(vote) => self.on_vote(vote, context),
+            OpenwireCommand::DataArrayResponse(listed) => self.on_recovered(listed, context),
             OpenwireCommand::MessageDispatch(dispatch) => self.on_dispatch(dispatch, context),
             other => Err(unexpected(CLIENT, other)),
         }
@@ -339,6 +359,11 @@ impl SimOpenwireSession {
                 self.phase = SimOpenwirePhase::Open;
                 self.reopen_consumers(context);
                 self.resend(context);
+                self.recover(context);
+            }
+            SimOpenwireRequest::Decide => self.on_decided(context)?,
+            SimOpenwireRequest::Prepare | SimOpenwireRequest::Recover => {
+                return Err(unexpected(CLIENT, ("an empty answer to", to)));
             }
             SimOpenwireRequest::Send(sequence) => {
                 let Some(sent) = self.sending.remove(&sequence) else {
@@ -427,6 +452,10 @@ impl SimOpenwireSession {
                 }
                 self.transaction = None;
                 Ok(())
+            }
+            Some(SimOpenwireRequest::Prepare) if is_full => self.branch_discarded(context),
+            Some(SimOpenwireRequest::Decide) if words.contains("xaErrorCode:-4") => {
+                self.on_unknown(context)
             }
             ask => Err(unexpected(CLIENT, (ask, words))),
         }

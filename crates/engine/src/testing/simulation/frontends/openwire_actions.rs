@@ -81,6 +81,9 @@ impl SimOpenwireSession {
     }
 
     pub fn act(&mut self, context: &mut SimContext<'_>) {
+        if self.has_xa && context.once_in(2) {
+            return self.transact(context);
+        }
         match context.rng.below(100) {
             0 => self.finish(context),
             1..26 => {

@@ -1,9 +1,8 @@
-//! Local transactions of an OpenWire client. There is one at a time, with its own producer and
-//! consumers.
+//! Transactions of an OpenWire client. There is one at a time, with its own producer and consumers.
 
 use openwire::{
     AckType, LocalTransactionId, MessageAck, OpenwireCommand, TransactionId, TransactionInfo,
-    TransactionStep,
+    TransactionStep, XaTransactionId,
 };
 
 use super::client::SimContext;
@@ -14,14 +13,26 @@ use super::openwire::{
 use super::openwire_actions::{SimOpenwireProducer, source};
 
 impl SimOpenwireSession {
-    fn is_committing(&self) -> bool {
-        self.pending
-            .values()
-            .any(|ask| matches!(ask, SimOpenwireRequest::Commit(_)))
+    pub fn is_committing(&self) -> bool {
+        self.pending.values().any(|ask| {
+            matches!(
+                ask,
+                SimOpenwireRequest::Commit(_)
+                    | SimOpenwireRequest::Prepare
+                    | SimOpenwireRequest::Recover
+                    | SimOpenwireRequest::Decide
+            )
+        })
     }
 
     pub fn transact(&mut self, context: &mut SimContext<'_>) {
         if self.is_committing() {
+            return;
+        }
+        if self.branch.is_some() {
+            if context.once_in(3) {
+                self.decide(context);
+            }
             return;
         }
         let Some(transaction) = self.transaction else {
@@ -31,18 +42,26 @@ impl SimOpenwireSession {
             0..3 => self.send_in(transaction, context),
             3..6 => self.acknowledge_in(transaction, context),
             6 => self.roll_back(transaction, context),
+            7 | 8 if transaction.is_xa => self.prepare(transaction, context),
             _ => self.commit(transaction, context),
         }
     }
 
-    fn transaction_id(&self, transaction: SimOpenwireTransaction) -> Option<TransactionId> {
+    pub fn transaction_id(&self, transaction: SimOpenwireTransaction) -> Option<TransactionId> {
+        if transaction.is_xa {
+            return Some(TransactionId::Xa(XaTransactionId {
+                format_id: 1,
+                global_transaction_id: Some(transaction.number.to_be_bytes().into()),
+                branch_qualifier: Some(self.wire.id.as_bytes().into()),
+            }));
+        }
         Some(TransactionId::Local(LocalTransactionId {
             value: transaction.number,
             connection_id: Some(self.wire.connection_id()),
         }))
     }
 
-    fn step(
+    pub fn step(
         &mut self,
         ask: SimOpenwireRequest,
         of: SimOpenwireTransaction,
@@ -64,6 +83,7 @@ impl SimOpenwireSession {
             number: self.next_transaction,
             group: context.queues.open_group(),
             sender: context.queues.sender(),
+            is_xa: self.has_xa,
         };
         self.transaction = Some(transaction);
         self.step(
@@ -168,13 +188,18 @@ impl SimOpenwireSession {
         self.send(OpenwireCommand::MessageAck(ack), context);
     }
 
-    fn commit(&mut self, transaction: SimOpenwireTransaction, context: &mut SimContext<'_>) {
+    /// The messages that the open transaction has acknowledged.
+    pub fn enlisted(&self) -> Vec<MessageKey> {
         let all = self
             .consumers
             .values()
             .flat_map(|consumer| &consumer.unsettled);
         let enlisted = all.filter(|given| given.enlisted);
-        let takes: Vec<MessageKey> = enlisted.map(|given| given.message.key).collect();
+        enlisted.map(|given| given.message.key).collect()
+    }
+
+    fn commit(&mut self, transaction: SimOpenwireTransaction, context: &mut SimContext<'_>) {
+        let takes = self.enlisted();
         let holder = self.holder.expect("it is connected");
         context
             .queues

@@ -9,6 +9,7 @@ use super::super::counters::SimCounters;
 use super::super::failure::{SimFailure, SimResult, ensure};
 use super::super::judge::{PartitionJudge, QueueJudge};
 use super::super::node::{InjectedBug, SimSetup};
+use super::FIRST_XA_SEED;
 use super::amqp::SimAmqpClient;
 use super::amqp_stream::SimStreamReader;
 use super::client::{SimClient, SimContext};
@@ -49,6 +50,7 @@ pub(super) struct FrontendScenario {
     /// In a quarter of the runs, [`ScenarioQueue::Jobs`] is a quorum queue, and its limit changes.
     is_quorum: bool,
     limits_set: usize,
+    has_xa: bool,
 }
 
 impl FrontendScenario {
@@ -66,6 +68,7 @@ impl FrontendScenario {
             disk_percent,
             is_quorum: seed % 4 == 3,
             limits_set: 0,
+            has_xa: seed >= FIRST_XA_SEED && seed.is_multiple_of(2),
         };
         if scenario.is_quorum || !seed.is_multiple_of(3) {
             scenario.queues.prioritized.insert(ScenarioQueue::Jobs);
@@ -163,7 +166,9 @@ impl FrontendScenario {
         self.add_client(SimAmqpClient::new());
         self.add_client(SimAmqpClient::new());
         self.add_client(SimOpenwireClient::new(1, true));
-        self.add_client(SimOpenwireClient::new(2, false));
+        let mut transacting = SimOpenwireClient::new(2, false);
+        transacting.session.has_xa = self.has_xa;
+        self.add_client(transacting);
         self.add_client(SimRocketmqClient::new(1));
         self.add_client(SimRocketmqClient::new(2));
         self.add_client(SimStreamReader::new());
@@ -366,8 +371,28 @@ impl FrontendScenario {
             .for_each(|key| self.queues.may_come_anew(key));
     }
 
+    fn count_branch(&mut self, event: &'static str) {
+        if self.clients.iter().any(|one| one.client.has_branch()) {
+            self.counters.count(event);
+        }
+    }
+
+    /// Lets a client decide its XA branch, over a new connection.
+    fn decide_branch(&mut self, at: usize) -> SimResult {
+        if self.clients[at].client.has_branch() {
+            self.disconnect(at);
+            self.connect(at);
+            self.run_until_quiet()?;
+            self.with_client(at, |client, context| client.decide(context));
+            self.run_until_quiet()?;
+        }
+        let is_open = self.clients[at].client.has_branch();
+        ensure(!is_open, || "a decision is not answered".into())
+    }
+
     fn crash(&mut self) -> SimResult {
         self.counters.count("crash");
+        self.count_branch("XA branch at a crash");
         self.disconnect_all()?;
         self.forget_undurable();
         self.partitions.crashed();
@@ -379,6 +404,7 @@ impl FrontendScenario {
     /// what is handled and not durable: the simulation of the node detects such losses.
     fn change_lead(&mut self) -> SimResult {
         self.counters.count("change of the lead");
+        self.count_branch("XA branch at a change of the lead");
         self.disconnect_all()?;
         if self.harness.node.has_undecided_commands() {
             self.forget_undurable();
@@ -440,6 +466,7 @@ impl FrontendScenario {
         }
         self.check_idle()?;
         for at in 0..self.clients.len() {
+            self.decide_branch(at)?;
             self.disconnect(at);
         }
         self.clients.clear();

@@ -14,6 +14,7 @@
 //! and report the moves that they cause. Nor does it know attributes of messages, filters, credit
 //! and the number of attempts.
 
+mod branches;
 mod groups;
 mod partitions;
 mod positions;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use super::super::failure::{SimFailure, SimResult, ensure};
+use super::branches::BranchHold;
 use super::groups::{AtomicGroup, AtomicGroupState};
 use super::positions::PositionTable;
 use super::{HolderId, ReceiverId, SenderId, priority_of};
@@ -79,6 +80,8 @@ pub(in super::super) struct ReceivedMessage<Q> {
 pub(in super::super) struct QueueJudge<Q> {
     pub copies: BTreeMap<(Q, u64), ExpectedCopy>,
     pub groups: Vec<AtomicGroup<Q>>,
+    /// The messages that prepared branches acknowledge.
+    pub(super) in_branches: BTreeMap<(Q, u64), BranchHold>,
     /// Queues that deliver by priority.
     pub prioritized: BTreeSet<Q>,
     /// Queues in which every message is durable before it is confirmed or delivered, as in a cluster.
@@ -106,6 +109,7 @@ impl<Q> Default for QueueJudge<Q> {
         QueueJudge {
             copies: BTreeMap::new(),
             groups: Vec::new(),
+            in_branches: BTreeMap::new(),
             prioritized: BTreeSet::new(),
             committed: BTreeSet::new(),
             last: BTreeMap::new(),
@@ -253,6 +257,8 @@ impl<Q: Copy + Ord + Debug> QueueJudge<Q> {
         };
         let words = |what: &str| format!("{key:?} {what}: {copy:?}");
         ensure(copy.holder.is_none(), || words("is held by another"))?;
+        let is_hidden = self.in_branches.get(&key) == Some(&BranchHold::Certain);
+        ensure(!is_hidden, || words("is in a prepared branch and came"))?;
         match copy.state {
             ExpectedState::Live | ExpectedState::Unknown => {}
             ExpectedState::Settling(holder) => {
@@ -415,6 +421,7 @@ impl<Q: Copy + Ord + Debug> QueueJudge<Q> {
         for (key, copy) in &self.copies {
             let waits =
                 copy.confirmed && copy.state == ExpectedState::Live && copy.holder.is_none();
+            let waits = waits && !self.in_branches.contains_key(key);
             ensure(!waits || !queues.contains(&key.0), || {
                 format!("{key:?} waits, and somebody has room: {copy:?}")
             })?;

@@ -1,0 +1,20 @@
+//! Prepared XA transactions.
+
+use serde::{Deserialize, Serialize};
+
+/// An XA transaction that is prepared, and waits for the decision of its transaction manager.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TransactionRow {
+    /// `format:global id:branch qualifier`, the last two in hexadecimal digits.
+    pub xid: String,
+    /// Who has prepared it.
+    pub user: String,
+    pub prepared_ms: u64,
+    pub age_s: u64,
+    /// Messages that a commit makes visible.
+    pub sends: u64,
+    /// Messages that a commit removes.
+    pub acknowledgements: u64,
+    /// The first 16 queues of these messages.
+    pub queues: Vec<String>,
+}
