@@ -33,7 +33,7 @@ use crate::id::ShardId;
 ///
 /// `tests/golden` has a recorded log of each version, and a test pins its digest.
 pub const MACHINE_VERSION: u32 = 3;
-/// The version with the facts and options that ActiveMQ's transactions, schedules and policies need.
+/// The version with prepared branches, repeating jobs, and the options for removal.
 pub const MACHINE_VERSION_THIRD: u32 = 3;
 
 /// A SHA-256 hash of the durable state of a node.

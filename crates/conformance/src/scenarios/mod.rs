@@ -23,6 +23,8 @@ const GUIDES: &[&str] = &[
     "docs/start.md",
     "docs/from-rabbitmq.md",
     "docs/from-activemq.md",
+    "docs/activemq-destinations.md",
+    "docs/activemq-virtual.md",
     "docs/from-rocketmq.md",
     "docs/deploy.md",
     "docs/cluster.md",

@@ -30,7 +30,7 @@ pub(super) enum OpenwireToken {
 }
 
 impl OpenwireToken {
-    const ALL: [OpenwireToken; 10] = [
+    const ALL: [OpenwireToken; 11] = [
         OpenwireToken::Nothing,
         OpenwireToken::Response,
         OpenwireToken::Retry,

@@ -18,7 +18,7 @@ impl XmlTranslator<'_> {
         let interceptors = broker.inside("destinationInterceptors");
         if interceptors.is_empty() {
             if self.flag(broker, "useVirtualTopics", VIRTUAL_TOPICS) == Some(false) {
-                self.append(VIRTUAL_TOPICS, [Table::new(); 0], broker);
+                self.append(VIRTUAL_TOPICS, Vec::<Table>::new(), broker);
             }
             if self.flag(broker, "useMirroredQueues", MIRRORS) == Some(true) {
                 self.set(MIRRORS, Table::new(), broker);
@@ -27,7 +27,7 @@ impl XmlTranslator<'_> {
         }
         let why = "as in ActiveMQ, <destinationInterceptors> replaces it";
         broker.ignore_attributes("useVirtualTopics useMirroredQueues", why);
-        self.append(VIRTUAL_TOPICS, [Table::new(); 0], broker);
+        self.append(VIRTUAL_TOPICS, Vec::<Table>::new(), broker);
         for interceptor in interceptors {
             match &*interceptor.name {
                 "virtualDestinationInterceptor" => {

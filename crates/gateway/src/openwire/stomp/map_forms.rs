@@ -279,7 +279,11 @@ fn read_xml(text: &str) -> Option<Vec<StompMapEntry>> {
     if root.starts_with("?xml") {
         root = xml.tag()?;
     }
-    while root != "map/" {
+    let is_empty = root == "map/";
+    loop {
+        if is_empty {
+            break;
+        }
         match (root, xml.tag()?) {
             ("map", "entry") => {}
             ("map", "/map") => break,
