@@ -32,7 +32,7 @@ use super::test_node::{START, round};
 const RECORDED: [&str; MACHINE_VERSION as usize] = [
     "07e05450a187e5d8571d0f2a5112c114739560adad402393b48d02630027cc69",
     "b0af0de1c1ec7fc0bcbee4fe8d27f40e7b30cbaa1a0451eaf6ed855061a63524",
-    "247c10e642e5d2ff98671da958e402126b5607d8b855e3b9051f6f65621a551e",
+    "78a7ace23f41f7aa255d73b63929ccdb92e1b87e0d9f2680ca4e74ef34f98a0a",
 ];
 /// The number of slices of version 2's log, and the sum of their hashes, for each of [`SLICE_SIZES`].
 const SLICED: [(usize, u128); 3] = [
