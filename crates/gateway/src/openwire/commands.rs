@@ -13,6 +13,7 @@ use super::input::CommandProgress;
 use super::lifecycle::OpenwirePhase;
 use super::subscription;
 use super::token::OpenwireToken;
+use super::xa_replay::FailoverReplay;
 use crate::frontend::{CLOSED_BY_CLIENT, CloseMode};
 
 impl OpenwireConnection {
@@ -77,6 +78,8 @@ impl OpenwireConnection {
                         "The connection is closed",
                     )));
                 }
+                let replay = FailoverReplay::after(base.command_id, scope.cx.now);
+                self.replay = info.failover_reconnect.then_some(replay);
                 return self.connect(info, scope).map_err(alone);
             }
             // Refused: a network bridge would wait for commands that are not supported.

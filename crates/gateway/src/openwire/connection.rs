@@ -26,6 +26,7 @@ use super::token::OpenwireToken;
 use super::transactions::OpenwireTransactions;
 use super::waiting::WaitingCommand;
 use super::xa::XaRequests;
+use super::xa_replay::FailoverReplay;
 use crate::frontend::{Context, Peer, Protocol};
 
 /// What a connection may use during a call.
@@ -49,6 +50,7 @@ pub(super) struct OpenwireConnection {
     pub consumers: OpenwireConsumers,
     pub transactions: OpenwireTransactions,
     pub xa: XaRequests,
+    pub replay: Option<FailoverReplay>,
     /// Unseen deliveries of closed consumers, returned after the seen ones.
     pub requeues: PendingRequeues,
     /// Set while a retroactive subscription is created.
@@ -73,6 +75,7 @@ impl OpenwireConnection {
             consumers: OpenwireConsumers::default(),
             transactions: OpenwireTransactions::default(),
             xa: XaRequests::default(),
+            replay: None,
             requeues: PendingRequeues::default(),
             recovering: None,
             blocked_sends: BlockedSends::default(),

@@ -144,9 +144,10 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         self.advise_consumed(key, ConsumedOrder::Any, scope);
-        let Some(consumer) = self.consumers.remove(key) else {
+        let Some(mut consumer) = self.consumers.remove(key) else {
             return;
         };
+        self.transactions.detach_acks(key, &mut consumer.dispatched);
         for part in consumer.attachments.iter() {
             // The next message of this connection must not be routed for this consumer.
             let token = match scope.cx.topology.routes_by_consumers(part.queue) {

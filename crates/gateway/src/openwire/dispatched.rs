@@ -327,6 +327,13 @@ impl DispatchedMessages {
         at.is_some_and(|at| !self.messages[at].is_committing)
     }
 
+    /// The consumer gives up the position of a message, unless a transaction is committing it.
+    pub fn take_held(&mut self, sequence: i64) -> Option<(QueueId, Position)> {
+        let at = self.find_sequence(sequence)?;
+        let one = &mut self.messages[at];
+        one.held.take_if(|_| !one.is_committing)
+    }
+
     /// The commit of an acknowledged message begins. Returns the position to settle; `None` if the
     /// message is already settled, or back in its queue.
     pub fn start_commit(&mut self, sequence: i64) -> Option<(QueueId, Position)> {

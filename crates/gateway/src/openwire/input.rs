@@ -43,7 +43,12 @@ impl OpenwireConnection {
                 }
             };
             let step = match received.command {
-                Some(command) => self.handle_command(command, scope),
+                Some(command) => {
+                    if self.replay.is_some() {
+                        self.follow_replay(&command, scope.cx.now);
+                    }
+                    self.handle_command(command, scope)
+                }
                 None => CommandProgress::Done,
             };
             self.waiting.set_progress(step);

@@ -112,7 +112,9 @@ mod watchers;
 pub mod wildcard;
 mod window;
 mod xa;
+mod xa_acks;
 mod xa_branches;
+mod xa_replay;
 mod xid;
 
 pub use self::stomp::STOMP_CONNECTION;

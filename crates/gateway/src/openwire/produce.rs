@@ -223,7 +223,7 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         if let Some(id) = &message.transaction_id {
-            self.transactions.add_send(id, outgoing)?;
+            self.enlist(id, outgoing, scope)?;
             self.respond(message.base, scope);
             return Ok(());
         }
@@ -260,7 +260,7 @@ impl OpenwireConnection {
         }
         if let Some(id) = &message.transaction_id {
             for copy in copies {
-                self.transactions.add_send(id, copy)?;
+                self.enlist(id, copy, scope)?;
             }
             self.respond(message.base, scope);
             return Ok(());

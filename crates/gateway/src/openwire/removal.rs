@@ -92,8 +92,7 @@ impl OpenwireConnection {
             self.requeue_now(scope);
         }
         self.end(scope);
-        self.leave_branches(scope);
-        self.transactions.roll_back_all();
+        self.end_transactions(scope);
         let opened = consumers.values();
         for consumer in opened.filter(|consumer| consumer.opening.is_none()) {
             self.advise_consumer_closed(consumer, scope);

@@ -7,25 +7,40 @@ use std::sync::Arc;
 use openwire::TransactionId;
 
 use super::consumer::ConsumerKey;
+use super::dispatched::DispatchedMessages;
 use super::error::{OpenwireError, XaErrorCode};
 use super::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_STEPS_MAX, TRANSACTIONS_MAX};
 use super::produce::PreparedMessage;
+use super::xa_acks::BranchAcks;
 use super::xid::branch_name;
 
 /// The buffered operations of one transaction.
 #[derive(Default)]
 pub(super) struct OpenwireTransaction {
     sends: Vec<PreparedMessage>,
+    /// Of a local transaction.
     acknowledged: Vec<(ConsumerKey, i64)>,
     bytes: usize,
     is_rollback_only: bool,
+    /// Of a branch.
+    branch_acks: BranchAcks,
+    /// For each send of a branch, its place among those of all connections.
+    arrivals: Vec<u64>,
     /// In a branch of a failover client, the producer's number of the last persistent message.
     last_sequence: u64,
 }
 
 impl OpenwireTransaction {
     pub fn is_empty(&self) -> bool {
-        self.sends.is_empty() && self.acknowledged.is_empty()
+        self.steps() == 0
+    }
+
+    fn steps(&self) -> usize {
+        self.sends.len() + self.acknowledged.len() + self.branch_acks.count()
+    }
+
+    pub fn has_only_sends(&self) -> bool {
+        self.steps() == self.sends.len()
     }
 
     pub fn sends(&self) -> &[PreparedMessage] {
@@ -37,8 +52,9 @@ impl OpenwireTransaction {
         &self.acknowledged
     }
 
-    pub fn into_steps(self) -> (Vec<PreparedMessage>, Vec<(ConsumerKey, i64)>) {
-        (self.sends, self.acknowledged)
+    /// The sends of a branch with their arrivals, and its acknowledgements.
+    pub fn into_branch_work(self) -> (impl Iterator<Item = (u64, PreparedMessage)>, BranchAcks) {
+        (self.arrivals.into_iter().zip(self.sends), self.branch_acks)
     }
 
     pub fn last_sequence(&self) -> u64 {
@@ -51,7 +67,7 @@ impl OpenwireTransaction {
     }
 
     fn check_room(&self) -> Result<(), OpenwireError> {
-        if self.sends.len() + self.acknowledged.len() >= TRANSACTION_STEPS_MAX {
+        if self.steps() >= TRANSACTION_STEPS_MAX {
             let what = "openwire-transaction-steps";
             return Err(OpenwireError::limit(what, TRANSACTION_STEPS_MAX));
         }
@@ -122,6 +138,7 @@ impl OpenwireTransactions {
         &mut self,
         id: &TransactionId,
         mut message: PreparedMessage,
+        arrival: u64,
     ) -> Result<(), OpenwireError> {
         let bytes = message.record.len();
         if self.bytes + bytes > TRANSACTION_BYTES_MAX {
@@ -130,11 +147,12 @@ impl OpenwireTransactions {
         }
         let transaction = self.get_mut(id)?;
         transaction.check_room()?;
-        // Branches end in any order, so a producer's numbers cannot tell their duplicates.
-        if matches!(id, TransactionId::Xa(_))
-            && let Some((_, sequence)) = message.producer.take()
-        {
-            transaction.last_sequence = sequence;
+        if matches!(id, TransactionId::Xa(_)) {
+            transaction.arrivals.push(arrival);
+            // Branches end in any order, so a producer's numbers cannot tell their duplicates.
+            if let Some((_, sequence)) = message.producer.take() {
+                transaction.last_sequence = sequence;
+            }
         }
         transaction.bytes += bytes;
         transaction.sends.push(message);
@@ -155,9 +173,36 @@ impl OpenwireTransactions {
         let transaction = self.get_mut(id)?;
         for sequence in sequences {
             transaction.check_room()?;
-            transaction.acknowledged.push((consumer, sequence));
+            match id {
+                TransactionId::Local(_) => transaction.acknowledged.push((consumer, sequence)),
+                TransactionId::Xa(_) => transaction.branch_acks.add(consumer, sequence),
+            }
         }
         Ok(())
+    }
+
+    /// A consumer closes. The branches keep what it has acknowledged in them.
+    pub fn detach_acks(&mut self, consumer: ConsumerKey, dispatched: &mut DispatchedMessages) {
+        for transaction in self.open.values_mut() {
+            transaction.branch_acks.detach(consumer, dispatched);
+        }
+    }
+
+    /// Adds the sends of another connection to this one's part of a branch. Returns whether they fit.
+    pub fn adopt(&mut self, name: &Arc<str>, mut other: OpenwireTransaction) -> bool {
+        let Some(own) = self.open.get_mut(&TransactionKey::Branch(Arc::clone(name))) else {
+            return false;
+        };
+        if self.bytes + other.bytes > TRANSACTION_BYTES_MAX
+            || own.steps() + other.steps() > TRANSACTION_STEPS_MAX
+        {
+            return false;
+        }
+        self.bytes += other.bytes;
+        own.bytes += other.bytes;
+        own.sends.append(&mut other.sends);
+        own.arrivals.append(&mut other.arrivals);
+        true
     }
 
     /// A failed command without a response makes the commit fail.
@@ -186,18 +231,15 @@ impl OpenwireTransactions {
         self.committing.remove(&number)
     }
 
-    /// The open parts of XA branches, with their names.
-    pub fn branch_parts(&self) -> impl Iterator<Item = (&Arc<str>, &OpenwireTransaction)> {
-        self.open.iter().filter_map(|(key, part)| match key {
+    /// Ends all open transactions, and returns the parts of XA branches with their names.
+    pub fn end_all(&mut self) -> Vec<(Arc<str>, OpenwireTransaction)> {
+        self.bytes = 0;
+        let open = std::mem::take(&mut self.open).into_iter();
+        let parts = open.filter_map(|(key, part)| match key {
             TransactionKey::Branch(name) => Some((name, part)),
             TransactionKey::Local(_) => None,
-        })
-    }
-
-    /// Discards all open transactions.
-    pub fn roll_back_all(&mut self) {
-        self.open.clear();
-        self.bytes = 0;
+        });
+        parts.collect()
     }
 }
 
@@ -236,19 +278,19 @@ mod tests {
     #[test]
     fn open_transactions_share_the_limit_of_bytes() {
         let mut transactions = OpenwireTransactions::default();
-        assert!(transactions.add_send(&id(1), message(1)).is_err());
+        assert!(transactions.add_send(&id(1), message(1), 0).is_err());
         for number in [1, 2] {
             transactions.begin(&id(number)).unwrap();
             let half = message(TRANSACTION_BYTES_MAX / 2);
-            transactions.add_send(&id(number), half).unwrap();
+            transactions.add_send(&id(number), half, 0).unwrap();
         }
-        assert!(transactions.add_send(&id(1), message(1)).is_err());
+        assert!(transactions.add_send(&id(1), message(1), 0).is_err());
         let ended = transactions.end(&id(2)).unwrap();
         assert_eq!(ended.sends().len(), 1);
-        transactions.add_send(&id(1), message(1)).unwrap();
+        transactions.add_send(&id(1), message(1), 0).unwrap();
         // A transaction that is being committed no longer counts.
         transactions.commit(7, ended);
-        transactions.roll_back_all();
+        assert!(transactions.end_all().is_empty());
         assert!(transactions.get(&id(1)).is_err());
         assert_eq!(transactions.bytes, 0);
         assert!(transactions.committed(7).is_some() && transactions.committed(7).is_none());

@@ -12,7 +12,8 @@
 //! Acknowledged messages stay in the list of their consumer until the decision. The broker tells each
 //! connection the outcome, whoever has decided.
 //!
-//! After a failover, a client repeats all steps of its undecided branches, without the acknowledgements.
+//! After a failover, a client repeats all steps of its undecided branches, without the acknowledgements:
+//! see [`super::xa_replay`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use super::produce::PreparedMessage;
 use super::retained_messages::RetainAction;
 use super::token::OpenwireToken;
 use super::transactions::{OpenwireTransaction, not_started};
+use super::xa_acks::{BranchAcks, DetachedDeliveries};
 use super::xa_branches::EndedBranch;
 use super::xid::{branch_name, fingerprint, xid_of};
 
@@ -74,6 +76,7 @@ enum XaRequest {
 #[derive(Default)]
 struct XaPart {
     acknowledged: Vec<(ConsumerKey, i64)>,
+    detached: DetachedDeliveries,
     /// See [`is_shown_later`].
     shown: Vec<PreparedMessage>,
     shown_bytes: usize,
@@ -84,17 +87,6 @@ impl XaRequests {
         self.last += 1;
         self.pending.insert(self.last, request);
         OpenwireToken::Branch.token(self.last)
-    }
-}
-
-impl EndedBranch {
-    fn is_empty(&self) -> bool {
-        self.parts.iter().all(|(_, part)| part.is_empty())
-    }
-
-    fn sends(&self) -> u64 {
-        let counts = self.parts.iter().map(|(_, part)| part.sends().len());
-        counts.sum::<usize>() as u64
     }
 }
 
@@ -167,9 +159,14 @@ impl OpenwireConnection {
             }
             TransactionStep::Rollback | TransactionStep::Forget => {
                 let ended = self.end_branch(id, &name, scope);
+                // A replayed rollback may have arrived before.
+                let is_known = ended.is_some() || self.replay.is_some();
+                if let Some(ended) = ended {
+                    ended.roll_back(scope.cx);
+                }
                 let request = XaRequest::Decide {
                     base,
-                    unknown: ended.map(drop).ok_or_else(|| not_started(id)),
+                    unknown: is_known.then_some(()).ok_or_else(|| not_started(id)),
                     repeated: None,
                 };
                 self.decide(name, TransactionDecision::Abort, request, scope);
@@ -216,7 +213,10 @@ impl OpenwireConnection {
                 "Cannot prepare a transaction that had not been started or previously returned \
                  XA_RDONLY: {id}"
             )))),
-            Some(ended) if ended.is_rollback_only => Err(Err(rolled_back(id))),
+            Some(ended) if ended.is_rollback_only => {
+                ended.roll_back(scope.cx);
+                Err(Err(rolled_back(id)))
+            }
             Some(ended) if ended.is_empty() => Err(Ok(IntegerResponse::XA_RDONLY)),
             Some(ended) => Ok(ended),
         };
@@ -259,6 +259,7 @@ impl OpenwireConnection {
         let ended = self.end_branch(id, name, scope);
         let ended = ended.ok_or_else(|| not_started(id))?;
         if ended.is_rollback_only {
+            ended.roll_back(scope.cx);
             return Err(rolled_back(id));
         }
         if ended.is_empty() {
@@ -274,18 +275,36 @@ impl OpenwireConnection {
 
     /// Adds the work of all connections to the broker's transaction. Returns the number of sends.
     fn submit_parts(&mut self, ended: EndedBranch, scope: &mut OpenwireScope<'_, '_>) -> u64 {
-        let sends = ended.sends();
+        let (mut sends, mut acks) = (Vec::new(), Vec::new());
         for (session, part) in ended.parts {
+            let (own_sends, own_acks) = part.into_branch_work();
+            sends.extend(own_sends.map(|(arrival, send)| (arrival, session, send)));
+            acks.push((session, own_acks));
+        }
+        let count = sends.len() as u64;
+        sends.sort_unstable_by_key(|(arrival, ..)| *arrival);
+        let mut sends = sends.into_iter().peekable();
+        while let Some((_, session, first)) = sends.next() {
+            let rest = std::iter::from_fn(|| sends.next_if(|(_, of, _)| *of == session));
+            let run = std::iter::once(first).chain(rest.map(|(.., send)| send));
             self.with_participant(session, scope, |connection, scope| {
-                connection.submit_part(part, scope);
+                connection.submit_sends(run, scope);
             });
         }
-        sends
+        for (session, acks) in acks.into_iter().filter(|(_, acks)| acks.count() > 0) {
+            self.with_participant(session, scope, |connection, scope| {
+                connection.submit_acks(acks, scope);
+            });
+        }
+        count
     }
 
-    fn submit_part(&mut self, work: OpenwireTransaction, scope: &mut OpenwireScope<'_, '_>) {
+    fn submit_sends(
+        &mut self,
+        sends: impl Iterator<Item = PreparedMessage>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
         let mut part = XaPart::default();
-        let (sends, acknowledged) = work.into_steps();
         for send in sends {
             self.publish(&send, None, scope);
             let bytes = part.shown_bytes + send.record.len();
@@ -298,26 +317,47 @@ impl OpenwireConnection {
                 part.shown.push(send);
             }
         }
+        if !part.shown.is_empty() {
+            self.xa.shown_bytes += part.shown_bytes;
+            self.await_outcome(part, Vec::new(), scope);
+        }
+    }
+
+    fn submit_acks(&mut self, acks: BranchAcks, scope: &mut OpenwireScope<'_, '_>) {
         let mut deliveries: BTreeMap<QueueId, Vec<Position>> = BTreeMap::new();
-        for (key, sequence) in acknowledged {
-            // A client acknowledges a message at each end of a branch, until one is committed.
-            let consumer = self.consumers.get_mut(key);
-            let Some(consumer) = consumer.filter(|one| one.dispatched.can_commit(sequence)) else {
+        for (_, queue, position) in &acks.detached.0 {
+            deliveries.entry(*queue).or_default().push(*position);
+        }
+        let mut part = XaPart {
+            detached: acks.detached,
+            ..XaPart::default()
+        };
+        for (key, sequences) in acks.by_consumer {
+            let Some(consumer) = self.consumers.get_mut(key) else {
                 continue;
             };
-            if let Some((queue, position)) = consumer.dispatched.start_commit(sequence) {
-                deliveries.entry(queue).or_default().push(position);
+            for sequence in sequences {
+                // A client acknowledges a message at each end of a branch, until one is committed.
+                if !consumer.dispatched.can_commit(sequence) {
+                    continue;
+                }
+                if let Some((queue, position)) = consumer.dispatched.start_commit(sequence) {
+                    deliveries.entry(queue).or_default().push(position);
+                }
+                part.acknowledged.push((key, sequence));
             }
-            part.acknowledged.push((key, sequence));
         }
-        if part.acknowledged.is_empty() && part.shown.is_empty() {
-            return;
-        }
-        self.xa.shown_bytes += part.shown_bytes;
-        let acknowledge = BranchCommand::Acknowledge {
-            token: self.xa.add(XaRequest::Outcome(part)),
-            deliveries: deliveries.into_iter().collect(),
-        };
+        self.await_outcome(part, deliveries.into_iter().collect(), scope);
+    }
+
+    fn await_outcome(
+        &mut self,
+        part: XaPart,
+        deliveries: Vec<(QueueId, Vec<Position>)>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let token = self.xa.add(XaRequest::Outcome(part));
+        let acknowledge = BranchCommand::Acknowledge { token, deliveries };
         scope.cx.commands.push(self.session, acknowledge.into());
     }
 
@@ -366,8 +406,10 @@ impl OpenwireConnection {
                 unknown,
                 repeated,
             } => {
-                if let Some((id, name)) = repeated.filter(|_| result.is_ok()) {
-                    self.end_branch(&id, &name, scope);
+                if let Some((id, name)) = repeated.filter(|_| result.is_ok())
+                    && let Some(ended) = self.end_branch(&id, &name, scope)
+                {
+                    ended.roll_back(scope.cx);
                 }
                 match result.or(unknown) {
                     Ok(()) => self.respond(base, scope),
@@ -380,6 +422,11 @@ impl OpenwireConnection {
                     for sent in &part.shown {
                         self.show_sent(sent, scope);
                     }
+                    for (key, ..) in part.detached.0 {
+                        self.count_acknowledged(key, 1, scope);
+                    }
+                } else {
+                    part.detached.release(self.session, scope.cx);
                 }
                 self.end_acknowledged(&part.acknowledged, &result, scope);
             }

@@ -9,10 +9,17 @@ use openwire::TransactionId;
 
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::error::OpenwireError;
+use super::lifecycle::OpenwirePhase;
+use super::produce::PreparedMessage;
 use super::transactions::OpenwireTransaction;
+use crate::frontend::Context;
 
 #[derive(Default)]
-pub(super) struct ActiveBranches(BTreeMap<Arc<str>, ActiveBranch>);
+pub(super) struct ActiveBranches {
+    by_name: BTreeMap<Arc<str>, ActiveBranch>,
+    /// Numbers the sends of all connections, so that a branch keeps their order.
+    arrivals: u64,
+}
 
 #[derive(Default)]
 struct ActiveBranch {
@@ -28,13 +35,27 @@ pub(super) struct EndedBranch {
     pub is_rollback_only: bool,
 }
 
+impl EndedBranch {
+    pub fn is_empty(&self) -> bool {
+        self.parts.iter().all(|(_, part)| part.is_empty())
+    }
+
+    /// The clients still have what they have acknowledged, unless they have closed its consumer.
+    pub fn roll_back(self, cx: &mut Context<'_>) {
+        for (session, part) in self.parts {
+            let (_, acks) = part.into_branch_work();
+            acks.detached.release(session, cx);
+        }
+    }
+}
+
 impl ActiveBranches {
     pub fn contains(&self, name: &str) -> bool {
-        self.0.contains_key(name)
+        self.by_name.contains_key(name)
     }
 
     fn sessions(&self, name: &str) -> impl Iterator<Item = SessionId> + '_ {
-        let branch = self.0.get(name).into_iter();
+        let branch = self.by_name.get(name).into_iter();
         branch.flat_map(|branch| branch.sessions.iter().copied())
     }
 }
@@ -47,7 +68,7 @@ impl OpenwireConnection {
         name: Arc<str>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
-        let branches = &mut scope.shared.branches.0;
+        let branches = &mut scope.shared.branches.by_name;
         if let Err(failure) = self.transactions.begin(id) {
             // The client does not wait for this error.
             if let Some(branch) = branches.get_mut(&name) {
@@ -60,18 +81,38 @@ impl OpenwireConnection {
         Ok(())
     }
 
-    /// The connection ends, and its parts with it.
-    pub fn leave_branches(&mut self, scope: &mut OpenwireScope<'_, '_>) {
-        let branches = &mut scope.shared.branches.0;
-        for (name, part) in self.transactions.branch_parts() {
-            let Some(branch) = branches.get_mut(name) else {
+    /// Adds a message to its local transaction or branch.
+    pub fn enlist(
+        &mut self,
+        id: &TransactionId,
+        message: PreparedMessage,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), OpenwireError> {
+        let arrivals = &mut scope.shared.branches.arrivals;
+        *arrivals += 1;
+        self.transactions.add_send(id, message, *arrivals)
+    }
+
+    /// The connection ends, and its transactions with it. After an orderly close its sends stay in a branch
+    /// that has another connection. A client that has lost its connection may repeat them.
+    pub fn end_transactions(&mut self, scope: &mut OpenwireScope<'_, '_>) {
+        let is_orderly = self.lifecycle.phase() == OpenwirePhase::Removed;
+        for (name, part) in self.transactions.end_all() {
+            let Some(mut branch) = scope.shared.branches.by_name.remove(&name) else {
                 continue;
             };
             branch.sessions.remove(&self.session);
-            branch.is_incomplete |= !part.is_empty() || part.is_rollback_only();
-            if branch.sessions.is_empty() {
-                branches.remove(name);
+            let Some(heir) = branch.sessions.first().copied() else {
+                continue;
+            };
+            let mut is_kept = part.is_empty() && !part.is_rollback_only();
+            if !is_kept && is_orderly && part.has_only_sends() && !part.is_rollback_only() {
+                scope.with_other(heir, |heir, _| {
+                    is_kept = heir.transactions.adopt(&name, part);
+                });
             }
+            branch.is_incomplete |= !is_kept;
+            scope.shared.branches.by_name.insert(name, branch);
         }
     }
 
@@ -97,7 +138,7 @@ impl OpenwireConnection {
         name: &str,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Option<EndedBranch> {
-        let branch = scope.shared.branches.0.remove(name)?;
+        let branch = scope.shared.branches.by_name.remove(name)?;
         let mut ended = EndedBranch {
             parts: Vec::new(),
             is_rollback_only: branch.is_incomplete,
@@ -107,10 +148,7 @@ impl OpenwireConnection {
                 let Ok(part) = connection.transactions.end(id) else {
                     return;
                 };
-                // The messages of a closed consumer are back in their queue.
-                let mut acknowledged = part.acknowledged().iter();
-                let has_lost = acknowledged.any(|(key, _)| !connection.consumers.contains(*key));
-                ended.is_rollback_only |= has_lost || part.is_rollback_only();
+                ended.is_rollback_only |= part.is_rollback_only();
                 ended.parts.push((session, part));
             });
         }

@@ -1,8 +1,8 @@
 //! XA branches of failover clients, and their limits. The transcripts have the rest.
 
 use openwire::{
-    ConnectionInfo, OpenwireCommand, TransactionId, TransactionInfo, TransactionStep,
-    XaTransactionId,
+    ConnectionInfo, KeepAliveInfo, OpenwireCommand, TransactionId, TransactionInfo,
+    TransactionStep, XaTransactionId,
 };
 
 use crate::harness::GatewayHarness;
@@ -112,6 +112,63 @@ fn a_repeated_branch_without_work_is_not_read_only() {
         complete(&mut client, &mut world, 1);
     }
     assert_stored(&mut world, &[]);
+}
+
+/// Replays an ended branch with one message. The skipped command id is that of its acknowledgement.
+fn replay_without_ack(client: &mut OpenwireTestClient, world: &mut GatewayHarness, number: u32) {
+    work(client, world, number);
+    let skipped = OpenwireCommand::KeepAliveInfo(KeepAliveInfo::default());
+    client.client.sender.notify(skipped, &mut Vec::new());
+    assert_eq!(ask(client, world, number, TransactionStep::End), "Response");
+}
+
+#[test]
+fn a_replayed_branch_that_has_lost_an_acknowledgement_is_rolled_back() {
+    let mut world = harness();
+    let mut client = failover_client(&mut world, true);
+    client.consume(&mut world, 1, queue("in"), 10);
+    replay_without_ack(&mut client, &mut world, 1);
+    let vote = ask(&mut client, &mut world, 1, TransactionStep::Prepare);
+    assert!(vote.ends_with("rolled back xaErrorCode:100"), "{vote}");
+    let rollback = ask(&mut client, &mut world, 1, TransactionStep::Rollback);
+    assert_eq!(rollback, "Response");
+    // Nothing is missing before this END.
+    work(&mut client, &mut world, 2);
+    ask(&mut client, &mut world, 2, TransactionStep::End);
+    complete(&mut client, &mut world, 2);
+    assert_stored(&mut world, &["m2"]);
+}
+
+#[test]
+fn a_replayed_branch_with_a_gap_is_committed_if_it_was_prepared() {
+    let steps = [TransactionStep::Prepare, TransactionStep::CommitTwoPhase];
+    for arrived in 1..=steps.len() {
+        let mut world = harness();
+        let mut client = failover_client(&mut world, false);
+        work(&mut client, &mut world, 1);
+        for what in &steps[..arrived] {
+            ask(&mut client, &mut world, 1, *what);
+        }
+        world.crash(frontends());
+        let mut client = failover_client(&mut world, true);
+        client.consume(&mut world, 1, queue("in"), 10);
+        replay_without_ack(&mut client, &mut world, 1);
+        complete(&mut client, &mut world, 1);
+        assert_stored(&mut world, &["m1"]);
+    }
+}
+
+#[test]
+fn a_gap_means_nothing_without_a_consumer_or_after_the_replay() {
+    let mut world = harness();
+    let mut client = failover_client(&mut world, true);
+    replay_without_ack(&mut client, &mut world, 1);
+    complete(&mut client, &mut world, 1);
+    client.consume(&mut world, 1, queue("in"), 10);
+    client.send(&mut world, queue("q"), "plain");
+    replay_without_ack(&mut client, &mut world, 2);
+    complete(&mut client, &mut world, 2);
+    assert_stored(&mut world, &["m1", "plain", "m2"]);
 }
 
 #[test]
