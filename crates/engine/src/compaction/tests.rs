@@ -1,6 +1,8 @@
 //! Tests of the compaction with a simulated disk: sparse segments are compacted, and a full disk
 //! gets free space again.
 
+mod branches;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

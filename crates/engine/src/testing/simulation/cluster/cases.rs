@@ -56,7 +56,7 @@ fn take_confirms(cluster: &mut SimCluster) -> usize {
     events.filter(|seen| is_confirm(&seen.event)).count()
 }
 
-fn queue(engine: &BrokerEngine) -> QueueId {
+pub(super) fn queue(engine: &BrokerEngine) -> QueueId {
     let scope = engine.topology().scope(NamespaceId::DEFAULT);
     scope.queue("q").expect("declared").id
 }

@@ -16,6 +16,7 @@
 //! gets the latter as the shard's time, so only one of the `cases` uses a member's clock. Clients are connected
 //! to one lead at a time.
 
+mod branches;
 mod cases;
 mod checks;
 mod divergence;

@@ -61,7 +61,14 @@ fn random_scenarios() {
 
 #[test]
 fn xa_branches_survive_elections() {
-    let expected = ["XA commit", "XA recovery", "lead lost"];
+    let expected = [
+        "XA branch at a change of the lead",
+        "XA branch at a crash",
+        "XA commit",
+        "XA recovery",
+        "XA rollback",
+        "lead lost",
+    ];
     frontends::run_with_xa(SimSetup::Cluster(ALL_DATA), 4, &expected);
 }
 
