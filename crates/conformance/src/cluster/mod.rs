@@ -33,6 +33,7 @@ mod status;
 mod two_machines;
 mod upgrade;
 mod watching;
+mod xa;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -75,6 +76,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         watching::SCENARIOS,
         java_recipes::SCENARIOS,
         rabbitmq_recipe::SCENARIOS,
+        xa::SCENARIOS,
     ];
     all.into_iter().flatten()
 }

@@ -122,6 +122,7 @@ const OPENWIRE: &[&str] = &[
     "openwire.AckModes",
     "openwire.Transactions",
     "openwire.Xa",
+    "openwire.XaReplay",
     "openwire.TempAndAdvisories",
     "openwire.Topics",
     "openwire.QueueFeatures",
@@ -282,10 +283,14 @@ fn by_subject() -> Vec<Case> {
         "openwire.MessageTypes",
         "openwire.Transactions",
         "openwire.Topics",
+        "openwire.Xa",
+        "openwire.XaReplay",
     ] {
         cases.push(java(class, JAKARTA));
     }
     cases.push(java("openwire.Spring", "openwire-spring"));
+    cases.push(java("openwire.XaDestinations", "openwire-5.18"));
+    cases.push(java("xa.Managed", "openwire-boot-xa"));
     cases.push(java("amqp.Spring", "amqp-spring"));
     cases.push(java("management.Hop", "management-5"));
     for set in ["amqp-boot-3.5", "amqp-boot-4.2"] {

@@ -70,12 +70,16 @@ pub const JVM_OPTIONS: [&str; 5] = [
 
 /// The set of jars with ActiveMQ's client 6, and the scenarios for it.
 pub const JAKARTA: &str = "openwire-6";
-const JAKARTA_SOURCES: [&str; 5] = [
+const JAKARTA_SOURCES: [&str; 9] = [
+    "BranchId.java",
     "Scenario.java",
     "openwire/Jms.java",
     "openwire/MessageTypes.java",
     "openwire/Topics.java",
     "openwire/Transactions.java",
+    "openwire/Xa.java",
+    "openwire/XaClients.java",
+    "openwire/XaReplay.java",
 ];
 
 /// Something that a scenario needs besides the server.

@@ -1,33 +1,21 @@
 package troika.openwire;
 
-import java.util.Arrays;
 import java.util.List;
 import javax.jms.Connection;
-import javax.jms.Destination;
-import javax.jms.JMSException;
+import javax.jms.Message;
 import javax.jms.MessageConsumer;
 import javax.jms.Queue;
 import javax.jms.Session;
 import javax.jms.Topic;
-import javax.jms.XAConnection;
-import javax.jms.XASession;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
-import org.apache.activemq.ActiveMQConnectionFactory;
-import org.apache.activemq.ActiveMQXAConnectionFactory;
-import org.apache.activemq.command.ActiveMQQueue;
-import troika.BranchId;
 import troika.Scenario;
 
 /** The client's XAResource: every step, the error codes, and kills between prepare and commit. */
-public final class Xa {
-  private final Scenario s;
-  private final String url;
-
+public final class Xa extends XaClients {
   private Xa(Scenario s) {
-    this.s = s;
-    url = s.arg("url", s.openwireUrl());
+    super(s);
   }
 
   public static void main(String[] argv) {
@@ -36,98 +24,12 @@ public final class Xa {
       xa.twoPhases();
       xa.rollback();
       xa.suspendAndJoin();
+      xa.closedConsumer();
       xa.errors();
       xa.topics();
       xa.kill();
       xa.failover();
     });
-  }
-
-  private interface Step {
-    void run() throws Exception;
-  }
-
-  /** A connection with one XA session. */
-  private final class Resource implements AutoCloseable {
-    final XAConnection connection;
-    final XASession session;
-    final XAResource xa;
-
-    Resource(String address) throws JMSException {
-      ActiveMQXAConnectionFactory factory = new ActiveMQXAConnectionFactory(address);
-      connection = factory.createXAConnection(s.arg("user", null), s.arg("password", null));
-      connection.start();
-      session = connection.createXASession();
-      xa = session.getXAResource();
-    }
-
-    void send(Destination to, String... texts) throws JMSException {
-      Jms.send(session, session.createProducer(to), texts);
-    }
-
-    /** Does some work in a new branch. */
-    Xid branch(String name, Step work) throws Exception {
-      Xid xid = xid(name);
-      xa.start(xid, XAResource.TMNOFLAGS);
-      work.run();
-      xa.end(xid, XAResource.TMSUCCESS);
-      return xid;
-    }
-
-    /** Prepares a branch that moves one message. */
-    Xid move(String name, MessageConsumer from, Destination to) throws Exception {
-      Xid xid = branch(name, () -> send(to, Jms.take(from, 1).get(0)));
-      s.equal(XAResource.XA_OK, xa.prepare(xid), "the vote");
-      return xid;
-    }
-
-    List<BranchId> recover() throws XAException {
-      Xid[] all = xa.recover(XAResource.TMSTARTRSCAN | XAResource.TMENDRSCAN);
-      return Arrays.stream(all).map(BranchId::of).sorted((a, b) -> a.name().compareTo(b.name())).toList();
-    }
-
-    @Override
-    public void close() throws JMSException {
-      connection.close();
-    }
-  }
-
-  private BranchId xid(String name) {
-    return new BranchId(4711, s.name(name));
-  }
-
-  private Connection plain() throws JMSException {
-    Connection c = new ActiveMQConnectionFactory(url).createConnection(s.arg("user", null), s.arg("password", null));
-    c.start();
-    return c;
-  }
-
-  private Queue queue(String name, String... texts) throws JMSException {
-    Queue queue = new ActiveMQQueue(s.name("xa." + name));
-    Connection c = plain();
-    Session session = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
-    Jms.send(session, session.createProducer(queue), texts);
-    c.close();
-    return queue;
-  }
-
-  /** Consumes a queue, which must have exactly these messages. */
-  private void drain(Queue queue, String... texts) throws JMSException {
-    Connection c = plain();
-    MessageConsumer consumer = c.createSession(false, Session.AUTO_ACKNOWLEDGE).createConsumer(queue);
-    s.equal(List.of(texts), Jms.take(consumer, texts.length), "the messages of " + queue);
-    Jms.nothing(s, consumer, "more in " + queue);
-    c.close();
-  }
-
-  private void fails(int code, String what, Step step) throws Exception {
-    try {
-      step.run();
-    } catch (XAException e) {
-      s.equal(code, e.errorCode, "the code of " + what);
-      return;
-    }
-    throw new AssertionError(what + " did not fail");
   }
 
   private void twoPhases() throws Exception {
@@ -167,7 +69,6 @@ public final class Xa {
 
   private void suspendAndJoin() throws Exception {
     Queue out = queue("join");
-    Queue second = queue("join.second");
     try (Resource r = new Resource(url); Resource other = new Resource(url)) {
       Xid outer = xid("outer");
       r.xa.start(outer, XAResource.TMNOFLAGS);
@@ -178,14 +79,37 @@ public final class Xa {
       r.send(out, "resumed");
       r.xa.end(outer, XAResource.TMSUCCESS);
       other.xa.start(outer, XAResource.TMJOIN);
-      other.send(second, "joined");
+      other.send(out, "joined");
       other.xa.end(outer, XAResource.TMSUCCESS);
+      other.close();
+      r.xa.start(outer, XAResource.TMJOIN);
+      r.send(out, "last");
+      r.xa.end(outer, XAResource.TMSUCCESS);
       r.xa.prepare(outer);
       r.xa.commit(outer, false);
     }
-    drain(out, "inner", "before", "resumed");
-    drain(second, "joined");
-    s.ok("suspend, resume and join");
+    drain(out, "inner", "before", "resumed", "joined", "last");
+    s.ok("suspend, resume and join keep the order, and the sends of a closed connection");
+  }
+
+  private void closedConsumer() throws Exception {
+    Queue in = queue("closed", "m");
+    try (Resource r = new Resource(url)) {
+      for (int attempt = 1; attempt <= 2; attempt++) {
+        MessageConsumer consumer = r.session.createConsumer(in);
+        int count = attempt;
+        Xid xid = r.branch("closed." + attempt, () -> {
+          Message message = consumer.receive(Jms.COMES_MS);
+          s.equal(count, message.getIntProperty("JMSXDeliveryCount"), "the number of the delivery");
+        });
+        consumer.close();
+        s.equal(XAResource.XA_OK, r.xa.prepare(xid), "the vote");
+        if (attempt == 1) r.xa.rollback(xid);
+        else r.xa.commit(xid, false);
+      }
+    }
+    drain(in);
+    s.ok("a consumer is closed between end and prepare");
   }
 
   private void errors() throws Exception {
@@ -203,7 +127,18 @@ public final class Xa {
       Xid early = r.branch("early", () -> r.send(out, "never"));
       fails(XAException.XAER_PROTO, "a commit before prepare", () -> r.xa.commit(early, false));
       r.xa.rollback(early);
+      Xid twice = r.prepare("twice", () -> r.send(out, "once"));
+      s.equal(XAResource.XA_OK, r.xa.prepare(twice), "the second vote");
+      r.xa.commit(twice, true);
+      fails(XAException.XAER_NOTA, "a second commit", () -> r.xa.commit(twice, false));
+      fails(XAException.XAER_NOTA, "a rollback after it", () -> r.xa.rollback(twice));
+      Xid orphan;
+      try (Resource closed = new Resource(url)) {
+        orphan = closed.branch("orphan", () -> closed.send(out, "never"));
+      }
+      fails(XAException.XAER_NOTA, "the commit of a closed connection's branch", () -> r.xa.commit(orphan, true));
     }
+    drain(out, "once");
     s.ok("error codes, and XA_RDONLY");
   }
 
@@ -248,8 +183,7 @@ public final class Xa {
   /** The client repeats the whole branch over its new connection. */
   private void failover() throws Exception {
     Queue out = queue("failover");
-    String address = url.startsWith("failover:") ? url : "failover:(" + url + ")?maxReconnectDelay=200";
-    try (Resource r = new Resource(address)) {
+    try (Resource r = new Resource(failoverUrl())) {
       Xid xid = r.branch("failover", () -> r.send(out, "once"));
       r.xa.prepare(xid);
       s.killServer();
