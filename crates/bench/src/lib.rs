@@ -1,14 +1,14 @@
-//! `troika bench`: a load generator for brokers that speak AMQP 0-9-1, OpenWire or RocketMQ.
+//! `troika bench`: a load generator for brokers that speak AMQP 0-9-1, OpenWire, STOMP or RocketMQ.
 //!
 //! ```text
-//! BenchOptions ─ BenchProtocolClient (amqp, openwire, rocketmq): prepares queues, connects
+//! BenchOptions ─ BenchProtocolClient (one per protocol): prepares queues, connects
 //!                   │ BenchConnections: a BenchSocket and a BenchSession (protocol, SendPacer)
 //!                   ▼
 //! phase ── BenchStatus: stage ▶ worker threads ─ BenchInterval per second ▶ PhaseTotals ─ report
 //! ```
 //!
 //! The generator has its own small clients, built on the protocol crates. One thread serves all
-//! connections by default, reads and writes in batches, and allocates nothing per message. Every
+//! connections by default, reads and writes in batches, and allocates little per message. Every
 //! message carries its due time, so latencies are correct even if the broker slows the generator
 //! down.
 //!
@@ -42,6 +42,7 @@ mod report;
 mod rocketmq;
 mod send_pacer;
 mod socket;
+mod stomp;
 mod tally;
 mod totals;
 mod worker;
@@ -98,6 +99,7 @@ pub fn bench(options: BenchOptions) -> Result<(), String> {
         BenchProtocol::OpenWire => {
             Box::new(openwire::BenchOpenwire::new(options.clone(), target, run))
         }
+        BenchProtocol::Stomp => Box::new(stomp::BenchStomp::new(options.clone(), target, run)),
         BenchProtocol::RocketMq => {
             Box::new(rocketmq::BenchRocketmq::new(options.clone(), target, run))
         }
@@ -108,7 +110,12 @@ pub fn bench(options: BenchOptions) -> Result<(), String> {
         run,
         client: wire,
     };
-    let outcomes = bench.outcomes()?;
+    let mut outcomes = bench.outcomes()?;
+    if let Some(delay_ms) = bench.options.delay {
+        outcomes
+            .iter_mut()
+            .for_each(|one| one.check_delay(delay_ms));
+    }
     let report = Report::new(&bench.options, target.to_string(), &outcomes, peak_rss_kb());
     report.print();
     if let Some(path) = &bench.options.json {

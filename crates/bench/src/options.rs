@@ -22,6 +22,13 @@ const PULL_MESSAGES: u16 = 32;
 const PREFETCH: u16 = 1000;
 /// More are useless for fill, drain and churn.
 const CONNECTIONS_MAX: usize = 10_000;
+/// The longest `--delay`: ten years.
+const DELAY_MS_MAX: u64 = 10 * 365 * 86_400_000;
+/// The longest `--delay` that consumers wait for; a longer silence looks like a stall.
+const AWAITED_DELAY_MS_MAX: u64 = 5_000;
+
+/// The property or header of `--delay`.
+pub const SCHEDULED_DELAY: &str = "AMQ_SCHEDULED_DELAY";
 
 /// The protocol to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
@@ -30,6 +37,7 @@ pub enum BenchProtocol {
     Amqp,
     #[value(name = "openwire")]
     OpenWire,
+    Stomp,
     #[value(name = "rocketmq")]
     RocketMq,
 }
@@ -39,6 +47,7 @@ impl BenchProtocol {
         match self {
             BenchProtocol::Amqp => "amqp",
             BenchProtocol::OpenWire => "openwire",
+            BenchProtocol::Stomp => "stomp",
             BenchProtocol::RocketMq => "rocketmq",
         }
     }
@@ -47,6 +56,7 @@ impl BenchProtocol {
         match self {
             BenchProtocol::Amqp => 5672,
             BenchProtocol::OpenWire => 61616,
+            BenchProtocol::Stomp => 61613,
             BenchProtocol::RocketMq => 9876,
         }
     }
@@ -54,7 +64,7 @@ impl BenchProtocol {
     fn credentials(self) -> &'static str {
         match self {
             BenchProtocol::Amqp => "guest",
-            BenchProtocol::OpenWire | BenchProtocol::RocketMq => "admin",
+            BenchProtocol::OpenWire | BenchProtocol::Stomp | BenchProtocol::RocketMq => "admin",
         }
     }
 }
@@ -101,7 +111,8 @@ impl BenchMode {
 /// has at least one of each. On RocketMQ, a "queue" is a topic, and its consumers share its message
 /// queues; missing topics are created with 8 message queues and removed at the end. On OpenWire,
 /// --window 1 is the synchronous send of JMS; with a larger window, sends do not wait for their
-/// answers. --window 0 requests no confirms at all.
+/// answers. --window 0 requests no confirms at all. On STOMP, a confirm is a RECEIPT, and queues are
+/// not removed.
 ///
 /// A run ends when --messages have been sent, confirmed and received, or else after --time, when
 /// all messages in flight have arrived. It fails (exit code 1) if a message was refused or a
@@ -114,16 +125,16 @@ pub struct BenchOptions {
     /// The broker's address
     #[arg(long, default_value = "127.0.0.1")]
     pub host: String,
-    /// [default: 5672, 61616, or 9876, the NameServer]
+    /// [default: 5672, 61616, 61613, or 9876, the NameServer]
     #[arg(long)]
     pub port: Option<u16>,
-    /// [default: guest, or admin on OpenWire]
+    /// [default: guest, or admin on OpenWire and STOMP]
     #[arg(long)]
     pub user: Option<String>,
     /// [default: the default user's name]
     #[arg(long)]
     pub password: Option<String>,
-    /// AMQP's virtual host
+    /// The virtual host of AMQP and STOMP
     #[arg(long, default_value = "/")]
     pub vhost: String,
     #[arg(long, default_value_t = 1, value_parser = connections)]
@@ -159,6 +170,14 @@ pub struct BenchOptions {
     pub auto_ack: bool,
     #[command(flatten)]
     pub amqp: AmqpWorkload,
+    /// OpenWire: send and acknowledge each message in an XA transaction with two phases; needs
+    /// --window 1
+    #[arg(long, conflicts_with_all = ["ack_every", "churn"])]
+    pub xa: bool,
+    /// OpenWire and STOMP: schedule each message with AMQ_SCHEDULED_DELAY
+    #[arg(long, value_name = "MILLIS", conflicts_with = "churn")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=DELAY_MS_MAX))]
+    pub delay: Option<u64>,
     /// Messages per second of all producers, even if the broker is slower
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=RATE_MAX))]
     pub rate: Option<u64>,
@@ -202,6 +221,8 @@ const EXAMPLES: &str = "Examples:
   troika bench amqp --producers 8 --consumers 8 --queues 8 --time 20
   troika bench amqp --rate 20000 --warmup 3 --json latency.json
   troika bench openwire --producers 8 --consumers 8 --queues 8 --window 1
+  troika bench openwire --xa --window 1 --producers 8 --consumers 8
+  troika bench stomp --delay 1000
   troika bench rocketmq --producers 64 --window 1 --consumers 0
   troika bench amqp --fill 1000000 --drain
   troika bench amqp --argument x-max-priority=9 --priorities 10
@@ -253,6 +274,10 @@ impl BenchOptions {
         if self.amqp.fanout && self.mode() != BenchMode::Flow {
             return Err("--fanout needs producers and consumers at the same time".into());
         }
+        if self.xa && (self.protocol != BenchProtocol::OpenWire || self.window != 1) {
+            return Err("--xa is for openwire only, with --window 1".into());
+        }
+        self.check_delay()?;
         if self.ack_every == 0 || self.threads == 0 || self.queues == 0 {
             return Err("--ack-every, --threads and --queues must not be 0".into());
         }
@@ -273,6 +298,25 @@ impl BenchOptions {
             | BenchMode::FillDrain(_)
             | BenchMode::Churn(Churn::Connections | Churn::Queues) => Ok(()),
         }
+    }
+
+    fn check_delay(&self) -> Result<(), String> {
+        let Some(delay_ms) = self.delay else {
+            return Ok(());
+        };
+        if !matches!(
+            self.protocol,
+            BenchProtocol::OpenWire | BenchProtocol::Stomp
+        ) {
+            return Err("--delay is for openwire and stomp only".into());
+        }
+        let is_awaited = self.consumers > 0 && !matches!(self.mode(), BenchMode::Fill(_));
+        if is_awaited && delay_ms > AWAITED_DELAY_MS_MAX {
+            return Err(format!(
+                "with consumers, --delay must not exceed {AWAITED_DELAY_MS_MAX}"
+            ));
+        }
+        Ok(())
     }
 
     pub fn mode(&self) -> BenchMode {
@@ -307,7 +351,7 @@ impl BenchOptions {
 
     pub fn prefetch(&self) -> u16 {
         self.prefetch.unwrap_or(match self.protocol {
-            BenchProtocol::Amqp | BenchProtocol::OpenWire => PREFETCH,
+            BenchProtocol::Amqp | BenchProtocol::OpenWire | BenchProtocol::Stomp => PREFETCH,
             BenchProtocol::RocketMq => PULL_MESSAGES,
         })
     }
@@ -385,6 +429,7 @@ mod tests {
             ("amqp", BenchMode::Flow),
             ("openwire --fill 5", BenchMode::Fill(5)),
             ("rocketmq --fill 5 --drain", BenchMode::FillDrain(5)),
+            ("stomp --fill 5 --delay 60000", BenchMode::Fill(5)),
             ("amqp --drain --producers 0", BenchMode::Drain),
             ("amqp --churn queues", BenchMode::Churn(Churn::Queues)),
         ] {
@@ -395,7 +440,13 @@ mod tests {
     #[test]
     fn what_makes_no_sense_is_refused() {
         for line in [
-            "stomp",
+            "mqtt",
+            "openwire --xa",
+            "stomp --xa --window 1",
+            "openwire --xa --window 1 --ack-every 2",
+            "amqp --delay 5",
+            "stomp --delay 0",
+            "openwire --delay 60000",
             "amqp --size 15",
             "amqp --rate 0",
             "amqp --time -1",

@@ -62,6 +62,8 @@ pub type WorkerJob<'a> = Box<dyn FnOnce(WorkerContext<'_>) + Send + 'a>;
 pub struct PhaseResult {
     pub name: &'static str,
     pub elapsed_s: f64,
+    /// From the start of the phase to its last confirm or delivery.
+    pub total_s: f64,
     pub cpu_s: f64,
     /// Of the whole phase.
     pub counts: BenchCounts,
@@ -71,6 +73,18 @@ pub struct PhaseResult {
     pub delivery: Latencies,
     pub seconds: Vec<BenchSecond>,
     pub error: Option<String>,
+}
+
+impl PhaseResult {
+    /// Counts an error if the broker has not delayed the messages. ActiveMQ rounds due times.
+    pub fn check_delay(&mut self, delay_ms: u64) {
+        let latency = self.delivery.summary();
+        if latency.count > 0 && latency.p50 < delay_ms * 1000 / 2 {
+            self.counts.errors += 1;
+            let error = "messages arrived before their delay: is the broker's scheduler on?";
+            self.error.get_or_insert_with(|| error.into());
+        }
+    }
 }
 
 /// The totals of all workers at one moment.
@@ -220,7 +234,8 @@ fn control(
         }
     }
     let end = end.unwrap_or_else(|| snapshot(plan, status));
-    totals.finish(from, end)
+    let last = Nanos(status.last.load(Ordering::Relaxed));
+    totals.finish(from, end, last.since(start))
 }
 
 /// Detects that there is no progress.

@@ -26,6 +26,8 @@ pub struct Report {
     target: String,
     options: ReportedOptions,
     elapsed_s: f64,
+    /// With the warm-up, and the time until the messages in flight had arrived.
+    total_s: f64,
     sent: u64,
     confirmed: u64,
     received: u64,
@@ -57,6 +59,9 @@ struct ReportedOptions {
     ack_every: u32,
     threads: usize,
     pause_us: u32,
+    xa: bool,
+    /// 0 if messages are not scheduled.
+    delay_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
@@ -204,8 +209,11 @@ impl Report {
                 ack_every: options.ack_every,
                 threads: options.threads,
                 pause_us: options.pause,
+                xa: options.xa,
+                delay_ms: options.delay.unwrap_or(0),
             },
             elapsed_s,
+            total_s: outcomes.iter().map(|outcome| outcome.total_s).sum(),
             sent: counts.sent,
             confirmed: counts.confirmed,
             received: counts.received,

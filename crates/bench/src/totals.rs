@@ -83,10 +83,11 @@ impl<'a> PhaseTotals<'a> {
         });
     }
 
-    pub fn finish(self, from: PhaseSnapshot, end: PhaseSnapshot) -> PhaseResult {
+    pub fn finish(self, from: PhaseSnapshot, end: PhaseSnapshot, total_nanos: u64) -> PhaseResult {
         PhaseResult {
             name: self.plan.name,
             elapsed_s: end.at.since(from.at) as f64 / Nanos::SECOND as f64,
+            total_s: total_nanos as f64 / Nanos::SECOND as f64,
             cpu_s: end.cpu_s - from.cpu_s,
             counts: self.counts,
             measured: end.progress.since(from.progress),

@@ -55,7 +55,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("cli", &["api", "config", "terminal"]),
     ("rabbitmqctl", &["api", "cli", "config", "terminal"]),
     // The load generator is a client.
-    ("bench", &["amqp", "openwire", "remoting", "terminal"]),
+    (
+        "bench",
+        &["amqp", "openwire", "remoting", "stomp", "terminal"],
+    ),
     // The build of `pages` uses it.
     ("site", &[]),
     ("pages", &[]),

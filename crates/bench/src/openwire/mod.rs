@@ -8,24 +8,28 @@
 mod consuming;
 mod producing;
 mod setup;
+mod xa;
 
 use std::borrow::Cow;
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::ops::Range;
 
+use ::openwire::primitive::{OpenwireValue, encode_map};
 use ::openwire::{
     ConsumerInfo, Destination, DestinationInfo, DestinationKind, Message, MessageId, MessageKind,
     OpenwireCommand, ProducerInfo,
 };
 
 use self::consuming::BenchOpenwireConsumer;
-use self::producing::BenchOpenwireProducer;
+use self::producing::{BenchOpenwireProducer, MessageTemplate};
 use self::setup::BenchOpenwireSetup;
-use super::options::{BenchOptions, Churn};
+use self::xa::{BenchBranches, BenchXaConsumer, BenchXaProducer};
+use super::options::{BenchOptions, Churn, SCHEDULED_DELAY};
 use super::payload::{self, RunId};
 use super::send_pacer::SendPacer;
 use super::socket::BenchSocket;
-use super::worker::BenchConnection;
+use super::worker::{BenchConnection, BenchSession};
 use super::{BenchProtocolClient, ChurnCycle};
 
 const PRIORITY: i8 = 4;
@@ -52,6 +56,13 @@ impl BenchOpenwire {
     }
 }
 
+fn delay_property(delay_ms: u64) -> Vec<u8> {
+    let delay = OpenwireValue::Long(delay_ms.cast_signed());
+    let mut bytes = Vec::new();
+    encode_map(&[(SCHEDULED_DELAY.into(), delay)], &mut bytes);
+    bytes
+}
+
 impl BenchProtocolClient for BenchOpenwire {
     /// Queues are created by their first use.
     fn prepare(&mut self) -> Result<(), String> {
@@ -71,7 +82,7 @@ impl BenchProtocolClient for BenchOpenwire {
                 ..ProducerInfo::default()
             }))?;
             let first = opened.client.sender.last_command + 1;
-            let source = SendPacer::new(&self.options, number..number + 1, first as u64);
+            let pacer = SendPacer::new(&self.options, number..number + 1, first as u64);
             let message = Message {
                 kind: MessageKind::Bytes,
                 producer_id: Some(producer_id.clone()),
@@ -82,17 +93,29 @@ impl BenchProtocolClient for BenchOpenwire {
                 persistent: !self.options.transient,
                 priority: PRIORITY,
                 content: Some(Cow::Owned(payload::body(self.options.size))),
+                marshalled_properties: self.options.delay.map(delay_property).map(Cow::Owned),
                 ..Message::default()
             };
-            Ok(BenchConnection {
-                session: Box::new(BenchOpenwireProducer {
-                    client: opened.client,
-                    message: OpenwireCommand::Message(message),
-                    queues,
-                    sent: 0,
-                    run: self.run,
-                    pacer: source,
+            let (client, message) = (
+                opened.client,
+                MessageTemplate::new(message, queues, self.run),
+            );
+            let session: Box<dyn BenchSession> = match self.options.xa {
+                true => Box::new(BenchXaProducer {
+                    client,
+                    message,
+                    pacer,
+                    branches: BenchBranches::default(),
+                    ticket: 0,
                 }),
+                false => Box::new(BenchOpenwireProducer {
+                    client,
+                    message,
+                    pacer,
+                }),
+            };
+            Ok(BenchConnection {
+                session,
                 socket: BenchSocket::new(opened.socket)?,
             })
         };
@@ -114,13 +137,21 @@ impl BenchProtocolClient for BenchOpenwire {
                 ..ConsumerInfo::default()
             }));
         }
-        Ok(BenchConnection {
-            session: Box::new(BenchOpenwireConsumer {
+        let session: Box<dyn BenchSession> = match self.options.xa {
+            true => Box::new(BenchXaConsumer {
+                client: opened.client,
+                branches: BenchBranches::default(),
+                prefetched: VecDeque::new(),
+            }),
+            false => Box::new(BenchOpenwireConsumer {
                 client: opened.client,
                 ack_every: self.options.ack_every as i32,
                 pending: None,
                 in_flight: usize::from(prefetch) * queues.len(),
             }),
+        };
+        Ok(BenchConnection {
+            session,
             socket: BenchSocket::new(opened.socket)?,
         })
     }

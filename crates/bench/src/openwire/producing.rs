@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use ::openwire::client::OpenwireClient;
-use ::openwire::{BaseCommand, Destination, OpenwireCommand};
+use ::openwire::{BaseCommand, Destination, Message, OpenwireCommand, TransactionId};
 
 use super::setup::{check_other, encode_close, encode_heartbeat, exception_message};
 use crate::payload::{Nanos, RunId};
@@ -16,14 +16,56 @@ use crate::{payload, wall_millis};
 /// Read the wall clock once per this many sends; the benchmark does not use JMSTimestamp.
 const CLOCK_EVERY: u64 = 16;
 
+/// The message of a producer; the changing fields are overwritten for each send.
+pub struct MessageTemplate {
+    command: OpenwireCommand<'static>,
+    queues: Vec<Destination>,
+    sent: u64,
+    run: RunId,
+}
+
+impl MessageTemplate {
+    pub fn new(message: Message<'static>, queues: Vec<Destination>, run: RunId) -> MessageTemplate {
+        MessageTemplate {
+            command: OpenwireCommand::Message(message),
+            queues,
+            sent: 0,
+            run,
+        }
+    }
+
+    pub fn next(
+        &mut self,
+        base: BaseCommand,
+        transaction: Option<TransactionId>,
+        due: Nanos,
+    ) -> &OpenwireCommand<'static> {
+        let OpenwireCommand::Message(message) = &mut self.command else {
+            unreachable!("made by `new`");
+        };
+        (message.base, message.transaction_id) = (base, transaction);
+        if self.sent == 0 || self.queues.len() > 1 {
+            let queue = self.sent as usize % self.queues.len();
+            message.destination = Some(self.queues[queue].clone());
+        }
+        if self.sent.is_multiple_of(CLOCK_EVERY) {
+            message.timestamp = wall_millis();
+        }
+        self.sent += 1;
+        if let Some(id) = &mut message.message_id {
+            id.producer_sequence_id = self.sent as i64;
+        }
+        if let Some(Cow::Owned(body)) = &mut message.content {
+            payload::stamp(body, self.run, due);
+        }
+        &self.command
+    }
+}
+
 /// A session with one producer.
 pub struct BenchOpenwireProducer {
     pub client: OpenwireClient,
-    /// The message; the changing fields are overwritten for each send.
-    pub message: OpenwireCommand<'static>,
-    pub queues: Vec<Destination>,
-    pub sent: u64,
-    pub run: RunId,
+    pub message: MessageTemplate,
     pub pacer: SendPacer,
 }
 
@@ -66,29 +108,12 @@ impl BenchSession for BenchOpenwireProducer {
         let Some(departure) = self.pacer.next_send(now) else {
             return Ok(false);
         };
-        let OpenwireCommand::Message(message) = &mut self.message else {
-            return Err("the template is no message".into());
-        };
-        let command_id = i32::try_from(departure.ticket);
-        message.base = BaseCommand {
-            command_id: command_id.map_err(|_| "out of command ids")?,
+        let base = BaseCommand {
+            command_id: i32::try_from(departure.ticket).map_err(|_| "out of command ids")?,
             response_required: self.pacer.is_answered(),
         };
-        if self.sent == 0 || self.queues.len() > 1 {
-            let queue = self.sent as usize % self.queues.len();
-            message.destination = Some(self.queues[queue].clone());
-        }
-        self.sent += 1;
-        if let Some(id) = &mut message.message_id {
-            id.producer_sequence_id = self.sent as i64;
-        }
-        if tally.counts.sent.is_multiple_of(CLOCK_EVERY) || message.timestamp == 0 {
-            message.timestamp = wall_millis();
-        }
-        if let Some(Cow::Owned(body)) = &mut message.content {
-            payload::stamp(body, self.run, departure.due);
-        }
-        self.client.sender.encode(&self.message, out);
+        let message = self.message.next(base, None, departure.due);
+        self.client.sender.encode(message, out);
         tally.counts.sent += 1;
         if !self.pacer.is_answered() {
             tally.unanswered();

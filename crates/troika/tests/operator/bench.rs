@@ -26,6 +26,7 @@ impl BenchTestServer {
             .args(["serve", "--data-dir"])
             .arg(dir.join("data"));
         ports::choose(&mut command, free_address().port());
+        command.args(["--stomp-port", "0"]);
         let spawned = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
         let mut running = BenchTestServer {
             child: spawned.unwrap(),
@@ -103,6 +104,29 @@ fn openwire_counts_agree() {
         "openwire",
         "openwire --messages 2000 --producers 4 --consumers 3 --queues 2 --window 1 --ack-every 7",
     );
+}
+
+#[test]
+fn stomp_counts_agree() {
+    check("stomp", "stomp --messages 2000 --window 100 --prefetch 50");
+    check(
+        "stomp",
+        "stomp --messages 2000 --producers 3 --consumers 2 --queues 4 --ack-every 7",
+    );
+}
+
+#[test]
+fn xa_counts_agree() {
+    check(
+        "openwire",
+        "openwire --xa --window 1 --messages 2000 --producers 32 --consumers 32 --queues 4",
+    );
+}
+
+#[test]
+fn scheduled_counts_agree() {
+    check("openwire", "openwire --messages 2000 --delay 50");
+    check("stomp", "stomp --messages 2000 --delay 50");
 }
 
 #[test]

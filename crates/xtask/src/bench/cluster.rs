@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::cluster_layout::MeasuredLayout::{
     self, Backlog, Copying, Direct, RabbitMq, Relayed, RocketMq, Single,
 };
-use super::load::{BenchLoad, LoadShape, Measurement};
+use super::load::{BenchLoad, LoadProtocol, LoadShape, Measurement};
 use super::report::{self, shown};
 use super::{BenchPlan, BenchSubject, ReportTarget, failover};
 use crate::peers::brokers::cluster::RunningCluster;
@@ -46,7 +46,7 @@ const SCENARIOS: [ClusterScenario; 4] = [
         load_words: "the same with `troika bench amqp`",
         load: BenchLoad::Ours {
             shape: LoadShape {
-                subject: BenchSubject::Cluster,
+                protocol: LoadProtocol::Amqp,
                 producers: 1,
                 consumers: 1,
                 queues: 1,
@@ -69,7 +69,7 @@ const SCENARIOS: [ClusterScenario; 4] = [
         load_words: "`troika bench rocketmq`, 64 synchronous senders and 8 consumers, 1 KB, 8 queues",
         load: BenchLoad::Ours {
             shape: LoadShape {
-                subject: BenchSubject::Rocketmq,
+                protocol: LoadProtocol::Rocketmq,
                 producers: 64,
                 consumers: 8,
                 queues: 1,

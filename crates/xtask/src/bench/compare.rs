@@ -2,6 +2,7 @@
 //! directories.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::load::{BenchLoad, Measurement};
 use super::scenarios::{self, BenchScenario, BrokerComparison, ScenarioLoad};
@@ -15,7 +16,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
             install::rabbitmq()?;
             install::perftest()?;
         }
-        BenchSubject::Openwire => install::activemq()?,
+        BenchSubject::Openwire | BenchSubject::ActivemqFeatures => install::activemq()?,
         BenchSubject::Rocketmq => install::rocketmq()?,
         BenchSubject::Cluster
         | BenchSubject::Memory
@@ -24,6 +25,28 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         | BenchSubject::Instructions => {}
     }
     let troika = troika_binary(plan.troika.as_deref())?;
+    let compared = measure(subject, plan, &troika)?;
+    let text = report::comparison(&compared, plan);
+    match plan.target {
+        ReportTarget::Printed => println!("{text}"),
+        ReportTarget::Documents => {
+            if let Some(one) = compared.first() {
+                let file = paths::docs()
+                    .join("images")
+                    .join(format!("bench-{}.svg", one.scenario.name));
+                report::write(&file, &picture::draw(one))?;
+            }
+            report::replace(subject.name(), &text)?;
+        }
+    }
+    Ok(())
+}
+
+pub fn measure(
+    subject: BenchSubject,
+    plan: &BenchPlan,
+    troika: &Path,
+) -> Result<Vec<BrokerComparison>, String> {
     let mut compared: Vec<BrokerComparison> = Vec::new();
     // The full rates of the peer, from which half rates are computed.
     let mut peers_rates: BTreeMap<&str, f64> = BTreeMap::new();
@@ -33,8 +56,8 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         let mut runs = (Vec::new(), Vec::new());
         for round in 1..=plan.rounds {
             for broker in [scenario.peer, ComparedBroker::Troika] {
-                let measured = RunningBroker::start(broker, &troika)
-                    .and_then(|running| load.measure(&running, plan, &troika))?;
+                let measured = RunningBroker::start(broker, troika)
+                    .and_then(|running| load.measure(&running, plan, troika))?;
                 println!(
                     "  {round} {:<15} {}",
                     broker.name(),
@@ -56,20 +79,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
             requested_rate: load.requested_rate(),
         });
     }
-    let text = report::comparison(&compared, plan);
-    match plan.target {
-        ReportTarget::Printed => println!("{text}"),
-        ReportTarget::Documents => {
-            if let Some(one) = compared.first() {
-                let file = paths::docs()
-                    .join("images")
-                    .join(format!("bench-{}.svg", one.scenario.name));
-                report::write(&file, &picture::draw(one))?;
-            }
-            report::replace(subject.name(), &text)?;
-        }
-    }
-    Ok(())
+    Ok(compared)
 }
 
 /// The selected scenarios, and those whose rates they need.

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{BenchAmount, BenchPlan, BenchSubject, foreign};
+use super::{BenchAmount, BenchPlan, foreign};
 use crate::peers::brokers::{ComparedBroker, RunningBroker};
 use crate::peers::paths;
 use crate::peers::usage::UsageDelta;
@@ -42,10 +42,18 @@ pub enum BenchLoad {
     Backlog { shape: LoadShape, messages: u64 },
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LoadProtocol {
+    Amqp,
+    Openwire,
+    Stomp,
+    Rocketmq,
+}
+
 /// Connections of `troika bench`.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct LoadShape {
-    pub subject: BenchSubject,
+    pub protocol: LoadProtocol,
     pub producers: u32,
     pub consumers: u32,
     pub queues: u32,
@@ -173,14 +181,24 @@ impl BenchLoad {
 /// Leaves this many messages in a queue of their own.
 pub fn fill(running: &RunningBroker, messages: u64, troika: &Path) -> Result<(), String> {
     let shape = LoadShape {
-        subject: BenchSubject::Amqp,
+        protocol: LoadProtocol::Amqp,
         producers: 1,
         consumers: 0,
         queues: 1,
         window: 1000,
         options: &["--queue", "backlog", "--keep"],
     };
-    generate(running, &shape, GeneratorPace::Fill(messages), 0, troika).map(drop)
+    send(running, &shape, messages, troika)
+}
+
+/// Sends this many messages, and receives none.
+pub fn send(
+    running: &RunningBroker,
+    shape: &LoadShape,
+    messages: u64,
+    troika: &Path,
+) -> Result<(), String> {
+    generate(running, shape, GeneratorPace::Fill(messages), 0, troika).map(drop)
 }
 
 /// How `troika bench` sends.
@@ -202,7 +220,7 @@ fn ours(
     plan: &BenchPlan,
     troika: &Path,
 ) -> Result<Measurement, String> {
-    if shape.subject == BenchSubject::Rocketmq {
+    if shape.protocol == LoadProtocol::Rocketmq {
         running.create_topic(TOPIC)?;
     }
     // Warm up first: a Java VM compiles hot code in its first seconds.
@@ -223,8 +241,12 @@ fn ours(
     };
     // Of a fanout, each message is received several times.
     let deliveries = number("/received") / number("/confirmed");
+    let delay_s = number("/options/delay_ms") / 1000.0;
     let per_second = if shape.consumers == 0 {
         number("/rates/confirmed")
+    } else if delay_s > 0.0 {
+        // ActiveMQ fires hardly any message while producers send, so the time to catch up counts.
+        number("/received") / (number("/total_s") - delay_s)
     } else {
         (number("/rates/received") / deliveries).min(number("/rates/confirmed"))
     };
@@ -248,16 +270,11 @@ fn generate(
     let file = paths::runs().join("generator.json");
     fs::create_dir_all(paths::runs()).map_err(|error| error.to_string())?;
     let _ = fs::remove_file(&file);
-    let (protocol, port, user, password) = match shape.subject {
-        BenchSubject::Openwire => ("openwire", running.ports.openwire(), "admin", "admin"),
-        BenchSubject::Rocketmq => ("rocketmq", running.ports.nameserver(), "", ""),
-        BenchSubject::Amqp
-        | BenchSubject::AmqpFeatures
-        | BenchSubject::Cluster
-        | BenchSubject::Memory
-        | BenchSubject::Routing
-        | BenchSubject::Operator
-        | BenchSubject::Instructions => ("amqp", running.ports.amqp(), "guest", "guest"),
+    let (protocol, port, user, password) = match shape.protocol {
+        LoadProtocol::Amqp => ("amqp", running.ports.amqp(), "guest", "guest"),
+        LoadProtocol::Openwire => ("openwire", running.ports.openwire(), "admin", "admin"),
+        LoadProtocol::Stomp => ("stomp", running.ports.stomp(), "admin", "admin"),
+        LoadProtocol::Rocketmq => ("rocketmq", running.ports.nameserver(), "", ""),
     };
     let backlog_s = match pace {
         GeneratorPace::FullSpeed | GeneratorPace::Rate(_) => 0,
@@ -278,7 +295,7 @@ fn generate(
         .args(["--window", &shape.window.to_string()])
         .arg("--json")
         .arg(&file);
-    if shape.subject == BenchSubject::Rocketmq {
+    if shape.protocol == LoadProtocol::Rocketmq {
         command.args(["--queue", TOPIC]);
     } else {
         command.args(["--queues", &shape.queues.to_string(), "--prefetch", "1000"]);
@@ -313,8 +330,11 @@ fn generate(
         .and_then(Value::as_f64)
         .unwrap_or(1.0);
     // RocketMQ refuses sends while it is busy; they are reported, and the run continues.
-    let is_fatal =
-        running.broker == ComparedBroker::Troika && (errors > 0.0 || !output.status.success());
+    let is_strict = matches!(
+        running.broker,
+        ComparedBroker::Troika | ComparedBroker::ActiveMqWithFeatures
+    );
+    let is_fatal = is_strict && (errors > 0.0 || !output.status.success());
     if is_fatal || confirmed == 0.0 {
         let error = told
             .pointer("/error")

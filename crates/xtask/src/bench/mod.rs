@@ -16,6 +16,7 @@
 //! - Flushes and written bytes are counted for the whole disk, with the writes of other processes.
 //! - Context switches of threads that end during the measurement are missing.
 
+mod activemq_features;
 mod cluster;
 mod cluster_layout;
 mod compare;
@@ -36,13 +37,13 @@ use std::path::PathBuf;
 pub use instructions::line as instructions_line;
 
 pub const USAGE: &str =
-    "       cargo xtask bench [amqp] [amqp-features] [openwire] [rocketmq] [cluster] [memory] [routing]
-                         [operator] [instructions] [--seconds N] [--warmup N] [--rounds N] [--only TEXT]
-                         [--quick] [--long] [--troika FILE]";
+    "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
+                         [memory] [routing] [operator] [instructions] [--seconds N] [--warmup N] [--rounds N]
+                         [--only TEXT] [--quick] [--long] [--troika FILE]";
 
 pub const HELP: &str =
     "bench   beside the real brokers, as a cluster, memory, the operator's jobs: all of these if none is named;
-        writes docs/benchmarks.md and docs/images. amqp-features, routing and instructions are only printed
+        writes docs/benchmarks.md and docs/images. *-features, routing and instructions are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
         --rounds N   runs of each broker, in turn; medians are reported (3)
         --only X     only comparisons whose name contains X; prints, leaves the documents alone
@@ -56,6 +57,8 @@ pub enum BenchSubject {
     Amqp,
     AmqpFeatures,
     Openwire,
+    /// STOMP, XA and scheduled messages.
+    ActivemqFeatures,
     Rocketmq,
     Cluster,
     Memory,
@@ -65,10 +68,11 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 9] = [
+    const ALL: [BenchSubject; 10] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Openwire,
+        BenchSubject::ActivemqFeatures,
         BenchSubject::Rocketmq,
         BenchSubject::Cluster,
         BenchSubject::Memory,
@@ -81,7 +85,10 @@ impl BenchSubject {
     pub fn is_in_manual(self) -> bool {
         !matches!(
             self,
-            BenchSubject::AmqpFeatures | BenchSubject::Routing | BenchSubject::Instructions
+            BenchSubject::AmqpFeatures
+                | BenchSubject::ActivemqFeatures
+                | BenchSubject::Routing
+                | BenchSubject::Instructions
         )
     }
 
@@ -90,6 +97,7 @@ impl BenchSubject {
             BenchSubject::Amqp => "amqp",
             BenchSubject::AmqpFeatures => "amqp-features",
             BenchSubject::Openwire => "openwire",
+            BenchSubject::ActivemqFeatures => "activemq-features",
             BenchSubject::Rocketmq => "rocketmq",
             BenchSubject::Cluster => "cluster",
             BenchSubject::Memory => "memory",
@@ -201,6 +209,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             | BenchSubject::AmqpFeatures
             | BenchSubject::Openwire
             | BenchSubject::Rocketmq => compare::run(subject, &plan)?,
+            BenchSubject::ActivemqFeatures => activemq_features::run(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
             BenchSubject::Memory => memory::run(&plan)?,
             BenchSubject::Routing => routing::run()?,

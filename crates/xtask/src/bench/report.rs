@@ -25,8 +25,8 @@ pub fn short(m: &Measurement) -> String {
     )
 }
 
-/// The section of one peer: a table, the loads, and the chart of the first.
-pub fn comparison(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
+/// The conditions, a table and the loads.
+pub fn tables(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
     let mut table = String::from(TABLE_HEAD);
     let mut loads = String::new();
     for one in compared {
@@ -44,13 +44,18 @@ pub fn comparison(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
         }
         loads.push('\n');
     }
+    format!("{}\n{table}\n{loads}", conditions(plan))
+}
+
+/// The section of one peer, with the chart of the first load.
+pub fn comparison(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
     let chart = compared.first().map_or(String::new(), |first| {
         format!(
             "![{}](images/bench-{}.svg)",
             first.scenario.title, first.scenario.name
         )
     });
-    format!("{}\n{table}\n{loads}\n{chart}\n", conditions(plan))
+    format!("{}\n{chart}\n", tables(compared, plan))
 }
 
 /// Not every generator measures latency.

@@ -1,7 +1,7 @@
 //! The compared scenarios.
 
-use super::BenchSubject;
-use super::load::{BenchLoad, LoadShape, Measurement};
+use super::load::{BenchLoad, LoadProtocol, LoadShape, Measurement};
+use super::{BenchSubject, activemq_features};
 use crate::peers::brokers::ComparedBroker;
 
 /// One comparison: the same load on two brokers.
@@ -32,23 +32,28 @@ pub struct BrokerComparison {
     pub requested_rate: Option<f64>,
 }
 
-/// The original broker of a protocol, with the same durability as Troika.
-fn peer(subject: BenchSubject) -> ComparedBroker {
+/// The protocol of a subject, and its original broker with the same durability as Troika.
+fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
     match subject {
-        BenchSubject::Amqp | BenchSubject::AmqpFeatures => ComparedBroker::RabbitMq,
-        BenchSubject::Openwire => ComparedBroker::ActiveMq,
-        BenchSubject::Rocketmq => ComparedBroker::RocketMq,
+        BenchSubject::Amqp | BenchSubject::AmqpFeatures => {
+            (LoadProtocol::Amqp, ComparedBroker::RabbitMq)
+        }
+        BenchSubject::Openwire | BenchSubject::ActivemqFeatures => {
+            (LoadProtocol::Openwire, ComparedBroker::ActiveMq)
+        }
+        BenchSubject::Rocketmq => (LoadProtocol::Rocketmq, ComparedBroker::RocketMq),
         BenchSubject::Cluster
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
-        | BenchSubject::Instructions => ComparedBroker::Troika,
+        | BenchSubject::Instructions => (LoadProtocol::Amqp, ComparedBroker::Troika),
     }
 }
 
 pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
+    let (protocol, peer) = peer(subject);
     let shape = |pairs: u32, window: u32| LoadShape {
-        subject,
+        protocol,
         producers: pairs,
         consumers: pairs,
         queues: pairs,
@@ -59,7 +64,6 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         options,
         ..shape(1, 1000)
     };
-    let peer = peer(subject);
     let at_full_speed = |name, title, load_words, shape| BenchScenario {
         name,
         title,
@@ -215,6 +219,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
                 load: ScenarioLoad::HalfOf("openwire-ours-8x8", shape(8, 1)),
             },
         ],
+        BenchSubject::ActivemqFeatures => activemq_features::scenarios(),
         BenchSubject::Rocketmq => vec![
             BenchScenario {
                 name: "rocketmq-apache-64",

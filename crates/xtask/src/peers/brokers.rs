@@ -32,6 +32,8 @@ pub enum ComparedBroker {
     RabbitMqWithPlugins,
     /// Writes every message before it answers.
     ActiveMq,
+    /// The same, with STOMP and the scheduler.
+    ActiveMqWithFeatures,
     /// Default settings: does not write a message that a consumer has acknowledged first.
     ActiveMqShipped,
     /// With its HTTP API.
@@ -49,7 +51,9 @@ impl ComparedBroker {
             ComparedBroker::RabbitMq | ComparedBroker::RabbitMqWithPlugins => {
                 format!("RabbitMQ {}", install::rabbitmq_version())
             }
-            ComparedBroker::ActiveMq => "ActiveMQ 6.3.1".into(),
+            ComparedBroker::ActiveMq | ComparedBroker::ActiveMqWithFeatures => {
+                "ActiveMQ 6.3.1".into()
+            }
             ComparedBroker::ActiveMqShipped => "ActiveMQ 6.3.1, defaults".into(),
             ComparedBroker::ActiveMqDistribution => {
                 format!("ActiveMQ {}", install::ACTIVEMQ_DISTRIBUTION)
@@ -116,6 +120,11 @@ impl BrokerPorts {
         self.base + 7
     }
 
+    /// Of Troika and ActiveMQ.
+    pub fn stomp(self) -> u16 {
+        self.base + 9
+    }
+
     /// Where the other nodes of a cluster of Troika connect.
     fn troika_name(self) -> String {
         format!("127.0.0.1:{}", self.base + 8)
@@ -157,8 +166,12 @@ impl RunningBroker {
             }
             ComparedBroker::RabbitMq => running.rabbitmq(&[])?,
             ComparedBroker::RabbitMqWithPlugins => running.rabbitmq(&rabbitmq::PLUGINS)?,
-            ComparedBroker::ActiveMq => running.activemq("write")?,
-            ComparedBroker::ActiveMqShipped => running.activemq("shipped")?,
+            ComparedBroker::ActiveMq => running.activemq(&["write"])?,
+            ComparedBroker::ActiveMqWithFeatures => {
+                running.activemq(&["write", &ports.stomp().to_string()])?;
+                running.wait_for(&[ports.stomp()])?;
+            }
+            ComparedBroker::ActiveMqShipped => running.activemq(&["shipped"])?,
             ComparedBroker::ActiveMqDistribution => running.activemq_distribution()?,
             ComparedBroker::RocketMq => running.rocketmq("ASYNC_MASTER")?,
             ComparedBroker::RocketMqPair => running.rocketmq_pair()?,
@@ -177,6 +190,7 @@ impl RunningBroker {
             }
             ComparedBroker::Troika
             | ComparedBroker::ActiveMq
+            | ComparedBroker::ActiveMqWithFeatures
             | ComparedBroker::ActiveMqShipped
             | ComparedBroker::ActiveMqDistribution
             | ComparedBroker::RocketMq
@@ -203,6 +217,7 @@ impl RunningBroker {
         for (flag, port) in [
             ("--amqp-port", self.ports.amqp()),
             ("--openwire-port", self.ports.openwire()),
+            ("--stomp-port", self.ports.stomp()),
             ("--nameserver-port", self.ports.nameserver()),
             ("--remoting-port", self.ports.remoting()),
             ("--remoting-vip-port", self.ports.remoting_vip()),
@@ -229,6 +244,10 @@ impl RunningBroker {
         tree.peak_bytes()
     }
 
+    pub fn data_dir(&self) -> PathBuf {
+        self.dir.join("data")
+    }
+
     /// An executable file that runs `rabbitmqctl` for this broker, which is RabbitMQ or Troika.
     pub fn rabbitmqctl(&self) -> PathBuf {
         self.dir.join("rabbitmqctl")
@@ -242,7 +261,7 @@ impl RunningBroker {
         Ok(path)
     }
 
-    fn activemq(&mut self, answers: &str) -> Result<(), String> {
+    fn activemq(&mut self, settings: &[&str]) -> Result<(), String> {
         let mut command = guarded(Path::new("java"));
         // The memory sizes of the distribution.
         command
@@ -254,7 +273,7 @@ impl RunningBroker {
             .arg("troika.bench.Broker")
             .arg(self.dir.join("data"))
             .arg(self.ports.openwire().to_string())
-            .arg(answers);
+            .args(settings);
         self.spawn(command, "activemq")?;
         self.wait_for(&[self.ports.openwire()])
     }

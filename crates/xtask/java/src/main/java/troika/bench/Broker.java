@@ -10,7 +10,8 @@ import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
  * ActiveMQ Classic from its jars, set up as its distribution is: KahaDB with synchronous journal writes, 70 % of the
  * heap for messages. There is no JMX, no console and no scheduler, which is in its favour.
  *
- * <p>Arguments: data directory, port, and {@code write} or {@code shipped}. It says "ready" when it listens.
+ * <p>Arguments: data directory, port, and {@code write} or {@code shipped}. It says "ready" when it listens. A fourth
+ * argument is a port for STOMP, and switches the scheduler on.
  */
 public final class Broker {
     public static void main(String[] args) throws Exception {
@@ -33,6 +34,10 @@ public final class Broker {
         String options = "?maximumConnections=1000&wireFormat.maxFrameSize=104857600";
         connector.setUri(new URI("tcp://127.0.0.1:" + args[1] + options));
         broker.addConnector(connector);
+        if (args.length > 3) {
+            broker.addConnector("stomp://127.0.0.1:" + args[3] + options);
+            broker.setSchedulerSupport(true);
+        }
         broker.start();
         broker.waitUntilStarted();
         System.out.println("ready");
