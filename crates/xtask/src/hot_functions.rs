@@ -24,12 +24,15 @@ const OUTDATED_PERCENT_MAX: usize = 20;
 /// The arguments of `troika bench`, and the port for them.
 type ProfiledLoad = (&'static str, fn(BrokerPorts) -> u16);
 
-const LOADS: [ProfiledLoad; 5] = [
+const LOADS: [ProfiledLoad; 8] = [
     ("amqp", BrokerPorts::amqp),
     ("amqp --dead-letters 100", BrokerPorts::amqp),
     ("amqp --argument x-queue-type=stream", BrokerPorts::amqp),
     ("openwire --window 1", BrokerPorts::openwire),
     ("rocketmq --window 1", BrokerPorts::nameserver),
+    ("openwire --window 1 --xa", BrokerPorts::openwire),
+    ("openwire --delay 2000", BrokerPorts::openwire),
+    ("stomp --window 1", BrokerPorts::stomp),
 ];
 /// Longer than the interval of the statistics.
 const LOAD_SECONDS: &str = "12";
