@@ -14,8 +14,10 @@ use super::connection::{OpenwireConnection, OpenwireScope};
 use super::destination::DestinationName;
 use super::error::OpenwireError;
 use super::manage_destination::owner;
+use super::names::SubscriptionQueue;
 use crate::access::{Action, User};
 use crate::frontend::Context;
+use crate::predeclared::is_reserved_name;
 
 /// The group of all clients.
 const EVERYBODY: &str = "*";
@@ -87,6 +89,11 @@ impl ClientRights {
             return true;
         }
         let is_queue = place.kind == DestinationKind::Queue;
+        // A right for all queues must not open the subscriptions of topics. A reply to an AMQP client is sent.
+        let is_reply = action == Action::Write && SubscriptionQueue::of(&place.name).is_none();
+        if is_queue && is_reserved_name(&place.name) && !is_reply {
+            return false;
+        }
         let is_permitted = self.granted(user, action).any(|places| match places {
             AuthorizedPlaces::Queues(pattern) => is_queue && covers(pattern, &place.name),
             AuthorizedPlaces::Topics(pattern) => !is_queue && covers(pattern, &place.name),

@@ -71,6 +71,19 @@ impl OpenwireConnection {
             DestinationKind::TempQueue | DestinationKind::TempTopic => {
                 self.client
                     .check_rights(Action::Configure, &place, "create", scope.cx)?;
+                // It needs no right of its own, so it must not get the messages of a virtual topic.
+                if place.kind == DestinationKind::TempQueue
+                    && scope.cx.topology.subscribes_by_name(&place.name)
+                {
+                    let message = format!(
+                        "{} has the name of a queue of a virtual topic",
+                        place.qualified()
+                    );
+                    return Err(OpenwireError::new(
+                        ExceptionClass::InvalidDestination,
+                        message,
+                    ));
+                }
                 scope.shared.temporaries.check_room(session)?;
                 let user = self.client.user_name().cloned().unwrap_or_default();
                 match owner(&place, scope.cx) {

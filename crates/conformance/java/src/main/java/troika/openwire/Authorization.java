@@ -101,7 +101,14 @@ public final class Authorization {
     bob.send(in, "second");
     refused("User bob is not authorized to read from: queue://shop.eu.in", () -> bob.consume(in));
     refused("is not authorized to read from", () -> bob.session.createBrowser(in).getEnumeration());
-    refused("User bob is not authorized to remove: queue://shop.eu.in", () -> bob.connection.destroyDestination(in));
+    // ActiveMQ 5.18.3 skips this check for a destination that exists. Run it there with removal=unchecked.
+    if (s.arg("removal", "checked").equals("checked")) {
+      refused("User bob is not authorized to remove: queue://shop.eu.in", () -> bob.connection.destroyDestination(in));
+      // To ActiveMQ this is an ordinary queue, and not the durable subscription n of the client c.
+      ActiveMQQueue subscription = queue("amq.sub.c.n");
+      refused("User root is not authorized to read from", () -> root.consume(subscription));
+      refused("User root is not authorized to write to", () -> root.send(subscription, "x"));
+    }
     refused("User bob is not authorized to write to: queue://shop.eu", () -> bob.send(queue("shop.eu"), "x"));
     s.equal("first", ann.receive(in), "the first message");
     s.equal("second", ann.receive(queue("shop.>")), "the second, by a wildcard");
