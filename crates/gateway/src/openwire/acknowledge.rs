@@ -127,9 +127,10 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         if let Some(id) = &ack.transaction_id {
-            let Some(consumer) = self.consumers.get(key) else {
+            let Some(consumer) = self.consumers.get_mut(key) else {
                 return self.transactions.get(id).map(drop);
             };
+            consumer.dispatched.note_enlisted(&named);
             let messages = consumer.dispatched.sequences(&named);
             return self.transactions.add_acks(id, key, messages);
         }

@@ -111,6 +111,8 @@ pub(super) struct DispatchedMessages {
     abandoned: AbandonedMessages,
     /// Acknowledgements before the first dispatch belong to an earlier connection.
     has_received: bool,
+    /// The highest dispatch number that was acknowledged in a transaction, even one that was rolled back.
+    last_enlisted: i64,
     /// Set if the client has reconnected.
     earlier: Option<EarlierCopies>,
 }
@@ -124,6 +126,7 @@ impl DispatchedMessages {
             ahead: Vec::new(),
             abandoned: AbandonedMessages::default(),
             has_received: false,
+            last_enlisted: i64::MIN,
             earlier,
         }
     }
@@ -279,6 +282,15 @@ impl DispatchedMessages {
         resolve_range(claim, &ahead, expired)
             // The first message may have got ahead of earlier copies.
             .or_else(|| up_to_last(first, last, count, &ahead).filter(|_| may_have_earlier))
+    }
+
+    /// The messages are acknowledged in a transaction, so the application has seen them.
+    pub fn note_enlisted(&mut self, acked: &AckedMessages) {
+        self.last_enlisted = self.sequences(acked).fold(self.last_enlisted, i64::max);
+    }
+
+    pub fn last_enlisted(&self) -> i64 {
+        self.last_enlisted
     }
 
     /// The consumer acknowledges ranges in transactions.

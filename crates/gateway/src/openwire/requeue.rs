@@ -22,8 +22,8 @@ use crate::frontend::Context;
 pub(super) enum LastDelivered {
     /// Unknown; possibly all.
     Unknown,
-    /// The client does not report it. As in ActiveMQ, this means all for a durable subscription,
-    /// and none for a queue.
+    /// The client does not report it, as version 5.7 when it closes a connection. As in ActiveMQ, this means all
+    /// for a durable subscription. For a queue it means those that it has acknowledged in a transaction.
     Unspecified,
     Nothing,
     /// All up to this dispatch number.
@@ -59,7 +59,8 @@ impl LastDelivered {
         match self {
             LastDelivered::Unknown => i64::MAX,
             LastDelivered::Unspecified if consumer.is_durable() => i64::MAX,
-            LastDelivered::Unspecified | LastDelivered::Nothing => i64::MIN,
+            LastDelivered::Unspecified => consumer.dispatched.last_enlisted(),
+            LastDelivered::Nothing => i64::MIN,
             LastDelivered::UpTo(last) => last,
             LastDelivered::LastOfAll(last) if consumer.dispatched.find_sequence(last).is_some() => {
                 last

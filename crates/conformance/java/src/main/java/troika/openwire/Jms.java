@@ -11,6 +11,7 @@ import javax.jms.Session;
 import javax.jms.TextMessage;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
+import org.apache.activemq.ActiveMQConnectionMetaData;
 import troika.Scenario;
 
 /** What the JMS scenarios share: opening, sending numbered texts, draining them. */
@@ -31,6 +32,11 @@ final class Jms {
     Connection c = new ActiveMQConnectionFactory(url).createConnection();
     c.start();
     return (ActiveMQConnection) c;
+  }
+
+  /** Whether the client is ActiveMQ 5.7, whatever the broker is. */
+  static boolean isOldClient() {
+    return ActiveMQConnectionMetaData.PROVIDER_VERSION.startsWith("5.7.");
   }
 
   static void send(Session session, MessageProducer producer, String... texts) throws JMSException {

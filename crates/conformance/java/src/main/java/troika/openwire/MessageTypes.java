@@ -15,7 +15,8 @@ public final class MessageTypes {
 
   static void body(Scenario s) throws Exception {
     ActiveMQConnectionFactory factory = new ActiveMQConnectionFactory(s.openwireUrl());
-    factory.setTrustAllPackages(true);
+    // The old client trusts all packages, and has no such method.
+    if (!Jms.isOldClient()) factory.setTrustAllPackages(true);
     Connection c = factory.createConnection();
     c.start();
     Session session = c.createSession(false, Session.AUTO_ACKNOWLEDGE);

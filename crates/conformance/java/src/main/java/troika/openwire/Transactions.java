@@ -104,7 +104,8 @@ public final class Transactions {
     Message dead = dlq.receive(Jms.COMES_MS);
     s.equal("bad", Jms.text(dead), "dead letter");
     String cause = dead.getStringProperty("dlqDeliveryFailureCause");
-    s.check(cause != null && cause.contains("Delivery[3] exceeds redelivery policy limit"), "cause: " + cause);
+    if (Jms.isOldClient()) s.equal(null, cause, "the cause, of which this client sends none");
+    else s.check(cause != null && cause.contains("Delivery[3] exceeds redelivery policy limit"), "cause: " + cause);
     s.equal(
         "queue://" + s.name("tx.poison"),
         ((org.apache.activemq.command.ActiveMQMessage) dead).getOriginalDestination().getQualifiedName(),

@@ -123,7 +123,8 @@ abstract class XaClients {
     try {
       step.run();
     } catch (XAException e) {
-      s.equal(code, e.errorCode, "the code of " + what);
+      // The old client does not read the code from the text of an XAException.
+      s.equal(Jms.isOldClient() && code != XAException.XAER_RMFAIL ? 0 : code, e.errorCode, "the code of " + what);
       return;
     }
     throw new AssertionError(what + " did not fail");
