@@ -3,6 +3,7 @@
 
 use serde_json::{Value, json};
 
+use super::activemq::ACTIVEMQ_ONLY_TAG;
 use super::{
     AccessConfig, DefaultQueueType, PasswordConfig, RetentionConfig, ServerConfig, UserConfig,
     VhostConfig, password,
@@ -42,6 +43,27 @@ impl ServerConfig {
         config.listeners.remoting_vhost = new.listeners.remoting_vhost.clone();
         config.definitions = new.definitions.clone();
         config
+    }
+
+    /// The first shared setting for ActiveMQ's clients that is used. Programs without these would drop it, fail to
+    /// read it, or let in a user whom it keeps out.
+    pub fn shared_setting_of_activemq(&self) -> Option<&'static str> {
+        let mut tags = self.users.iter().flat_map(|user| &user.tags);
+        let settings = [
+            ("the table [activemq]", !self.activemq.is_default()),
+            ("access.activemq_anonymous", self.access.activemq_anonymous),
+            (
+                "access.activemq_anonymous_group",
+                self.access.activemq_anonymous_group.is_some(),
+            ),
+            (
+                "the tag activemq-only",
+                tags.any(|tag| tag == ACTIVEMQ_ONLY_TAG),
+            ),
+        ];
+        settings
+            .into_iter()
+            .find_map(|(name, is_used)| is_used.then_some(name))
     }
 
     /// A slow hash of the shared settings, salted with the id of the cluster.
@@ -184,6 +206,20 @@ mod tests {
         );
         assert_eq!(own.shared_text(), parse("").shared_text());
         assert_eq!(parse("").with_shared(&own), parse(""));
+    }
+
+    #[test]
+    fn settings_that_older_members_lack_are_named() {
+        assert_eq!(parse(ANN).shared_setting_of_activemq(), None);
+        for (text, name) in [
+            ("activemq.store_usage = 1", "[activemq]"),
+            ("access.activemq_anonymous = true", "activemq_anonymous"),
+            ("access.activemq_anonymous_group = 'a'", "_group"),
+            (&format!("{ANN}tags = ['activemq-only']"), "activemq-only"),
+        ] {
+            let found = parse(text).shared_setting_of_activemq();
+            assert!(found.is_some_and(|it| it.ends_with(name)), "{text}");
+        }
     }
 
     #[test]

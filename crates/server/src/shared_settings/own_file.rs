@@ -218,9 +218,8 @@ impl OwnFile {
         let _alone = handle.lock_rewriting();
         let mut lead = LeadChanges(handle);
         let mut topology = lead.take_topology()?;
-        // An older leader would drop the table from the record.
-        if !self.config.activemq.is_default() {
-            let version = topology.require_version(MACHINE_VERSION_THIRD, "the table [activemq]");
+        if let Some(setting) = self.config.shared_setting_of_activemq() {
+            let version = topology.require_version(MACHINE_VERSION_THIRD, setting);
             version.map_err(ServerError::NeedsUpgrade)?;
         }
         let vhosts = vhosts::changes(&topology, &self.config);
