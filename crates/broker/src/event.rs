@@ -133,6 +133,8 @@ pub enum CommandAnswer {
     Measured {
         messages: u64,
         body_bytes: u64,
+        /// The same two numbers for the persistent ones.
+        persistent: (u64, u64),
     },
     /// The prepared branches, by name.
     Branches(Vec<BranchReport>),

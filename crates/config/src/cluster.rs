@@ -201,19 +201,12 @@ impl ClusterConfig {
             ));
         }
         let has_clients = self.role != ConfiguredRole::Witness;
-        if has_clients && !is_loopback(&own.host) && listeners.bind.iter().all(is_loopback) {
+        if has_clients && !own.host.is_loopback() && listeners.exposed().next().is_none() {
             warnings.push(
                 "clients on other machines cannot reach this node of the cluster: see listeners.bind".into(),
             );
         }
         warnings
-    }
-}
-
-fn is_loopback(host: &ListenHost) -> bool {
-    match host {
-        ListenHost::Address(ip) => ip.to_canonical().is_loopback(),
-        ListenHost::Name(name) => name == ListenHost::LOCALHOST,
     }
 }
 

@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 107] = [
+pub(super) const KEYS: [&str; 111] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -87,6 +87,10 @@ pub(super) const KEYS: [&str; 107] = [
     "openwire.update_cluster_clients",
     "openwire.update_cluster_clients_on_remove",
     "openwire.rebalance_cluster_clients",
+    "activemq.broker_name",
+    "activemq.memory_usage",
+    "activemq.store_usage",
+    "activemq.temp_usage",
     "activemq.queues",
     "activemq.topics",
     "activemq.statistics_plugin",
@@ -117,6 +121,8 @@ pub(super) const KEYS: [&str; 107] = [
     "rabbitmq.volume",
     "activemq.file",
 ];
+/// These hold tables, like [`TABLE_KEYS`].
+const LISTENER_TABLES: [&str; 2] = ["listeners.bind_of", "listeners.connections_of"];
 const USER_KEYS: [&str; 6] = [
     "name",
     "password",
@@ -171,7 +177,7 @@ pub(super) fn check_keys(table: &Table, origin: &ConfigOrigin) -> Result<(), Con
                 }
                 for (key, value) in section_table {
                     let key = format!("{section}.{key}");
-                    if TABLE_KEYS.contains(&key.as_str()) {
+                    if TABLE_KEYS.contains(&&*key) || LISTENER_TABLES.contains(&&*key) {
                         continue;
                     }
                     check_key(&key, origin)?;
@@ -195,10 +201,6 @@ pub(super) fn check_keys(table: &Table, origin: &ConfigOrigin) -> Result<(), Con
         }
     }
     Ok(())
-}
-
-pub(super) fn is_known(key: &str) -> bool {
-    KEYS.contains(&key) || TABLE_KEYS.contains(&key)
 }
 
 fn is_section(name: &str) -> bool {
@@ -233,6 +235,7 @@ fn unknown_key(key: &str, origin: &ConfigOrigin) -> ConfigError {
         .into_iter()
         .chain(sections)
         .chain(TABLE_KEYS.iter().copied())
+        .chain(LISTENER_TABLES)
         .chain(["users", "vhosts"])
         .map(String::from);
     unknown(key, known, origin)
@@ -284,6 +287,9 @@ impl ConfigValueKind {
             "activemq.send_fail_if_no_space" => ConfigValueKind::Choice,
             "activemq.offline_durable_subscriber_timeout"
             | "activemq.send_fail_if_no_space_after_timeout" => ConfigValueKind::Number,
+            "activemq.memory_usage" | "activemq.store_usage" | "activemq.temp_usage" => {
+                ConfigValueKind::Number
+            }
             "activemq.scheduler" => ConfigValueKind::Choice,
             "activemq.scheduler_repeat_max" => ConfigValueKind::Number,
             "broker.advertised_host" => ConfigValueKind::Address,
@@ -388,7 +394,10 @@ pub(super) fn has_ours(table: &Table) -> bool {
         None => table.contains_key(key),
         Some((section, name)) => table.get(section).is_some_and(|it| it.get(name).is_some()),
     };
-    let mut keys = KEYS.into_iter().chain(["users", "vhosts", "activemq"]);
+    let mut keys = KEYS
+        .into_iter()
+        .chain(LISTENER_TABLES)
+        .chain(["users", "vhosts", "activemq"]);
     keys.any(|key| key != "definitions.skip_if_unchanged" && is_set(key))
 }
 

@@ -258,6 +258,21 @@ impl ForeignSettings {
         Ok(())
     }
 
+    /// Adds to an error about a key of `[activemq]` where the XML first sets that key.
+    fn with_place(&self, error: ConfigError) -> ConfigError {
+        let ConfigError::Value(text) = &error else {
+            return error;
+        };
+        let mut places = self.places.iter();
+        let found = places.find(|(key, _)| key.starts_with("activemq.") && text.starts_with(key));
+        match found {
+            Some((_, place)) => {
+                ConfigError::Value(format!("{text}; this setting begins at {place}"))
+            }
+            None => error,
+        }
+    }
+
     /// Replaces `activemq.file` by what the file says. `has_user`: the environment names one.
     fn apply_activemq(&mut self, table: &mut Table, has_user: bool) -> Result<(), ConfigError> {
         let section = table.get_mut("activemq").and_then(Value::as_table_mut);
@@ -270,6 +285,12 @@ impl ForeignSettings {
         let is_closed = has_user || table.contains_key("users") || is_set("anonymous_networks");
         if is_closed || is_set("activemq_anonymous") {
             found.yield_to_own_access();
+        }
+        if table
+            .get("listeners")
+            .is_some_and(|it| it.get("bind").is_some())
+        {
+            found.yield_to_own_bind();
         }
         self.activemq_file = Some(file);
         self.apply(found, table)
@@ -382,11 +403,28 @@ impl ServerConfig {
                 return Err(ConfigError::Value(cluster::NO_NODES.into()));
             }
         }
-        config.check()?;
+        config
+            .check()
+            .map_err(|error| config.foreign.with_place(error))?;
+        config.warnings.extend(config.open_access_warning());
         if let Some(cluster) = &config.cluster {
             config.warnings.extend(cluster.warnings(&config.listeners));
         }
         Ok(if has_nodes { config } else { config.alone() })
+    }
+
+    fn open_access_warning(&self) -> Option<String> {
+        let exposed = self.listeners.exposed();
+        let open = exposed
+            .filter(|(name, _)| name.is_of_activemq() || self.listeners.detects_protocol(*name));
+        let ports = Vec::from_iter(open.map(|(name, port)| format!("{port} ({name})")));
+        (self.access.activemq_anonymous && !ports.is_empty()).then(|| {
+            format!(
+                "OpenWire and STOMP clients on other machines need no password at port {}; an authentication \
+                 plugin without anonymous access, or access.activemq_anonymous = false, ends that",
+                ports.join(", ")
+            )
+        })
     }
 
     fn check(&self) -> Result<(), ConfigError> {

@@ -1,6 +1,7 @@
 //! `[listeners]`: addresses and ports of the protocols.
 
 mod optional;
+mod per_listener;
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
@@ -12,6 +13,7 @@ use super::ConfigError;
 use super::list::{one_or_more, texts};
 use crate::networks::Network;
 pub use optional::{ConfiguredDialect, OptionalPort};
+use per_listener::{ListenHosts, PerListener};
 
 /// RocketMQ clients expect the VIP channel this many ports below the broker's port.
 const VIP_DISTANCE: u16 = 2;
@@ -22,6 +24,12 @@ const VIP_DISTANCE: u16 = 2;
 pub struct ListenersConfig {
     #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
     pub bind: Vec<ListenHost>,
+    /// In place of `bind`, for these listeners.
+    #[serde(skip_serializing_if = "PerListener::is_empty")]
+    pub bind_of: PerListener<ListenHosts>,
+    /// The most connections that these listeners of a node accept.
+    #[serde(skip_serializing_if = "PerListener::is_empty")]
+    pub connections_of: PerListener<usize>,
     pub amqp: u16,
     pub openwire: u16,
     pub nameserver: u16,
@@ -74,6 +82,8 @@ impl Default for ListenersConfig {
     fn default() -> ListenersConfig {
         ListenersConfig {
             bind: vec![ListenHost::Name(ListenHost::LOCALHOST.into())],
+            bind_of: PerListener::default(),
+            connections_of: PerListener::default(),
             amqp: 5672,
             openwire: 61616,
             nameserver: 9876,
@@ -105,14 +115,15 @@ impl Default for ListenersConfig {
 }
 
 impl ListenersConfig {
-    /// Whether 127.0.0.1 is among the addresses. Names other than `localhost` are not resolved.
+    /// Whether 127.0.0.1 is among the addresses of RocketMQ's broker. Names other than `localhost` are not resolved.
     pub fn has_ipv4_loopback(&self) -> bool {
-        self.bind.iter().any(|host| match host {
+        let hosts = self.hosts(ListenerName::Remoting);
+        hosts.iter().any(|host| match host {
             ListenHost::Address(IpAddr::V4(ip)) => {
                 *ip == Ipv4Addr::LOCALHOST || ip.is_unspecified()
             }
             // Alone, `::` also accepts IPv4 connections.
-            ListenHost::Address(IpAddr::V6(ip)) => ip.is_unspecified() && self.bind.len() == 1,
+            ListenHost::Address(IpAddr::V6(ip)) => ip.is_unspecified() && hosts.len() == 1,
             ListenHost::Name(name) => name == ListenHost::LOCALHOST,
         })
     }
@@ -202,6 +213,7 @@ impl ListenersConfig {
         if self.bind.is_empty() {
             return wrong("listeners.bind names no address".into());
         }
+        self.check_tables()?;
         if let Some(name) = self.proxy_protocol.iter().find(|name| name.is_http()) {
             return wrong(format!(
                 "listeners.proxy_protocol must not contain {name}: HTTP listeners read no \
@@ -305,6 +317,12 @@ impl ListenerName {
         }
     }
 
+    /// Whether it is for OpenWire or STOMP.
+    pub(crate) fn is_of_activemq(self) -> bool {
+        use ListenerName::{Amqp, Amqps, Nameserver, Remoting, RemotingVip};
+        !self.is_http() && !matches!(self, Amqp | Amqps | Nameserver | Remoting | RemotingVip)
+    }
+
     /// Whether its connections always use TLS.
     pub fn is_tls(self) -> bool {
         match self {
@@ -383,6 +401,13 @@ pub enum ListenHost {
 impl ListenHost {
     /// Always means both loopback addresses, whatever the system's resolver returns.
     pub const LOCALHOST: &str = "localhost";
+
+    pub(crate) fn is_loopback(&self) -> bool {
+        match self {
+            ListenHost::Address(ip) => ip.to_canonical().is_loopback(),
+            ListenHost::Name(name) => name == ListenHost::LOCALHOST,
+        }
+    }
 }
 
 impl fmt::Display for ListenHost {

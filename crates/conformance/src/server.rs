@@ -458,6 +458,8 @@ tags = ["management"]
             .args(["--auto-port", &self.ports.auto.to_string()])
             .args(flags)
             .envs(self.environment.iter().copied())
+            // For placeholders in an `activemq.xml`.
+            .env("OPENWIRES_PORT", self.ports.openwires.to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log);

@@ -15,7 +15,8 @@ use engine::progress::LogProgress;
 use gateway::frontend::{Alarms, Context, Frontend, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
 use gateway::report::{
-    ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport, TrafficReport,
+    ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport,
+    TrafficReport,
 };
 use server::alarm::{AlarmLimits, AlarmTimes};
 use server::connection_table::{ConnectionSlot, TransferredBytes};
@@ -405,6 +406,20 @@ impl LoopQuery for TakeOverview {
                 .map_or_else(ChurnCounters::default, |frontend| frontend.churn()),
             protocols: PROTOCOLS.into_iter().zip(counters).collect(),
         }
+    }
+}
+
+/// The broker as ActiveMQ's tools see it, and the bytes of messages in memory.
+pub struct ReportActivemq;
+
+impl LoopQuery for ReportActivemq {
+    type Answer = (ActivemqReport, u64);
+
+    fn answer(self, view: &mut LoopView<'_>) -> (ActivemqReport, u64) {
+        let frontend = view.event_loop.frontends.at(Protocol::Openwire);
+        let report = frontend.map(|frontend| frontend.activemq_report());
+        let held_bytes = view.event_loop.engine.held_bytes() as u64;
+        (report.unwrap_or_default(), held_bytes)
     }
 }
 

@@ -8,7 +8,8 @@ use broker::id::{AddressId, NamespaceId, PartitionId, Position, SessionId};
 
 use crate::frontend::{CloseMode, Context};
 use crate::report::{
-    ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport, TrafficReport,
+    ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport,
+    TrafficReport,
 };
 
 /// From where a consumer group reads a topic on.
@@ -69,6 +70,11 @@ pub trait OperatedFrontend {
     /// The messages of STOMP clients, which the other counters leave out.
     fn stomp_counters(&self) -> (ClientCounters, ProducerCounters) {
         Default::default()
+    }
+
+    /// Only the OpenWire front end has one.
+    fn activemq_report(&self) -> ActivemqReport {
+        ActivemqReport::default()
     }
 
     /// Only AMQP clients are counted.

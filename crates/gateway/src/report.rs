@@ -132,3 +132,18 @@ pub struct SubscriptionReport {
     /// The expression is a condition in SQL92.
     pub is_sql: bool,
 }
+
+/// The broker as ActiveMQ's tools see it. The numbers are those of `systemUsage`, and `None` without such a limit.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ActivemqReport {
+    pub broker_name: String,
+    pub memory_bytes_max: Option<u64>,
+    pub store: Option<UsedBytes>,
+    pub temp: Option<UsedBytes>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct UsedBytes {
+    pub used: u64,
+    pub limit: u64,
+}

@@ -90,6 +90,8 @@ pub struct Connection {
     pub websocket: Option<Box<WebSocketStream>>,
     /// The socket is a link from the member that the client has dialled.
     pub relayed: Option<Box<RelayOrigin>>,
+    /// Counts it for the limit of its listener, also while it is relayed.
+    pub listener_place: Option<Arc<()>>,
     /// The user of a [`LocalClient`](crate::local_client::LocalClient). Lists omit such connections.
     pub local_user: Option<Arc<str>>,
 }
@@ -160,6 +162,7 @@ impl Connection {
             awaits_opening: false,
             websocket: None,
             relayed: None,
+            listener_place: None,
             local_user: None,
         }
     }

@@ -7,13 +7,14 @@ use config::{AmqpConfig, ClusterConfig, ConfiguredRole, RetentionConfig, ServerC
 use engine::EngineSettings;
 
 pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
+    let cached = config.activemq.cached_bytes_max().unwrap_or(u64::MAX);
     EngineSettings {
         data_dir: config.data_dir.0.clone(),
         topology_limits: topology_limits(&config.amqp),
         retention: retention(&config.retention),
         garbage_bytes_min: config.compaction.garbage_bytes_min,
         compaction_bytes_per_second: config.compaction.bytes_per_second,
-        volatile_bytes: config.limits.volatile_bytes,
+        volatile_bytes: cached.min(config.limits.volatile_bytes as u64) as usize,
         broker_name: config.broker.name.clone(),
         cluster_name: config.broker.cluster.clone(),
         cluster: config.cluster.as_ref().map(replica_settings),
@@ -68,6 +69,13 @@ mod tests {
     #[test]
     fn the_configuration_has_the_defaults_of_the_engine() {
         assert_eq!(parse(""), EngineSettings::default());
+    }
+
+    #[test]
+    fn the_memory_of_activemq_only_lowers_the_budget_of_volatile_messages() {
+        let budget = |bytes: u64| parse(&format!("activemq.memory_usage = {bytes}")).volatile_bytes;
+        assert_eq!(budget(1_000_000), 700_000);
+        assert_eq!(budget(1 << 30), parse("").volatile_bytes);
     }
 
     #[test]

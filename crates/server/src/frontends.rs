@@ -9,9 +9,7 @@ use gateway::rocketmq::RocketmqFrontend;
 
 use crate::activemq_settings::activemq_settings;
 
-/// The name of the broker that ActiveMQ's clients and tools see; ActiveMQ's default.
-pub const ACTIVEMQ_BROKER: &str = "localhost";
-/// The version of ActiveMQ that they see.
+/// The version of ActiveMQ that its clients and tools see.
 pub const ACTIVEMQ_VERSION: &str = "5.18.3";
 
 /// Settings of the AMQP front end. The configuration has checked that all values fit their types.
@@ -77,7 +75,7 @@ pub fn frontends(
 ) -> [Box<dyn Frontend>; 3] {
     let amqp = AmqpFrontend::new(amqp_settings(&config.amqp, node));
     let openwire = OpenwireFrontend::new(gateway::openwire::OpenwireSettings {
-        broker_name: ACTIVEMQ_BROKER.into(),
+        broker_name: config.activemq.broker_name.clone(),
         broker_id: format!("ID:troika-{identity:032x}"),
         advertised_ip: config.broker.advertised_host,
         frame_bytes_max: gateway::openwire::OpenwireSettings::FRAME_BYTES_MAX,

@@ -53,7 +53,7 @@ pub(crate) struct ClosedPort {
 
 /// A listening socket.
 pub(crate) struct Listener {
-    name: ListenerName,
+    pub name: ListenerName,
     at: SocketAddr,
     /// Every connection begins with a PROXY header.
     pub expects_proxy_header: bool,
@@ -66,9 +66,9 @@ pub(crate) struct Listener {
 /// Reserves the port of every listener at every address. Fails if one is not available, unless it is only a
 /// default.
 fn reserve(config: &ListenersConfig) -> Result<Vec<ReservedPort>, ServerError> {
-    let addresses = resolve(&config.bind)?;
     let mut all = Vec::new();
     for (name, port) in config.open() {
+        let addresses = resolve(config.hosts(name))?;
         match reserve_port(name, port, config, &addresses) {
             Ok(reserved) => all.extend(reserved),
             Err(error) if config.is_usual(name) => report_skipped(&error),
@@ -93,7 +93,6 @@ pub(crate) fn report_skipped(error: &ServerError) {
 pub(crate) fn reserve_with_groups(config: &ServerConfig) -> Result<Vec<ReservedPort>, ServerError> {
     let (listeners, broker) = (&config.listeners, &config.broker);
     let mut all = reserve(listeners)?;
-    let addresses = resolve(&listeners.bind)?;
     let ports = broker.further_ports(listeners.remoting);
     for (group, port) in broker.further_groups().iter().zip(ports) {
         let vip = ListenersConfig::vip_beside(port);
@@ -101,6 +100,7 @@ pub(crate) fn reserve_with_groups(config: &ServerConfig) -> Result<Vec<ReservedP
             (ListenerName::Remoting, port),
             (ListenerName::RemotingVip, vip),
         ] {
+            let addresses = resolve(listeners.hosts(name))?;
             match reserve_port(name, port, listeners, &addresses) {
                 Ok(reserved) => {
                     let after = all.iter().rposition(|known| known.name == name);
@@ -125,9 +125,9 @@ pub(crate) fn reserve_with_groups(config: &ServerConfig) -> Result<Vec<ReservedP
 pub(crate) fn taken(
     config: &ListenersConfig,
 ) -> Result<Vec<(ListenerName, SocketAddr)>, ServerError> {
-    let addresses = resolve(&config.bind)?;
     let mut taken = Vec::new();
     for (name, port) in config.needed() {
+        let addresses = resolve(config.hosts(name))?;
         match reserve_port(name, port, config, &addresses) {
             Ok(_) => {}
             Err(ServerError::Listen { at, source, .. }) if is_taken(&source) => {
@@ -141,7 +141,13 @@ pub(crate) fn taken(
 
 /// An address of the configuration that other machines can reach, if there is one.
 pub(crate) fn reachable(config: &ListenersConfig) -> Result<Option<IpAddr>, ServerError> {
-    let mut addresses = resolve(&config.bind)?.into_iter().map(|address| address.ip);
+    let mut hosts: Vec<ListenHost> = Vec::new();
+    for host in config.open().flat_map(|(name, _)| config.hosts(name)) {
+        if !hosts.contains(host) {
+            hosts.push(host.clone());
+        }
+    }
+    let mut addresses = resolve(&hosts)?.into_iter().map(|address| address.ip);
     Ok(addresses.find(|ip| !ip.to_canonical().is_loopback()))
 }
 

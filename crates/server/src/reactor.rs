@@ -40,6 +40,7 @@ mod shared_settings;
 mod sockets;
 mod stopping;
 
+use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -123,6 +124,8 @@ pub(crate) struct Reactor {
     cluster: Option<ClusterNode>,
     waker: Arc<Waker>,
     accept_retry: Option<Instant>,
+    /// Of the listeners with a limit. Each of their connections has a clone.
+    listener_places: HashMap<config::ListenerName, Arc<()>>,
     /// Limits log lines about rejected connections.
     rejected_log: LogThrottle,
     /// Limits log lines about clients at the wrong port.
@@ -195,6 +198,7 @@ impl Reactor {
             cluster,
             waker,
             accept_retry: None,
+            listener_places: HashMap::new(),
             rejected_log: LogThrottle::default(),
             foreign: SourceThrottle::default(),
             handshakes: HandshakeLimits::default(),

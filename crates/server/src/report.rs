@@ -29,6 +29,10 @@ pub(crate) fn starting(config: &ServerConfig) {
     for key in &config.foreign.keys {
         match key.outcome {
             KeyOutcome::Taken(_) => tracing::info!("{key}"),
+            // The file that ActiveMQ ships has a dozen of these, which would hide the warnings.
+            KeyOutcome::WithoutEffect(_) if config.foreign.activemq_file.is_some() => {
+                tracing::info!("{key}")
+            }
             KeyOutcome::Changed(_)
             | KeyOutcome::WithoutEffect(_)
             | KeyOutcome::Omitted(_)

@@ -34,6 +34,7 @@ use x509_cert::der::Encode;
 
 use client_verifier::ClientVerifier;
 use files::TlsFiles;
+pub use key_store::read_key_store;
 use stream::TlsStream;
 
 /// A file of the section `[tls]` that cannot be used.

@@ -152,6 +152,9 @@ fn start(file: &Path, config: &ServerConfig) -> Result<(), String> {
             complain_plainly(&key.to_string());
         }
     }
+    for warning in &config.warnings {
+        complain_plainly(warning);
+    }
     let log = activemq::data_folder(file).join("troika.log");
     let process = detach(
         ["activemq".into(), "console".into(), file.into()].into_iter(),

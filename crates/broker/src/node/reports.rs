@@ -38,9 +38,11 @@ impl Node {
 
     pub(super) fn measure(&self, queue: QueueId) -> Option<CommandAnswer> {
         let known = self.shards[queue.shard()].state.queue(queue)?;
+        let measurement = known.measure();
         Some(CommandAnswer::Measured {
             messages: known.message_count(),
-            body_bytes: known.measure().body_bytes(),
+            body_bytes: measurement.body_bytes(),
+            persistent: measurement.persistent(),
         })
     }
 

@@ -232,6 +232,7 @@ impl ScriptWorld {
                     Ok(CommandAnswer::Measured {
                         messages,
                         body_bytes,
+                        ..
                     }) => Some(format!("measured messages={messages} bytes={body_bytes}")),
                     Ok(CommandAnswer::Branches(list)) => Some(super::branches::render(&list)),
                     Ok(CommandAnswer::Offset(None)) => Some("offset none".into()),

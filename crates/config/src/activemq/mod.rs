@@ -37,6 +37,14 @@ pub struct ActivemqConfig {
     /// If it is set, even to an empty list, clients may do only what an entry permits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub authorization: Option<Vec<AuthorizationEntryConfig>>,
+    /// What clients and tools are told.
+    pub broker_name: String,
+    /// For messages in memory. Like the next two, 0 is no limit.
+    pub memory_usage: u64,
+    /// Persistent sends wait while the waiting persistent messages have this size.
+    pub store_usage: u64,
+    /// The same for the non-persistent messages beyond [`ActivemqConfig::cached_bytes_max`].
+    pub temp_usage: u64,
     /// Queues that are created at start.
     #[serde(deserialize_with = "list::one_or_more")]
     pub queues: Vec<String>,
@@ -75,6 +83,10 @@ impl Default for ActivemqConfig {
     fn default() -> ActivemqConfig {
         ActivemqConfig {
             authorization: None,
+            broker_name: "localhost".into(),
+            memory_usage: 0,
+            store_usage: 0,
+            temp_usage: 0,
             queues: Vec::new(),
             topics: Vec::new(),
             offline_durable_subscriber_timeout: 0,
@@ -99,6 +111,11 @@ impl ActivemqConfig {
         *self == ActivemqConfig::default()
     }
 
+    /// As in ActiveMQ, messages go to disk when they have 70 % of `memory_usage`.
+    pub fn cached_bytes_max(&self) -> Option<u64> {
+        (self.memory_usage > 0).then(|| self.memory_usage.div_ceil(10) * 7)
+    }
+
     /// What a cluster compares; `None` if nothing is set. It leaves out keys of this table that have their
     /// defaults, and unset keys of the tables in it, so that a new key changes nothing.
     pub(super) fn shared_value(&self) -> Option<Value> {
@@ -114,6 +131,12 @@ impl ActivemqConfig {
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
+        let name = &self.broker_name;
+        if !(1..=NAME_MAX).contains(&name.len()) || !name.chars().all(fits_broker_name) {
+            return Err(ConfigError::Value(format!(
+                "activemq.broker_name must have 1 to {NAME_MAX} ASCII letters, digits or signs of . _ - :"
+            )));
+        }
         authorization::check(self.authorization.as_deref().unwrap_or_default())?;
         for (key, names) in [("queues", &self.queues), ("topics", &self.topics)] {
             let key = format!("activemq.{key}");
@@ -132,6 +155,10 @@ impl ActivemqConfig {
         }
         policies::check(&self.policies)
     }
+}
+
+pub(crate) fn fits_broker_name(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | ':')
 }
 
 fn remove_unset(value: &mut Value) {

@@ -121,7 +121,7 @@ impl ListenersConfig {
     }
 
     /// Whether a list names a listener, also by the name of the one that shares its port.
-    fn is_among(&self, names: &[ListenerName], name: ListenerName) -> bool {
+    pub(super) fn is_among(&self, names: &[ListenerName], name: ListenerName) -> bool {
         let is_guest = |auto: &ListenerName| self.host_of(*auto) == Some(name);
         let mut guests = [ListenerName::Auto, ListenerName::AutoTls].into_iter();
         names.contains(&name) || guests.any(|auto| names.contains(&auto) && is_guest(&auto))

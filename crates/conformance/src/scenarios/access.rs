@@ -1,6 +1,6 @@
 //! Clients on another machine than the server, with and without required credentials.
 
-use crate::case::{Case, CaseKind, ClientLocation, Program, ProgramLanguage, java};
+use crate::case::{Case, CaseKind, ClientLocation, Program, ProgramLanguage};
 
 /// A configuration with one user for all protocols.
 const ANN: &str = r#"
@@ -16,14 +16,7 @@ const NO_USERS: &str = r#"
 anonymous_networks = ["10.77.0.0/24"]
 "#;
 
-/// Users, groups and rights in ActiveMQ's file.
-const SECURED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/activemq/secured.xml");
-
 pub fn access(cases: &mut Vec<Case>) {
-    cases.push(Case {
-        environment: &[("TROIKA__ACTIVEMQ__FILE", SECURED)],
-        ..java("openwire.Authorization", "openwire-5.18")
-    });
     for (keys, configuration) in [("needed", ANN), ("ignored", NO_USERS)] {
         // The set of jars, or the name of another client.
         for (client, language, program) in [

@@ -1,6 +1,7 @@
 //! The list of scenarios, with their programs and client versions.
 
 mod access;
+mod activemq_xml;
 mod cross_protocol;
 pub mod follower;
 mod stomp;
@@ -278,16 +279,16 @@ fn by_subject() -> Vec<Case> {
         settings: include_str!("../../settings/policies.toml"),
         ..java("openwire.Policies", "openwire-5.18")
     });
-    cases.push(java("openwire.Topics", "openwire-5.7"));
     for class in [
         "openwire.MessageTypes",
         "openwire.Transactions",
         "openwire.Topics",
         "openwire.Xa",
-        "openwire.XaReplay",
+        "openwire.Scheduler",
     ] {
-        cases.push(java(class, JAKARTA));
+        cases.extend(["openwire-5.7", JAKARTA].map(|set| java(class, set)));
     }
+    cases.push(java("openwire.XaReplay", JAKARTA));
     cases.push(java("openwire.Spring", "openwire-spring"));
     cases.push(java("openwire.XaDestinations", "openwire-5.18"));
     cases.push(java("xa.Managed", "openwire-boot-xa"));
@@ -391,6 +392,7 @@ fn by_subject() -> Vec<Case> {
     }));
     cases.extend(encrypted());
     access::access(&mut cases);
+    activemq_xml::activemq_xml(&mut cases);
     cases.extend(stomp::cases());
     cross_protocol::declared_queues(&mut cases);
     cross_protocol::matrix(&mut cases);

@@ -70,16 +70,13 @@ pub const JVM_OPTIONS: [&str; 5] = [
 
 /// The set of jars with ActiveMQ's client 6, and the scenarios for it.
 pub const JAKARTA: &str = "openwire-6";
-const JAKARTA_SOURCES: [&str; 9] = [
-    "BranchId.java",
-    "Scenario.java",
-    "openwire/Jms.java",
-    "openwire/MessageTypes.java",
-    "openwire/Topics.java",
-    "openwire/Transactions.java",
-    "openwire/Xa.java",
-    "openwire/XaClients.java",
-    "openwire/XaReplay.java",
+const JAKARTA_SOURCES: [&str; 6] = [
+    "MessageTypes",
+    "Scheduler",
+    "Topics",
+    "Transactions",
+    "Xa",
+    "XaReplay",
 ];
 
 /// Something that a scenario needs besides the server.
@@ -168,9 +165,7 @@ impl ScenarioNeed {
             ScenarioNeed::GoPrograms => go_programs(&ours.join("go")),
             ScenarioNeed::Jars(set) => jars(&ours.join("java/pom.xml"), set),
             ScenarioNeed::JavaClasses => java_classes(&ours.join("java/src")),
-            ScenarioNeed::JakartaClasses => {
-                jakarta_classes(&ours.join("java/src/main/java/troika"))
-            }
+            ScenarioNeed::JakartaClasses => jakarta_classes(&ours.join("java/src/main/java")),
             ScenarioNeed::Prometheus => debian_packages("prometheus", PROMETHEUS),
             ScenarioNeed::Rabbitmq => debian_packages("rabbitmq", RABBITMQ),
             ScenarioNeed::Haproxy => debian_packages("haproxy", HAPROXY),
@@ -329,16 +324,18 @@ fn java_classes(source: &Path) -> Result<PathBuf, String> {
 
 fn jakarta_classes(source: &Path) -> Result<PathBuf, String> {
     let jars = ScenarioNeed::Jars(JAKARTA).installed()?;
-    let texts = JAKARTA_SOURCES.iter().map(|name| read(&source.join(name)));
-    let texts: Vec<String> = texts.collect::<Result<_, _>>()?;
-    CacheEntry::own("jakarta", (&jars, &texts)).fill(|into| {
-        let mut javac = javac(&jars, into);
-        for (name, text) in JAKARTA_SOURCES.iter().zip(&texts) {
-            let path = into.join(name.trim_start_matches("openwire/"));
-            let written = fs::write(&path, text.replace("javax.jms", "jakarta.jms"));
-            written.map_err(|error| format!("{}: {error}", path.display()))?;
-            javac.arg(path);
+    let sources = sources(source)?;
+    CacheEntry::own("jakarta", (&jars, &sources, JAKARTA_SOURCES)).fill(|into| {
+        for (path, text) in &sources {
+            let path = into.join(path.strip_prefix(source).expect("it is in there"));
+            fs::create_dir_all(path.parent().expect("it is in a package"))
+                .and_then(|()| fs::write(&path, text.replace("javax.jms", "jakarta.jms")))
+                .map_err(|error| format!("{}: {error}", path.display()))?;
         }
+        // It also compiles the classes that these need.
+        let mut javac = javac(&jars, into);
+        javac.arg("-sourcepath").arg(into);
+        javac.args(JAKARTA_SOURCES.map(|name| into.join(format!("troika/openwire/{name}.java"))));
         quiet(&mut javac)
     })
 }

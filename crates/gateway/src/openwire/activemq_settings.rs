@@ -13,6 +13,7 @@ pub struct ActivemqSettings {
     /// Topics that exist from the start.
     pub topics: Vec<String>,
     pub policies: DestinationPolicies,
+    pub system_limits: super::SystemLimits,
     pub plugins: super::ActivemqPlugins,
     pub scheduler: SchedulerSettings,
 }

@@ -1,4 +1,4 @@
-//! Holds back sends while an alarm is raised, or while their destination is full.
+//! Holds back sends while an alarm is raised, or while their destination or their store is full.
 //!
 //! Messages are buffered here in their stored form, and their response (Response or ProducerAck) is
 //! delayed. The commit of a transaction with messages waits, too, and so does the removal of a
@@ -104,6 +104,7 @@ impl OpenwireConnection {
         !self.blocked_sends.is_resuming
             && (scope.shared.alarms.any()
                 || scope.shared.policy_steps.admitting
+                || scope.shared.system_usage.may_be_full
                 || !self.blocked_sends.is_empty())
     }
 

@@ -18,6 +18,7 @@ use super::recovery_buffers::RecoveryBuffers;
 use super::registrations::OpenwireRegistrations;
 use super::retained_messages::RetainedMessages;
 use super::settings::OpenwireSettings;
+use super::system_usage::SystemUsage;
 use super::temporaries::TemporaryDestinations;
 use super::topics::KnownTopics;
 use super::watchers::{UsageCounts, Watchers};
@@ -38,6 +39,7 @@ pub(super) struct OpenwireCoordinator {
     pub recovery_buffers: RecoveryBuffers,
     pub policy_steps: PolicySteps,
     pub memory_usage: MemoryUsage,
+    pub system_usage: SystemUsage,
     pub housekeeping: Housekeeping,
     pub watchers: Watchers,
     /// Consumers and producers per destination, for advisories.
@@ -78,6 +80,7 @@ impl OpenwireCoordinator {
             recovery_buffers: RecoveryBuffers::default(),
             policy_steps: PolicySteps::of(&settings.activemq.policies),
             memory_usage: MemoryUsage::default(),
+            system_usage: SystemUsage::new(settings.activemq.system_limits),
             housekeeping: Housekeeping::new(&settings.activemq.policies),
             settings,
             options,

@@ -10,6 +10,7 @@ use super::connection::{OpenwireConnection, OpenwireScope};
 use super::destination::{DestinationName, split_composite};
 use super::error::OpenwireError;
 use super::memory_usage::DestinationRoom;
+use super::system_usage::SystemStore;
 
 /// What policies say about a command that adds messages.
 #[derive(Default)]
@@ -18,6 +19,10 @@ pub(super) struct SpaceRequest {
     pub lane: Option<i64>,
     /// Only those whose policy controls sends.
     places: Vec<DestinationName>,
+    /// By [`SystemStore`]: whether it needs room there.
+    needs_store: [bool; 2],
+    /// The store that had no room when the request was last judged.
+    full_store: Option<SystemStore>,
     producer: Option<ProducerId>,
     is_advised: bool,
     fails_at_once: bool,
@@ -32,12 +37,16 @@ pub(super) enum SpaceVerdict {
 }
 
 impl SpaceRequest {
+    /// Each place comes with whether its message is persistent.
     fn of(
-        places: impl IntoIterator<Item = DestinationName>,
+        places: impl IntoIterator<Item = (DestinationName, bool)>,
         scope: &OpenwireScope<'_, '_>,
     ) -> SpaceRequest {
         let mut request = SpaceRequest::default();
-        for place in places {
+        for (place, is_persistent) in places {
+            if let Some(store) = SystemStore::of(place.kind, is_persistent) {
+                request.needs_store[store as usize] = true;
+            }
             let policy = scope.shared.settings.activemq.policies.of(&place);
             match policy.space_timeout_ms {
                 Some(0) => request.fails_at_once = true,
@@ -50,7 +59,7 @@ impl SpaceRequest {
                 }
                 None => {}
             }
-            if policy.controls_sends() {
+            if policy.controls_sends() && request.places.last() != Some(&place) {
                 request.places.push(place);
             }
         }
@@ -60,9 +69,16 @@ impl SpaceRequest {
     /// Clients know the beginning of this text from ActiveMQ.
     pub fn error(&self) -> OpenwireError {
         let places: Vec<String> = self.places.iter().map(DestinationName::qualified).collect();
-        let message = format!("Usage Manager Memory Limit reached on {}", places.join(","));
+        let usual = "Usage Manager Memory Limit reached";
+        let cause = self.full_store.map_or(usual, SystemStore::full_text);
+        let message = format!("{cause} on {}", places.join(","));
         OpenwireError::new(ExceptionClass::ResourceAllocation, message)
     }
+}
+
+/// Whether anything but an alarm can hold a send back.
+fn has_limits(scope: &OpenwireScope<'_, '_>) -> bool {
+    scope.shared.policy_steps.admitting || scope.shared.system_usage.is_on
 }
 
 impl OpenwireConnection {
@@ -72,7 +88,7 @@ impl OpenwireConnection {
         scope: &OpenwireScope<'_, '_>,
     ) -> SpaceRequest {
         let destination = message.destination.as_ref();
-        let Some(destination) = destination.filter(|_| scope.shared.policy_steps.admitting) else {
+        let Some(destination) = destination.filter(|_| has_limits(scope)) else {
             return SpaceRequest::default();
         };
         let mut places = match self.recent.find(destination) {
@@ -83,6 +99,7 @@ impl OpenwireConnection {
         };
         // The send fails anyway.
         places.retain(|place| self.check_send(place, scope.cx).is_ok());
+        let places = places.into_iter().map(|place| (place, message.persistent));
         let producer = message.producer_id.as_ref();
         // Sessions that do not exist share a lane, which limits the number of lanes.
         let known = producer.filter(|id| self.sessions.producer(id).is_some());
@@ -99,11 +116,12 @@ impl OpenwireConnection {
         scope: &OpenwireScope<'_, '_>,
     ) -> SpaceRequest {
         let id = info.transaction_id.as_ref();
-        let id = id.filter(|_| scope.shared.policy_steps.admitting);
+        let id = id.filter(|_| has_limits(scope));
         let transaction = id.and_then(|id| self.transactions.get(id).ok());
         let sends = transaction.into_iter().flat_map(|it| it.sends());
-        let places: BTreeSet<_> = sends.map(|send| &send.destination).collect();
-        SpaceRequest::of(places.into_iter().cloned(), scope)
+        let places = BTreeSet::from_iter(sends.map(|send| (&send.destination, send.persistent)));
+        let places = places.into_iter();
+        SpaceRequest::of(places.map(|(place, it)| (place.clone(), it)), scope)
     }
 
     /// The verdict while an alarm is raised.
@@ -126,12 +144,29 @@ impl OpenwireConnection {
         }
     }
 
-    /// The verdict of the memory limits. After `Wait`, the connection is woken when it may have changed.
+    /// The verdict of stores and destinations. After `Wait`, the connection is woken when it may have changed.
     pub fn judge_limits(
         &mut self,
         request: &mut SpaceRequest,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> SpaceVerdict {
+        let needed = SystemStore::ALL.into_iter().zip(request.needs_store);
+        for (store, _) in needed.filter(|(_, is_needed)| *is_needed) {
+            let usage = &mut scope.shared.system_usage;
+            match usage.room(store, request.fails_at_once, self.session, scope.cx) {
+                DestinationRoom::Free => {}
+                DestinationRoom::Unknown => return SpaceVerdict::Wait,
+                DestinationRoom::Full { until, .. } => {
+                    request.full_store = Some(store);
+                    if request.fails_at_once {
+                        return SpaceVerdict::Fail;
+                    }
+                    self.keep_alive.check_at(until);
+                    return SpaceVerdict::Wait;
+                }
+            }
+        }
+        request.full_store = None;
         for place in &request.places {
             let policy = scope.shared.settings.activemq.policies.of(place);
             let Some(bytes_max) = policy.memory_limit(place.kind) else {

@@ -51,6 +51,8 @@ pub(super) enum HousekeepingToken {
     /// The status of one subscription of a measured topic.
     Pending(u64),
     Measured(u64),
+    /// A step of the measurement of all queues.
+    System(u64),
 }
 
 impl HousekeepingToken {
@@ -61,6 +63,7 @@ impl HousekeepingToken {
             HousekeepingToken::Synced(number) => number << 3 | 2,
             HousekeepingToken::Pending(number) => number << 3 | 3,
             HousekeepingToken::Measured(number) => number << 3 | 4,
+            HousekeepingToken::System(number) => number << 3 | 5,
         })
     }
 
@@ -70,7 +73,8 @@ impl HousekeepingToken {
             1 => HousekeepingToken::Changed,
             2 => HousekeepingToken::Synced(token.0 >> 3),
             3 => HousekeepingToken::Pending(token.0 >> 3),
-            _ => HousekeepingToken::Measured(token.0 >> 3),
+            4 => HousekeepingToken::Measured(token.0 >> 3),
+            _ => HousekeepingToken::System(token.0 >> 3),
         }
     }
 }
@@ -100,6 +104,10 @@ impl Housekeeping {
             true => self.sweep_ms.map(|_| self.next_sweep),
             false => Some(Millis(0)),
         }
+    }
+
+    pub fn log(&mut self, line: String) {
+        self.log_lines.push(line);
     }
 
     pub fn take_log_lines(&mut self) -> Vec<String> {
@@ -236,7 +244,7 @@ impl OpenwireScope<'_, '_> {
                 if housekeeping.refusals <= REFUSALS_MAX {
                     let line =
                         format!("a queue is not created or changed as [activemq] says: {refusal}");
-                    housekeeping.log_lines.push(line);
+                    housekeeping.log(line);
                 }
             }
             (HousekeepingToken::Pending(number), Ok(CommandAnswer::Status(status))) => {
@@ -251,6 +259,9 @@ impl OpenwireScope<'_, '_> {
             (HousekeepingToken::Synced(number), _) => self.measure(number),
             (HousekeepingToken::Measured(number), result) => {
                 return self.measured(number, result.ok());
+            }
+            (HousekeepingToken::System(number), result) => {
+                return self.system_measured(number, result.ok());
             }
         }
         Vec::new()

@@ -23,7 +23,7 @@ use super::wildcard::matches;
 use crate::frontend::Context;
 
 /// A measurement that found a destination full is valid for this time.
-const FULL_MS: u64 = 50;
+pub(super) const FULL_MS: u64 = 50;
 /// With more destinations all bounds are forgotten, so that each is measured at its next send.
 const DESTINATIONS_MAX: usize = 16_384;
 
@@ -169,6 +169,7 @@ impl OpenwireScope<'_, '_> {
             Some(CommandAnswer::Measured {
                 messages,
                 body_bytes,
+                ..
             }) => messages * MESSAGE_WINDOW_BYTES as u64 + body_bytes,
             // A topic, or a queue that does not exist.
             _ => pending_max * usage.message_bytes.max(MESSAGE_WINDOW_BYTES as u64),

@@ -101,6 +101,7 @@ mod statistics;
 mod stomp;
 mod subscription;
 mod subscription_recovery;
+mod system_usage;
 mod temporaries;
 mod token;
 mod topics;
@@ -125,6 +126,7 @@ pub use names::{SubscriptionQueue, queue_options as implicit_options};
 pub use plugins::{ActivemqPlugins, TimeStampingPlugin};
 pub use redelivery::{RedeliveryPlugin, RedeliveryPolicy};
 pub use settings::OpenwireSettings;
+pub use system_usage::SystemLimits;
 pub use virtual_destinations::routing_rules;
 
 use std::collections::BTreeSet;
@@ -385,6 +387,7 @@ impl Frontend for OpenwireFrontend {
 
     fn tick(&mut self, cx: &mut Context<'_>) {
         self.scoped(cx, |scope| scope.keep_house());
+        self.shared.system_usage.tick(cx);
         while let Some((at, session)) = self.timers.first().copied()
             && at <= cx.now
         {
@@ -397,6 +400,7 @@ impl Frontend for OpenwireFrontend {
         timer
             .into_iter()
             .chain(self.shared.housekeeping.deadline())
+            .chain(self.shared.system_usage.deadline())
             .min()
     }
 

@@ -4,9 +4,10 @@ use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
 use broker::id::{AddressId, SessionId};
 
 use super::OpenwireFrontend;
+use super::system_usage::SystemStore;
 use crate::frontend::{CloseMode, Context};
 use crate::operated::OperatedFrontend;
-use crate::report::{ConnectionReport, ConsumerReport, TopicReport, TrafficReport};
+use crate::report::{ActivemqReport, ConnectionReport, ConsumerReport, TopicReport, TrafficReport};
 
 impl OperatedFrontend for OpenwireFrontend {
     fn counters(&self) -> ClientCounters {
@@ -22,6 +23,16 @@ impl OperatedFrontend for OpenwireFrontend {
 
     fn stomp_counters(&self) -> (ClientCounters, ProducerCounters) {
         self.stomp_counters
+    }
+
+    fn activemq_report(&self) -> ActivemqReport {
+        let (settings, usage) = (&self.shared.settings, &self.shared.system_usage);
+        ActivemqReport {
+            broker_name: settings.broker_name.clone(),
+            memory_bytes_max: settings.activemq.system_limits.memory,
+            store: usage.report(SystemStore::Persistent),
+            temp: usage.report(SystemStore::Temporary),
+        }
     }
 
     fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {

@@ -20,6 +20,7 @@ use super::input::CommandProgress;
 use super::names::TOPICS;
 use super::retained_messages::RetainAction;
 use super::scheduler::{ScheduledJob, is_management};
+use super::system_usage::SystemStore;
 use super::token::OpenwireToken;
 use super::view::OpenwireView;
 use super::virtual_destinations::missing_target;
@@ -335,6 +336,11 @@ impl OpenwireConnection {
             scope.shared.counters.dropped += 1;
             self.apply_policy_to_sent(outgoing, scope);
             return false;
+        }
+        if scope.shared.system_usage.is_on
+            && let Some(store) = SystemStore::of(outgoing.destination.kind, outgoing.persistent)
+        {
+            scope.shared.system_usage.count(store, outgoing.body.len());
         }
         let envelope = Envelope {
             persistent: outgoing.persistent,

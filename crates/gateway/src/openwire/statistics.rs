@@ -19,6 +19,7 @@ use super::input::CommandProgress;
 use super::limits::{STATISTICS_QUEUES_MAX, STATISTICS_REPLIES_MAX};
 use super::names::{SubscriptionQueue, TOPICS};
 use super::selection::is_followed;
+use super::system_usage::SystemStore;
 use super::token::OpenwireToken;
 use super::wildcard;
 use crate::access::Action;
@@ -193,10 +194,12 @@ impl OpenwireConnection {
         reply.add_counts(&sums, sums.counters.stored.messages, producers.sum());
         let (total, free) =
             (scope.shared.disk).map_or((0, 0), |it| (it.total_bytes, it.free_bytes));
-        let used = total.saturating_sub(free);
-        let percent = (u128::from(used) * 100 / u128::from(total.max(1))) as i32;
-        // Stored and spilled messages share one disk.
-        for part in ["store", "temp"] {
+        for (part, store) in ["store", "temp"].into_iter().zip(SystemStore::ALL) {
+            // Without a limit, stored and spilled messages share one disk.
+            let own = scope.shared.system_usage.report(store);
+            let disk = (total.saturating_sub(free), total);
+            let (used, total) = own.map_or(disk, |it| (it.used, it.limit));
+            let percent = (u128::from(used) * 100 / u128::from(total.max(1))) as i32;
             reply.long(&format!("{part}Usage"), used);
             reply.long(&format!("{part}Limit"), total);
             reply.put(&format!("{part}PercentUsage"), OpenwireValue::Int(percent));

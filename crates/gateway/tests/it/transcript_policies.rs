@@ -19,6 +19,9 @@ pub fn add(settings: &mut ActivemqSettings, words: &mut TranscriptWords<'_>) {
     settings
         .topics
         .extend(words.value("create-topic").map(String::from));
+    let limits = &mut settings.system_limits;
+    limits.store = words.numbered("store").or(limits.store);
+    limits.temp = words.numbered("temp").or(limits.temp);
     let policies = &mut settings.policies;
     if let Some(time) = words.value("offline") {
         policies.offline_subscriber_ms = Some(duration(time));

@@ -7,16 +7,15 @@
 
 use broker::counters::QueueReport;
 use control::lists::jms_topics;
-use control::queries::FindNamespace;
+use control::queries::{FindNamespace, ReportActivemq};
 use gateway::frontend::Protocol;
-use server::frontends::ACTIVEMQ_BROKER;
+use gateway::report::{ActivemqReport, UsedBytes};
 
 use super::reading::{ProtocolReading, Scrape};
 use super::selection::MetricSelection;
 use super::text::{MetricKind, MetricsText, ScrapeResult};
 
 const JMX: &str = "org_apache_activemq_Broker_";
-const BROKER: (&str, &str) = ("brokerName", ACTIVEMQ_BROKER);
 
 /// An attribute of queues.
 struct QueueAttribute {
@@ -78,6 +77,7 @@ const ENQUEUE_COUNT: &str = "EnqueueCount";
 pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
     let handle = &scrape.node.control.handle;
     let namespace = handle.ask(FindNamespace(Protocol::Openwire))?;
+    let (broker, held_bytes) = handle.ask(ReportActivemq)?;
     let selection = MetricSelection::of_vhost(scrape.topology.namespace_name(namespace));
     let mut queues = Vec::new();
     scrape.each_queue(&selection, &mut |_, queue, report| {
@@ -97,13 +97,14 @@ pub(super) fn write(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeRes
             ENQUEUE_COUNT => &topics[..],
             _ => &[],
         };
-        write_attribute(attribute, &values, topics, out)?;
+        write_attribute(&broker, attribute, &values, topics, out)?;
     }
-    write_broker(&queues, scrape, out)
+    write_broker((&broker, held_bytes), &queues, scrape, out)
 }
 
 /// Writes the same values with both names.
 fn write_attribute(
+    broker: &ActivemqReport,
     attribute: &QueueAttribute,
     queues: &[(&str, u64)],
     topics: &[(&str, u64)],
@@ -113,7 +114,7 @@ fn write_attribute(
     for (kind, values) in [("Queue", queues), ("Topic", topics)] {
         for (name, value) in values {
             let labels = [
-                BROKER,
+                ("brokerName", &*broker.broker_name),
                 ("destinationType", kind),
                 ("destinationName", *name),
             ];
@@ -135,6 +136,7 @@ fn write_attribute(
 
 /// Attributes of the broker: sums over queues, and counts of the OpenWire and STOMP clients.
 fn write_broker(
+    (broker, held_bytes): (&ActivemqReport, u64),
     queues: &[(&str, QueueReport)],
     scrape: &Scrape<'_>,
     out: &mut MetricsText<'_>,
@@ -188,17 +190,22 @@ fn write_broker(
             count(|openwire| openwire.publishers),
         ),
     ] {
-        write_broker_attribute((name, short_name), help, (value as f64, 1.0), out)?;
+        write_broker_attribute(broker, (name, short_name), help, (value as f64, 1.0), out)?;
     }
     let usage = scrape.overview.usage;
     let memory = usage
         .resident_bytes
         .zip(scrape.overview.limits.memory_max());
-    let memory = memory.map(|(used, limit)| used as f64 / limit as f64);
+    let own = broker.memory_bytes_max.map(|limit| (held_bytes, limit));
+    let memory = own
+        .or(memory)
+        .map(|(used, limit)| used as f64 / limit as f64);
     let disk = usage.disk.map(|disk| {
         let used = disk.total_bytes.saturating_sub(disk.free_bytes);
         used as f64 / disk.total_bytes as f64
     });
+    let store = |UsedBytes { used, limit }| used as f64 / limit as f64;
+    let disk = broker.store.map(store).or(disk);
     for (name, short_name, help, ratio) in [
         (
             "MemoryPercentUsage",
@@ -214,20 +221,21 @@ fn write_broker(
         ),
     ] {
         let ratio = ratio.unwrap_or(f64::NAN);
-        write_broker_attribute((name, short_name), help, (ratio, 100.0), out)?;
+        write_broker_attribute(broker, (name, short_name), help, (ratio, 100.0), out)?;
     }
     Ok(())
 }
 
 /// `factor` is that between the attribute and the value with the short name.
 fn write_broker_attribute(
+    broker: &ActivemqReport,
     (name, short_name): (&str, &str),
     help: &str,
     (value, factor): (f64, f64),
     out: &mut MetricsText<'_>,
 ) -> ScrapeResult {
     out.begin((JMX, name), MetricKind::Untyped, help);
-    out.sample(&[BROKER], value * factor)?;
+    out.sample(&[("brokerName", &*broker.broker_name)], value * factor)?;
     out.begin(("activemq_", short_name), MetricKind::Untyped, help);
     out.sample(&[], value)
 }

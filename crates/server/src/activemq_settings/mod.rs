@@ -9,7 +9,7 @@ mod scheduler;
 pub(crate) use routing_rules::routing_rules;
 
 use config::activemq::ActivemqConfig;
-use gateway::openwire::ActivemqSettings;
+use gateway::openwire::{ActivemqSettings, SystemLimits};
 
 pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
     ActivemqSettings {
@@ -17,7 +17,18 @@ pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
         queues: config.queues.clone(),
         topics: config.topics.clone(),
         policies: policies::policies(config),
+        system_limits: system_limits(config),
         plugins: plugins::plugins(config),
         scheduler: scheduler::scheduler_settings(config),
+    }
+}
+
+fn system_limits(config: &ActivemqConfig) -> SystemLimits {
+    let limit = |bytes: u64| (bytes > 0).then_some(bytes);
+    let in_memory = config.cached_bytes_max().unwrap_or(0);
+    SystemLimits {
+        memory: limit(config.memory_usage),
+        store: limit(config.store_usage),
+        temp: limit(config.temp_usage).map(|bytes| bytes.saturating_add(in_memory)),
     }
 }

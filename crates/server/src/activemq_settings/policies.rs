@@ -40,10 +40,15 @@ fn is_on(key: Option<bool>) -> bool {
 fn policy(entry: &PolicyEntryConfig, config: &ActivemqConfig) -> DestinationPolicy {
     let idle_ms = positive(entry.inactive_timeout_before_gc.or(Some(60_000)));
     let controls_flow = entry.producer_flow_control != Some(false);
+    let shared_memory =
+        positive(Some(config.memory_usage)).filter(|_| is_on(entry.vm_queue_cursor));
+    let memory_limits = positive(entry.memory_limit)
+        .into_iter()
+        .chain(shared_memory);
     DestinationPolicy {
         is_prioritized: is_on(entry.prioritized_messages),
         is_exclusive: is_on(entry.all_consumers_exclusive_by_default),
-        memory_bytes_max: positive(entry.memory_limit).filter(|_| controls_flow),
+        memory_bytes_max: memory_limits.min().filter(|_| controls_flow),
         counts_queued: is_on(entry.vm_queue_cursor),
         space_timeout_ms: space_timeout_ms(entry, config),
         idle_ms: idle_ms.filter(|_| is_on(entry.gc_inactive_destinations)),
@@ -145,6 +150,16 @@ mod tests {
     #[test]
     fn no_setting_means_the_defaults_of_the_front_end() {
         assert_eq!(parse(""), DestinationPolicies::default());
+    }
+
+    #[test]
+    fn a_queue_in_memory_has_at_most_the_memory_of_the_broker() {
+        let policies = parse(
+            "[activemq]\nmemory_usage = 5\npolicies = [{ queue = 'a', vm_queue_cursor = true }, { queue = 'b' },\
+             { queue = 'c', vm_queue_cursor = true, memory_limit = 4 }]",
+        );
+        let limits = policies.queues.iter().map(|(_, it)| it.memory_bytes_max);
+        assert_eq!(limits.collect::<Vec<_>>(), [Some(5), None, Some(4)]);
     }
 
     #[test]

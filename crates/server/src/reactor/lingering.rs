@@ -12,9 +12,10 @@ use crate::linger::WriteSide;
 impl Reactor {
     /// Ends the session of a connection, and keeps the socket until the peer has closed its side.
     pub(super) fn start_lingering(&mut self, slot: ConnectionSlot, our_side: WriteSide) {
-        let Some(connection) = self.event_loop.connections.take(slot) else {
+        let Some(mut connection) = self.event_loop.connections.take(slot) else {
             return;
         };
+        connection.listener_place = None;
         self.notify_closed(&connection);
         let now = Instant::now();
         self.lingering.insert(slot, connection, our_side, now);

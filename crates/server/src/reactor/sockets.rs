@@ -2,12 +2,14 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mio::net::TcpStream;
 use mio::{Interest, Token};
 
 use broker::id::SessionId;
+use config::ListenerName;
 use gateway::frontend::{CloseMode, Peer, Protocol};
 
 use super::{LISTENERS, Reactor, SIGNAL, TurnWork, WAKER};
@@ -89,9 +91,14 @@ impl Reactor {
                         let has_proxy = listening.listener.expects_proxy_header;
                         let (tls, transport) =
                             (listening.listener.tls, listening.listener.transport);
-                        if let Some((session, peer)) = self.register(protocol, tls, socket, remote)
+                        let name = listening.listener.name;
+                        if self.has_room_at(name, remote)
+                            && let Some((session, peer)) =
+                                self.register(protocol, tls, socket, remote)
                         {
                             if let Some(connection) = self.event_loop.connections.of(session) {
+                                connection.listener_place =
+                                    self.listener_places.get(&name).cloned();
                                 connection.transport = transport;
                             }
                             if has_proxy {
@@ -117,6 +124,19 @@ impl Reactor {
                 }
             }
         }
+    }
+
+    /// Whether a listener is below its own limit. Logs if not.
+    fn has_room_at(&mut self, name: ListenerName, remote: SocketAddr) -> bool {
+        let Some(max) = self.lead.config.listeners.connections_max(name) else {
+            return true;
+        };
+        let has_room = Arc::strong_count(self.listener_places.entry(name).or_default()) <= max;
+        if !has_room && let Some(suppressed) = self.rejected_log.next_line(self.event_loop.now) {
+            let what = "connection refused: there are as many as listeners.connections_of";
+            tracing::warn!(%remote, suppressed, "{what}.{name} allows, {max}");
+        }
+        has_room
     }
 
     /// Makes room for a new client, or logs that there is none.

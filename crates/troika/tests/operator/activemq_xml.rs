@@ -12,6 +12,9 @@ use crate::default_passwords::troika;
 use crate::http::{call, start};
 use crate::server::{command, free_address, refusal};
 
+#[path = "../../../../fuzz/targets/key_store.rs"]
+mod key_store;
+
 /// A folder of ActiveMQ. Its broker is stopped at the end of the test.
 struct ActivemqFolder(tempfile::TempDir);
 
@@ -116,4 +119,9 @@ fn replication_stops_the_start() {
     let mut command = command(dir.path());
     command.args(["--config", "broker.conf"]);
     assert!(refusal(command).contains("broker.conf:2: <replicatedLevelDB> is refused"));
+}
+
+#[test]
+fn key_store_corpus() {
+    crate::replay::replay("key_store", key_store::run);
 }

@@ -41,6 +41,8 @@ mod rabbitmqctl;
 mod read_back;
 mod relay;
 mod reload;
+#[path = "../../../../fuzz/replay.rs"]
+mod replay;
 mod requesters;
 mod routes;
 mod scheduled;

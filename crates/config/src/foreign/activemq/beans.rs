@@ -114,7 +114,8 @@ impl XmlTranslator<'_> {
             KeyOutcome::Taken(API_PORT.into())
         });
         import.remark(&port.place, "the port of the web console".into(), outcome);
-        let how = "only its port is read; the console listens at listeners.bind, for Troika's users with a tag";
+        let how = "only its port is read; the console listens at listeners.bind, by default on this machine alone, \
+                   for Troika's users with a tag";
         import.mark(KeyOutcome::Changed(how.into()));
     }
 

@@ -1,15 +1,17 @@
-//! `<broker>`: its attributes, its stores and its limits.
+//! `<broker>`: its attributes, its stores and its destinations.
 
 use super::beans::NO_CLASSES;
-use super::element::{CONTAINER, USUAL, XmlElement};
+use super::element::{CONTAINER, XmlElement};
 use super::translator::XmlType::{Count, Flag};
 use super::translator::{XmlTranslator, parts};
-use crate::foreign::KeyOutcome::{Omitted, Refused, WithoutEffect};
+use crate::activemq::fits_broker_name;
+use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, WithoutEffect};
 
 pub(super) const TUNING: &str = "it tunes a part of ActiveMQ that Troika does not have";
 pub(super) const MISSING: &str = "Troika does not have this";
 pub(super) const NO_NETWORKS: &str =
     "Troika has no networks of brokers; use one server or a cluster";
+const BROKER_NAME: &str = "activemq.broker_name";
 const NO_JMX: &str = "Troika has no JMX; Jolokia is at listeners.activemq_api";
 const OWN_STORE: &str = "Troika keeps messages in data_dir, and does not read or lock ActiveMQ's store; a pair \
                          that shares one needs standby = true";
@@ -23,7 +25,8 @@ const TUNING_ATTRIBUTES: &str = "useShutdownHook useLoggingForShutdownErrors sys
     maxPurgedDestinationsPerSweep offlineDurableSubscriberTaskSchedule monitorConnectionSplits \
     useLocalHostBrokerName adjustUsageLimits diskUsageCheckRegrowThreshold schedulePeriodForDiskUsageCheck \
     storeOpenWireVersion networkConnectorStartAsync supportFailOver mbeanInvocationTimeout \
-    useAuthenticatedPrincipalForJMSXUserID populateUserNameInMBeans brokerId brokerObjectName";
+    useAuthenticatedPrincipalForJMSXUserID populateUserNameInMBeans brokerId brokerObjectName \
+    destroyApplicationContextOnStop destroyApplicationContextOnShutdown vmConnectorURI";
 
 impl XmlTranslator<'_> {
     pub(super) fn read_broker(&mut self, broker: &XmlElement) {
@@ -72,10 +75,15 @@ impl XmlTranslator<'_> {
             "dataDirectory dataDirectoryFile tmpDataDirectory schedulerDirectory schedulerDirectoryFile",
             "Troika keeps all data in data_dir",
         );
-        if broker.written("brokerName") == "localhost" {
-            self.text(broker, "brokerName", USUAL);
-        } else {
-            broker.ignore_attributes("brokerName", "clients and Jolokia see the name localhost");
+        if let Some(name) = self.text(broker, "brokerName", BROKER_NAME) {
+            let fitting = name.replace(|c| !fits_broker_name(c), "_");
+            if name.is_empty() {
+                broker.mark_attributes("brokerName", &Refused("it is empty".into()));
+            } else if fitting != name {
+                let how = format!("as in ActiveMQ, the name is {fitting}");
+                broker.mark_attributes("brokerName", &Changed(how));
+            }
+            self.set(BROKER_NAME, fitting, broker);
         }
         for (name, why) in [
             ("persistent", "persistent messages are always stored"),
@@ -149,30 +157,6 @@ impl XmlTranslator<'_> {
             "it names the bean; physicalName names the destination",
         );
         self.required(destination, "physicalName", ours)
-    }
-
-    fn read_usage(&mut self, broker: &XmlElement) {
-        for usage in broker.inside("systemUsage") {
-            if usage.name != "systemUsage" {
-                continue;
-            }
-            usage.take(CONTAINER);
-            let key = "activemq.send_fail_if_no_space";
-            self.copy(usage, "sendFailIfNoSpace", Flag, key);
-            let key = "activemq.send_fail_if_no_space_after_timeout";
-            self.copy(usage, "sendFailIfNoSpaceAfterTimeout", Count, key);
-            for limit in &usage.children {
-                match &*limit.name {
-                    "memoryUsage" => limit.ignore(
-                        "waiting messages go to disk; limits.memory_bytes limits the whole process",
-                    ),
-                    "storeUsage" | "tempUsage" | "jobSchedulerUsage" => limit.ignore(
-                        "producers are blocked when less than limits.disk_free_bytes of the disk is free",
-                    ),
-                    _ => {}
-                }
-            }
-        }
     }
 }
 

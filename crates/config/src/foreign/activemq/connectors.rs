@@ -12,7 +12,8 @@ use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken, Without
 const OPENWIRE: &str = "listeners.openwire";
 const OPENWIRES: &str = "listeners.openwires";
 const AUTO: &str = "listeners.auto";
-const BIND: &str = "listeners.bind";
+pub(super) const BIND: &str = "listeners.bind_of";
+const CONNECTIONS: &str = "listeners.connections_of";
 const CERTIFICATE: &str = "tls.certificate";
 const CLIENT_CA: &str = "tls.client_ca";
 const NEEDS_CERTIFICATE: &str = "tls.require_client_certificate";
@@ -144,16 +145,11 @@ impl XmlTranslator<'_> {
             ));
             return None;
         }
-        let bind = bind.into();
-        if self.settings.get(BIND).is_some_and(|known| *known != bind) {
-            return refused(
-                "all ports of Troika have the same address; give each connector the same host",
-            );
-        }
-        self.set(BIND, bind, connector);
+        let listener = key.trim_start_matches("listeners.");
+        self.insert(BIND, listener, bind, connector);
         self.set(key, i64::from(port), connector);
         connector.take(key);
-        let both = format!("{key}, and {BIND} for all ports");
+        let both = format!("{key} and {BIND}");
         connector.mark_attributes("uri", &Taken(both));
         self.read_connector_attributes(connector);
         let mut tls = match uri.has_tls() {
@@ -162,7 +158,7 @@ impl XmlTranslator<'_> {
         };
         for option in uri.options.split('&').filter(|it| !it.is_empty()) {
             let (name, value) = option.split_once('=').unwrap_or((option, ""));
-            let outcome = self.read_option(connector, name.trim(), value, &mut tls);
+            let outcome = self.read_option(connector, listener, (name.trim(), value), &mut tls);
             let key = format!("the option {} of <transportConnector>", name.trim());
             connector.remark(&connector.place, key, outcome);
         }
@@ -215,8 +211,8 @@ impl XmlTranslator<'_> {
     fn read_option(
         &mut self,
         connector: &XmlElement,
-        name: &str,
-        value: &str,
+        listener: &str,
+        (name, value): (&str, &str),
         tls: &mut ConnectorTls,
     ) -> KeyOutcome {
         let is_on = value.trim().eq_ignore_ascii_case("true");
@@ -241,8 +237,16 @@ impl XmlTranslator<'_> {
             }
             "verifyHostName" if !is_on => Taken(USUAL.into()),
             "verifyHostName" | "auto.protocols" => Refused(MISSING.into()),
-            "maximumConnections" => {
-                WithoutEffect("limits.connections limits all ports together".into())
+            "maximumConnections" => match value.trim().parse::<u32>() {
+                Ok(count @ 1..) => {
+                    self.insert(CONNECTIONS, listener, i64::from(count), connector);
+                    Taken(CONNECTIONS.into())
+                }
+                Ok(0) | Err(_) => Refused("it must be a number above 0".into()),
+            },
+            // The file of ActiveMQ 5.7 has this spelling, which ActiveMQ ignores.
+            "wireformat.maxFrameSize" => {
+                WithoutEffect("as in ActiveMQ, it needs a capital F".into())
             }
             "wireFormat.maxFrameSize" if value == "104857600" => Taken(USUAL.into()),
             "wireFormat.maxFrameSize" => Omitted("a frame may always have 100 MB".into()),

@@ -60,10 +60,13 @@ impl XmlTranslator<'_> {
                     "a domain may have one module for properties and one for guests, the first `sufficient`"
                         .into(),
                 ),
-                PROPERTIES_MODULE => match self.property_users(module, folder) {
+                PROPERTIES_MODULE => match self.property_users(plugin, module, folder) {
                     Ok(users) => {
                         self.add_users(users);
-                        Taken(USERS.into())
+                        match module.options.get("reload").is_some_and(|it| it == "true") {
+                            true => Changed("its files are read again at SIGHUP, not at each login".into()),
+                            false => Taken(USERS.into()),
+                        }
                     }
                     Err(why) => Refused(why),
                 },
@@ -80,7 +83,12 @@ impl XmlTranslator<'_> {
         }
     }
 
-    fn property_users(&self, module: &LoginModule, folder: &Path) -> Result<XmlUsers, String> {
+    fn property_users(
+        &self,
+        plugin: &XmlElement,
+        module: &LoginModule,
+        folder: &Path,
+    ) -> Result<XmlUsers, String> {
         let mut folder = folder.to_owned();
         let mut files = [String::from("user"), String::from("group")];
         for (option, value) in &module.options {
@@ -93,19 +101,33 @@ impl XmlTranslator<'_> {
                 _ => return Err(format!("Troika does not know its option {option}")),
             }
         }
-        let [passwords, groups] =
-            files.map(|name| self.read_properties(&folder.join(self.placeholders.resolve(&name)?)));
+        let [passwords, groups] = files.map(|name| {
+            let path = folder.join(self.placeholders.resolve(&name)?);
+            self.read_properties(&path)
+                .map(|read| (path.display().to_string(), read))
+        });
+        let ((users_file, passwords), (groups_file, groups)) = (passwords?, groups?);
         let mut users = XmlUsers::new();
-        for (name, password) in passwords? {
-            check_clear(&password).map_err(|why| format!("the password of {name}: {why}"))?;
+        for (name, password) in passwords {
+            let checked = match password.is_empty() {
+                true => Err("it is empty".into()),
+                false => check_clear(&password),
+            };
+            checked.map_err(|why| format!("the password of {name} in {users_file}: {why}"))?;
             users.insert(name, (password, Vec::new()));
         }
-        for (group, members) in groups? {
+        for (group, members) in groups {
             // ActiveMQ does not remove blanks around a member, so neither do we give it rights.
-            for member in members.split(',') {
-                if let Some((_, groups)) = users.get_mut(member) {
-                    groups.push(group.clone());
+            let mut strangers = Vec::new();
+            for member in members.split(',').filter(|member| !member.is_empty()) {
+                match users.get_mut(member) {
+                    Some((_, groups)) => groups.push(group.clone()),
+                    None => strangers.push(member),
                 }
+            }
+            if !strangers.is_empty() {
+                let why = format!("it has names that no user has, {strangers:?}; blanks count");
+                plugin.remark(&groups_file, format!("the group {group}"), Changed(why));
             }
         }
         Ok(users)

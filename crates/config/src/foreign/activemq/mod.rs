@@ -2,7 +2,7 @@
 //!
 //! - `files`: reads them. `document`: parses one into an [`element`] tree. `properties`, `placeholders`: `${name}`.
 //! - `beans`: what is beside `<broker>`. `translator`: reads typed values, and collects our settings.
-//! - `broker`, `connectors`, `policies`, `interceptors`, `plugins`, `security`, `jaas`: the parts of `<broker>`.
+//! - `broker`, `connectors`, `usage`, `policies`, `interceptors`, `plugins`, `security`, `jaas`: what is in `<broker>`.
 //!
 //! Invariants:
 //! - The code that reads an element or attribute marks it with its outcome. What stays unmarked is refused, so
@@ -29,6 +29,7 @@ mod security;
 #[cfg(test)]
 mod tests;
 mod translator;
+mod usage;
 
 use std::path::{Path, PathBuf};
 
@@ -81,14 +82,13 @@ pub fn translate(
     for document in &documents {
         document.report(&mut settings.keys);
     }
-    settings.refuse_unknown_keys();
     Ok(settings)
 }
 
 impl TranslatedSettings {
     /// A file without authentication lets everybody in, unless Troika's own settings say who may log in.
     pub(crate) fn yield_to_own_access(&mut self) {
-        let taken = KeyOutcome::Changed(security::OPEN.into());
+        let taken = KeyOutcome::Taken(security::OPEN.into());
         if let Some(key) = self.keys.iter_mut().find(|key| key.outcome == taken) {
             let why = "Troika's own [[users]] or [access] decide who may log in";
             key.outcome = KeyOutcome::WithoutEffect(why.into());
@@ -96,16 +96,13 @@ impl TranslatedSettings {
         }
     }
 
-    /// Refuses what would need a key that this version does not have.
-    fn refuse_unknown_keys(&mut self) {
-        let (known, unknown) = std::mem::take(&mut self.settings)
-            .into_iter()
-            .partition(|(key, ..)| crate::keys::is_known(key));
-        self.settings = known;
-        for (ours, ..) in Vec::into_iter(unknown) {
-            let taken = KeyOutcome::Taken(ours.into());
-            for key in self.keys.iter_mut().filter(|key| key.outcome == taken) {
-                key.outcome = KeyOutcome::Omitted("Troika does not have this".into());
+    /// Troika's own `listeners.bind` is for all ports.
+    pub(crate) fn yield_to_own_bind(&mut self) {
+        self.settings.retain(|(key, ..)| *key != connectors::BIND);
+        for key in &mut self.keys {
+            if matches!(&key.outcome, KeyOutcome::Taken(ours) if ours.ends_with(connectors::BIND)) {
+                let how = "Troika's own setting listeners.bind overrides its host";
+                key.outcome = KeyOutcome::Changed(how.into());
             }
         }
     }

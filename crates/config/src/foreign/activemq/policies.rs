@@ -76,7 +76,9 @@ impl XmlTranslator<'_> {
     /// `collects`: the broker looks for idle destinations.
     fn policy(&self, entry: &XmlElement, collects: bool) -> Table {
         let mut table = self.table(entry, ATTRIBUTES, POLICIES);
-        // The second is the spelling of old versions.
+        // Like the second timeout, this is the spelling of old versions.
+        let is_advised = self.value(entry, "advisdoryForFastProducers", Flag, POLICIES);
+        table.extend(is_advised.map(|it| ("advisory_for_fast_producers".to_owned(), it)));
         let timeouts = ["inactiveTimeoutBeforeGC", "inactiveTimoutBeforeGC"];
         if collects {
             table.extend(self.table(entry, &[("gcInactiveDestinations", Flag)], POLICIES));

@@ -8,11 +8,11 @@ use super::ANONYMOUS;
 use super::element::{CONTAINER, USUAL, XmlElement};
 use super::translator::{XmlTranslator, for_each_pattern, parts};
 use crate::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
-use crate::foreign::KeyOutcome::{Changed, Refused};
+use crate::foreign::KeyOutcome::{Refused, Taken};
 use crate::foreign::USER_ENTRY;
 
-pub(super) const OPEN: &str = "as in ActiveMQ, OpenWire and STOMP clients need no password, from any address; \
-                               access.activemq_anonymous = false ends that";
+pub(super) const OPEN: &str =
+    "access.activemq_anonymous: as in ActiveMQ, OpenWire and STOMP clients need no password";
 pub(super) const ANONYMOUS_GROUP: &str = "access.activemq_anonymous_group";
 const AUTHORIZATION: &str = "activemq.authorization";
 const GROUP_CLASS: &str = "org.apache.activemq.jaas.GroupPrincipal";
@@ -48,7 +48,7 @@ impl XmlTranslator<'_> {
         } else {
             self.set(ANONYMOUS, true, broker);
             let key = "the lack of an authentication plugin".to_owned();
-            broker.remark(&broker.place, key, Changed(OPEN.into()));
+            broker.remark(&broker.place, key, Taken(OPEN.into()));
         }
     }
 
@@ -60,7 +60,12 @@ impl XmlTranslator<'_> {
         if let Some(group) = self.text(plugin, "anonymousGroup", ANONYMOUS_GROUP) {
             self.set(ANONYMOUS_GROUP, group, plugin);
         }
-        plugin.ignore_attributes("anonymousUser", "such a client has the name anonymous");
+        if self
+            .text(plugin, "anonymousUser", USUAL)
+            .is_some_and(|name| name != "anonymous")
+        {
+            plugin.omit_attributes("anonymousUser", "such a client has the name anonymous");
+        }
         let mut users = XmlUsers::new();
         for user in plugin.inside("users") {
             if user.name != "authenticationUser" {

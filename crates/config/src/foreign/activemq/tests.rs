@@ -17,7 +17,7 @@ fn read(xml: &[u8], others: &[(&str, &str)]) -> Result<TranslatedSettings, Strin
     };
     let variable = |name: &str| match name {
         "FROM_SHELL" => Some("7".to_owned()),
-        "ACTIVEMQ_OPTS" => Some("-Xmx1G -Dfrom.java=8".to_owned()),
+        "ACTIVEMQ_OPTS" => Some("-Xmx1G -Xmx200m -Dfrom.java=8".to_owned()),
         _ => None,
     };
     let surroundings = XmlSurroundings {
@@ -61,12 +61,7 @@ fn every_kind_of_element_becomes_a_valid_setting() {
     let files = [("site.properties", "password=sesame")];
     let translation = read(EVERY_KIND.as_bytes(), &files).unwrap();
     let expected = include_str!("../../../tests/every-kind.toml");
-    let mut expected: toml::Table = toml::from_str(expected).unwrap();
-    for (section, keys) in &mut expected {
-        if let Some(keys) = keys.as_table_mut() {
-            keys.retain(|key, _| crate::keys::is_known(&format!("{section}.{key}")));
-        }
-    }
+    let expected: toml::Table = toml::from_str(expected).unwrap();
     assert_eq!(toml::from_str(&translation.to_toml()), Ok(expected));
     assert_eq!(config(EVERY_KIND, &files).users[0].name, "ann");
 }
@@ -81,12 +76,12 @@ fn each_element_and_attribute_is_reported_with_its_line() {
         "1: <broker> is taken as this server",
         "1: useJmx of <broker> is without effect",
         "2: colour of <broker> is refused, and left out",
-        "1: the lack of an authentication plugin is taken with a change",
+        "1: the lack of an authentication plugin is taken as access.activemq_anonymous",
         "4: <transportConnectors> is taken as a container",
         "5: <transportConnector> is refused, and left out: amqp:// is AMQP 1.0",
         "6: <transportConnector> is refused, and left out: Troika does not serve MQTT",
         "7: <transportConnector> is taken as listeners.openwire",
-        "8: uri of <transportConnector> is taken as listeners.openwire, and listeners.bind",
+        "8: uri of <transportConnector> is taken as listeners.openwire and listeners.bind_of",
         "7: the option trace of <transportConnector> is without effect",
     ];
     assert_eq!(
@@ -198,8 +193,8 @@ fn what_could_weaken_security_or_availability_stops_the_start() {
             "groups only",
         ),
         (
-            with_connectors(&["tcp://127.0.0.1:1", "ssl://0.0.0.0:2"], ""),
-            "the same host",
+            with_connectors(&["tcp://h:1?maximumConnections=many"], ""),
+            "above 0",
         ),
         (
             with_connectors(&["ssl://h:1?needClientAuthentication=true"], ""),
@@ -267,6 +262,70 @@ fn own_settings_override_the_file_and_end_its_open_access() {
 }
 
 #[test]
+fn a_connector_opens_only_its_own_port_and_one_warning_says_so() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("activemq.xml");
+    let uris = ["tcp://0.0.0.0:7", "stomp://127.0.0.1:8", "ws://[::]:9"];
+    let load = |own: &str| {
+        let text = format!("activemq.file = '{}'\n{own}", path.display());
+        let config = ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap();
+        let ports = Vec::from_iter(config.listeners.exposed().map(|(_, port)| port));
+        (ports, config.warnings)
+    };
+    std::fs::write(&path, with_connectors(&uris, "")).unwrap();
+    let (ports, warnings) = load("");
+    assert_eq!((ports, warnings.len()), (vec![7, 9], 1));
+    assert!(warnings[0].contains("need no password at port 7 (openwire), 9 (stomp_ws);"));
+    assert_eq!(load("listeners.bind = '::1'"), (vec![], vec![]));
+    assert_eq!(
+        load("access.activemq_anonymous = false"),
+        (vec![7, 9], vec![])
+    );
+    std::fs::write(&path, with_connectors(&["auto://0.0.0.0:61616"], "")).unwrap();
+    assert_eq!(load("").0, [61616]);
+}
+
+#[test]
+fn a_value_that_only_the_settings_refuse_has_its_place() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("activemq.xml");
+    std::fs::write(
+        &path,
+        "<broker><destinations>\n<queue physicalName='a.>'/></destinations></broker>",
+    )
+    .unwrap();
+    let text = ServerConfig::load(Some(&path), [], [])
+        .unwrap_err()
+        .to_string();
+    assert!(
+        text.contains("\"a.>\" has a wildcard") && text.ends_with("activemq.xml:2"),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_limits_of_system_usage_are_sizes_or_percentages() {
+    let xml = |name: &str, attributes: &str| {
+        let limit = format!("<{name}><{name} {attributes}/></{name}>");
+        format!("<broker><systemUsage><systemUsage>{limit}</systemUsage></systemUsage></broker>")
+    };
+    for (name, attributes, expected) in [
+        ("memoryUsage", "limit='2 g'", [2 << 30, 0, 0]),
+        ("memoryUsage", "percentOfJvmHeap='50'", [100 << 20, 0, 0]),
+        ("storeUsage", "limit='1 gb' name='foo'", [0, 1 << 30, 0]),
+        ("storeUsage", "percentLimit='10' total='5000'", [0, 500, 0]),
+        ("tempUsage", "limit='100MB'", [0, 0, 100 << 20]),
+    ] {
+        let it = config(&xml(name, attributes), &[]).activemq;
+        assert_eq!([it.memory_usage, it.store_usage, it.temp_usage], expected);
+    }
+    assert!(refusal(&xml("memoryUsage", "percentOfJvmHeap='101'"), &[]).contains("at most 100"));
+    assert!(refusal(&xml("tempUsage", "limit='1.5 gb'"), &[]).contains("a size like"));
+    let named = config("<broker brokerName='shop 1'/>", &[]);
+    assert_eq!(named.activemq.broker_name, "shop_1");
+}
+
+#[test]
 fn jaas_gives_users_their_groups() {
     let xml = with_plugins("<jaasAuthenticationPlugin configuration='shop'/>");
     let module = "org.apache.activemq.jaas.PropertiesLoginModule sufficient debug=true // c\n\
@@ -292,6 +351,13 @@ fn jaas_gives_users_their_groups() {
         found.access.activemq_anonymous_group.as_deref(),
         Some("guests")
     );
+    let keys = read(xml.as_bytes(), &files(&login, "ann=sesame\nbob: b"))
+        .unwrap()
+        .keys;
+    let is_told =
+        |key: &crate::foreign::TranslatedKey| key.to_string().contains("no user has, [\" bob\"]");
+    assert!(keys.iter().any(is_told));
+    assert!(refusal(&xml, &files(&login, "ann=")).contains("ann in /b/conf/u: it is empty"));
     assert!(refusal(&xml, &files(&login, "ann=ENC(sesame)")).contains("login.config:2: "));
     let both_needed = login.replace("sufficient", "required");
     for (login, expected) in [

@@ -198,6 +198,20 @@ impl<'a> XmlTranslator<'a> {
         }
     }
 
+    /// Adds to a table.
+    pub fn insert(
+        &mut self,
+        key: &'static str,
+        name: &str,
+        value: impl Into<Value>,
+        element: &XmlElement,
+    ) {
+        let known = self.settings.get(key).and_then(Value::as_table);
+        let mut table = known.cloned().unwrap_or_default();
+        table.insert(name.into(), value.into());
+        self.set(key, table, element);
+    }
+
     pub fn read_file(&self, path: &Path) -> Result<Vec<u8>, String> {
         let read = (self.surroundings.read)(path);
         read.map_err(|error| format!("cannot read {}: {error}", path.display()))

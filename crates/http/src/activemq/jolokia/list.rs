@@ -49,7 +49,7 @@ fn of_domain(
     let all = server.all()?;
     let named = all
         .iter()
-        .map(|mbean| (mbean.object_name().canonical_property_list(), mbean));
+        .map(|mbean| (mbean.object_name(server).canonical_property_list(), mbean));
     // The MBeans of a class have the same description.
     let mut classes = HashMap::new();
     let members = named

@@ -200,7 +200,9 @@ impl<'r> JolokiaAgent<'r> {
                 "config": {},
             })),
             JolokiaRequest::Search(pattern) => server.find(pattern).and_then(|found| {
-                let names = found.iter().map(|mbean| mbean.object_name().canonical());
+                let names = found
+                    .iter()
+                    .map(|mbean| mbean.object_name(&server).canonical());
                 room.array(names.map(|name| Value::from(name).to_string()))
             }),
             JolokiaRequest::Read(read) => read.value(&server, room),

@@ -78,10 +78,10 @@ impl AttributeRead {
             names
         };
         let readable = found.iter().filter(|mbean| !attributes(mbean).is_empty());
-        let named = readable.map(|mbean| (mbean.object_name().canonical(), mbean));
+        let named = readable.map(|mbean| (mbean.object_name(server).canonical(), mbean));
         let named: BTreeMap<_, _> = named.collect();
         if named.is_empty() {
-            return Err(self.nothing_in(found));
+            return Err(self.nothing_in(server, found));
         }
         let values = |mbean: &Mbean| self.several(server, mbean, attributes(mbean));
         if let [name, inner @ ..] = &*self.path {
@@ -96,14 +96,16 @@ impl AttributeRead {
         room.object(members.map(|(name, mbean)| Ok((name, values(mbean)?.to_string()))))
     }
 
-    fn nothing_in(&self, found: &[Mbean]) -> JmxFailure {
+    fn nothing_in(&self, server: &MbeanServer<'_>, found: &[Mbean]) -> JmxFailure {
         if found.is_empty() {
             let pattern = &self.mbean;
             let text = format!("No MBean with pattern {pattern} found for reading attributes");
             return JmxFailure::no_mbean(text);
         }
         let names = found.iter().take(NAMED_MAX);
-        let names: Vec<_> = names.map(|one| one.object_name().to_string()).collect();
+        let names: Vec<_> = names
+            .map(|one| one.object_name(server).to_string())
+            .collect();
         JmxFailure::illegal_argument(format!(
             "No matching attributes [{}] found on MBeans [{}]",
             self.attributes.names().join(", "),

@@ -1,7 +1,7 @@
 //! Attributes of the broker and its health.
 //!
-//! Caveats: totals are those of the queues and topics that ActiveMQ's clients see. The log and what is
-//! spilled from memory share a disk, so the store and the temporary storage have the same usage.
+//! Caveats: totals are those of the queues and topics that ActiveMQ's clients see. Without limits of their
+//! own, the store and the temporary storage have the usage of their disk.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,8 +9,9 @@ use std::time::Duration;
 use broker::counters::QueueReport;
 use config::ListenerName;
 use gateway::frontend::{Alarms, DiskUsage};
+use gateway::report::UsedBytes;
 use serde_json::{Value, json};
-use server::frontends::{ACTIVEMQ_BROKER, ACTIVEMQ_VERSION};
+use server::frontends::ACTIVEMQ_VERSION;
 
 use super::attribute::{Attribute, JavaType, attribute, machine_attribute};
 use super::failure::JmxFailure;
@@ -41,15 +42,18 @@ fn published(server: &MbeanServer<'_>) -> Result<u64, JmxFailure> {
         .sum())
 }
 
-fn names<'a>(mbeans: impl Iterator<Item = &'a DestinationMbean>) -> Value {
+fn names<'a>(
+    server: &MbeanServer<'_>,
+    mbeans: impl Iterator<Item = &'a DestinationMbean>,
+) -> Value {
     mbeans
-        .map(|mbean| json!({ "objectName": mbean.object_name().to_string() }))
+        .map(|mbean| json!({ "objectName": mbean.object_name(server).to_string() }))
         .collect()
 }
 
 fn queue_names(server: &MbeanServer<'_>, kind: JmsDestinationType) -> Value {
     let queues: Vec<_> = server.queues().filter(|queue| queue.kind == kind).collect();
-    names(queues.iter())
+    names(server, queues.iter())
 }
 
 fn subscriber_names(
@@ -58,12 +62,15 @@ fn subscriber_names(
 ) -> Result<Value, JmxFailure> {
     let wanted = server.subscriptions()?.iter().filter(|one| is_wanted(one));
     Ok(wanted
-        .map(|one| json!({ "objectName": one.object_name().to_string() }))
+        .map(|one| json!({ "objectName": one.object_name(server).to_string() }))
         .collect())
 }
 
 /// Used bytes and the limit at which producers are blocked.
-fn disk(server: &MbeanServer<'_>) -> Result<(u64, u64), JmxFailure> {
+fn disk(server: &MbeanServer<'_>, own: Option<UsedBytes>) -> Result<(u64, u64), JmxFailure> {
+    if let Some(UsedBytes { used, limit }) = own {
+        return Ok((used, limit));
+    }
     let overview = server.overview()?;
     let DiskUsage {
         total_bytes,
@@ -77,6 +84,9 @@ fn disk(server: &MbeanServer<'_>) -> Result<(u64, u64), JmxFailure> {
 }
 
 fn memory(server: &MbeanServer<'_>) -> Result<(u64, u64), JmxFailure> {
+    if let Some(limit) = server.broker.memory_bytes_max {
+        return Ok((server.held_bytes, limit));
+    }
     let overview = server.overview()?;
     let used = overview.usage.resident_bytes.unwrap_or(0);
     Ok((used, overview.limits.memory_max().unwrap_or(0)))
@@ -183,7 +193,7 @@ pub(super) static BROKER: [BrokerAttribute; 35] = [
         "BrokerName",
         JavaType::Text,
         "Name of the broker",
-        |_, _| Ok(ACTIVEMQ_BROKER.into()),
+        |_, server| Ok(server.broker.broker_name.as_str().into()),
     ),
     attribute(
         "BrokerVersion",
@@ -277,25 +287,25 @@ pub(super) static BROKER: [BrokerAttribute; 35] = [
         "StorePercentUsage",
         JavaType::Int,
         "Used disk space, in percent of the limit at which producers are blocked",
-        |_, server| Ok(percent(disk(server)?).into()),
+        |_, server| Ok(percent(disk(server, server.broker.store)?).into()),
     ),
     machine_attribute(
         "StoreLimit",
         JavaType::Long,
         "Used disk space at which producers are blocked, in bytes",
-        |_, server| Ok(disk(server)?.1.into()),
+        |_, server| Ok(disk(server, server.broker.store)?.1.into()),
     ),
     machine_attribute(
         "TempPercentUsage",
         JavaType::Int,
-        "As StorePercentUsage: temporary data is on the same disk",
-        |_, server| Ok(percent(disk(server)?).into()),
+        "As StorePercentUsage, for non-persistent messages",
+        |_, server| Ok(percent(disk(server, server.broker.temp)?).into()),
     ),
     machine_attribute(
         "TempLimit",
         JavaType::Long,
-        "As StoreLimit: temporary data is on the same disk",
-        |_, server| Ok(disk(server)?.1.into()),
+        "As StoreLimit, for non-persistent messages",
+        |_, server| Ok(disk(server, server.broker.temp)?.1.into()),
     ),
     attribute(
         "Persistent",
@@ -344,7 +354,7 @@ pub(super) static BROKER: [BrokerAttribute; 35] = [
         },
     ),
     attribute("Topics", JavaType::Names, "All topics", |_, server| {
-        Ok(names(server.topics()?.iter()))
+        Ok(names(server, server.topics()?.iter()))
     }),
     attribute(
         "TotalTopicsCount",

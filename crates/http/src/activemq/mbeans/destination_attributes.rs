@@ -34,7 +34,7 @@ fn subscriptions(
     let all = server.subscriptions()?.iter();
     let its = all.filter(|one| one.kind == mbean.kind && one.destination == *mbean.name);
     Ok(its
-        .map(|one| json!({ "objectName": one.object_name().to_string() }))
+        .map(|one| json!({ "objectName": one.object_name(server).to_string() }))
         .collect())
 }
 

@@ -27,12 +27,14 @@ use broker::counters::QueueReport;
 use broker::id::{NamespaceId, QueueId};
 use broker::topology::{BindingTarget, NamespaceAccess, Queue, Topology, TopologyScope};
 use control::lists::jms_topics;
-use control::queries::{FindNamespace, Overview, ReportQueues, SLICE_MAX, TakeOverview};
+use control::queries::{
+    FindNamespace, Overview, ReportActivemq, ReportQueues, SLICE_MAX, TakeOverview,
+};
 use gateway::frontend::Protocol;
 use gateway::openwire::SubscriptionQueue;
+use gateway::report::ActivemqReport;
 use openwire::{Destination, DestinationKind};
 use serde_json::Value;
-use server::frontends::ACTIVEMQ_BROKER;
 use server::mailbox::TakeTopology;
 
 use super::ActivemqUser;
@@ -92,15 +94,11 @@ impl JmsDestinationType {
     }
 }
 
-pub(super) fn broker_name() -> ObjectName {
-    ObjectName::of_activemq(&[("type", "Broker"), ("brokerName", ACTIVEMQ_BROKER)])
-}
-
 impl DestinationMbean {
-    pub fn object_name(&self) -> ObjectName {
+    pub fn object_name(&self, server: &MbeanServer<'_>) -> ObjectName {
         ObjectName::of_activemq(&[
             ("type", "Broker"),
-            ("brokerName", ACTIVEMQ_BROKER),
+            ("brokerName", &server.broker.broker_name),
             ("destinationType", self.kind.name()),
             ("destinationName", &self.name),
         ])
@@ -125,16 +123,19 @@ impl DestinationMbean {
 }
 
 impl Mbean {
-    pub fn object_name(&self) -> ObjectName {
+    pub fn object_name(&self, server: &MbeanServer<'_>) -> ObjectName {
         match self {
-            Mbean::Broker(_) => broker_name(),
+            Mbean::Broker(_) => ObjectName::of_activemq(&[
+                ("type", "Broker"),
+                ("brokerName", &server.broker.broker_name),
+            ]),
             Mbean::Health(_) => ObjectName::of_activemq(&[
                 ("type", "Broker"),
-                ("brokerName", ACTIVEMQ_BROKER),
+                ("brokerName", &server.broker.broker_name),
                 ("service", "Health"),
             ]),
-            Mbean::Destination(mbean) => mbean.object_name(),
-            Mbean::Subscription(mbean) => mbean.object_name(),
+            Mbean::Destination(mbean) => mbean.object_name(server),
+            Mbean::Subscription(mbean) => mbean.object_name(server),
         }
     }
 
@@ -221,6 +222,9 @@ pub(super) struct MbeanServer<'r> {
     pub topology: Topology,
     /// The virtual host of OpenWire clients.
     pub namespace: NamespaceId,
+    pub broker: ActivemqReport,
+    /// Of the messages in memory.
+    pub held_bytes: u64,
     budget: &'r JmxBudget,
     overview: OnceCell<Overview>,
     topics: OnceCell<Vec<DestinationMbean>>,
@@ -262,10 +266,13 @@ impl<'r> MbeanServer<'r> {
             );
             return Err(JmxFailure::forbidden(text));
         }
+        let (broker, held_bytes) = handle.ask(ReportActivemq)?;
         Ok(MbeanServer {
             user,
             topology,
             namespace,
+            broker,
+            held_bytes,
             budget,
             overview: OnceCell::new(),
             topics: OnceCell::new(),
@@ -410,7 +417,7 @@ impl<'r> MbeanServer<'r> {
         };
         self.budget
             .spend(all.len() * (NAME_STEPS + wanted.matching_steps()))?;
-        all.retain(|mbean| wanted.matches(&mbean.object_name()));
+        all.retain(|mbean| wanted.matches(&mbean.object_name(self)));
         Ok(all)
     }
 
@@ -418,7 +425,7 @@ impl<'r> MbeanServer<'r> {
     fn find_queue(&self, wanted: &ObjectName) -> Option<DestinationMbean> {
         let name = wanted.property("destinationName")?;
         let mbean = queue_mbean(self.scope().queue(name)?)?;
-        let is_it = !wanted.is_pattern() && wanted.matches(&mbean.object_name());
+        let is_it = !wanted.is_pattern() && wanted.matches(&mbean.object_name(self));
         (is_it && encode_value(name) == name).then_some(mbean)
     }
 }

@@ -9,7 +9,6 @@ use broker::topology::Queue;
 use control::lists::{attached_consumers, connections};
 use gateway::openwire::SubscriptionQueue;
 use gateway::report::ConsumerReport;
-use server::frontends::ACTIVEMQ_BROKER;
 
 use super::failure::JmxFailure;
 use super::object_name::ObjectName;
@@ -31,14 +30,14 @@ pub(in crate::activemq) struct SubscriptionMbean {
 }
 
 impl SubscriptionMbean {
-    pub fn object_name(&self) -> ObjectName {
+    pub fn object_name(&self, server: &MbeanServer<'_>) -> ObjectName {
         let consumer = match (&self.durable, &self.consumer) {
             (Some(name), _) => format!("Durable({}:{name})", self.client),
             (None, consumer) => consumer.as_ref().map_or("", |one| &*one.name).to_owned(),
         };
         ObjectName::of_activemq(&[
             ("type", "Broker"),
-            ("brokerName", ACTIVEMQ_BROKER),
+            ("brokerName", &server.broker.broker_name),
             ("destinationType", self.kind.name()),
             ("destinationName", &self.destination),
             ("endpoint", "Consumer"),

@@ -59,6 +59,19 @@ fn parse(
     }
 }
 
+/// For fuzzing: the key and the certificates in a store, or nothing. `store` and `key` are their passwords.
+#[doc(hidden)]
+pub fn read_key_store(bytes: &[u8], store: Option<&str>, key: &str) -> Vec<Vec<u8>> {
+    let key = Some(key);
+    let Some(Ok(content)) = parse(bytes, KeyStorePasswords { store, key }) else {
+        return Vec::new();
+    };
+    let all = content.key.iter().chain(&content.chains);
+    let parts = all.chain(&content.trusted).cloned().collect();
+    drop(content.identity());
+    parts
+}
+
 fn clear(password: Option<&StorePassword>) -> Option<&str> {
     password.map(|password| &*password.0)
 }

@@ -4,8 +4,6 @@
 mod client_openings;
 #[path = "../../../../../fuzz/targets/relay_header.rs"]
 mod relay_header;
-#[path = "../../../../../fuzz/replay.rs"]
-mod replay;
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -25,6 +23,7 @@ use server::transport::{ClientTransport, TransportOpening};
 use store::Rng;
 
 use super::nodes::{RelayingNodes, SECRET, TIMEOUT};
+use crate::replay;
 use crate::server::DEADLINE;
 
 fn random_header(rng: &mut Rng) -> RelayHeader {

@@ -1,0 +1,130 @@
+//! The settings that have a value for each listener.
+
+use std::collections::BTreeMap;
+
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::{ListenHost, ListenerName, ListenersConfig};
+use crate::ConfigError;
+use crate::list::{one_or_more, texts};
+
+/// A table whose keys are names of listeners.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PerListener<T>(Vec<(ListenerName, T)>);
+
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
+pub struct ListenHosts(
+    #[serde(deserialize_with = "one_or_more", serialize_with = "texts")] Vec<ListenHost>,
+);
+
+impl<T> Default for PerListener<T> {
+    fn default() -> PerListener<T> {
+        PerListener(Vec::new())
+    }
+}
+
+impl<T> PerListener<T> {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for PerListener<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PerListener<T>, D::Error> {
+        let entries = BTreeMap::<String, T>::deserialize(deserializer)?.into_iter();
+        let entries = entries.map(|(name, value)| name.parse().map(|name| (name, value)));
+        let entries: Result<_, String> = entries.collect();
+        entries.map(PerListener).map_err(D::Error::custom)
+    }
+}
+
+impl<T: Serialize> Serialize for PerListener<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(name, value)| (name.as_str(), value)))
+    }
+}
+
+impl ListenersConfig {
+    /// The addresses of a listener.
+    pub fn hosts(&self, name: ListenerName) -> &[ListenHost] {
+        let own = self.entry(&self.bind_of, name);
+        own.map_or(&self.bind, |hosts| &hosts.0)
+    }
+
+    /// `None` if only `limits.connections` applies.
+    pub fn connections_max(&self, name: ListenerName) -> Option<usize> {
+        self.entry(&self.connections_of, name).copied()
+    }
+
+    /// The open listeners that other machines may be able to reach, with their ports. Names are not resolved.
+    pub(crate) fn exposed(&self) -> impl Iterator<Item = (ListenerName, u16)> {
+        self.open()
+            .filter(|(name, _)| !self.hosts(*name).iter().all(ListenHost::is_loopback))
+    }
+
+    /// A listener that shares its port with `auto` or `auto_tls` also has the entry of that name.
+    fn entry<'a, T>(&self, table: &'a PerListener<T>, name: ListenerName) -> Option<&'a T> {
+        let mut entries = table.0.iter();
+        let found = entries.clone().find(|(known, _)| *known == name);
+        let found = found.or_else(|| entries.find(|(known, _)| self.is_among(&[*known], name)));
+        found.map(|(_, value)| value)
+    }
+
+    pub(super) fn check_tables(&self) -> Result<(), ConfigError> {
+        let wrong = |text: String| Err(ConfigError::Value(text));
+        if let Some((name, _)) = self.bind_of.0.iter().find(|(_, it)| it.0.is_empty()) {
+            return wrong(format!("listeners.bind_of.{name} names no address"));
+        }
+        for (name, count) in &self.connections_of.0 {
+            if name.is_http() {
+                return wrong(format!(
+                    "listeners.connections_of must not contain {name}: HTTP listeners have a limit of their own"
+                ));
+            }
+            if *count == 0 {
+                return wrong(format!("listeners.connections_of.{name} must not be 0"));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::ServerConfig;
+
+    fn parse(text: &str) -> Result<ListenersConfig, String> {
+        let text = format!("[listeners]\n{text}");
+        let parsed = ServerConfig::parse(Path::new("troika.toml"), &text, [], []);
+        parsed.map(|it| it.listeners).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn a_listener_has_its_own_entry_or_that_of_auto_at_its_port() {
+        let config =
+            parse("auto = 61616\nbind_of = { auto = '::', stomp = ['::1', 'a'] }\nconnections_of.auto = 3").unwrap();
+        let exposed = Vec::from_iter(config.exposed().map(|(name, _)| name));
+        assert_eq!(exposed, [ListenerName::Openwire, ListenerName::Stomp]);
+        assert_eq!(config.hosts(ListenerName::Amqp), config.bind);
+        let limits = [ListenerName::Openwire, ListenerName::Stomp];
+        assert_eq!(limits.map(|it| config.connections_max(it)), [Some(3), None]);
+    }
+
+    #[test]
+    fn mistakes_are_named() {
+        for (text, expected) in [
+            ("bind_of.openwir = 'a'", "no listener \"openwir\""),
+            ("bind_of.openwire = []", "names no address"),
+            ("bind_of.openwire = '1.2.3'", "neither an address"),
+            ("connections_of.openwire = 0", "must not be 0"),
+            ("connections_of.metrics = 1", "must not contain metrics"),
+        ] {
+            let found = parse(text).unwrap_err();
+            assert!(found.contains(expected), "{found}");
+        }
+    }
+}
