@@ -1,5 +1,5 @@
 //! Compares STOMP, XA and scheduled messages with ActiveMQ's, and measures the memory for a million
-//! scheduled messages. It fails if a broker loses a message, or if that memory exceeds its limit.
+//! scheduled messages. It fails if Troika loses a message, or if that memory exceeds its limit.
 
 use std::path::Path;
 use std::process::Command;
@@ -112,6 +112,13 @@ fn ratios(compared: &[BrokerComparison]) -> String {
             troika.per_second / peer.per_second,
             peer.cpu_us / troika.cpu_us,
             peer.peak_mb / troika.peak_mb,
+        );
+    }
+    for one in compared.iter().filter(|one| one.peer.undelivered > 0.0) {
+        table += &format!(
+            "\n{}: ActiveMQ had not delivered {} confirmed messages 10 s after its last delivery.\n",
+            one.scenario.title,
+            shown(one.peer.undelivered)
         );
     }
     table

@@ -80,6 +80,8 @@ pub struct Measurement {
     pub generator_us: f64,
     /// Sends that the original broker refused because it was busy; Troika must not refuse any.
     pub refused: f64,
+    /// Confirmed messages that the original broker did not deliver; of several runs, their sum.
+    pub undelivered: f64,
 }
 
 impl Measurement {
@@ -114,6 +116,7 @@ impl Measurement {
             p99_us: of(|m| m.p99_us),
             generator_us: of(|m| m.generator_us),
             refused: of(|m| m.refused),
+            undelivered: runs.iter().map(|m| m.undelivered).sum(),
         }
     }
 }
@@ -255,6 +258,8 @@ fn ours(
         p99_us: number("/confirm_us/p99"),
         generator_us: number("/generator/cpu_us_per_message"),
         refused: number("/errors"),
+        undelivered: (number("/confirmed") - number("/received")).max(0.0)
+            * f64::from(shape.consumers.min(1)),
         ..Measurement::new(&spent, per_second, number("/confirmed"), peak)
     })
 }
@@ -330,10 +335,12 @@ fn generate(
         .and_then(Value::as_f64)
         .unwrap_or(1.0);
     // RocketMQ refuses sends while it is busy; they are reported, and the run continues.
-    let is_strict = matches!(
-        running.broker,
-        ComparedBroker::Troika | ComparedBroker::ActiveMqWithFeatures
-    );
+    // ActiveMQ's scheduler may fail to deliver messages under load; they are reported, too.
+    let lacks_only_deliveries = errors == 1.0
+        && told["sent"] == told["confirmed"]
+        && told["received"].as_f64() < Some(confirmed);
+    let is_strict = running.broker == ComparedBroker::Troika
+        || running.broker == ComparedBroker::ActiveMqWithFeatures && !lacks_only_deliveries;
     let is_fatal = is_strict && (errors > 0.0 || !output.status.success());
     if is_fatal || confirmed == 0.0 {
         let error = told
