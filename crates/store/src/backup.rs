@@ -3,9 +3,10 @@
 //! A backup is a data directory of its own: the node id, the newest checkpoint, the page file, and
 //! the segments from which a start recovers everything that was written when the backup began.
 //! [`Store::begin_backup`] lists these files. The log continues while they are copied: until
-//! [`Store::end_backup`], nothing that the checkpoint needs is overwritten or deleted.
+//! [`Store::end_backup`], nothing that it has listed is overwritten or deleted. Later segments are
+//! deleted as usual.
 //!
-//! Caveats: a long backup keeps segments that would have been deleted, so it needs disk space. The
+//! Caveats: no segment that the backup replays, and no later one, is compacted while it runs. The
 //! key index is left out, since it can be rebuilt, and so is the file `member`. The copy of a
 //! member may end with entries that are not committed: open it and [`Store::truncate`] them.
 
@@ -15,11 +16,11 @@ use crate::checkpoint::CheckpointFile;
 use crate::checkpoint_files::segment_files;
 use crate::disk::{Disk, write_at};
 use crate::error::StoreError;
-use crate::ids::{LogIndex, LogShard, SegmentKey};
+use crate::ids::SegmentKey;
 use crate::locked_disk::LockedDisk;
 use crate::page_file::PageFile;
 use crate::recovery::CheckedLog;
-use crate::segment::SegmentTable;
+use crate::segment::{LogSegment, SegmentTable};
 use crate::store::Store;
 
 /// Bytes per copy step.
@@ -39,6 +40,8 @@ pub(crate) struct KeptCheckpoints {
     newest: Vec<CheckpointFile>,
     /// That of a running backup.
     backup: Option<CheckpointFile>,
+    /// The log position at which that backup ends.
+    backup_end: u64,
     /// Sequence numbers of older checkpoints whose files still exist.
     outdated: Vec<u64>,
 }
@@ -48,6 +51,7 @@ impl KeptCheckpoints {
         KeptCheckpoints {
             newest,
             backup: None,
+            backup_end: 0,
             outdated: Vec::new(),
         }
     }
@@ -86,9 +90,14 @@ impl KeptCheckpoints {
         self.all().any(|kept| kept.names(key))
     }
 
-    /// Whether messages of the shard at or below `last` may still be needed.
-    pub fn needs(&self, shard: LogShard, last: LogIndex) -> bool {
-        self.all().any(|kept| kept.needs(shard, last))
+    /// Whether no kept checkpoint replays the segment or needs a message of it.
+    pub fn can_spare(&self, segment: &LogSegment) -> bool {
+        let backup = self.backup.iter();
+        let backup = backup.filter(|_| segment.base <= self.backup_end);
+        let spares = |kept: &CheckpointFile| {
+            segment.end_position() <= kept.replay_from && !kept.needs_segment(segment)
+        };
+        self.newest.len() == 2 && self.newest.iter().chain(backup).all(spares)
     }
 }
 
@@ -107,25 +116,18 @@ impl Store {
         let newest = kept.newest.last().cloned();
         let checkpoint = newest.unwrap_or_else(CheckpointFile::before_all);
         kept.backup = Some(checkpoint.clone());
-        drop(kept);
-        self.pages.hold_for_backup();
         let table = self.table.lock().expect("no holder of the table panics");
-        files(&checkpoint, &table)
+        kept.backup_end = table.end_position();
+        let files = files(&checkpoint, &table);
+        drop((table, kept));
+        self.pages.hold_for_backup();
+        files
     }
 
-    /// Lists the files of the running backup again, with what the log has got since. Files only
-    /// grow, except for the page file, whose pages in the backup stay as they are.
-    ///
-    /// # Panics
-    /// If no backup is running.
-    pub fn backup_files(&self) -> Vec<BackupFile> {
-        let kept = self
-            .kept
-            .lock()
-            .expect("no holder of the checkpoints panics");
-        let checkpoint = kept.backup.as_ref().expect("a backup is running");
+    /// The position of the log's end. It grows with the bytes that are written.
+    pub fn log_end(&self) -> u64 {
         let table = self.table.lock().expect("no holder of the table panics");
-        files(checkpoint, &table)
+        table.end_position()
     }
 
     /// Lets the next checkpoint delete what only the backup needed.

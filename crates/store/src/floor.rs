@@ -66,7 +66,7 @@ impl WholeLog {
 
 impl WholeEntries {
     fn start(&self, shard: LogShard, table: &SegmentTable) -> u64 {
-        let end = table.segments.back().map_or(0, |last| last.end_position());
+        let end = table.end_position();
         let whole = table.segments.iter().rev().take_while(|segment| {
             !segment.key.is_compacted()
                 && end.saturating_sub(segment.end_position()) < self.bytes_max

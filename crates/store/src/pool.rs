@@ -266,7 +266,8 @@ impl StorePool {
             .lock()
             .expect("no holder of the checkpoints panics");
         let table = self.table.lock().expect("no holder of the table panics");
-        let unneeded = table.unneeded(kept.settled_below(), &|shard, last| kept.needs(shard, last));
+        let unneeded = table.segments.iter().filter(|one| kept.can_spare(one));
+        let unneeded = unneeded.map(|segment| segment.key).collect();
         drop((table, kept));
         for key in self.whole.newly_unneeded(unneeded) {
             self.disk.drop_cached(&key.file());
@@ -298,15 +299,15 @@ impl StorePool {
             .expect("no holder of the checkpoints panics");
         kept.push(checkpoint);
         let outdated = kept.take_outdated();
-        let replay_from = kept.settled_below();
-        self.settled_below.store(replay_from, Ordering::Relaxed);
-        let needed = |shard, last| kept.needs(shard, last);
+        self.settled_below
+            .store(kept.settled_below(), Ordering::Relaxed);
         let mut table = self.table.lock().expect("no holder of the table panics");
-        let below = match self.spares.is_full() {
-            true => replay_from,
-            false => replay_from.min(self.whole.start(&table)),
+        let whole_from = match self.spares.is_full() {
+            true => u64::MAX,
+            false => self.whole.start(&table),
         };
-        let mut gone = table.take_unneeded(below, &needed);
+        let mut gone =
+            table.take_unneeded(&|one| one.end_position() <= whole_from && kept.can_spare(one));
         drop(table);
         let mut retired = self
             .retired

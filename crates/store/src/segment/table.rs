@@ -192,25 +192,15 @@ impl SegmentTable {
         true
     }
 
-    /// The sealed segments that end at or before `replay_from` and have no needed messages.
-    pub fn unneeded(
-        &self,
-        replay_from: u64,
-        needed: &dyn Fn(LogShard, LogIndex) -> bool,
-    ) -> Vec<SegmentKey> {
-        let unneeded = (self.segments.iter()).filter(|one| one.is_unneeded(replay_from, needed));
-        unneeded.map(|segment| segment.key).collect()
+    pub fn end_position(&self) -> u64 {
+        self.segments.back().map_or(0, LogSegment::end_position)
     }
 
-    /// Removes the [unneeded](SegmentTable::unneeded) segments.
-    pub fn take_unneeded(
-        &mut self,
-        replay_from: u64,
-        needed: &dyn Fn(LogShard, LogIndex) -> bool,
-    ) -> Vec<SegmentKey> {
+    /// Removes segments, wherever they lie.
+    pub fn take_unneeded(&mut self, is_unneeded: &dyn Fn(&LogSegment) -> bool) -> Vec<SegmentKey> {
         let mut gone = Vec::new();
         self.segments.retain(|segment| {
-            let keep = !segment.is_unneeded(replay_from, needed);
+            let keep = !is_unneeded(segment);
             if !keep {
                 gone.push(segment.key);
             }
@@ -220,14 +210,6 @@ impl SegmentTable {
             holders.retain(|(_, number)| !gone.iter().any(|key| key.number == *number));
         }
         gone
-    }
-}
-
-impl LogSegment {
-    fn is_unneeded(&self, replay_from: u64, needed: &dyn Fn(LogShard, LogIndex) -> bool) -> bool {
-        self.seal.is_some()
-            && self.end_position() <= replay_from
-            && !(self.ranges.iter()).any(|range| needed(range.shard, range.last))
     }
 }
 
@@ -245,7 +227,13 @@ mod tests {
             segment.seal = (number < 4).then_some(segment.end);
             table.push(segment);
         }
-        let gone = table.take_unneeded(400_000, &|_, last| last == LogIndex::new(1));
+        let gone = table.take_unneeded(&|segment| {
+            let is_needed = segment
+                .ranges
+                .iter()
+                .any(|range| range.last == LogIndex::new(1));
+            segment.seal.is_some() && segment.end_position() <= 400_000 && !is_needed
+        });
         assert_eq!(gone, [2, 3].map(SegmentKey::uncompacted));
         assert_eq!(table.find(LogShard::new(0), LogIndex::new(2)), None);
         assert_eq!(

@@ -67,3 +67,25 @@ fn a_backup_has_everything_that_was_synced_when_it_began() {
 fn a_copy_is_incomplete_if_the_store_does_not_know_of_it() {
     back_up(90, false).1.unwrap_err();
 }
+
+#[test]
+fn a_backup_holds_no_segment_that_is_written_after_it_began() {
+    let disk = SimDisk::new();
+    let mut life = TestStore::begin(&disk).unwrap();
+    let mut wanted_from = 1;
+    let mut segments_after = |life: &mut TestStore, steps| {
+        (0..steps).for_each(|_| life.compacting_step(&mut wanted_from));
+        segments(&disk, "").len()
+    };
+    segments_after(&mut life, 90);
+    life.store.begin_backup();
+    let (early, end) = (segments_after(&mut life, 90), life.store.log_end());
+    let late = segments_after(&mut life, 900);
+    assert!(late <= early + 2, "{early} segments, then {late}");
+    assert!(life.store.log_end() > 5 * end);
+    check(
+        &disk.crash(store::CrashLoss::Everything),
+        &life.acknowledged,
+    )
+    .unwrap();
+}

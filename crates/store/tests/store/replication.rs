@@ -272,12 +272,13 @@ fn the_copy_of_a_member_is_truncated_and_continued_offline() {
     let (disk, mut store) = settled(true);
     append(&mut store, 20, 1);
     step(&mut store);
-    store.begin_backup();
     truncate(&mut store, 105, 1);
     append(&mut store, 30, 2);
+    step(&mut store);
+    let files = store.begin_backup();
     (0..3).for_each(|_| checkpoint(&mut store, 130, 2));
     let copy = SimDisk::new();
-    for file in store.backup_files() {
+    for file in files {
         copy_backup_file(&disk, &copy, &file, &mut |_| {}).unwrap();
     }
     let (mut offline, replayed) = open(&copy);
