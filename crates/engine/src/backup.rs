@@ -73,6 +73,11 @@ impl BrokerEngine {
         false
     }
 
+    /// The position of the log's end. It grows with the bytes that are written.
+    pub fn log_end(&self) -> u64 {
+        self.records.store.log_end()
+    }
+
     pub fn end_backup(&mut self, id: u64) {
         if self.backup.as_ref().is_some_and(|backup| backup.id == id) {
             self.abandon_backup();

@@ -11,8 +11,8 @@ use crate::message::{FILES_MAX, JoinAnswer, JoinRequest, NodeIntroduction, REQUE
 use crate::node::{LocalNode, LocalStanding};
 use crate::pace::CopyPace;
 
-/// The server ends a backup after a minute without a report.
-const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+/// A report keeps the backup running, and tells how fast the log grows.
+const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const BACKUP_ENDED: &str = "it has given up the files of the copy: its disk is full, or it stops";
 
 impl Joiner {
@@ -25,11 +25,12 @@ impl Joiner {
                 break;
             }
             let request = JoinRequest::decode(&bytes).map_err(|bad| bad.to_string());
-            let answer = request.and_then(|request| self.perform(request, node, &mut copy));
+            let peer = &stream.peer().name;
+            let answer = request.and_then(|request| self.perform(request, peer, node, &mut copy));
             let answer = answer
                 .unwrap_or_else(|why| JoinAnswer::Refused(why.replace(char::is_control, " ")));
             let reached = copy.as_ref().and_then(|copy| copy.reached);
-            self.show_copy(&stream.peer().name, reached);
+            self.show_copy(peer, reached);
             let is_last = matches!(answer, JoinAnswer::Refused(_));
             if stream.send(&answer.encode()).is_err() || is_last {
                 break;
@@ -41,6 +42,7 @@ impl Joiner {
     fn perform<'a>(
         &self,
         request: JoinRequest,
+        peer: &str,
         node: &'a dyn LocalNode,
         copy: &mut Option<OfferedCopy<'a>>,
     ) -> Result<JoinAnswer, String> {
@@ -58,7 +60,7 @@ impl Joiner {
                 require_member(node, cluster)?;
                 *copy = None;
                 let opening = self.opening()?;
-                let files = copy.insert(self.offer(node)?).files.clone();
+                let files = copy.insert(self.offer(peer, node)?).files.clone();
                 Ok(JoinAnswer::Files { opening, files })
             }
             JoinRequest::Read {
@@ -68,10 +70,9 @@ impl Joiner {
             } => self.read(copy.as_mut().ok_or(no_copy)?, file, offset, bytes_max),
             JoinRequest::EndCopy => {
                 let copy = copy.take().ok_or(no_copy)?;
-                match node.extend_copy(copy.id) {
-                    true => Ok(JoinAnswer::CopyEnded),
-                    false => Err(BACKUP_ENDED.to_owned()),
-                }
+                node.extend_copy(copy.id).ok_or(BACKUP_ENDED)?;
+                self.note_copied_by(peer);
+                Ok(JoinAnswer::CopyEnded)
             }
             JoinRequest::Admit {
                 cluster,
@@ -89,7 +90,7 @@ impl Joiner {
     }
 
     /// Begins a backup, and measures its files.
-    fn offer<'a>(&self, node: &'a dyn LocalNode) -> Result<OfferedCopy<'a>, String> {
+    fn offer<'a>(&self, peer: &str, node: &'a dyn LocalNode) -> Result<OfferedCopy<'a>, String> {
         let (id, files) = node.begin_copy()?;
         let now = Instant::now();
         let mut copy = OfferedCopy {
@@ -99,6 +100,8 @@ impl Joiner {
             starts: vec![0],
             reached: None,
             reported: now,
+            log_end: node.extend_copy(id).unwrap_or(0),
+            is_yielding: !self.is_copied_by(peer),
             pace: CopyPace::new(self.settings.copy_bytes_per_second, now),
         };
         if copy.files.len() > FILES_MAX {
@@ -122,11 +125,14 @@ impl Joiner {
         offset: u64,
         bytes_max: u32,
     ) -> Result<JoinAnswer, String> {
-        if copy.reported.elapsed() >= REPORT_INTERVAL {
-            copy.reported = Instant::now();
-            if !copy.node.extend_copy(copy.id) {
-                return Err(BACKUP_ENDED.to_owned());
+        let time = copy.reported.elapsed();
+        if time >= REPORT_INTERVAL {
+            let log_end = copy.node.extend_copy(copy.id).ok_or(BACKUP_ENDED)?;
+            if copy.is_yielding {
+                copy.pace
+                    .yield_to(log_end.saturating_sub(copy.log_end), time);
             }
+            (copy.reported, copy.log_end) = (Instant::now(), log_end);
         }
         let place = file as usize;
         let file = copy.files.get(place);
@@ -170,6 +176,10 @@ struct OfferedCopy<'a> {
     /// The bytes up to the end of the last read, and those of all files.
     reached: Option<(u64, u64)>,
     reported: Instant,
+    /// At that time.
+    log_end: u64,
+    /// Only the first round yields to clients: the later ones must outrun the log.
+    is_yielding: bool,
     pace: CopyPace,
 }
 

@@ -76,6 +76,8 @@ struct JoinerState {
     progress: JoinProgress,
     /// At most one for each connection.
     copies: Vec<SentCopy>,
+    /// The node that was the last to copy all files of a backup.
+    copied_by: Option<String>,
     /// The node is about to found or join.
     is_changing: bool,
     is_stopped: bool,
@@ -109,6 +111,14 @@ impl Joiner {
             total_bytes,
         }));
         copies.sort_by(|a, b| a.to.cmp(&b.to));
+    }
+
+    pub(crate) fn note_copied_by(&self, name: &str) {
+        self.state().copied_by = Some(name.to_owned());
+    }
+
+    pub(crate) fn is_copied_by(&self, name: &str) -> bool {
+        self.state().copied_by.as_deref() == Some(name)
     }
 
     /// Ends [`Joiner::seek`] and all answers, at the latest when their current request times out.

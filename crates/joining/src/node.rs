@@ -18,8 +18,9 @@ pub trait LocalNode {
     /// Begins a backup, and returns its number and its files.
     fn begin_copy(&self) -> Result<(u64, Vec<BackupFile>), String>;
 
-    /// The backup is still being copied. `false`: it has ended, and its files may have changed.
-    fn extend_copy(&self, id: u64) -> bool;
+    /// The backup is still being copied. Returns the position of the log's end, or `None` if the
+    /// backup has ended, and its files may have changed.
+    fn extend_copy(&self, id: u64) -> Option<u64>;
 
     fn end_copy(&self, id: u64);
 

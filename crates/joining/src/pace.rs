@@ -6,9 +6,12 @@ use crate::message::CHUNK_BYTES_MAX;
 
 /// A chunk is at most this fraction of a second's bytes, so that no pause looks like a failure.
 const CHUNKS_PER_SECOND_MIN: u64 = 10;
+/// However fast the log grows, a copy keeps this fraction of its limit.
+const YIELDING_DIVISOR_MAX: u64 = 4;
 
 /// Spaces chunks evenly. Time without chunks is not made up for.
 pub(crate) struct CopyPace {
+    limit: u64,
     bytes_per_second: u64,
     /// When the next chunk may begin.
     next: Instant,
@@ -17,9 +20,17 @@ pub(crate) struct CopyPace {
 impl CopyPace {
     pub fn new(bytes_per_second: u64, now: Instant) -> CopyPace {
         CopyPace {
+            limit: bytes_per_second,
             bytes_per_second: bytes_per_second.max(1),
             next: now,
         }
+    }
+
+    /// Takes off the limit what the log has grown by in `time`: clients need the same disk and cores.
+    pub fn yield_to(&mut self, grown_bytes: u64, time: Duration) {
+        let growth = (grown_bytes as f64 / time.as_secs_f64()) as u64;
+        let least = (self.limit / YIELDING_DIVISOR_MAX).max(1);
+        self.bytes_per_second = self.limit.saturating_sub(growth).max(least);
     }
 
     pub fn chunk_bytes(&self) -> u32 {
@@ -38,6 +49,15 @@ impl CopyPace {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_growth_of_the_log_is_taken_off_the_limit_down_to_a_quarter() {
+        let mut pace = CopyPace::new(1000, Instant::now());
+        for (grown, rate) in [(50, 900), (5000, 250), (0, 1000), (u64::MAX, 250)] {
+            pace.yield_to(grown, Duration::from_millis(500));
+            assert_eq!(pace.bytes_per_second, rate);
+        }
+    }
 
     #[test]
     fn chunks_are_spaced_by_the_rate_and_idle_time_is_not_made_up_for() {

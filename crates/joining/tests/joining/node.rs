@@ -197,8 +197,11 @@ impl LocalNode for FakeServer {
         })?
     }
 
-    fn extend_copy(&self, id: u64) -> bool {
-        self.with(|state| state.is_backing_up && state.backups == id) == Ok(true)
+    fn extend_copy(&self, id: u64) -> Option<u64> {
+        let end = self.with(|state| {
+            (state.is_backing_up && state.backups == id).then(|| state.store.log_end())
+        });
+        end.ok()?
     }
 
     fn end_copy(&self, _id: u64) {

@@ -102,8 +102,14 @@ impl LocalNode for ServerAsNode {
         begun.map_err(|refusal| refusal.to_string())
     }
 
-    fn extend_copy(&self, id: u64) -> bool {
-        self.ask(move |event_loop| event_loop.engine.extend_backup(id, event_loop.now)) == Ok(true)
+    fn extend_copy(&self, id: u64) -> Option<u64> {
+        let end = self.ask(move |event_loop| {
+            let engine = &mut event_loop.engine;
+            engine
+                .extend_backup(id, event_loop.now)
+                .then(|| engine.log_end())
+        });
+        end.ok()?
     }
 
     fn end_copy(&self, id: u64) {

@@ -15,9 +15,20 @@ use crate::peers::brokers::cluster::RunningCluster;
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::install;
 
+const COPY: &str = "cluster-copy";
 const FAILOVER: &str = "cluster-failover";
 const IDLE: &str = "cluster-idle";
 const IDLE_TIME: Duration = Duration::from_secs(5);
+const LEAN_AMQP: BenchLoad = BenchLoad::Ours {
+    shape: LoadShape {
+        protocol: LoadProtocol::Amqp,
+        producers: 1,
+        consumers: 1,
+        queues: 1,
+        window: 1000,
+        options: &["--argument", "x-queue-type=quorum", "--keep"],
+    },
+};
 
 struct ClusterScenario {
     name: &'static str,
@@ -44,17 +55,8 @@ const SCENARIOS: [ClusterScenario; 4] = [
         name: "cluster-amqp",
         title: "Lean, AMQP",
         load_words: "the same with `troika bench amqp`",
-        load: BenchLoad::Ours {
-            shape: LoadShape {
-                protocol: LoadProtocol::Amqp,
-                producers: 1,
-                consumers: 1,
-                queues: 1,
-                window: 1000,
-                options: &["--argument", "x-queue-type=quorum", "--keep"],
-            },
-        },
-        layouts: &[RabbitMq, Direct, Relayed, Backlog, Copying, Single],
+        load: LEAN_AMQP,
+        layouts: &[RabbitMq, Direct, Relayed, Single],
     },
     ClusterScenario {
         name: "cluster-apache",
@@ -118,11 +120,32 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
     if is_wanted(IDLE) {
         text += &idle_memory(&troika)?;
     }
-    match plan.target {
-        ReportTarget::Documents => report::replace(BenchSubject::Cluster.name(), &text)?,
-        ReportTarget::Printed => println!("{text}"),
+    let show = |section: &str, text: &str| match plan.target {
+        ReportTarget::Documents => report::replace(section, text),
+        ReportTarget::Printed => {
+            println!("{text}");
+            Ok(())
+        }
+    };
+    show(BenchSubject::Cluster.name(), &text)?;
+    if is_wanted(COPY) {
+        println!("{COPY}: the load of cluster-amqp beside a backlog");
+        show(COPY, &copy_table(plan, &troika)?)?;
     }
     Ok(())
+}
+
+/// It has more rounds than the others, because it looks for a small difference.
+fn copy_table(plan: &BenchPlan, troika: &Path) -> Result<String, String> {
+    let plan = BenchPlan {
+        rounds: 2 * plan.rounds + 1,
+        ..plan.clone()
+    };
+    let layouts = [Backlog, Copying];
+    let medians = medians(&layouts, LEAN_AMQP, &plan, troika)?;
+    let rows = table_rows("Lean, AMQP", &layouts, &medians, report::cells);
+    let conditions = report::conditions(&plan);
+    Ok(format!("{conditions}\n{}{rows}", report::TABLE_HEAD))
 }
 
 /// One for each layout. They take turns.
