@@ -325,7 +325,10 @@ fn forget(call: &Call) -> Result<Answer, CtlError> {
     let is_gone = |cluster: &ClusterStatus| {
         !cluster.is_member() || !cluster.rabbitmq_names(|_| true).contains(&name)
     };
-    members::wait_until(call, WAIT_S, is_gone).map(|_| Answer::Done)
+    members::wait_until(call, WAIT_S, is_gone)?;
+    let rest = call.status()?.cluster.filter(ClusterStatus::is_member);
+    rest.iter().filter_map(failover_advice).for_each(warn);
+    Ok(Answer::Done)
 }
 
 fn require_queue(call: &Call) -> Result<(), CtlError> {

@@ -230,6 +230,12 @@ fn nodes_join_through_any_member_and_leave_one_by_one() {
     machine.start(3, &[]);
     machine.says_soon(3, "cluster status", "any one node can fail");
 
+    machine.ctl(3, &["stop_app"]);
+    let forget = "rabbitmqctl forget_cluster_node rabbit3";
+    machine.says_soon(2, forget, "a failover needs a third node");
+    machine.ctl(3, &["force_reset", "start_app", "join_cluster rabbit2"]);
+    machine.says_soon(3, "cluster status", "any one node can fail");
+
     machine.says(
         1,
         "rabbitmqctl reset",
