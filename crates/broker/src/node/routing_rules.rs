@@ -41,6 +41,20 @@ impl Node {
         }
     }
 
+    /// Whether the creation of a target is decided, and not durable yet. Clients would route past it.
+    pub fn is_creating_targets(&self) -> bool {
+        let mut missing = self.visible.missing_targets();
+        missing.any(|(namespace, name)| !self.planned.is_missing_target(namespace, name))
+    }
+
+    fn target_declaration(&self, name: &Arc<str>) -> TopologyChange {
+        TopologyChange::DeclareQueue(QueueSpec {
+            implicit: true,
+            options: (self.implicit_options)(name),
+            ..QueueSpec::new(Arc::clone(name), Durability::Durable)
+        })
+    }
+
     /// A target that is deleted comes back empty. If a limit refuses one, it is tried again after the next change
     /// of the topology.
     fn create_forward_targets(&mut self) {
@@ -49,11 +63,7 @@ impl Node {
             let Some((namespace, name)) = self.planned.missing_targets().next() else {
                 return;
             };
-            let change = TopologyChange::DeclareQueue(QueueSpec {
-                implicit: true,
-                options: (self.implicit_options)(name),
-                ..QueueSpec::new(Arc::clone(name), Durability::Durable)
-            });
+            let change = self.target_declaration(name);
             let before = self.planned.version();
             self.plan(namespace, &change);
             if self.planned.version() == before {

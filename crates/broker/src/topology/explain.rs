@@ -152,52 +152,6 @@ impl Topology {
         visits[0].named.extend(routed.difference(&bound));
     }
 
-    /// Whether any message can get from an address to a queue or topic: one with this key, or with any.
-    /// Its properties are unknown, so filters count as matching.
-    pub fn can_route(&self, address: &Address, key: Option<&str>) -> bool {
-        self.can_route_to(address, key, &mut |_| true)
-    }
-
-    /// The same, but only queues count that are accepted. The default address without a key can reach
-    /// any queue, so none is asked for.
-    pub fn can_route_to(
-        &self,
-        address: &Address,
-        key: Option<&str>,
-        accepts: &mut dyn FnMut(QueueId) -> bool,
-    ) -> bool {
-        let scope = self.scope(address.spec.namespace);
-        let mut reached = BTreeSet::new();
-        let mut pending = vec![address];
-        while let Some(address) = pending.pop() {
-            if !reached.insert(address.id) {
-                continue;
-            }
-            let has_queue = address.is_default()
-                && key.is_none_or(|key| scope.queue(key).is_some_and(|queue| accepts(queue.id)));
-            if has_queue || address.spec.partitions.is_some() {
-                return true;
-            }
-            for target in possible_targets(address, key) {
-                match target {
-                    _ if self.is_removed(target) => {}
-                    BindingTarget::Queue(id) if accepts(id) => return true,
-                    BindingTarget::Queue(_) => {}
-                    BindingTarget::Address(id) => {
-                        pending.extend(self.address_by_id(id).map(|next| &**next));
-                    }
-                }
-            }
-            let alternate = address.spec.effective_alternate();
-            pending.extend(
-                alternate
-                    .and_then(|name| scope.address(name))
-                    .map(|next| &**next),
-            );
-        }
-        false
-    }
-
     fn explain_visit(
         &self,
         address: Arc<Address>,
@@ -232,26 +186,6 @@ impl Topology {
         }
         visit
     }
-}
-
-/// The targets of the bindings that can match a message with this key, or with any.
-fn possible_targets<'a>(
-    address: &'a Address,
-    key: Option<&str>,
-) -> Box<dyn Iterator<Item = BindingTarget> + 'a> {
-    let has_keys = matches!(address.spec.router, Router::Direct | Router::Pattern);
-    let Some(key) = key.filter(|_| has_keys) else {
-        return Box::new(address.linked().map(|binding| binding.spec.target));
-    };
-    let mut targets = Vec::new();
-    address.visit(
-        &[key],
-        &mut VisitedSet::default(),
-        &mut |set: &BindingSet| {
-            set.for_each(&mut |binding: &Arc<Binding>| targets.push(binding.spec.target));
-        },
-    );
-    Box::new(targets.into_iter())
 }
 
 fn is_random(address: &Address) -> bool {

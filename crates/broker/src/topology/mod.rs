@@ -58,6 +58,7 @@ mod plan_policy;
 mod policy;
 mod policy_index;
 mod queue_options;
+mod reachability;
 mod removal_plan;
 mod reservation;
 mod route;

@@ -139,6 +139,11 @@ impl Topology {
         rules.flat_map(|rules| rules.missing.keys().map(|name| (rules.namespace, name)))
     }
 
+    pub(crate) fn is_missing_target(&self, namespace: NamespaceId, name: &str) -> bool {
+        let rules = self.rules.as_ref();
+        rules.is_some_and(|rules| rules.namespace == namespace && rules.missing.contains_key(name))
+    }
+
     /// Whether a queue gets messages of topics by its name alone.
     pub fn subscribes_by_name(&self, queue: &str) -> bool {
         match self.rules.as_ref().map(|index| &index.rules) {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::route::{Route, visit_bindings};
 use super::routing_rules::{ForwardRule, RulePlace, SourceKeeps};
 use super::rule_index::RuleIndex;
-use super::spec::BindingTarget;
+use super::spec::{BindingTarget, QueueSpec};
 use super::visited_set::VisitedSet;
 use super::{Address, Binding, Topology};
 use crate::budget::OutOfSteps;
@@ -60,6 +60,13 @@ impl RuleIndex {
     pub fn governs(&self, address: &Address) -> bool {
         address.id == self.topics
             || address.is_default() && address.spec.namespace == self.namespace
+    }
+
+    /// Whether the messages of this queue are mirrored and forwarded.
+    pub fn applies_to(&self, queue: &QueueSpec) -> bool {
+        queue.namespace == self.namespace
+            && queue.owner.is_none()
+            && !self.rules.is_internal(&queue.name)
     }
 }
 
@@ -140,13 +147,8 @@ impl Topology {
         properties: &dyn Properties,
         out: &mut Route,
     ) -> bool {
-        let is_shared = |spec: &&super::QueueSpec| {
-            spec.namespace == index.namespace
-                && spec.owner.is_none()
-                && !index.rules.is_internal(&spec.name)
-        };
         let spec = self.queue_by_id(queue).map(|queue| &queue.spec);
-        let Some(spec) = spec.filter(is_shared) else {
+        let Some(spec) = spec.filter(|spec| index.applies_to(spec)) else {
             return true;
         };
         if let Some(mirror) = &index.rules.mirror {
@@ -186,7 +188,7 @@ impl Topology {
     }
 
     /// Whether it is an implicit binding, and the rules replace those. It stays, for a lead without such rules.
-    fn is_replaced(&self, index: &RuleIndex, binding: &Binding) -> bool {
+    pub(super) fn is_replaced(&self, index: &RuleIndex, binding: &Binding) -> bool {
         let (Some(_), BindingTarget::Queue(id)) = (&index.rules.subscriptions, binding.spec.target)
         else {
             return false;

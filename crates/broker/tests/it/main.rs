@@ -21,6 +21,7 @@ mod operator_jobs;
 mod removals;
 mod render;
 mod rng;
+mod rule_targets;
 mod script;
 mod script_rules;
 mod script_words;

@@ -148,6 +148,11 @@ impl ScriptWorld {
                     let explained = visits.iter().flat_map(|visit| visit.queues());
                     let explained = std::collections::BTreeSet::from_iter(explained);
                     assert!(explained.iter().eq(&route.queues), "{explained:?}");
+                    for key in [Some(envelope.key), None] {
+                        let reaches =
+                            |id: &_| topology.can_route_to(address, key, &mut |other| other == *id);
+                        assert!(route.queues.iter().all(reaches), "{key:?}");
+                    }
                 }
             });
         holds.append(&mut route.holds);

@@ -42,6 +42,8 @@ pub(super) enum LeadPhase {
     Absent,
     /// The engine leads, for the server's own changes alone.
     Preparing(BackgroundJob<Result<PreparedLead, ServerError>>),
+    /// The same, until the queues exist to which composite destinations forward.
+    AwaitingTargets(PreparedLead),
     Serving,
 }
 
@@ -97,11 +99,26 @@ impl Reactor {
                 if let Some(prepared) = job.take_result() {
                     self.use_shared_settings()?;
                     self.use_routing_rules()?;
-                    self.begin_serving(prepared?);
+                    self.serve_with_targets(prepared?);
+                }
+            }
+            LeadPhase::AwaitingTargets(_) => {
+                let phase = std::mem::replace(&mut self.phase, LeadPhase::Absent);
+                if let LeadPhase::AwaitingTargets(prepared) = phase {
+                    self.serve_with_targets(prepared);
                 }
             }
         }
         Ok(())
+    }
+
+    /// With a full disk nothing is published, and consumers must not wait.
+    fn serve_with_targets(&mut self, prepared: PreparedLead) {
+        let engine = &self.event_loop.engine;
+        match engine.node().is_creating_targets() && !engine.disk_full() {
+            true => self.phase = LeadPhase::AwaitingTargets(prepared),
+            false => self.begin_serving(prepared),
+        }
     }
 
     /// Before the first step, in which delayed messages may be due. And again before clients are served: the setup

@@ -77,7 +77,9 @@ impl Reactor {
         let is_complete = engine.replica().is_some_and(|replica| replica.may_serve());
         let role = match self.phase {
             LeadPhase::Serving if is_complete => NodeRole::Leads,
-            LeadPhase::Serving | LeadPhase::Preparing(_) => NodeRole::Prepares,
+            LeadPhase::Serving | LeadPhase::Preparing(_) | LeadPhase::AwaitingTargets(_) => {
+                NodeRole::Prepares
+            }
             LeadPhase::Absent => cluster.role_without_lead(engine),
         };
         let serves = role == NodeRole::Leads;
