@@ -331,6 +331,10 @@ impl Engine for BrokerEngine {
         self.node.queue_report(queue)
     }
 
+    fn queue_sizes(&self, queue: broker::id::QueueId) -> Option<broker::counters::QueueSizes> {
+        self.node.queue_sizes(queue)
+    }
+
     fn records(&self) -> &dyn Records {
         &self.records
     }

@@ -26,14 +26,16 @@
 //!   clients, so that they cannot see or cause another order.
 
 use broker::command_batch::CommandBatch;
-use broker::counters::QueueReport;
+use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
 use broker::id::{ConsumerId, Millis, NamespaceId, QueueId, SessionId};
 use broker::node::PublisherPace;
 use broker::topology::Topology;
 
 use crate::access::Access;
-use crate::frontend::{Alarms, Connections, Context, DiskUsage, Frontend, Peer, Protocol};
+use crate::frontend::{
+    Alarms, Connections, Context, DiskUsage, Frontend, Peer, ProcessMemory, Protocol,
+};
 use crate::frontends::Frontends;
 use crate::input_shares::InputShares;
 use crate::internal_event::{InternalEvent, RecordReaders};
@@ -56,6 +58,8 @@ pub trait Engine {
 
     /// `None` if the queue does not exist.
     fn queue_report(&self, queue: QueueId) -> Option<QueueReport>;
+
+    fn queue_sizes(&self, queue: QueueId) -> Option<QueueSizes>;
 
     /// Takes what the log has finished. `true`: the node must be advanced.
     fn complete(&mut self) -> Result<bool, Self::Error>;
@@ -259,6 +263,10 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.for_each_frontend(|frontend, _| frontend.disk_measured(disk));
     }
 
+    pub fn memory_measured(&mut self, memory: ProcessMemory) {
+        self.for_each_frontend(|frontend, _| frontend.memory_measured(memory));
+    }
+
     pub fn opened(&mut self, session: SessionId, peer: Peer) {
         self.with_frontend(session, |frontend, cx| frontend.opened(session, peer, cx));
     }
@@ -410,6 +418,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             commands: &mut self.commands,
             records: self.engine.records(),
             queue_report: &|queue| self.engine.queue_report(queue),
+            queue_sizes: &|queue| self.engine.queue_sizes(queue),
             connections: &mut self.connections,
             access: &self.access.access(topology, self.now),
             entropy: &mut *self.entropy,

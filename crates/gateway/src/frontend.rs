@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use broker::command_batch::{Command, CommandBatch, DeliveryOutcome, Positions};
-use broker::counters::QueueReport;
+use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
 use broker::id::{
     ConsumerId, MessageRef, Millis, NamespaceId, QueueId, ReactorId, SessionId, Token,
@@ -89,6 +89,14 @@ impl Alarms {
     }
 }
 
+/// The memory of the server's process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ProcessMemory {
+    pub resident_bytes: u64,
+    /// Beyond it, producers are blocked.
+    pub bytes_max: Option<u64>,
+}
+
 /// The file system of the data directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DiskUsage {
@@ -152,6 +160,7 @@ pub struct Context<'a> {
     pub records: &'a dyn Records,
     /// The counts of a queue, without the commands of this batch.
     pub queue_report: &'a dyn Fn(QueueId) -> Option<QueueReport>,
+    pub queue_sizes: &'a dyn Fn(QueueId) -> Option<QueueSizes>,
     pub connections: &'a mut dyn Connections,
     pub access: &'a dyn Access,
     /// 64 random bits.
@@ -401,6 +410,8 @@ pub trait Frontend: OperatedFrontend {
 
     /// The latest disk measurement. The disk is measured only while there is work.
     fn disk_measured(&mut self, _disk: DiskUsage) {}
+
+    fn memory_measured(&mut self, _memory: ProcessMemory) {}
 
     /// The server stops: peers are notified if the protocol allows it. Each connection is closed
     /// once its output is sent, and then gets `closed`.

@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 use api::request::AlarmResource;
 use config::ServerConfig;
 use engine::megabytes;
-use gateway::frontend::{Alarms, DiskUsage};
+use gateway::frontend::{Alarms, DiskUsage, ProcessMemory};
 
 use crate::usage::{ResourceUsage, usable_memory_bytes};
 
@@ -285,6 +285,14 @@ impl ResourceMonitor {
     /// While an alarm is raised, it can end without any event in the process.
     pub fn deadline(&self) -> Option<Instant> {
         self.next_check.filter(|_| self.alarms.any())
+    }
+
+    /// As of the last measurement.
+    pub fn memory(&self) -> ProcessMemory {
+        ProcessMemory {
+            resident_bytes: self.usage.resident_bytes.unwrap_or(0),
+            bytes_max: self.limits.memory_max(),
+        }
     }
 
     /// The disk usage, if it was measured since the last call.

@@ -425,6 +425,7 @@ impl Reactor {
         })?;
         if let Some(disk) = self.monitor.take_disk() {
             self.event_loop.disk_measured(disk);
+            self.event_loop.memory_measured(self.monitor.memory());
         }
         Ok(())
     }

@@ -33,6 +33,7 @@ pub struct PolicyEntryConfig {
     pub dead_letter: Option<DeadLetterConfig>,
     pub send_advisory_if_no_consumers: Option<bool>,
     pub advisory_for_delivery: Option<bool>,
+    pub advisory_for_dispatched: Option<bool>,
     pub advisory_for_consumed: Option<bool>,
     pub advisory_for_discarding_messages: Option<bool>,
     pub advisory_for_slow_consumers: Option<bool>,

@@ -11,6 +11,7 @@ use openwire::WireFormatOptions;
 
 use super::cluster_clients::ClusterClients;
 use super::consumer::{ConsumerKey, OpenwireConsumer};
+use super::enqueue_times::EnqueueTimes;
 use super::housekeeping::Housekeeping;
 use super::memory_usage::MemoryUsage;
 use super::policy::PolicySteps;
@@ -23,7 +24,7 @@ use super::temporaries::TemporaryDestinations;
 use super::topics::KnownTopics;
 use super::watchers::{UsageCounts, Watchers};
 use super::xa_branches::ActiveBranches;
-use crate::frontend::{Alarms, DiskUsage};
+use crate::frontend::{Alarms, DiskUsage, ProcessMemory};
 use crate::partition::PartitionChooser;
 
 pub(super) struct OpenwireCoordinator {
@@ -54,6 +55,8 @@ pub(super) struct OpenwireCoordinator {
     /// While an alarm is raised, sends wait.
     pub alarms: Alarms,
     pub disk: Option<DiskUsage>,
+    pub memory: ProcessMemory,
+    pub enqueue_times: EnqueueTimes,
     /// Messages of all connections, including closed ones.
     pub counters: ClientCounters,
     pub producer_counters: ProducerCounters,
@@ -69,7 +72,10 @@ pub(super) struct OpenwireRouting {
 }
 
 impl OpenwireCoordinator {
-    pub fn new(settings: OpenwireSettings) -> OpenwireCoordinator {
+    pub fn new(mut settings: OpenwireSettings) -> OpenwireCoordinator {
+        if let Some(plugin) = &settings.activemq.plugins.redelivery {
+            plugin.keep_idle_queues(&mut settings.activemq.policies);
+        }
         let frame_bytes_max = i64::try_from(settings.frame_bytes_max).unwrap_or(i64::MAX);
         let platform = format!("Troika {}", env!("CARGO_PKG_VERSION"));
         let options =
@@ -78,7 +84,7 @@ impl OpenwireCoordinator {
             watchers: Watchers::new(&settings.broker_id),
             cluster_clients: ClusterClients::new(settings.cluster_clients),
             recovery_buffers: RecoveryBuffers::default(),
-            policy_steps: PolicySteps::of(&settings.activemq.policies),
+            policy_steps: PolicySteps::of(&settings.activemq),
             memory_usage: MemoryUsage::default(),
             system_usage: SystemUsage::new(settings.activemq.system_limits),
             housekeeping: Housekeeping::new(&settings.activemq.policies),
@@ -97,6 +103,8 @@ impl OpenwireCoordinator {
             record_buffer: Vec::new(),
             alarms: Alarms::NONE,
             disk: None,
+            memory: ProcessMemory::default(),
+            enqueue_times: EnqueueTimes::default(),
             counters: ClientCounters::default(),
             producer_counters: ProducerCounters::default(),
         }

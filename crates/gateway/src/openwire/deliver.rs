@@ -69,6 +69,7 @@ impl OpenwireConnection {
                     self.consumers.touch(key);
                 }
                 if scope.shared.policy_steps.delivering {
+                    scope.count_enqueue_time(delivery);
                     self.advise_dispatched(key, delivery, sequence, scope);
                 }
             }
@@ -267,7 +268,9 @@ pub(super) fn add_dead_letter_properties(message: &mut Message<'_>, envelope: &E
         return;
     };
     message.original_destination = Some(match (death.address, death.keys.first()) {
-        (TOPICS, Some(topic)) => Destination::topic(&**topic),
+        (TOPICS, Some(topic)) if SubscriptionQueue::of(death.queue).is_some() => {
+            Destination::topic(&**topic)
+        }
         // A redelivery goes to the queue of a subscription by its name.
         ("", _) if SubscriptionQueue::of(death.queue).is_some() => {
             let topic = message.original_destination.take();

@@ -321,12 +321,18 @@ impl OpenwireConnection {
             });
         }
         let was_full = std::mem::replace(&mut advisories.is_slow, is_full);
-        if wanted.slow_consumer && is_full && !was_full {
+        let slow = (wanted.slow_consumer && is_full && !was_full).then(|| {
             let info = OpenwireCommand::ConsumerInfo((*consumer.info).clone());
             let about = AdvisorySubject::Structure(Box::new(info.into()));
-            let advisory = Advisory::about(typed_topic("SlowConsumer", &place), about);
-            let advisory = advisory.with("consumerId", text(&consumer.id));
-            self.publish_advisory(&advisory, scope);
+            Advisory::about(typed_topic("SlowConsumer", &place), about)
+        });
+        let dispatched = wanted.dispatched.then(|| {
+            let topic = typed_topic("MessageDispatched", &place);
+            scope.advisory_of_stored(topic, &place, delivery.message)
+        });
+        let id = consumer.id.clone();
+        for advisory in dispatched.flatten().into_iter().chain(slow) {
+            self.publish_advisory(&advisory.with("consumerId", text(&id)), scope);
         }
     }
 

@@ -65,6 +65,7 @@ mod deliver;
 mod destination;
 mod dispatched;
 mod earlier_copies;
+mod enqueue_times;
 mod error;
 mod exchange_name;
 mod flow_control;
@@ -351,6 +352,7 @@ impl Frontend for OpenwireFrontend {
                 }
             }
             TopologyFact::QueueRemoved { id } => {
+                self.shared.enqueue_times.forget(*id);
                 self.scoped(cx, |scope| scope.advise_queue_removed(*id));
             }
             TopologyFact::UserRemoved { name } => {
@@ -449,6 +451,10 @@ impl Frontend for OpenwireFrontend {
 
     fn disk_measured(&mut self, disk: crate::frontend::DiskUsage) {
         self.shared.disk = Some(disk);
+    }
+
+    fn memory_measured(&mut self, memory: crate::frontend::ProcessMemory) {
+        self.shared.memory = memory;
     }
 
     fn stopping(&mut self, cx: &mut Context<'_>) {

@@ -9,6 +9,7 @@
 
 use openwire::DestinationKind;
 
+use super::ActivemqSettings;
 use super::destination::DestinationName;
 use super::limits::PENDING_MAX;
 use super::names::DEAD_LETTERS;
@@ -100,6 +101,7 @@ impl Default for DeadLetterQueues {
 pub struct OptionalAdvisories {
     pub no_consumer: bool,
     pub delivered: bool,
+    pub dispatched: bool,
     pub consumed: bool,
     pub discarded: bool,
     pub slow_consumer: bool,
@@ -147,7 +149,7 @@ impl DestinationPolicy {
     }
 }
 
-/// The steps of a message in which any policy takes part. The others look up no policy.
+/// The steps of a message in which any policy, or the statistics plugin, takes part. The others look up no policy.
 #[derive(Clone, Copy)]
 pub(super) struct PolicySteps {
     pub admitting: bool,
@@ -156,16 +158,19 @@ pub(super) struct PolicySteps {
 }
 
 impl PolicySteps {
-    pub fn of(policies: &DestinationPolicies) -> PolicySteps {
+    pub fn of(settings: &ActivemqSettings) -> PolicySteps {
+        let policies = &settings.policies;
         PolicySteps {
             admitting: policies.all().any(DestinationPolicy::controls_sends),
             publishing: policies.all().any(|it| {
                 let is_advised = it.advisories.delivered || it.advisories.no_consumer;
                 is_advised || it.memory_bytes_max.is_some() || it.recovery.is_some()
             }),
-            delivering: policies
-                .all()
-                .any(|it| it.advisories.consumed || it.advisories.slow_consumer),
+            delivering: settings.plugins.statistics
+                || policies
+                    .all()
+                    .map(|it| it.advisories)
+                    .any(|it| it.dispatched || it.consumed || it.slow_consumer),
         }
     }
 }

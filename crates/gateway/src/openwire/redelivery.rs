@@ -18,6 +18,7 @@ use super::ack_range::AckedMessages;
 use super::consumer::OpenwireConsumer;
 use super::dispatched::Dispatched;
 use super::names::SubscriptionQueue;
+use super::policy::DestinationPolicies;
 use super::wildcard;
 use crate::frontend::Context;
 
@@ -134,6 +135,22 @@ impl RedeliveryPlugin {
             token: None,
             attempts: count.saturating_add(1),
         }))
+    }
+
+    /// A queue looks idle while its messages wait for their redelivery. So it stays for the longest delay, too.
+    pub(super) fn keep_idle_queues(&self, destinations: &mut DestinationPolicies) {
+        let policies = self.queues.iter().map(|(_, policy)| policy);
+        let longest = policies.chain(&self.default).map(|policy| {
+            let last = policy.redeliveries_max.unwrap_or(u32::MAX);
+            let delays = [0, 1, last.saturating_sub(1)].map(|count| policy.delay_ms(count));
+            let ms = delays.into_iter().max().unwrap_or(0);
+            ms.saturating_mul(100 + u64::from(policy.spread_percent)) / 100
+        });
+        let longest = longest.max().unwrap_or(0);
+        let entries = destinations.queues.iter_mut().map(|(_, policy)| policy);
+        for policy in entries.chain([&mut destinations.others]) {
+            policy.idle_ms = policy.idle_ms.map(|ms| ms.saturating_add(longest));
+        }
     }
 
     /// Adds the delay to a message that is at its destination after `redeliveries`.

@@ -8,16 +8,17 @@ use broker::command_batch::Command as Ask;
 use broker::counters::QueueCounters;
 use broker::id::QueueId;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, PrimitiveMap, encode_map};
-use openwire::{DestinationKind, JavaString, Message, MessageKind};
+use openwire::{DestinationKind, JavaString, MESSAGE_WINDOW_BYTES, Message, MessageKind};
 
 use super::advisory::announced;
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::consumer::OpenwireConsumer;
 use super::destination::{DestinationName, single};
+use super::enqueue_times::WaitedTimes;
 use super::error::OpenwireError;
 use super::input::CommandProgress;
 use super::limits::{STATISTICS_QUEUES_MAX, STATISTICS_REPLIES_MAX};
-use super::names::{SubscriptionQueue, TOPICS};
+use super::names::{LISTENER, SubscriptionQueue, TOPICS};
 use super::selection::is_followed;
 use super::system_usage::SystemStore;
 use super::token::OpenwireToken;
@@ -84,6 +85,8 @@ impl StatisticsReply {
     /// What the replies for the broker and for a destination have in common.
     fn add_counts(&mut self, sums: &QueueSums, enqueued: u64, producers: u64) {
         let QueueCounters { stored, .. } = sums.counters;
+        let mean_bytes = stored.bytes.checked_div(stored.messages);
+        let mean_size = mean_bytes.map_or(0, |bytes| bytes + MESSAGE_WINDOW_BYTES as u64);
         for (key, number) in [
             ("size", sums.messages),
             ("enqueueCount", enqueued),
@@ -91,20 +94,33 @@ impl StatisticsReply {
             ("dispatchCount", sums.counters.deliveries.delivered),
             ("expiredCount", sums.counters.expired),
             ("inflightCount", sums.unsettled),
-            ("averageMessageSize", stored.bytes / stored.messages.max(1)),
+            ("averageMessageSize", mean_size),
             ("consumerCount", sums.consumers),
             ("producerCount", producers),
         ] {
             self.long(key, number);
         }
-        // Not measured. A Java client fails when it reads a number that is absent.
-        for key in ["messagesCached", "memoryUsage", "memoryLimit"] {
-            self.long(key, 0);
+        // ActiveMQ never counts these either. A Java client fails when it reads a number that is absent.
+        self.long("messagesCached", 0);
+    }
+
+    fn add_enqueue_times(&mut self, times: WaitedTimes) {
+        for (key, ms) in [
+            ("averageEnqueueTime", times.mean_ms()),
+            ("maxEnqueueTime", times.max_ms as f64),
+            ("minEnqueueTime", times.min_ms as f64),
+        ] {
+            self.put(key, OpenwireValue::Double(ms));
         }
-        self.put("memoryPercentUsage", OpenwireValue::Int(0));
-        for key in ["averageEnqueueTime", "maxEnqueueTime", "minEnqueueTime"] {
-            self.put(key, OpenwireValue::Double(0.0));
-        }
+    }
+
+    /// `limit` is 0 if there is none.
+    fn add_usage(&mut self, part: &str, used: u64, limit: u64) {
+        let percent = (u128::from(used) * 100).checked_div(limit.into());
+        let percent = i32::try_from(percent.unwrap_or(0)).unwrap_or(i32::MAX);
+        self.long(&format!("{part}Usage"), used);
+        self.long(&format!("{part}Limit"), limit);
+        self.put(&format!("{part}PercentUsage"), OpenwireValue::Int(percent));
     }
 }
 
@@ -192,6 +208,13 @@ impl OpenwireConnection {
         let producers = connections.map(|it| it.sessions.producers().count() as u64);
         let mut reply = StatisticsReply::new(scope);
         reply.add_counts(&sums, sums.counters.stored.messages, producers.sum());
+        reply.add_enqueue_times(scope.shared.enqueue_times.total);
+        let memory = scope.shared.memory;
+        reply.add_usage(
+            "memory",
+            memory.resident_bytes,
+            memory.bytes_max.unwrap_or(0),
+        );
         let (total, free) =
             (scope.shared.disk).map_or((0, 0), |it| (it.total_bytes, it.free_bytes));
         for (part, store) in ["store", "temp"].into_iter().zip(SystemStore::ALL) {
@@ -199,10 +222,7 @@ impl OpenwireConnection {
             let own = scope.shared.system_usage.report(store);
             let disk = (total.saturating_sub(free), total);
             let (used, total) = own.map_or(disk, |it| (it.used, it.limit));
-            let percent = (u128::from(used) * 100 / u128::from(total.max(1))) as i32;
-            reply.long(&format!("{part}Usage"), used);
-            reply.long(&format!("{part}Limit"), total);
-            reply.put(&format!("{part}PercentUsage"), OpenwireValue::Int(percent));
+            reply.add_usage(part, used, total);
         }
         let url = scope.shared.settings.url_for(self.client.peer());
         reply.text("openwire", &url);
@@ -288,18 +308,36 @@ fn queues_of(place: &DestinationName, cx: &Context<'_>) -> BTreeSet<QueueId> {
     if place.kind != DestinationKind::Topic {
         return cx.names.queue(&place.name).iter().map(|it| it.id).collect();
     }
-    let mut queues = BTreeSet::new();
-    if let Some(topics) = cx.names.address(TOPICS) {
-        cx.topology
-            .can_route_to(topics, Some(&place.name), &mut |id| {
-                let queue = cx.topology.queue_by_id(id);
-                if queue.is_some_and(|it| SubscriptionQueue::of(&it.spec.name).is_some()) {
-                    queues.insert(id);
-                }
-                false
-            });
-    }
-    queues
+    let topics = cx.names.address(TOPICS).into_iter();
+    let bound = topics.flat_map(|topics| cx.topology.queues_bound(topics, &place.name));
+    let bound = bound.filter_map(|id| cx.topology.queue_by_id(id));
+    let subscriptions = bound.filter(|it| SubscriptionQueue::of(&it.spec.name).is_some());
+    subscriptions.map(|queue| queue.id).collect()
+}
+
+/// What counts for the memory limit of a destination, and that limit. Without one, the memory that its queues need
+/// in the server, and the server's limit.
+fn memory_of(
+    place: &DestinationName,
+    queues: &BTreeSet<QueueId>,
+    scope: &OpenwireScope<'_, '_>,
+) -> (u64, u64) {
+    let cx = &*scope.cx;
+    let policy = scope.shared.settings.activemq.policies.of(place);
+    let Some(limit) = policy.memory_limit(place.kind) else {
+        let sizes = queues.iter().copied().filter_map(cx.queue_sizes);
+        let used = sizes.map(|sizes| sizes.memory_bytes).sum();
+        return (used, scope.shared.memory.bytes_max.unwrap_or(0));
+    };
+    let counted = |id: &QueueId| {
+        let name = &cx.topology.queue_by_id(*id)?.spec.name;
+        if place.kind.is_topic() && !name.starts_with(LISTENER) {
+            return None;
+        }
+        let messages = (cx.queue_report)(*id)?.status.messages();
+        Some(messages * MESSAGE_WINDOW_BYTES as u64 + (cx.queue_sizes)(*id)?.body_bytes)
+    };
+    (queues.iter().filter_map(counted).max().unwrap_or(0), limit)
 }
 
 fn destination_statistics(
@@ -307,7 +345,7 @@ fn destination_statistics(
     queues: BTreeSet<QueueId>,
     scope: &OpenwireScope<'_, '_>,
 ) -> StatisticsReply {
-    let sums = QueueSums::of(queues, scope.cx);
+    let sums = QueueSums::of(queues.iter().copied(), scope.cx);
     let enqueued = match place.kind.is_topic() {
         true => scope.shared.topics.published(&place.name),
         false => sums.counters.stored.messages,
@@ -316,6 +354,9 @@ fn destination_statistics(
     let mut reply = StatisticsReply::new(scope);
     reply.text("destinationName", &place.qualified());
     reply.add_counts(&sums, enqueued, producers);
+    let (used, limit) = memory_of(place, &queues, scope);
+    reply.add_usage("memory", used, limit);
+    reply.add_enqueue_times(scope.shared.enqueue_times.of(queues));
     reply
 }
 

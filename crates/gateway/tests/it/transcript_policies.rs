@@ -73,6 +73,7 @@ fn policy(words: &mut TranscriptWords<'_>) -> DestinationPolicy {
         advisories: OptionalAdvisories {
             no_consumer: words.has("advise-no-consumer"),
             delivered: words.has("advise-delivered"),
+            dispatched: words.has("advise-dispatched"),
             consumed: words.has("advise-consumed"),
             discarded: words.has("advise-discarded"),
             slow_consumer: words.has("advise-slow"),

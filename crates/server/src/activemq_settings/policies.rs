@@ -70,6 +70,7 @@ fn policy(entry: &PolicyEntryConfig, config: &ActivemqConfig) -> DestinationPoli
         advisories: OptionalAdvisories {
             no_consumer: is_on(entry.send_advisory_if_no_consumers),
             delivered: is_on(entry.advisory_for_delivery),
+            dispatched: is_on(entry.advisory_for_dispatched),
             consumed: is_on(entry.advisory_for_consumed),
             discarded: is_on(entry.advisory_for_discarding_messages),
             slow_consumer: is_on(entry.advisory_for_slow_consumers),

@@ -20,6 +20,7 @@ const ATTRIBUTES: &[(&str, XmlType)] = &[
     ("alwaysRetroactive", Flag),
     ("sendAdvisoryIfNoConsumers", Flag),
     ("advisoryForDelivery", Flag),
+    ("advisoryForDispatched", Flag),
     ("advisoryForConsumed", Flag),
     ("advisoryForDiscardingMessages", Flag),
     ("advisoryForSlowConsumers", Flag),
@@ -102,7 +103,6 @@ impl XmlTranslator<'_> {
         for (name, usual) in [
             ("useConsumerPriority", true),
             ("strictOrderDispatch", false),
-            ("advisoryForDispatched", false),
         ] {
             self.expect(entry, name, usual, Omitted(MISSING.into()));
         }

@@ -124,6 +124,10 @@ impl Engine for SimEngine {
         self.engine.node.queue_report(queue)
     }
 
+    fn queue_sizes(&self, queue: broker::id::QueueId) -> Option<broker::counters::QueueSizes> {
+        self.engine.node.queue_sizes(queue)
+    }
+
     fn records(&self) -> &dyn Records {
         &self.engine.records
     }
