@@ -1,8 +1,9 @@
-<!-- For the scenario openwire.Policies. policies.toml says the same to Troika. -->
+<!-- For the scenario openwire.Policies. policies.toml says the same. -->
 <beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
   xsi:schemaLocation="http://www.springframework.org/schema/beans
     http://www.springframework.org/schema/beans/spring-beans.xsd
     http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
+  <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
   <broker xmlns="http://activemq.apache.org/schema/core" useJmx="false" schedulePeriodForDestinationPurge="200"
     offlineDurableSubscriberTimeout="2000" offlineDurableSubscriberTaskSchedule="200">
     <destinationPolicy><policyMap><policyEntries>
@@ -55,6 +56,8 @@
       <policyEntry topic="IDLE.>" gcInactiveDestinations="true" inactiveTimeoutBeforeGC="1000"/>
     </policyEntries></policyMap></destinationPolicy>
     <destinations><queue physicalName="START.Queue"/><topic physicalName="START.Topic"/></destinations>
-    <transportConnectors><transportConnector name="openwire" uri="tcp://127.0.0.1:61616"/></transportConnectors>
+    <transportConnectors>
+      <transportConnector name="openwire" uri="tcp://127.0.0.1:${openwire.port:61616}"/>
+    </transportConnectors>
   </broker>
 </beans>

@@ -1,7 +1,10 @@
 //! `cargo xtask differential`: plays the same scripts with an original broker and with Troika, and
 //! compares what their clients receive: from RabbitMQ over AMQP or from its HTTP API, and from the
 //! HTTP API of ActiveMQ. The scripts and the programs that play them are in
-//! `crates/conformance/python/differential`.
+//! `crates/conformance/python/differential`. [`same_xml`] compares what ActiveMQ's clients see.
+
+mod outcomes;
+mod same_xml;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -12,14 +15,16 @@ use crate::root;
 
 pub const USAGE: &str =
     "       cargo xtask differential amqp|http|activemq [--record] [--only TEXT] [--troika FILE]
-       cargo xtask differential amqp --random N [--seed S] [--troika FILE]";
+       cargo xtask differential amqp --random N [--seed S] [--troika FILE]
+       cargo xtask differential activemq-xml [--only TEXT] [--troika FILE]";
 
 pub const HELP: &str =
     "differential  compares Troika's answers with those of the real RabbitMQ, as root, or ActiveMQ
+        activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
         --record     writes their answers to the scripts
-        --only X     only sections whose name contains X
+        --only X     only the sections, or the programs and files, whose name contains X
         --random N   N random sequences of commands instead of the scripts, from seed S (1)
-        --troika F   an existing release build instead of a new one";
+        --troika F   an existing binary instead of a new release build";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ComparedApi {
@@ -28,6 +33,8 @@ enum ComparedApi {
     Http,
     /// ActiveMQ's.
     Activemq,
+    /// OpenWire and STOMP, with the same `activemq.xml`.
+    ActivemqXml,
 }
 
 /// The arguments of the Python program, and the binary to test.
@@ -44,6 +51,7 @@ impl DifferentialPlan {
             Some((&"amqp", rest)) => (ComparedApi::Amqp, rest),
             Some((&"http", rest)) => (ComparedApi::Http, rest),
             Some((&"activemq", rest)) => (ComparedApi::Activemq, rest),
+            Some((&"activemq-xml", rest)) => (ComparedApi::ActivemqXml, rest),
             _ => return Err(USAGE.into()),
         };
         let mut plan = DifferentialPlan {
@@ -53,7 +61,7 @@ impl DifferentialPlan {
         };
         while let Some((&word, more)) = rest.split_first() {
             rest = more;
-            if word == "--record" {
+            if word == "--record" && api != ComparedApi::ActivemqXml {
                 plan.arguments.push("record=true".into());
                 continue;
             }
@@ -78,8 +86,14 @@ impl DifferentialPlan {
 
 pub fn run(words: &[&str]) -> Result<(), String> {
     let plan = DifferentialPlan::parse(words)?;
-    install::python()?;
     let original = match plan.api {
+        ComparedApi::ActivemqXml => {
+            let only = plan
+                .arguments
+                .last()
+                .and_then(|it| it.strip_prefix("filter="));
+            return same_xml::run(only.unwrap_or_default(), plan.troika.as_deref());
+        }
         ComparedApi::Amqp | ComparedApi::Http => {
             install::rabbitmq()?;
             ComparedBroker::RabbitMqWithPlugins
@@ -89,6 +103,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             ComparedBroker::ActiveMqDistribution
         }
     };
+    install::python()?;
     let binary = troika_binary(plan.troika.as_deref())?;
     let original = RunningBroker::start(original, &binary)?;
     let troika = RunningBroker::start(ComparedBroker::Troika, &binary)?;
@@ -106,6 +121,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             .arg(format!("rabbitmq={}", original.ports.management()))
             .arg(format!("rabbitmq_amqp={}", original.ports.amqp()))
             .arg(format!("management={}", troika.ports.management())),
+        ComparedApi::ActivemqXml => unreachable!("it has its own programs"),
         ComparedApi::Activemq => compare
             .arg(folder.join("compare_activemq.py"))
             .arg(format!("activemq={}", original.ports.activemq_api()))
@@ -139,6 +155,7 @@ mod tests {
             &["amqp", "--z", "1"],
             &["http", "--random", "1"],
             &["activemq", "--seed", "1"],
+            &["activemq-xml", "--record"],
         ] {
             assert!(DifferentialPlan::parse(wrong).is_err(), "{wrong:?}");
         }

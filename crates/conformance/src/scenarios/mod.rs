@@ -2,6 +2,7 @@
 
 mod access;
 mod activemq_xml;
+pub mod compared;
 mod cross_protocol;
 pub mod follower;
 mod stomp;

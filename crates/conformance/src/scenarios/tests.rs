@@ -52,6 +52,9 @@ fn every_program_on_disk_is_run() {
     run.extend(cluster::WATCHERS.map(String::from));
     let clients = cluster::scenarios().flat_map(|case| case.clients);
     run.extend(clients.map(|client| client.program.to_string()));
+    let compared = compared::GROUPS.iter().flat_map(|group| group.programs);
+    run.extend(compared.map(|(_, program, _)| program.to_string()));
+    run.insert("observed.Observer".into());
     let mut found = BTreeSet::new();
     for case in cases() {
         if let CaseKind::Program(programs) = case.kind {

@@ -5,6 +5,7 @@
 //! RabbitMQ's classic queues confirm without their own sync, which is an advantage for RabbitMQ.
 
 pub mod cluster;
+pub mod from_xml;
 mod rabbitmq;
 mod rocketmq;
 

@@ -54,8 +54,8 @@ public final class Policies {
           p.waitsWhenFull(new ActiveMQQueue("FULL.wait"));
           p.waitsWhenFull(new ActiveMQTopic("FULL.wait"));
           p.idle();
-          // In ActiveMQ, the entry of this queue lets the sends to all destinations fail from here on.
-          p.failsWhenFull();
+          // ActiveMQ 5.18.3 lets this send wait for ever. observed.PolicyDetails compares it, with a timeout.
+          if (s.arg("failing", "yes").equals("yes")) p.failsWhenFull();
         });
   }
 

@@ -112,7 +112,7 @@ public final class SystemUsage {
     fill("other", DeliveryMode.PERSISTENT, "Persistent store is Full", 0, 0);
     producer.send(session.createQueue("other"), session.createMessage(), DeliveryMode.NON_PERSISTENT, 4, 0);
     producer.send(session.createTemporaryQueue(), session.createMessage());
-    if (!s.arg("activemq_api", "").isEmpty()) {
+    if (!s.arg("jolokia", "yes").equals("no")) {
       String found = jolokia("BrokerName,MemoryLimit,StoreLimit,StorePercentUsage");
       for (String part : new String[] {"Name\":\"shop\"", ":2097152", ":6291456", "Usage\":100"}) {
         s.check(found.contains(part), part + " in " + found);
