@@ -10,6 +10,9 @@ mod frontends;
 #[path = "../../crates/gateway/tests/it/harness.rs"]
 mod harness;
 #[allow(dead_code)]
+#[path = "../../crates/gateway/tests/it/harness_access.rs"]
+mod harness_access;
+#[allow(dead_code)]
 #[path = "../../crates/gateway/tests/it/lookup.rs"]
 mod lookup;
 #[path = "../targets/frontend_amqp.rs"]

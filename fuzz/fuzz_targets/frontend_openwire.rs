@@ -7,6 +7,9 @@ mod frontends;
 #[path = "../../crates/gateway/tests/it/harness.rs"]
 mod harness;
 #[allow(dead_code)]
+#[path = "../../crates/gateway/tests/it/harness_access.rs"]
+mod harness_access;
+#[allow(dead_code)]
 #[path = "../../crates/gateway/tests/it/lookup.rs"]
 mod lookup;
 #[allow(dead_code)]
