@@ -395,7 +395,14 @@ impl ServerConfig {
         if config.tls.certificate.is_some() {
             config.listeners.open_tls_ports();
         }
+        for port in config.broker.further_ports(config.listeners.remoting) {
+            config.listeners.close_default_at(port);
+            config
+                .listeners
+                .close_default_at(ListenersConfig::vip_beside(port));
+        }
         if let Some(cluster) = &mut config.cluster {
+            config.listeners.close_default_at(cluster.listen_port());
             cluster.cookie = node
                 .and_then(RabbitmqNode::cookie)
                 .filter(|_| !has_secret_file);

@@ -18,6 +18,9 @@ use per_listener::{ListenHosts, PerListener};
 /// RocketMQ clients expect the VIP channel this many ports below the broker's port.
 const VIP_DISTANCE: u16 = 2;
 
+const AMQP_PORT: u16 = 5672;
+const OPENWIRE_PORT: u16 = 61616;
+
 /// The addresses, and the port of each listener. With port 0 the system chooses one.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
@@ -84,8 +87,8 @@ impl Default for ListenersConfig {
             bind: vec![ListenHost::Name(ListenHost::LOCALHOST.into())],
             bind_of: PerListener::default(),
             connections_of: PerListener::default(),
-            amqp: 5672,
-            openwire: 61616,
+            amqp: AMQP_PORT,
+            openwire: OPENWIRE_PORT,
             nameserver: 9876,
             remoting: 10911,
             remoting_vip: None,

@@ -51,6 +51,7 @@ mod node_config;
 pub mod parts;
 pub mod password_checker;
 mod pending_logins;
+mod port_offer;
 mod proxy;
 pub mod reactor;
 mod recent_lines;

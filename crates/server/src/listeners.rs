@@ -2,7 +2,7 @@
 //! reserved before anything else starts, so that a port in use is found early.
 //!
 //! Caveat: on Linux two sockets can reserve the same port while neither listens. The second one
-//! then fails to listen.
+//! then fails to listen. In both cases it [asks](port_offer) for the port.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
@@ -15,6 +15,7 @@ use config::{ListenHost, ListenerName, ListenersConfig, ServerConfig};
 use gateway::frontend::Protocol;
 
 use crate::error::ServerError;
+use crate::port_offer::{self, PortOffer};
 use crate::tls::TlsMode;
 use crate::transport::ClientTransport;
 
@@ -54,13 +55,15 @@ pub(crate) struct ClosedPort {
 /// A listening socket.
 pub(crate) struct Listener {
     pub name: ListenerName,
-    at: SocketAddr,
+    pub at: SocketAddr,
     /// Every connection begins with a PROXY header.
     pub expects_proxy_header: bool,
     pub tls: Option<TlsMode>,
     pub transport: ClientTransport,
     is_usual: bool,
     pub socket: TcpListener,
+    /// Only at a default port.
+    pub offer: Option<PortOffer>,
 }
 
 /// Reserves the port of every listener at every address. Fails if one is not available, unless it is only a
@@ -158,6 +161,12 @@ fn reserve_port(
     addresses: &[ListenAddress],
 ) -> Result<impl Iterator<Item = ReservedPort>, ServerError> {
     let mut bound = bind_all(addresses, port);
+    if let Err(BindError { at, source }) = &bound
+        && is_taken(source)
+        && port_offer::ask_for(name, *at)
+    {
+        bound = bind_all(addresses, port);
+    }
     for _ in 1..CHOSEN_PORTS_MAX {
         if port != 0 || !bound.as_ref().is_err_and(|fault| is_taken(&fault.source)) {
             break;
@@ -199,29 +208,21 @@ fn is_taken(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::AddrInUse
 }
 
-impl ReservedPort {
-    /// Starts to accept connections.
-    pub fn listen(self) -> Result<Listener, ServerError> {
-        let (name, at, tls) = (self.name, self.at, self.tls);
-        let expects_proxy_header = self.expects_proxy_header;
-        Ok(Listener {
-            name,
-            at,
-            expects_proxy_header,
-            tls,
-            transport: self.transport,
-            is_usual: self.is_usual,
-            socket: TcpListener::from_std(self.listen_alone()?),
-        })
+/// Listens, if need be after another server has closed its default port.
+fn listen_or_ask(socket: &Socket, name: ListenerName, at: SocketAddr) -> io::Result<()> {
+    match socket.listen(BACKLOG) {
+        Err(error) if is_taken(&error) && port_offer::ask_for(name, at) => socket.listen(BACKLOG),
+        listening => listening,
     }
+}
 
+impl ReservedPort {
     /// Starts to accept connections outside the reactor. The socket does not block.
     pub fn listen_alone(self) -> Result<std::net::TcpListener, ServerError> {
         let ReservedPort {
             name, at, socket, ..
         } = self;
-        let listening = socket.listen(BACKLOG);
-        listening
+        listen_or_ask(&socket, name, at)
             .and_then(|()| socket.set_nonblocking(true))
             .map_err(|source| ServerError::Listen { name, at, source })?;
         Ok(socket.into())
@@ -257,21 +258,28 @@ impl ClosedPort {
                 socket
             }
         };
+        // Offered first: another server may find the port taken at once.
+        let offer = self.is_usual.then(|| PortOffer::at(at)).flatten();
+        // A request can block, so it is not repeated.
+        let listening = match self.is_reported {
+            true => socket.listen(BACKLOG),
+            false => listen_or_ask(&socket, name, at),
+        };
         // It stays reserved, so that the system gives it to no connection before the next attempt.
-        if let Err(source) = socket.listen(BACKLOG) {
+        if let Err(source) = listening.and_then(|()| socket.set_nonblocking(true)) {
             self.reserved = Some(socket);
             return Err(ServerError::Listen { name, at, source });
         }
-        let port = ReservedPort {
+        Ok(Listener {
             name,
             at,
             expects_proxy_header: self.expects_proxy_header,
             tls: self.tls,
             transport: self.transport,
             is_usual: self.is_usual,
-            socket,
-        };
-        port.listen()
+            socket: TcpListener::from_std(socket.into()),
+            offer,
+        })
     }
 }
 
@@ -287,6 +295,7 @@ impl Listener {
             transport,
             is_usual,
             socket,
+            offer: _,
         } = self;
         let only_v6 = at.is_ipv6() && SockRef::from(&socket).only_v6().unwrap_or(false);
         drop(socket);
@@ -418,90 +427,4 @@ fn bind(at: SocketAddr, beside_ipv4: bool) -> io::Result<(SocketAddr, Socket)> {
 }
 
 #[cfg(test)]
-mod tests {
-    use config::OptionalPort;
-
-    use super::*;
-
-    fn config(bind: &[&str]) -> ListenersConfig {
-        ListenersConfig {
-            bind: bind.iter().map(|host| host.parse().unwrap()).collect(),
-            amqp: 0,
-            openwire: 0,
-            nameserver: 0,
-            remoting: 0,
-            management: 0,
-            metrics: 0,
-            activemq_api: 0,
-            ..ListenersConfig::default()
-        }
-    }
-
-    #[test]
-    fn a_name_stands_for_all_its_addresses() {
-        let ips = |hosts: &[&str]| -> Vec<String> {
-            let addresses = resolve(&config(hosts).bind).unwrap();
-            addresses.iter().map(|found| found.ip.to_string()).collect()
-        };
-        assert_eq!(ips(&["localhost"]), ["127.0.0.1", "::1"]);
-        assert_eq!(ips(&["::1", "localhost"]), ["::1", "127.0.0.1"]);
-        let unknown = resolve(&config(&["no-such-host.invalid"]).bind).unwrap_err();
-        assert!(unknown.to_string().contains("no-such-host.invalid"));
-    }
-
-    #[test]
-    fn a_listener_has_one_port_at_all_addresses() {
-        for bind in [&["localhost"][..], &["0.0.0.0", "::"], &["127.0.0.1"]] {
-            let reserved = reserve(&config(bind)).unwrap_or_else(|fault| panic!("{fault}"));
-            for (name, _) in config(bind).open() {
-                let of_it = reserved.iter().filter(|reserved| reserved.name == name);
-                let mut ports: Vec<u16> = of_it.map(|reserved| reserved.at.port()).collect();
-                ports.dedup();
-                assert_eq!(ports.len(), 1, "{name} at {bind:?}");
-            }
-            for reserved in reserved {
-                reserved.listen().unwrap_or_else(|fault| panic!("{fault}"));
-            }
-        }
-    }
-
-    #[test]
-    fn a_port_stays_reserved_while_another_process_listens_at_it() {
-        let port = reserve(&config(&["127.0.0.1"])).unwrap().remove(0);
-        let mut closed = port.listen().unwrap().close();
-        let other = std::net::TcpListener::bind(closed.at).unwrap();
-        assert!(closed.open().is_err());
-        drop(other);
-        // Without `SO_REUSEADDR`, like the socket of a connection.
-        let stranger = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-        assert!(stranger.bind(&closed.at.into()).is_err());
-        closed.open().unwrap();
-    }
-
-    #[test]
-    fn a_default_port_that_is_taken_is_skipped_and_a_chosen_one_is_not() {
-        let taken = 7613;
-        // An address of this process alone, with ports below those that the system chooses.
-        let [_, high, middle, low] = std::process::id().to_be_bytes();
-        let own = Ipv4Addr::new(127, 128 | high, middle, low);
-        let _other = std::net::TcpListener::bind((own, taken)).unwrap();
-        let mut config = config(&[&own.to_string()]);
-        (config.openwire, config.stomp) = (7616, OptionalPort::Usual(taken));
-        (config.stomp_ws, config.web_stomp) = (OptionalPort::Usual(7614), OptionalPort::Closed);
-        let first = reserve(&config).unwrap();
-        let usual = |ports: &[ReservedPort]| {
-            Vec::from_iter(ports.iter().filter(|it| it.is_usual).map(|it| it.name))
-        };
-        assert_eq!(usual(&first), [ListenerName::StompWs]);
-        config.stomp = OptionalPort::Chosen(taken);
-        let error = reserve(&config).err().unwrap().to_string();
-        assert!(error.contains("--stomp-port"), "{error}");
-    }
-
-    #[test]
-    fn an_address_that_was_given_must_exist() {
-        // 192.0.2.0/24 is reserved for documentation.
-        let fault = reserve(&config(&["127.0.0.1", "192.0.2.1"])).err().unwrap();
-        assert!(fault.to_string().contains("192.0.2.1"), "{fault}");
-    }
-}
+mod tests;

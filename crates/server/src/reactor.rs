@@ -83,6 +83,8 @@ pub(crate) use lead::{CreateFrontends, LeadSettings};
 pub(crate) const WAKER: Token = Token(usize::MAX);
 /// A signal has set the stop flag.
 pub(crate) const SIGNAL: Token = Token(usize::MAX - 1);
+/// Another server asks for a default port.
+const PORT_REQUEST: Token = Token(usize::MAX - 2);
 const LISTENERS: usize = usize::MAX - LISTENERS_MAX;
 /// Seven listeners at every address.
 const LISTENERS_MAX: usize = 4096;
@@ -114,6 +116,7 @@ pub(crate) struct Reactor {
     /// They open when this server leads or relays.
     closed_ports: Vec<ClosedPort>,
     closures: PortClosures,
+    has_port_request: bool,
     routing: ClientRouting,
     own_addresses: serving_nodes::OwnAddresses,
     lead: LeadSettings,
@@ -192,6 +195,7 @@ impl Reactor {
                 is_without_lead: true,
                 ..PortClosures::default()
             },
+            has_port_request: false,
             routing: ClientRouting::default(),
             phase: LeadPhase::Absent,
             is_renewing_lead: false,

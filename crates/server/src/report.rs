@@ -87,7 +87,7 @@ pub(crate) fn anonymous(networks: &[Network]) {
     }
 }
 
-pub(crate) fn listening(addresses: &[(ListenerName, SocketAddr)]) {
+pub(crate) fn listening(config: &ListenersConfig, addresses: &[(ListenerName, SocketAddr)]) {
     let mut ips: Vec<IpAddr> = Vec::new();
     for (_, address) in addresses {
         if !ips.contains(&address.ip()) {
@@ -95,6 +95,12 @@ pub(crate) fn listening(addresses: &[(ListenerName, SocketAddr)]) {
         }
     }
     tracing::info!("listening at {}", joined(&ips));
+    if config.leaves_defaults() {
+        tracing::info!(
+            "the default ports of STOMP stay closed, because AMQP or OpenWire is not at its own; \
+             listeners.stomp and listeners.stomp_ws open them"
+        );
+    }
 }
 
 /// Logs the ports of a standby that another process uses. The active server uses all of them if it

@@ -243,7 +243,7 @@ impl Server {
             reactor.begin_first_lead()?;
             report::users(reactor.topology(), &remote_logins);
         }
-        report::listening(&addresses);
+        report::listening(&config.listeners, &addresses);
         let http_ports = http_ports.into_iter().map(|port| {
             let (name, tls) = (port.name, port.tls.map(|_| Arc::clone(&tls)));
             let listener = port.listen_alone()?;

@@ -4,7 +4,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::Value;
 
-use super::{ListenerName, ListenersConfig};
+use super::{AMQP_PORT, ListenerName, ListenersConfig, OPENWIRE_PORT};
 
 /// A port, or `false`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,6 +65,22 @@ impl Serialize for OptionalPort {
     }
 }
 
+impl ListenerName {
+    pub fn serves_stomp(self) -> bool {
+        matches!(
+            self,
+            ListenerName::Stomp
+                | ListenerName::Stomps
+                | ListenerName::StompWs
+                | ListenerName::StompWss
+                | ListenerName::WebStomp
+                | ListenerName::WebStompTls
+                | ListenerName::Auto
+                | ListenerName::AutoTls
+        )
+    }
+}
+
 impl ListenersConfig {
     /// Whether a listener is open only by default.
     pub fn is_usual(&self, name: ListenerName) -> bool {
@@ -85,13 +101,24 @@ impl ListenersConfig {
         needed.filter_map(|name| Some((name, self.port(name)?)))
     }
 
-    /// A default gives way to any other listener. A server that lets the system choose its OpenWire port runs
-    /// beside another broker, and leaves the usual ports to that one.
+    /// A server whose AMQP or OpenWire port is moved most likely runs beside another broker.
+    fn is_beside_another(&self) -> bool {
+        (self.amqp, self.openwire) != (AMQP_PORT, OPENWIRE_PORT)
+    }
+
+    /// Whether STOMP has no port only because the defaults are left to another broker.
+    pub fn leaves_defaults(&self) -> bool {
+        self.is_beside_another()
+            && self.is_usual(ListenerName::Stomp)
+            && !self.open().any(|(name, _)| name.serves_stomp())
+    }
+
+    /// A default gives way to any other listener, and to another broker.
     pub(super) fn optional(&self, port: OptionalPort) -> Option<u16> {
         let OptionalPort::Usual(usual) = port else {
             return port.number();
         };
-        let is_free = self.openwire != 0 && self.needed().all(|(_, other)| other != usual);
+        let is_free = !self.is_beside_another() && self.needed().all(|(_, other)| other != usual);
         is_free.then_some(usual)
     }
 
@@ -103,6 +130,20 @@ impl ListenersConfig {
                 (OptionalPort::Usual(_), None) => OptionalPort::Closed,
                 _ => port,
             });
+    }
+
+    /// Closes a default, because the server needs its port for something that is no listener.
+    pub(crate) fn close_default_at(&mut self, needed: u16) {
+        for port in [
+            &mut self.stomp,
+            &mut self.stomps,
+            &mut self.stomp_ws,
+            &mut self.web_stomp,
+        ] {
+            if *port == OptionalPort::Usual(needed) {
+                *port = OptionalPort::Closed;
+            }
+        }
     }
 
     /// The listener whose port is also that of `auto` or `auto_tls`.
@@ -186,6 +227,16 @@ mod tests {
         for (text, expected) in [
             ("", "stomp=61613? stomp_ws=61614? web_stomp=15674?"),
             ("listeners.openwire = 0", ""),
+            ("listeners.openwire = 61617", ""),
+            ("listeners.amqp = 5673", ""),
+            (
+                "listeners.remoting = 61594\nbroker.groups = ['broker-a', 'b']",
+                "stomp=61613? web_stomp=15674?",
+            ),
+            (
+                "[cluster]\nnodes = ['a:15674']\nadvertise = 'a:15674'\nsecret_file = 's'",
+                "stomp=61613? stomp_ws=61614?",
+            ),
             ("[listeners]\nopenwire = 0\nstomp = 61613", "stomp=61613"),
             (
                 "[listeners]\nmanagement = 15674\nstomp = false",

@@ -17,6 +17,7 @@ use super::advisory::Advisory;
 use super::connection::OpenwireScope;
 use super::destination::DestinationName;
 use super::policy::{DestinationPolicies, DestinationPolicy, RecoveryPolicy};
+use super::topics::KnownTopics;
 use crate::frontend::Protocol;
 
 /// Its number is never used for a connection.
@@ -156,6 +157,9 @@ impl OpenwireScope<'_, '_> {
         let nobody = Arc::default();
         for name in &self.shared.settings.activemq.topics {
             self.shared.topics.add(name, &nobody);
+        }
+        for name in KnownTopics::subscribed(self.cx.names) {
+            self.shared.topics.add(&name, &nobody);
         }
     }
 

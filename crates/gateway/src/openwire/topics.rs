@@ -105,7 +105,7 @@ impl KnownTopics {
     }
 
     /// The topics that durable subscriptions name.
-    fn subscribed(names: TopologyScope<'_>) -> BTreeSet<Box<str>> {
+    pub fn subscribed(names: TopologyScope<'_>) -> BTreeSet<Box<str>> {
         let mut known = BTreeSet::new();
         let Some(topics) = names.address(TOPICS).map(|address| address.id) else {
             return known;

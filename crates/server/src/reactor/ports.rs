@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use config::ListenerName;
 use mio::{Interest, Token};
 
-use super::{ActiveListener, LISTENERS, Reactor};
+use super::{ActiveListener, LISTENERS, PORT_REQUEST, Reactor};
 use crate::error::ServerError;
 use crate::listeners::{self, ClosedPort, Listener};
+use crate::port_offer::PortOffer;
 
 /// Between two attempts to open a port that another process has taken.
 const PORT_RETRY: Duration = Duration::from_secs(1);
@@ -33,7 +34,7 @@ pub struct PortClosures {
     pub failures: BTreeMap<u16, String>,
     /// When these are tried again.
     pub retry_at: Option<Instant>,
-    /// Default ports that another process has taken. They are not tried again.
+    /// Default ports that another process has taken or asked for. They are not tried again.
     pub skipped: BTreeSet<u16>,
 }
 
@@ -81,10 +82,46 @@ impl Reactor {
         let registry = self.poll.registry();
         let registered = registry.register(&mut listener.socket, token, Interest::READABLE);
         registered.map_err(ServerError::Poll)?;
+        if let Some(offer) = &mut listener.offer {
+            let registered = registry.register(&mut offer.socket, PORT_REQUEST, Interest::READABLE);
+            registered.map_err(ServerError::Poll)?;
+        }
         self.listeners.push(ActiveListener {
             listener,
             ready: true,
         });
+        Ok(())
+    }
+
+    /// Closes the default ports for which other servers ask, at all addresses. Their clients stay connected.
+    fn give_up_ports(&mut self) -> Result<(), ServerError> {
+        let mut requests = Vec::new();
+        for ActiveListener { listener, .. } in &self.listeners {
+            let Some(request) = listener.offer.as_ref().and_then(PortOffer::take_request) else {
+                continue;
+            };
+            requests.push(request);
+            let Listener { name, at, .. } = listener;
+            self.closures.skipped.insert(at.port());
+            tracing::warn!(
+                "{at}, the default of listeners.{name}, is closed until the next start: another server is \
+                 configured for it; choose another port, or false"
+            );
+        }
+        if requests.is_empty() {
+            return Ok(());
+        }
+        let skipped = &self.closures.skipped;
+        self.listeners
+            .retain(|open| !skipped.contains(&open.listener.at.port()));
+        for (number, open) in self.listeners.iter_mut().enumerate() {
+            let (socket, token) = (&mut open.listener.socket, Token(LISTENERS + number));
+            let registered = self
+                .poll
+                .registry()
+                .reregister(socket, token, Interest::READABLE);
+            registered.map_err(ServerError::Poll)?;
+        }
         Ok(())
     }
 
@@ -144,6 +181,9 @@ impl Reactor {
 
     /// Follows the lead, and what an operator has requested last.
     pub(super) fn open_or_close_ports(&mut self) -> Result<(), ServerError> {
+        if std::mem::take(&mut self.has_port_request) {
+            self.give_up_ports()?;
+        }
         if self.closures.are_all_closed() {
             self.closures.retry_at = None;
             if !self.listeners.is_empty() {

@@ -12,7 +12,7 @@ use broker::id::SessionId;
 use config::ListenerName;
 use gateway::frontend::{CloseMode, Peer, Protocol};
 
-use super::{LISTENERS, Reactor, SIGNAL, TurnWork, WAKER};
+use super::{LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TurnWork, WAKER};
 use crate::connection::{Connection, SocketRead};
 use crate::connection_table::ConnectionSlot;
 use crate::foreign;
@@ -34,6 +34,10 @@ impl Reactor {
         for event in &self.events {
             let token = event.token();
             if token == WAKER || token == SIGNAL {
+                continue;
+            }
+            if token == PORT_REQUEST {
+                self.has_port_request = true;
                 continue;
             }
             if self.cluster.as_mut().is_some_and(|node| node.ready(event)) {

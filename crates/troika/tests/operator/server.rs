@@ -70,9 +70,13 @@ pub struct OperatorServer {
 impl OperatorServer {
     /// `name` is the name of the log file; all servers of a test share one data directory.
     pub fn start(dir: &Path, name: &str, flags: &[&str]) -> OperatorServer {
-        let log = dir.join(name);
         let mut command = command(dir);
-        command.args(flags).stdout(Stdio::piped());
+        command.args(flags);
+        OperatorServer::of(command, dir.join(name))
+    }
+
+    pub fn of(mut command: Command, log: PathBuf) -> OperatorServer {
+        command.stdout(Stdio::piped());
         command.stderr(File::create(&log).unwrap());
         let mut process = OperatorProcess::start(&mut command);
         let stdout = BufReader::new(process.0.stdout.take().expect("piped"));
