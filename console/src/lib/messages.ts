@@ -128,3 +128,9 @@ export const deleteMessages = (source: Source): Promise<Transferred> =>
 
 export const explain = ({ vhost, ...message }: Unsent): Promise<Explanation> =>
   request('POST', `/troika/explain${path(vhost)}`, message);
+
+/** The queue or topic to which a message was sent, as JMS writes it. Other exchanges have no such name. */
+export function jmsDestination({ exchange, routing_key }: StoredMessage): string | undefined {
+  if (exchange === '') return `queue://${routing_key}`;
+  return exchange === 'amq.topic' ? `topic://${routing_key}` : undefined;
+}

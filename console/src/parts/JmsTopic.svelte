@@ -44,7 +44,7 @@
     [t('topic.subscribers'), count(subscribers.length)],
     [t('ready'), count(sum((one) => one.ready))],
     [t('unacknowledged'), count(sum((one) => one.unacknowledged))],
-    [t('published'), count(shown.topic.published)],
+    [t('published.total'), count(shown.topic.published)],
     [t('rate.in'), rate(shown.published_details?.rate)],
     [t('rate.out'), rate(stats?.deliver_get_details?.rate)],
   ]);

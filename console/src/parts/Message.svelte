@@ -4,7 +4,7 @@
   import { path, request } from '../lib/api';
   import { type BodyForm, bytesOf, formsOf, likelyForm, shownAs } from '../lib/body';
   import { bytes, count, exactTime } from '../lib/format';
-  import type { StoredMessage } from '../lib/messages';
+  import { jmsDestination, type StoredMessage } from '../lib/messages';
   import { notify } from '../lib/notices.svelte';
   import { exchangeName } from '../lib/objects';
   import { to } from '../lib/route.svelte';
@@ -41,6 +41,9 @@
       ]),
     ),
   );
+  const jmsPlace = $derived(jms ? jmsDestination(message) : undefined);
+  /** A copy is sent over AMQP, which has no maps, streams or Java objects. */
+  const canBeCopied = $derived(!jms || ['TextMessage', 'BytesMessage'].includes(jms.class));
   /** A map or a stream is shown as its entries, until the user chooses a form. */
   const hasEntries = $derived(jms?.entry_count != null);
   const showsEntries = $derived(hasEntries && chosen === undefined);
@@ -73,9 +76,9 @@
       <ol class="plain">
         <li>
           <Time at={message.received_ms} />
-          {t('message.received', {
+          {t(jmsPlace ? 'message.received.jms' : 'message.received', {
             exchange: exchangeName(message.exchange),
-            key: message.routing_key,
+            key: jmsPlace ?? message.routing_key,
             protocol: message.protocol ?? '',
           })}
         </li>
@@ -145,7 +148,7 @@
     <button type="button" class="quiet" onclick={download} disabled={!isWhole}>{t('download')}</button>
     {#if onretry}
       <button type="button" class="quiet" onclick={onretry}>{t('message.resend')}</button>
-    {:else if isInQueue}
+    {:else if isInQueue && canBeCopied}
       <button type="button" class="quiet" onclick={() => (isResending = true)} disabled={!isWhole}>
         {t('message.resend')}
       </button>
@@ -176,6 +179,8 @@
 
 <style>
   article {
+    /* It is in a cell, and must not widen the table. */
+    contain: inline-size;
     padding: 1rem 0 1.5rem;
   }
   .halves {

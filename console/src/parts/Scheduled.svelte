@@ -2,7 +2,7 @@
 <script lang="ts">
   import { duration, exactTime } from '../lib/format';
   import { polled } from '../lib/live.svelte';
-  import { cancelScheduled, listScheduled, type StoredMessage } from '../lib/messages';
+  import { cancelScheduled, jmsDestination, listScheduled, type StoredMessage } from '../lib/messages';
   import { t } from '../lib/words.svelte';
   import Confirm from './Confirm.svelte';
   import Failure from './Failure.svelte';
@@ -16,10 +16,7 @@
   let open = $state<string | undefined>();
   let chosen = $state.raw<StoredMessage | undefined>();
 
-  function destination({ exchange, routing_key }: StoredMessage): string {
-    if (exchange === '') return `queue://${routing_key}`;
-    return exchange === 'amq.topic' ? `topic://${routing_key}` : exchange;
-  }
+  const destination = (message: StoredMessage) => jmsDestination(message) ?? message.exchange;
 
   function repetition({ schedule }: StoredMessage): string {
     if (!schedule) return '';

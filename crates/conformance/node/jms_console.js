@@ -1,5 +1,5 @@
-// What the console shows of JMS, in a real browser: a topic with its subscribers and charts, and messages of
-// each class. With `pictures=DIRECTORY`, it saves a picture of each page.
+// What the console shows of JMS, in a real browser: a topic with its subscribers and charts, messages of each
+// class, and scheduled ones. With `pictures=DIRECTORY`, it saves a picture of each page.
 'use strict';
 
 const { execFileSync } = require('node:child_process');
@@ -132,6 +132,8 @@ async function read_messages_in_the_words_of_jms() {
   await openMessage('b=0102');
   assert.deepEqual(await entries(), ['b byte[] 0102', 's String v', 'c char z']);
   await page.getByRole('article').getByText('MapMessage').waitFor();
+  await page.getByRole('article').getByText('for queue://Q2').waitFor();
+  assert.equal(await page.getByRole('button', { name: 'Send again' }).count(), 0, 'a copy would be no map');
   await check('map-en');
   await openMessage('s, 4, true');
   assert.deepEqual(await entries(), ['1 String s', '2 long 4', '3 boolean true']);
@@ -145,6 +147,17 @@ async function read_messages_in_the_words_of_jms() {
   await check('text-en');
 }
 
+async function see_scheduled_messages() {
+  const repeats = ['AMQ_SCHEDULED_DELAY:3600000', 'AMQ_SCHEDULED_PERIOD:60000', 'AMQ_SCHEDULED_REPEAT:3'];
+  await publisher('SEND', 'destination:/queue/reminders', ...repeats);
+  await publisher('SEND', 'destination:/topic/reports', 'AMQ_SCHEDULED_CRON:0 3 29 2 *');
+  await page.goto(`${address}/#/messages?view=scheduled`);
+  await row('topic://reports').filter({ hasText: '0 3 29 2 *' }).waitFor();
+  await row('3 more times').getByRole('button', { expanded: false }).click();
+  await page.getByRole('article').getByText('AMQ_SCHEDULED_PERIOD').waitFor();
+  await check('scheduled-en');
+}
+
 async function see_it_in_chinese_on_a_phone() {
   await page.setViewportSize({ width: 390, height: 800 });
   await page.evaluate(() => {
@@ -155,6 +168,8 @@ async function see_it_in_chinese_on_a_phone() {
   await openMessage('b=0102');
   await page.getByRole('heading', { name: 'JMS 消息头' }).waitFor();
   await check('map-zh');
+  const { x, width } = await page.getByRole('article').boundingBox();
+  assert.ok(x + width <= page.viewportSize().width - x, 'the message is not cut off');
   await openTopic();
   await row('离线').waitFor();
   await check('topic-zh');
@@ -165,6 +180,7 @@ run(
   use_a_topic,
   send_messages_of_each_class,
   log_in,
+  see_scheduled_messages,
   see_the_subscribers,
   see_the_rates,
   read_messages_in_the_words_of_jms,

@@ -12,13 +12,14 @@ CLASSES = {"1.0": stomp.Connection10, "1.1": stomp.Connection11, "1.2": stomp.Co
 class Peer(stomp.ConnectionListener):
     """Bodies are bytes. `options` are those of the connection, `headers` those of CONNECT."""
 
-    def __init__(self, s, version="1.2", headers=None, **options):
+    def __init__(self, s, version="1.2", headers=None, connection=None, **options):
         self.messages, self.answers = queue.Queue(), queue.Queue()
         self.heart_beats = 0
         self.numbers = itertools.count(1)
         self.version = version
         address = [(s.host, int(s.args.get("stomp", "61613")))]
-        self.connection = CLASSES[version](address, auto_decode=False, reconnect_attempts_max=1, **options)
+        self.connection = connection or CLASSES[version](
+            address, auto_decode=False, reconnect_attempts_max=1, **options)
         self.connection.set_listener("peer", self)
         self.connection.connect(headers=headers)
         self.connected = self.answer("CONNECTED").headers

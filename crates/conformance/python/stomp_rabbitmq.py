@@ -1,4 +1,5 @@
-"""stomp.py in RabbitMQ's dialect, with pika as the other side."""
+"""stomp.py in RabbitMQ's dialect, with pika as the other side. It passes unchanged against RabbitMQ with its plugin
+`rabbitmq_stomp`: `stomp_rabbitmq.py stomp=61613 amqp=5672 run=1`."""
 
 import pika
 from scenario import run
@@ -18,6 +19,8 @@ def exchanges(s):
     s.equal((name, "out.a/b", b"\0\xff"), (method.exchange, method.routing_key, body), "to AMQP")
     found = (sent.content_type, sent.message_id, sent.app_id, sent.correlation_id, sent.timestamp, sent.delivery_mode)
     s.equal(("image/png", "m", "app", "c", 1700000000, 2), found, "properties")
+    # RabbitMQ passes these on, too.
+    sent.headers = {key: value for key, value in sent.headers.items() if key not in ("content-length", "receipt")}
     s.equal(({"colour": "grün"}, "600000"), (sent.headers, sent.expiration), "headers")
     peer.subscribe(f"/exchange/{name}/in.*")
     channel.basic_publish(name, "in.x", body, sent)
@@ -59,9 +62,18 @@ def durable_topic(s):
     peer.subscribe(f"/topic/{key}.#", durable)
     s.equal(["kept"], peer.bodies(1), "a durable subscription")
     peer.request("UNSUBSCRIBE", {"id": f"/topic/{key}.#", **durable})
-    s.check("not a valid destination" in peer.refused("SEND", {"destination": key}), "error")
+    peer.write("SEND", {"destination": f"/exchange/{key}/k"})
+    s.check(key in peer.answer("ERROR").body.decode(), "the error names the missing exchange")
     s.equal(None, peer.answers.get(timeout=60), "an error closes the connection")
     s.ok("durable topic")
 
 
-run(exchanges, replies, durable_topic)
+def plain_name(s):
+    channel, peer, name = s.open().channel(), Peer(s, vhost="/"), s.name("stomp.plain")
+    peer.send(name, "kept")
+    s.equal([b"kept"], s.bodies(channel, name, 1), "the queue is declared")
+    peer.close()
+    s.ok("a name without a prefix")
+
+
+run(exchanges, replies, durable_topic, plain_name)

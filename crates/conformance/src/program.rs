@@ -140,6 +140,8 @@ impl ProgramLaunch<'_> {
             .arg(format!("web_stomp={}", self.ports.web_stomp))
             .arg(format!("auto={}", self.ports.auto))
             .arg(format!("stomps={}", self.ports.stomps))
+            .arg(format!("stomp_wss={}", self.ports.stomp_wss))
+            .arg(format!("auto_tls={}", self.ports.auto_tls))
             .arg(format!("tls={}", self.dir.join("tls").display()))
             .arg(format!("run={}", self.run));
         if let Some(standby) = self.standby {

@@ -40,6 +40,8 @@ pub struct ServerPorts {
     pub amqps: u16,
     pub openwires: u16,
     pub stomps: u16,
+    pub stomp_wss: u16,
+    pub auto_tls: u16,
 }
 
 /// The first port to try. It is below the range for outgoing connections, so that the ports are
@@ -67,6 +69,8 @@ impl ServerPorts {
         stomp_ws: 61614,
         web_stomp: 15674,
         auto: 61618,
+        stomp_wss: 61619,
+        auto_tls: 61620,
     };
 
     /// Free ports. Parallel runs get different ones: each claims the first port for UDP.
@@ -109,6 +113,8 @@ impl ServerPorts {
                     stomp_ws: base + 13,
                     web_stomp: base + 14,
                     auto: base + 15,
+                    stomp_wss: base + 16,
+                    auto_tls: base + 17,
                 };
             }
         }
@@ -343,6 +349,8 @@ impl TroikaProcess {
             amqps,
             openwires,
             stomps,
+            stomp_wss,
+            auto_tls,
             ..
         } = troika.ports;
         let configuration = format!(
@@ -356,6 +364,8 @@ client_ca = "{tls}/ca.pem"
 amqps = {amqps}
 openwires = {openwires}
 stomps = {stomps}
+stomp_wss = {stomp_wss}
+auto_tls = {auto_tls}
 management_tls = 0
 tls_required = ["management"]
 

@@ -126,10 +126,12 @@ impl AccessRules {
         authenticator.decide(&login.peer, credentials, check)
     }
 
-    /// Whether clients from this address have rights that others lack.
+    /// Whether clients from this address have rights that those without an address lack.
     pub(crate) fn trusts_address(&self, address: IpAddr) -> bool {
         let mut networks = self.anonymous.networks.iter();
-        address.to_canonical().is_loopback() || networks.any(|network| network.contains(address))
+        self.anonymous.activemq.is_admitted
+            || address.to_canonical().is_loopback()
+            || networks.any(|network| network.contains(address))
     }
 
     pub fn set_anonymous(&mut self, anonymous: Anonymous) {

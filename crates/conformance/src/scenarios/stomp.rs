@@ -4,7 +4,7 @@ use crate::case::{Case, CaseKind, Program, ProgramLanguage, ServerSetup, plain};
 use crate::never_lose::BrokerLoad;
 use crate::toolchain::{ScenarioNeed, system};
 
-pub fn cases() -> [Case; 6] {
+pub fn cases() -> [Case; 7] {
     let with_jms = [
         (
             ProgramLanguage::Java,
@@ -29,6 +29,10 @@ pub fn cases() -> [Case; 6] {
         Case {
             environment: &[("TROIKA__LISTENERS__STOMP_DIALECT", "rabbitmq")],
             ..plain(ProgramLanguage::Python, "stomp_rabbitmq")
+        },
+        Case {
+            setup: ServerSetup::Encrypted,
+            ..plain(ProgramLanguage::Python, "stomp_tls")
         },
         Case::new("stomp_to_jms", CaseKind::Program(with_jms.into())),
         Case {

@@ -207,6 +207,7 @@ impl Conversation {
                 world.advance_time(1);
             }
             "destinations" => transcript_policies::add(&mut self.activemq, words),
+            "rights" => transcript_policies::grant(&mut self.activemq, words),
             "virtual" => world.change_rules(|rules| transcript_virtual::add_rule(rules, words)),
             // Must precede the first client.
             "plugin" => {

@@ -1,10 +1,11 @@
 //! ActiveMQ's destination policies in transcripts: `destinations queue=A.> prioritized`.
 
-use gateway::openwire::ActivemqSettings;
+use gateway::access::Action;
 use gateway::openwire::policy::{
     DeadLetterPolicy, DeadLetterQueues, DestinationPolicy, OptionalAdvisories, PendingLimit,
     RecoveryPolicy,
 };
+use gateway::openwire::{ActivemqSettings, AuthorizationEntry, AuthorizedPlaces};
 
 use crate::transcript_words::{TranscriptWords, duration};
 
@@ -31,6 +32,27 @@ pub fn add(settings: &mut ActivemqSettings, words: &mut TranscriptWords<'_>) {
     } else if let Some(pattern) = words.value("topic") {
         policies.topics.push((pattern.into(), policy(words)));
     }
+}
+
+/// `rights read queue://a.> topic://b` gives every client a right. What has none is closed.
+pub fn grant(settings: &mut ActivemqSettings, words: &mut TranscriptWords<'_>) {
+    let action = match words.next() {
+        "read" => Action::Read,
+        "write" => Action::Write,
+        "admin" => Action::Configure,
+        other => panic!("unknown right {other:?}"),
+    };
+    let added = words.rest().into_iter().map(|name| AuthorizationEntry {
+        places: match name.split_once("://") {
+            Some(("queue", pattern)) => AuthorizedPlaces::Queues(pattern.into()),
+            Some(("topic", pattern)) => AuthorizedPlaces::Topics(pattern.into()),
+            _ => panic!("{name:?} is no qualified name"),
+        },
+        action,
+        tags: vec!["*".into()],
+    });
+    let known = settings.authorization.take().unwrap_or_default();
+    settings.authorization = Some(known.iter().cloned().chain(added).collect());
 }
 
 fn policy(words: &mut TranscriptWords<'_>) -> DestinationPolicy {

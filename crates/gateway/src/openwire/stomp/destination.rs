@@ -6,7 +6,7 @@
 //! | `/temp-queue/N`, `/temp-topic/N` | of this connection | only in `reply-to` |
 //! | `/remote-temp-queue/N`, `/remote-temp-topic/N` | of another connection | refused |
 //! | `/exchange/N/KEY`, `/amq/queue/N`, `/reply-queue/N` | an exchange; an existing queue | the same |
-//! | any other | a queue | refused |
+//! | any other | a queue | a queue, unless it has a slash |
 
 use std::borrow::Cow;
 use std::fmt;
@@ -80,7 +80,8 @@ impl<'a> StompDestination<'a> {
                 name: TOPICS.into(),
                 key: name(rest)?,
             }),
-            (StompDialect::Rabbitmq, None, None) => Err(invalid()),
+            (StompDialect::Rabbitmq, None, None) if text.contains('/') => Err(invalid()),
+            (StompDialect::Rabbitmq, None, None) => name(text.trim()).map(StompDestination::Queue),
         }
     }
 }
@@ -124,7 +125,10 @@ impl fmt::Display for ShownJmsDestination<'_> {
             return f.write_str(own);
         }
         if destination.kind == DestinationKind::TempTopic && name.starts_with(EXCHANGE) {
-            return f.write_str(&name);
+            return match name[EXCHANGE.len()..].strip_prefix('/') {
+                Some(queue) => write!(f, "{QUEUE}{queue}"),
+                None => f.write_str(&name),
+            };
         }
         let mut prefixes = JMS_PREFIXES.into_iter();
         let prefix = prefixes.find(|(_, kind)| *kind == destination.kind);

@@ -49,6 +49,8 @@ pub(super) struct StompSubscriptions {
     by_number: BTreeMap<i64, StompSubscription>,
     /// By id, or by destination if they have none. ActiveMQ's clients may repeat an id.
     by_name: BTreeSet<(Box<str>, i64)>,
+    /// By the hash of their destination.
+    by_destination: BTreeSet<(u64, i64)>,
     /// Hash, dispatch number and subscription.
     by_hash: BTreeSet<(u64, i64, i64)>,
     hasher: RandomState,
@@ -71,6 +73,8 @@ impl StompSubscriptions {
     pub fn add(&mut self, subscription: StompSubscription) {
         self.last_number += 1;
         self.by_name.insert((subscription.name(), self.last_number));
+        let hash = self.hash(None, &subscription.destination);
+        self.by_destination.insert((hash, self.last_number));
         self.by_number.insert(self.last_number, subscription);
     }
 
@@ -83,6 +87,8 @@ impl StompSubscriptions {
     pub fn remove(&mut self, number: i64) -> Option<StompSubscription> {
         let removed = self.by_number.remove(&number)?;
         self.by_name.remove(&(removed.name(), number));
+        let hash = self.hash(None, &removed.destination);
+        self.by_destination.remove(&(hash, number));
         self.forget(number, removed.unacknowledged.values());
         Some(removed)
     }
@@ -101,9 +107,10 @@ impl StompSubscriptions {
 
     pub fn of_destination(&self, destination: &str) -> Option<i64> {
         self.named(destination).or_else(|| {
-            let mut all = self.by_number.iter();
-            let found = all.find(|(_, known)| *known.destination == *destination);
-            found.map(|(number, _)| *number)
+            let hash = self.hash(None, destination);
+            let found = self.by_destination.range((hash, 0)..=(hash, i64::MAX));
+            let mut numbers = found.map(|(_, number)| *number);
+            numbers.find(|number| *self.by_number[number].destination == *destination)
         })
     }
 

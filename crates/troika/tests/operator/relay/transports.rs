@@ -7,6 +7,7 @@ use std::process::Command;
 use super::client::{SteppingClient, dial, encrypted};
 use super::connections;
 use super::nodes::RelayingNodes;
+use crate::http::start_at;
 
 const SETTINGS: &str = r#"
 listeners.proxy_protocol = "web_stomp"
@@ -185,4 +186,16 @@ fn all_transports_work_at_the_leader_and_through_a_follower() {
         }
         assert!(nodes.log(leader).contains("it speaks AMQP 1.0"));
     });
+}
+
+#[test]
+fn a_foreign_page_is_no_anonymous_client_of_activemq() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings =
+        "access.activemq_anonymous = true\n[listeners]\nstomp_ws = 0\nproxy_protocol = 'stomp_ws'";
+    std::fs::write(dir.path().join("troika.toml"), settings).unwrap();
+    let (_server, at) = start_at(dir.path(), "stomp_ws");
+    assert!(log_in(&mut dial(at), PROXY, ""));
+    let origin = "Origin: https://other.example\r\n";
+    assert!(!log_in(&mut dial(at), PROXY, origin));
 }

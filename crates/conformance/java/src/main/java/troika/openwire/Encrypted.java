@@ -13,7 +13,8 @@ public final class Encrypted {
         s -> {
           Certificates certificates = new Certificates(s);
           String url = "ssl://localhost:" + s.arg("openwires");
-          for (String address : new String[] {url, "failover:(" + url + ")"}) {
+          String detecting = "ssl://localhost:" + s.arg("auto_tls");
+          for (String address : new String[] {url, "failover:(" + url + ")", detecting}) {
             ActiveMQSslConnectionFactory byPassword = new ActiveMQSslConnectionFactory(address);
             byPassword.setKeyAndTrustManagers(null, certificates.trust(), null);
             byPassword.setUserName("bob");
