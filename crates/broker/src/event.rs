@@ -12,7 +12,7 @@ use crate::message_group::InMessageGroup;
 use crate::properties::Properties;
 use crate::record::{DeathReason, Record};
 use crate::refusal::Refusal;
-use crate::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
+use crate::schedule::{CronRule, JobCopy, JobOccurrence, RewrittenMessage, Schedule};
 use crate::shard_state::{Bucket, ReleaseCounts};
 use crate::topology::{TopologyAnswer, TopologyChange, TopologyFact, UserSpec};
 
@@ -144,6 +144,7 @@ pub enum CommandAnswer {
     /// Oldest first.
     Found(Vec<FoundMessage>),
     Delayed(DelayedMessages),
+    Occurred(Box<JobOccurrence>),
 }
 
 /// A part of the list of delayed messages.

@@ -140,6 +140,17 @@ pub struct RewrittenMessage {
     pub body: Range<u32>,
 }
 
+/// A message that a job has sent.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct JobOccurrence {
+    pub address: Box<str>,
+    pub key: Box<str>,
+    pub message: RewrittenMessage,
+    pub expires: Option<Millis>,
+    /// Whether it has found a queue or a partition.
+    pub is_routed: bool,
+}
+
 /// Delayed messages that match all given fields. Those that are due and wait for room never match.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DelayedSelection {

@@ -78,6 +78,13 @@ pub enum Command {
     /// From now on this session, and no other, gets [`Event::Removed`](crate::event::Event::Removed) for the queues
     /// of this namespace. `None` ends that. Not answered.
     WatchRemovals(Option<NamespaceId>),
+    /// For the rest of the lead this session, and no other, is answered with
+    /// [`CommandAnswer::Occurred`](crate::event::CommandAnswer::Occurred) whenever a job of this namespace has sent its
+    /// message. These answers are in the order of the log, like the changes of the topology.
+    WatchJobs {
+        token: Token,
+        namespace: NamespaceId,
+    },
 
     /// Attaches a consumer. Answered by `Done` before its first delivery.
     Attach {

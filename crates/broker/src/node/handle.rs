@@ -205,6 +205,9 @@ impl Node {
                 let result = self.measure(queue).ok_or_else(no_queue);
                 context.answer(session, token, result);
             }
+            Command::WatchJobs { token, namespace } => {
+                self.job_watcher = Some((session, token, namespace));
+            }
             Command::WatchRemovals(namespace) => {
                 self.removal_watcher = namespace.map(|namespace| (session, namespace));
             }

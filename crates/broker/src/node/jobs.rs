@@ -3,10 +3,10 @@
 use super::Node;
 use crate::command_batch::Destination;
 use crate::drops::DropReason;
-use crate::event::Records;
+use crate::event::{CommandAnswer, Records};
 use crate::id::{Durability, Millis, ShardId};
 use crate::record::{Envelope, Record};
-use crate::schedule::{JobCopy, JobListing, Repeats, RewrittenMessage, Schedule};
+use crate::schedule::{JobCopy, JobListing, JobOccurrence, Repeats, RewrittenMessage, Schedule};
 use crate::topology::{QueueSpec, TopologyChange};
 
 impl Node {
@@ -93,7 +93,22 @@ impl Node {
         let expires = schedule.ttl_ms.map(|ms| now.plus(ms));
         copy.envelope.expires = expires.or(copy.envelope.expires);
         let targets = self.route(&copy.envelope, copy.native, records);
+        let (is_routed, expires) = (!targets.is_empty(), copy.envelope.expires);
         self.store_due(&copy.envelope, copy.native, targets);
+        if let Some((session, token, namespace)) = self.job_watcher
+            && namespace == record.envelope.namespace
+            && let Some(message) = rewritten
+        {
+            let occurrence = JobOccurrence {
+                address: record.envelope.address.into(),
+                key: record.envelope.key.into(),
+                message,
+                expires,
+                is_routed,
+            };
+            let answer = CommandAnswer::Occurred(Box::new(occurrence));
+            self.republisher.answer(session, token, answer);
+        }
     }
 
     /// Sends a copy of a job for a listing. Returns false if nothing can receive it.

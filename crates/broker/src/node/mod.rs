@@ -76,7 +76,7 @@ use crate::counters::DeadLetterCounters;
 use crate::dispatch::{PendingLoads, Reads, Removal};
 use crate::drops::DropReason;
 use crate::event::{Effects, Event, OrphanedMessages, Records};
-use crate::id::{Durability, Index, Millis, NamespaceId, QueueId, SessionId, ShardId};
+use crate::id::{Durability, Index, Millis, NamespaceId, QueueId, SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
 pub use crate::shard_state::Retention;
 use crate::shard_state::{Fact, SettleReason};
@@ -138,6 +138,8 @@ pub struct Node {
     pending_removals: PendingRemovals,
     /// The session that is told of the removals in a namespace.
     removal_watcher: Option<(SessionId, NamespaceId)>,
+    /// The session that is told of the messages that the jobs of a namespace send.
+    job_watcher: Option<(SessionId, Token, NamespaceId)>,
     undelivered: UndeliveredRemovals,
     branches: BranchTable,
     timer_progress: TimerProgress,
@@ -207,6 +209,7 @@ impl Node {
             shards,
             pending_removals: PendingRemovals::default(),
             removal_watcher: None,
+            job_watcher: None,
             undelivered: UndeliveredRemovals::default(),
             branches: BranchTable::default(),
             timer_progress: TimerProgress::default(),

@@ -235,6 +235,7 @@ impl ScriptWorld {
                         ..
                     }) => Some(format!("measured messages={messages} bytes={body_bytes}")),
                     Ok(CommandAnswer::Branches(list)) => Some(super::branches::render(&list)),
+                    Ok(CommandAnswer::Occurred(sent)) => Some(format!("occurred {}", sent.key)),
                     Ok(CommandAnswer::Offset(None)) => Some("offset none".into()),
                     Ok(CommandAnswer::Message(message)) => {
                         Some(format!("message {}", self.world.message_name(message)))

@@ -277,6 +277,7 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Offset(_)
         | CommandAnswer::Message(_)
         | CommandAnswer::Found(_)
+        | CommandAnswer::Occurred(_)
         | CommandAnswer::Delayed(_) => 0,
     }
 }

@@ -121,6 +121,7 @@ impl OpenwireScope<'_, '_> {
     pub fn keep_house(&mut self) {
         if !std::mem::replace(&mut self.shared.housekeeping.has_begun, true) {
             self.create_configured();
+            self.watch_jobs();
             self.shared.housekeeping.unchecked =
                 self.cx.names.queues().map(|queue| queue.id).collect();
         }
@@ -251,6 +252,7 @@ impl OpenwireScope<'_, '_> {
                     housekeeping.log(line);
                 }
             }
+            (_, Ok(CommandAnswer::Occurred(occurrence))) => self.job_occurred(*occurrence),
             (HousekeepingToken::Pending(number), Ok(CommandAnswer::Status(status))) => {
                 self.shared.memory_usage.note_pending(number, status.ready);
             }

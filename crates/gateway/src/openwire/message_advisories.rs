@@ -244,43 +244,47 @@ impl OpenwireScope<'_, '_> {
     }
 }
 
-impl OpenwireConnection {
+impl OpenwireScope<'_, '_> {
     /// A message was just routed. ActiveMQ calls that delivered: to the broker.
-    pub fn advise_sent(
-        &mut self,
+    pub fn advisories_of_sent(
+        &self,
         sent: &PreparedMessage,
         wanted: OptionalAdvisories,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) {
-        if !scope.shared.watchers.watch_others() {
-            return;
+        is_routed: bool,
+    ) -> Vec<Advisory> {
+        let mut advisories = Vec::new();
+        if !self.shared.watchers.watch_others() {
+            return advisories;
         }
         let place = &sent.destination;
         let is_unheard = wanted.no_consumer
             && !sent.persistent
             && match place.kind.is_topic() {
-                true => scope.shared.routing.destinations.is_empty(),
-                false => !scope.shared.consumers.covers(place),
+                true => !is_routed,
+                false => !self.shared.consumers.covers(place),
             };
         if wanted.delivered
             && let Ok(message) = decode_canonical(&sent.record)
             && let Some(advisory) =
-                scope.advisory_of(typed_topic("MessageDelivered", place), place, message)
+                self.advisory_of(typed_topic("MessageDelivered", place), place, message)
         {
-            self.publish_advisory(&advisory, scope);
+            advisories.push(advisory);
         }
         if is_unheard
             && let topic = topic_of("NoConsumer", place)
-            && scope.is_watched(&topic)
+            && self.is_watched(&topic)
             && let Some(record) = decode_canonical(&sent.record)
                 .ok()
                 .and_then(|it| shown(it, place))
         {
             let advisory = Advisory::about(topic, AdvisorySubject::Readdressed(record));
-            self.publish_advisory(&advisory.for_readers_of(place), scope);
+            advisories.push(advisory.for_readers_of(place));
         }
+        advisories
     }
+}
 
+impl OpenwireConnection {
     /// A message was sent to a consumer with this sequence number.
     pub fn advise_dispatched(
         &mut self,

@@ -12,6 +12,7 @@ use openwire::{
     DestinationKind, ExceptionClass, Message, OpenwireCommand, ProducerAck, encode_canonical,
 };
 
+use super::advisory::Advisory;
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::destination::{DestinationName, is_plain, split_composite};
 use super::error::OpenwireError;
@@ -129,7 +130,7 @@ impl OpenwireConnection {
             Some(place)
                 if is_management(&place) && scope.shared.settings.activemq.scheduler.is_on =>
             {
-                return self.manage_jobs(message, &place, scope);
+                return self.manage_jobs(message, scope);
             }
             Some(place) => {
                 if self.prepare(std::slice::from_ref(&place), scope)? == CommandProgress::Retry {
@@ -386,26 +387,19 @@ impl OpenwireConnection {
         if !scope.shared.policy_steps.publishing || scope.cx.commands.is_preparing() {
             return;
         }
-        let (shared, place) = (&mut *scope.shared, &sent.destination);
-        shared.memory_usage.count(place, sent.body.len());
-        let policy = shared.settings.activemq.policies.of(place);
-        if let Some(recovery) = policy.recovery
-            && place.kind == DestinationKind::Topic
-            && let Some(sender) = self.client.user_name()
-        {
-            shared
-                .recovery_buffers
-                .keep(sent, recovery, sender, scope.cx.now);
+        let is_routed = !scope.shared.routing.destinations.is_empty();
+        for advisory in scope.apply_sent_policy(sent, self.client.user_name(), is_routed) {
+            self.publish_advisory(&advisory, scope);
         }
-        let advisories = policy.advisories;
-        self.advise_sent(sent, advisories, scope);
     }
 
     /// A prepared message is committed: it has the effects outside its queues that others have at once.
     pub fn show_sent(&mut self, sent: &PreparedMessage, scope: &mut OpenwireScope<'_, '_>) {
         let retained = &mut scope.shared.retained;
         retained.apply(&sent.destination.name, &sent.retain);
-        self.apply_policy_to_sent(sent, scope);
+        if sent.job.is_none() {
+            self.apply_policy_to_sent(sent, scope);
+        }
     }
 
     /// # Errors
@@ -454,6 +448,30 @@ impl OpenwireConnection {
             };
             self.send(&OpenwireCommand::ProducerAck(ack), scope);
         }
+    }
+}
+
+impl OpenwireScope<'_, '_> {
+    /// Counts and keeps a message as the policy of its destination says. Returns the advisories to send.
+    pub fn apply_sent_policy(
+        &mut self,
+        sent: &PreparedMessage,
+        sender: Option<&Arc<str>>,
+        is_routed: bool,
+    ) -> Vec<Advisory> {
+        let (shared, place) = (&mut *self.shared, &sent.destination);
+        shared.memory_usage.count(place, sent.body.len());
+        let policy = shared.settings.activemq.policies.of(place);
+        if let Some(recovery) = policy.recovery
+            && place.kind == DestinationKind::Topic
+            && let Some(sender) = sender
+        {
+            shared
+                .recovery_buffers
+                .keep(sent, recovery, sender, self.cx.now);
+        }
+        let wanted = policy.advisories;
+        self.advisories_of_sent(sent, wanted, is_routed)
     }
 }
 

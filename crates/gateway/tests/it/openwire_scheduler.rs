@@ -5,7 +5,7 @@ use gateway::frontend::Protocol;
 use gateway::openwire::OpenwireFrontend;
 use gateway::openwire::scheduler::SchedulerSettings;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
-use openwire::{ConnectionInfo, Destination, Message, OpenwireCommand};
+use openwire::{ConnectionInfo, Destination, DestinationKind, Message, OpenwireCommand};
 
 use crate::harness::GatewayHarness;
 use crate::openwire_client::{OpenwireTestClient, queue, settings, topic};
@@ -179,7 +179,7 @@ fn managing_jobs_needs_the_permission_to_configure() {
     let (mut world, _) = start(SchedulerSettings::default());
     world.change(TopologyChange::SetUser(UserSpec::created("guest")));
     world.change(TopologyChange::SetPermission(PermissionSpec {
-        configure: "".into(),
+        configure: "mine".into(),
         write: ".*".into(),
         read: ".*".into(),
         ..PermissionSpec::new("guest")
@@ -192,7 +192,14 @@ fn managing_jobs_needs_the_permission_to_configure() {
         ..client.connection_info()
     };
     client.request(&mut world, OpenwireCommand::ConnectionInfo(info));
-    let answer = client.send(&mut world, topic("ActiveMQ.Scheduler.Management"), "x");
-    let expected = "SecurityException: User guest is not authorized to manage";
-    assert!(answer[0].contains(expected), "{answer:?}");
+    let name = "ActiveMQ.Scheduler.Management";
+    for place in [
+        topic(name),
+        queue(&format!("{name}.mine")),
+        Destination::new(DestinationKind::TempQueue, format!("{name}:1")),
+    ] {
+        let answer = client.send(&mut world, place, "x");
+        let expected = format!("User guest is not authorized to manage: topic://{name}");
+        assert!(answer[0].ends_with(&expected), "{answer:?}");
+    }
 }

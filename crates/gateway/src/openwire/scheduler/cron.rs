@@ -7,8 +7,10 @@ use broker::id::Millis;
 use broker::schedule::CronRule;
 use croner::parser::CronParser;
 use jiff::Timestamp;
+use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
+const LOCAL_TIME: &str = "%Y-%m-%d %H:%M:%S";
 /// In bytes.
 const EXPRESSION_MAX: usize = 512;
 /// The days of each month in a leap year.
@@ -107,6 +109,20 @@ pub fn is_time_zone(name: &str) -> bool {
     time_zone(name).is_some()
 }
 
+/// A time as ActiveMQ's management shows it.
+pub fn local_time(at: Millis, zone: &str) -> Option<String> {
+    let time = Timestamp::from_millisecond(at.0.cast_signed()).ok()?;
+    let local = time_zone(zone)?.to_datetime(time);
+    Some(local.strftime(LOCAL_TIME).to_string())
+}
+
+/// The beginning of the second that [`local_time`] shows like this.
+pub fn parse_local_time(text: &str, zone: &str) -> Option<Millis> {
+    let local = DateTime::strptime(LOCAL_TIME, text).ok()?;
+    let time = time_zone(zone)?.to_timestamp(local).ok()?;
+    Some(Millis(time.as_millisecond().max(0).cast_unsigned()))
+}
+
 /// The first time of a rule that is later than `after`, or what is wrong with the rule.
 pub(super) fn time_after(rule: CronRule<'_>, after: Millis) -> Result<Millis, String> {
     let cron = CronParser::new().parse(&spelled_out(rule.expression)?);
@@ -158,6 +174,14 @@ mod tests {
             let [after, next] = [parts[2], parts[3]].map(|time| ms(&format!("{time}Z")));
             assert_eq!(time_after(rule, after), Ok(next), "{line}");
         }
+    }
+
+    #[test]
+    fn a_local_time_is_shown_and_parsed() {
+        let (at, text) = (ms("2026-01-01T20:00:05Z"), "2026-01-02 04:00:05");
+        assert_eq!(local_time(at.plus(999), "CST-8").as_deref(), Some(text));
+        assert_eq!(parse_local_time(text, "Asia/Shanghai"), Some(at));
+        assert_eq!(parse_local_time("2026-01-02", "UTC"), None);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use broker::node::MACHINE_VERSION_THIRD;
 use broker::properties::Value;
 use broker::record::Envelope;
 use broker::schedule::{CronRule, Repeats, Schedule};
-use openwire::Message;
+use openwire::{Message, decode_canonical};
 
 use super::cron::time_after;
 use super::{CRON, DELAY, JOB_ID, PERIOD, REPEAT, SchedulerProperties, malformed};
@@ -130,6 +130,12 @@ fn job_id(
         0 => Ok(id),
         copy => Ok(format!("{id}#{copy}")),
     }
+}
+
+/// Whether the stored message of a job has a positive `AMQ_SCHEDULED_DELAY`.
+pub fn has_delay(native: &[u8]) -> bool {
+    let delay = |message| SchedulerProperties::of(&message).ok()?.number(DELAY).ok()?;
+    decode_canonical(native).ok().and_then(delay) > Some(0)
 }
 
 /// It is unknown if the sender has disabled timestamps.

@@ -17,7 +17,7 @@ use crate::openwire::input::CommandProgress;
 use crate::openwire::names::TOPICS;
 use crate::openwire::token::OpenwireToken;
 
-const MANAGEMENT: &[u8] = b"ActiveMQ.Scheduler.Management";
+const MANAGEMENT: &str = "ActiveMQ.Scheduler.Management";
 const ACTION: &str = "AMQ_SCHEDULER_ACTION";
 const START_TIME: &str = "ACTION_START_TIME";
 const END_TIME: &str = "ACTION_END_TIME";
@@ -26,17 +26,18 @@ const END_TIME: &str = "ACTION_END_TIME";
 #[inline]
 pub(in crate::openwire) fn is_management(place: &DestinationName) -> bool {
     let start = place.name.as_bytes().get(..MANAGEMENT.len());
-    start.is_some_and(|start| start.eq_ignore_ascii_case(MANAGEMENT))
+    start.is_some_and(|start| start.eq_ignore_ascii_case(MANAGEMENT.as_bytes()))
 }
 
 impl OpenwireConnection {
-    /// A request concerns the jobs of all users, so it needs the permission to configure, too.
+    /// A request concerns the jobs of all users, so it needs the permission to configure, too. Both are those of
+    /// the topic itself, whatever name the client has used: a temporary destination needs none.
     pub(in crate::openwire) fn manage_jobs(
         &mut self,
         message: &Message<'_>,
-        place: &DestinationName,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<CommandProgress, OpenwireError> {
+        let place = &DestinationName::new(DestinationKind::Topic, MANAGEMENT);
         self.check_send(place, scope.cx)?;
         self.client
             .authorize(Action::Configure, place, "manage", scope.cx)?;
@@ -57,6 +58,7 @@ impl OpenwireConnection {
                 })?;
                 let reply = single(reply_to)?;
                 self.check_send(&reply, scope.cx)?;
+                self.authorize_first_use(&reply, scope)?;
                 if let Some(name) = reply.missing_queue(scope.cx.names) {
                     self.create_queue(&name, scope);
                     return Ok(CommandProgress::Retry);
@@ -122,10 +124,13 @@ fn listing(reply: &DestinationName, random: u64) -> Result<JobListing, OpenwireE
     };
     let mut request = Vec::new();
     encode_canonical(&message, &mut request).map_err(|error| malformed(error.to_string()))?;
+    let exchange = reply.exchange();
     let (address, key) = match reply.kind {
         DestinationKind::Queue | DestinationKind::TempQueue => ("", &*reply.name),
         DestinationKind::Topic => (TOPICS, &*reply.name),
-        DestinationKind::TempTopic => (&*reply.name, ""),
+        DestinationKind::TempTopic => exchange
+            .as_ref()
+            .map_or((&*reply.name, ""), |(to, key)| (to, key)),
     };
     Ok(JobListing {
         address: address.into(),

@@ -2,19 +2,22 @@
 //! the broker: it is stored as it was sent, and routed when it is due.
 //!
 //! [`job`] reads the properties, [`cron`] computes times, [`copies`] makes the messages that consumers
-//! get, and [`management`] browses and removes jobs.
+//! get, and [`management`] browses and removes jobs. [`occurrences`] applies destination policies to due
+//! messages.
 //!
-//! Caveat: the broker routes a due message by bindings, so the front end does not see it. A topic
-//! counts a job once, when it is sent, and does not retain its message.
+//! Caveat: the front end sees a due message only if a policy needs it. So a topic counts a job once, when
+//! it is sent, and does not retain its message.
 
 mod copies;
 mod cron;
 mod job;
 mod management;
+mod occurrences;
 
 pub use copies::copy_of_job;
-pub use cron::{is_time_zone, next_cron_time};
+pub use cron::{is_time_zone, local_time, next_cron_time, parse_local_time};
 pub(super) use job::ScheduledJob;
+pub use job::has_delay;
 pub(super) use management::is_management;
 
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map};
