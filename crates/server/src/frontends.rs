@@ -8,6 +8,7 @@ use gateway::openwire::OpenwireFrontend;
 use gateway::rocketmq::RocketmqFrontend;
 
 use crate::activemq_settings::activemq_settings;
+pub use crate::activemq_settings::system_time_zone;
 
 /// The version of ActiveMQ that its clients and tools see.
 pub const ACTIVEMQ_VERSION: &str = "5.18.3";

@@ -3,7 +3,7 @@
 //! - [`browse`]: reads messages without consuming them, and [`delayed`] those that are in no queue
 //!   yet. A [`selection`] says which ones are meant.
 //! - [`show`]: the messages of a queue or topic, or those that match, wherever they are.
-//! - [`scheduled`]: lists and cancels messages that are not due yet.
+//! - [`scheduled`]: lists and cancels messages that are not due yet. [`jobs`]: only those of ActiveMQ's scheduler.
 //! - [`follow`]: messages while they pass.
 //! - [`dead_letters`]: how many there are, where and why.
 //! - [`transfer`]: moves, retries and deletes messages. [`transferred`]: how many, and why others stay.
@@ -22,6 +22,7 @@ pub(crate) mod explain;
 mod explained_queue;
 pub(super) mod follow;
 mod jms;
+pub mod jobs;
 mod resend;
 pub(super) mod scheduled;
 mod selection;

@@ -25,7 +25,7 @@ use crate::lists;
 use crate::page::EmitRow;
 
 /// A list looks at the records of this many messages at most: those that are due first.
-const EARLIEST_MAX: usize = 100_000;
+pub(super) const EARLIEST_MAX: usize = 100_000;
 
 /// Emits the messages that match, in the order in which they are due. `examined` is the number of all
 /// scheduled messages.
@@ -83,6 +83,20 @@ pub(crate) fn cancel(
         return Err(ControlError::Invalid(text.to_owned()));
     }
     let selection = selection(&handle.ask(TakeTopology)?, wanted)?;
+    let cancelled = cancel_selected(handle, selection)?;
+    match &wanted.id {
+        Some(id) if cancelled == 0 => {
+            let text = format!("no scheduled message \"{id}\"; it may have been due");
+            Err(ControlError::Missing(text.into()))
+        }
+        Some(_) | None => Ok(cancelled),
+    }
+}
+
+pub(super) fn cancel_selected(
+    handle: &ControlHandle,
+    selection: DelayedSelection,
+) -> Result<u64, ControlError> {
     let answers = ControlSession::open(handle)?.run(vec![Command::ScanDelayed {
         token: Token(0),
         selection: Box::new(selection),
@@ -96,13 +110,7 @@ pub(crate) fn cancel(
             cancelled += messages;
         }
     }
-    match &wanted.id {
-        Some(id) if cancelled == 0 => {
-            let text = format!("no scheduled message \"{id}\"; it may have been due");
-            Err(ControlError::Missing(text.into()))
-        }
-        Some(_) | None => Ok(cancelled),
-    }
+    Ok(cancelled)
 }
 
 fn selection(
@@ -147,15 +155,20 @@ pub(super) fn delayed_row(
         delayed_until_ms: Some(message.due.0),
         schedule: schedule.map(|schedule| ScheduleRow {
             job: schedule.job.to_owned(),
-            repeats: match schedule.repeats {
-                Repeats::Never => 0,
-                Repeats::Times(count) => count.into(),
-                Repeats::Endless => -1,
-            },
+            repeats: repeat_count(schedule.repeats),
             period_ms: schedule.period_ms,
             cron: schedule.cron.map(|rule| rule.expression.to_owned()),
             time_zone: schedule.cron.map(|rule| rule.time_zone.to_owned()),
         }),
         ..row(None, record, body_bytes_max)
+    }
+}
+
+/// As in `AMQ_SCHEDULED_REPEAT`.
+pub(super) fn repeat_count(repeats: Repeats) -> i64 {
+    match repeats {
+        Repeats::Never => 0,
+        Repeats::Times(count) => count.into(),
+        Repeats::Endless => -1,
     }
 }

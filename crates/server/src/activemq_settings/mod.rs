@@ -7,6 +7,7 @@ mod routing_rules;
 mod scheduler;
 
 pub(crate) use routing_rules::routing_rules;
+pub use scheduler::system_time_zone;
 
 use config::activemq::ActivemqConfig;
 use gateway::openwire::{ActivemqSettings, SystemLimits};

@@ -16,7 +16,8 @@ pub(super) fn scheduler_settings(config: &ActivemqConfig) -> SchedulerSettings {
     }
 }
 
-fn system_time_zone() -> String {
+/// Its name in the IANA database, or a POSIX rule.
+pub fn system_time_zone() -> String {
     let link = fs::read_link(LOCAL_TIME).unwrap_or_default();
     let file = fs::read(LOCAL_TIME).unwrap_or_default();
     let variable = env::var("TZ").unwrap_or_default();

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::control::done;
 use crate::holding_consumer::HoldingConsumer;
 use crate::http::{send, start_at};
+use crate::jms_producer::send_scheduled;
 use crate::users::done_with_password;
 
 const BROKER: &str = "org.apache.activemq:type=Broker,brokerName=localhost";
@@ -167,4 +168,66 @@ fn destinations_are_added_and_removed_with_the_rights_and_refusals_of_a_client()
     assert_eq!(error("addQueue", "own2"), Value::Null);
     assert_eq!(error("removeQueue", "own2,own3"), Value::Null);
     assert!(!done(dir, "list queues").contains("own2"));
+}
+
+#[test]
+fn the_scheduler_shows_and_removes_only_jobs() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (server, at) = start_at(dir, "openwire");
+    let repeating = [
+        ("AMQ_SCHEDULED_PERIOD", "3600000"),
+        ("AMQ_SCHEDULED_REPEAT", "3"),
+    ];
+    send_scheduled(at.port(), "reports", &repeating, 3, 10);
+    drop(server);
+    let (_server, api) = start_at(dir, "activemq_api");
+    done_with_password(dir, "user add ann --tags=management", "secret\n");
+    done(dir, "permission set ann .* .* .*");
+    done(
+        dir,
+        "exchange declare later --type x-delayed-message --argument x-delayed-type=direct",
+    );
+    done(dir, "send later k --body x -H x-delay=60000");
+    let read = |mbean: &Value| {
+        let request = json!({ "type": "read", "mbean": mbean });
+        post(api, ADMIN, "", &request)["value"].take()
+    };
+    let name = read(&json!(BROKER))["JMSJobScheduler"]["objectName"].take();
+    let run = |login, operation: &str, arguments: Value| {
+        let request = json!({ "type": "exec", "mbean": name, "operation": operation, "arguments": arguments });
+        post(api, login, "", &request)
+    };
+    let (bean, first) = (read(&name), "ID:jobs-1:1:1:1");
+    let (job, next) = (&bean["AllJobs"][first], &bean["NextScheduleTime"]);
+    let expected = json!({
+        "jobId": first, "cronEntry": "", "start": job["start"], "next": next,
+        "delay": 0, "period": 3_600_000, "repeat": 3,
+    });
+    assert_eq!(
+        (job, &bean["NextScheduleJobs"][first]),
+        (&expected, &expected)
+    );
+    assert_eq!(bean["DelayedMessageCount"], 0);
+    let listed = run("ann:secret", "getAllJobs", json!([next, next]));
+    assert_eq!(listed["value"], bean["NextScheduleJobs"]);
+    assert_eq!(run(ADMIN, "getExecutionCount", json!([first]))["value"], 0);
+
+    let past = json!(["2001-01-01 00:00:00", "2002-01-01 00:00:00"]);
+    for (login, operation, arguments, status, left) in [
+        ("ann:secret", "removeAllJobs", json!([]), 403, 3),
+        (ADMIN, "removeAllJobs", json!(["now", "later"]), 400, 3),
+        (ADMIN, "removeAllJobs", past, 200, 3),
+        (ADMIN, "removeJob", json!([""]), 200, 3),
+        (ADMIN, "removeJob", json!(["ID:jobs-1:1:1:3"]), 200, 2),
+    ] {
+        assert_eq!(run(login, operation, arguments)["status"], status);
+        assert_eq!(read(&name)["ScheduledMessageCount"], left, "{operation}");
+    }
+    run(ADMIN, "removeAllJobsAtScheduledTime", json!([next]));
+    assert_eq!(read(&name)["AllJobs"][first], Value::Null);
+    run(ADMIN, "removeAllJobs()", json!([]));
+    assert_eq!(read(&name)["AllJobs"], json!({}));
+    assert!(done(dir, "scheduled list").contains("later"));
+    assert!(done(dir, "changes").contains("cancel scheduled messages"));
 }

@@ -185,6 +185,10 @@ fn waiting_dead_letters_do_not_end_with_their_policy_unnoticed() {
 
 /// Sends a RocketMQ message that is due in two hours.
 pub fn send_delayed(at: SocketAddr, topic: &str) {
+    send_with_property(at, topic, "DELAY\u{1}18");
+}
+
+pub fn send_with_property(at: SocketAddr, topic: &str, property: &str) {
     let fields = [
         ("a", "PG"),
         ("b", topic),
@@ -194,7 +198,7 @@ pub fn send_delayed(at: SocketAddr, topic: &str) {
         ("f", "0"),
         ("g", "1600000000000"),
         ("h", "0"),
-        ("i", "DELAY\u{1}18"),
+        ("i", property),
     ];
     let (mut client, mut out) = (RemotingClient::new(Version::V5_3_3), Vec::new());
     client.request_fields(RequestCode::SendMessageV2, &fields, b"x", &mut out);

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::control::{done, fails, json as shown};
 use crate::http::{GUEST, call, start, start_at};
 use crate::jms_producer::send_scheduled;
-use crate::losses::send_delayed;
+use crate::losses::{send_delayed, send_with_property};
 
 fn column(rows: &Value, name: &str) -> Vec<Value> {
     let rows = rows.as_array().unwrap().iter();
@@ -19,6 +19,7 @@ fn scheduled_messages_are_listed_and_cancelled() {
     let (server, at) = start_at(dir, "remoting");
     done(dir, "topic declare Later");
     send_delayed(at, "Later");
+    send_with_property(at, "Later", "TIMER_DELAY_SEC\u{1}9000");
     drop(server);
     let (server, at) = start_at(dir, "openwire");
     let repeating = [
@@ -37,7 +38,10 @@ fn scheduled_messages_are_listed_and_cancelled() {
     }
 
     let rows = shown(dir, "scheduled list");
-    assert_eq!(column(&rows, "exchange"), ["", "Later", "later", "later"]);
+    assert_eq!(
+        column(&rows, "exchange"),
+        ["", "Later", "Later", "later", "later"]
+    );
     let job = json!({"job": "ID:jobs-1:1:1:1", "repeats": 3, "period_ms": 3_600_000});
     assert_eq!((&rows[0]["schedule"], &rows[0]["id"]), (&job, &job["job"]));
     let text = done(dir, "scheduled list --limit 1");
@@ -46,12 +50,12 @@ fn scheduled_messages_are_listed_and_cancelled() {
         "{text}"
     );
     assert!(
-        text.ends_with("1 scheduled message of 4 in the server; more may match\n"),
+        text.ends_with("1 scheduled message of 5 in the server; more may match\n"),
         "{text}"
     );
     let listed = call(api, GUEST, "GET", "/troika/scheduled?to=later", "");
     let listed: Value = serde_json::from_str(&listed.body).unwrap();
-    assert_eq!(column(&listed["messages"], "id"), column(&rows, "id")[2..]);
+    assert_eq!(column(&listed["messages"], "id"), column(&rows, "id")[3..]);
 
     fails(dir, "scheduled cancel", 2);
     let cancel = |body: Value| {
@@ -64,15 +68,15 @@ fn scheduled_messages_are_listed_and_cancelled() {
         )
     };
     assert_eq!(cancel(json!({})).status, 400);
-    assert_eq!(cancel(json!({"id": rows[2]["id"]})).status, 200);
-    assert_eq!(cancel(json!({"id": rows[2]["id"]})).status, 404);
+    assert_eq!(cancel(json!({"id": rows[3]["id"]})).status, 200);
+    assert_eq!(cancel(json!({"id": rows[3]["id"]})).status, 404);
     assert!(fails(dir, "scheduled cancel ID:other", 1).contains("no scheduled message"));
     done(dir, "vhost add empty");
     for (words, messages) in [
         ("--all --vhost empty", 0),
         ("--to topic://reports", 0),
         ("ID:jobs-1:1:1:1", 1),
-        ("--to Later", 1),
+        ("--to Later", 2),
         ("--all", 1),
     ] {
         let said = done(dir, &format!("scheduled cancel {words}"));

@@ -29,11 +29,14 @@ pub(in crate::activemq) enum JavaType {
     Long,
     Text,
     Map,
+    Name,
     Names,
     /// A message.
     Data,
     /// Several messages.
     DataList,
+    /// Rows by their keys.
+    Table,
     Void,
 }
 
@@ -46,9 +49,11 @@ impl JavaType {
             JavaType::Long => "long",
             JavaType::Text => "java.lang.String",
             JavaType::Map => "java.util.Map",
+            JavaType::Name => "javax.management.ObjectName",
             JavaType::Names => "[Ljavax.management.ObjectName;",
             JavaType::Data => "javax.management.openmbean.CompositeData",
             JavaType::DataList => "[Ljavax.management.openmbean.CompositeData;",
+            JavaType::Table => "javax.management.openmbean.TabularData",
             JavaType::Void => "void",
         }
     }

@@ -182,7 +182,7 @@ pub(super) static HEALTH: [Attribute<HealthMbean>; 1] = [attribute(
     |_, server| Ok(health(server)?.into()),
 )];
 
-pub(super) static BROKER: [BrokerAttribute; 35] = [
+pub(super) static BROKER: [BrokerAttribute; 38] = [
     attribute(
         "BrokerId",
         JavaType::Text,
@@ -294,6 +294,27 @@ pub(super) static BROKER: [BrokerAttribute; 35] = [
         JavaType::Long,
         "Used disk space at which producers are blocked, in bytes",
         |_, server| Ok(disk(server, server.broker.store)?.1.into()),
+    ),
+    attribute(
+        "JMSJobScheduler",
+        JavaType::Name,
+        "The scheduler",
+        |_, server| {
+            let name = super::job_scheduler::object_name(server);
+            Ok(json!({ "objectName": name.to_string() }))
+        },
+    ),
+    machine_attribute(
+        "JobSchedulerStorePercentUsage",
+        JavaType::Int,
+        "Used disk space, in percent of JobSchedulerStoreLimit",
+        |_, server| Ok(percent(disk(server, None)?).into()),
+    ),
+    machine_attribute(
+        "JobSchedulerStoreLimit",
+        JavaType::Long,
+        "Used disk space at which the disk alarm is raised, in bytes",
+        |_, server| Ok(disk(server, None)?.1.into()),
     ),
     machine_attribute(
         "TempPercentUsage",

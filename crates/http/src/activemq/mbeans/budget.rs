@@ -4,8 +4,9 @@ use std::cell::Cell;
 
 use super::failure::JmxFailure;
 
-/// A step takes about ten nanoseconds.
-const STEPS_MAX: usize = 1 << 29;
+/// About so long takes a step.
+pub(super) const STEP_NANOSECONDS: usize = 10;
+pub(super) const STEPS_MAX: usize = 1 << 29;
 /// To look at one destination or subscription.
 pub(super) const LOOK_STEPS: usize = 8;
 /// To make the name of one MBean.

@@ -6,12 +6,14 @@
 //!   [`subscriptions`] finds.
 //! - [`operations`] are executed in the name of the user. [`taking`] is for those that move or delete
 //!   messages, and [`message_data`] for those that show some.
+//! - The [`job_scheduler`] has its own attributes and operations.
 
 pub(super) mod attribute;
 mod broker_attributes;
 mod budget;
 mod destination_attributes;
 mod failure;
+mod job_scheduler;
 mod message_data;
 mod object_name;
 pub(super) mod operations;
@@ -40,6 +42,7 @@ use server::mailbox::TakeTopology;
 use super::ActivemqUser;
 use attribute::{AboutAttribute, Attribute};
 use budget::{LOOK_STEPS, NAME_STEPS};
+use job_scheduler::{JobsById, SchedulerMbean};
 use object_name::encode_value;
 
 pub(super) use budget::JmxBudget;
@@ -53,6 +56,7 @@ const TOPICS: &str = "amq.topic";
 pub(super) enum Mbean {
     Broker(BrokerMbean),
     Health(HealthMbean),
+    Scheduler(SchedulerMbean),
     Destination(DestinationMbean),
     Subscription(SubscriptionMbean),
 }
@@ -134,6 +138,7 @@ impl Mbean {
                 ("brokerName", &server.broker.broker_name),
                 ("service", "Health"),
             ]),
+            Mbean::Scheduler(_) => job_scheduler::object_name(server),
             Mbean::Destination(mbean) => mbean.object_name(server),
             Mbean::Subscription(mbean) => mbean.object_name(server),
         }
@@ -144,6 +149,7 @@ impl Mbean {
         let name = match self {
             Mbean::Broker(_) => "BrokerView",
             Mbean::Health(_) => "HealthView",
+            Mbean::Scheduler(_) => "JobSchedulerView",
             Mbean::Destination(mbean) => match mbean.kind {
                 JmsDestinationType::Queue | JmsDestinationType::TempQueue => "QueueView",
                 JmsDestinationType::Topic => "TopicView",
@@ -160,6 +166,7 @@ impl Mbean {
         match self {
             Mbean::Broker(_) => "The broker",
             Mbean::Health(_) => "The health of the broker",
+            Mbean::Scheduler(_) => "The scheduled messages of JMS and STOMP clients",
             Mbean::Destination(_) => "A queue or topic",
             Mbean::Subscription(_) => "A consumer",
         }
@@ -172,6 +179,7 @@ impl Mbean {
         match self {
             Mbean::Broker(_) => rows(&broker_attributes::BROKER),
             Mbean::Health(_) => rows(&broker_attributes::HEALTH),
+            Mbean::Scheduler(_) => rows(&job_scheduler::ATTRIBUTES),
             Mbean::Destination(mbean) => rows(destination_attributes::of(mbean)),
             Mbean::Subscription(_) => rows(&subscription_attributes::ALL),
         }
@@ -208,6 +216,7 @@ impl Mbean {
         match self {
             Mbean::Broker(mbean) => read(&broker_attributes::BROKER, mbean, name, server),
             Mbean::Health(mbean) => read(&broker_attributes::HEALTH, mbean, name, server),
+            Mbean::Scheduler(mbean) => read(&job_scheduler::ATTRIBUTES, mbean, name, server),
             Mbean::Destination(mbean) => {
                 read(destination_attributes::of(mbean), mbean, name, server)
             }
@@ -229,6 +238,7 @@ pub(super) struct MbeanServer<'r> {
     overview: OnceCell<Overview>,
     topics: OnceCell<Vec<DestinationMbean>>,
     subscriptions: OnceCell<Vec<SubscriptionMbean>>,
+    jobs: OnceCell<Option<JobsById>>,
     /// `None` for queues that were deleted meanwhile.
     reports: RefCell<HashMap<QueueId, Option<QueueReport>>>,
 }
@@ -277,6 +287,7 @@ impl<'r> MbeanServer<'r> {
             overview: OnceCell::new(),
             topics: OnceCell::new(),
             subscriptions: OnceCell::new(),
+            jobs: OnceCell::new(),
             reports: RefCell::default(),
         })
     }
@@ -371,7 +382,7 @@ impl<'r> MbeanServer<'r> {
         let queue = |mbean: &Mbean| match mbean {
             Mbean::Destination(mbean) => mbean.queue().map(|queue| queue.id),
             Mbean::Subscription(mbean) => mbean.own_queue,
-            Mbean::Broker(_) | Mbean::Health(_) => None,
+            Mbean::Broker(_) | Mbean::Health(_) | Mbean::Scheduler(_) => None,
         };
         let queues: Vec<QueueId> = mbeans.iter().filter_map(queue).collect();
         self.load_reports(&queues)
@@ -379,7 +390,7 @@ impl<'r> MbeanServer<'r> {
 
     /// In a stable order.
     pub fn all(&self) -> Result<Vec<Mbean>, JmxFailure> {
-        let mut all = vec![Mbean::Broker(BrokerMbean), Mbean::Health(HealthMbean)];
+        let mut all = single_mbeans();
         all.extend(self.queues().map(Mbean::Destination));
         all.extend(self.topics()?.iter().cloned().map(Mbean::Destination));
         let subscriptions = self.subscriptions()?.iter().cloned();
@@ -391,7 +402,7 @@ impl<'r> MbeanServer<'r> {
     /// The MBeans that could have this name, which is no pattern.
     fn candidates(&self, wanted: &ObjectName) -> Result<Vec<Mbean>, JmxFailure> {
         let Some(name) = wanted.property("destinationName") else {
-            return Ok(vec![Mbean::Broker(BrokerMbean), Mbean::Health(HealthMbean)]);
+            return Ok(single_mbeans());
         };
         if wanted.property("endpoint").is_some() {
             let all = self.subscriptions()?;
@@ -428,6 +439,15 @@ impl<'r> MbeanServer<'r> {
         let is_it = !wanted.is_pattern() && wanted.matches(&mbean.object_name(self));
         (is_it && encode_value(name) == name).then_some(mbean)
     }
+}
+
+/// Those that a broker has once.
+fn single_mbeans() -> Vec<Mbean> {
+    vec![
+        Mbean::Broker(BrokerMbean),
+        Mbean::Health(HealthMbean),
+        Mbean::Scheduler(SchedulerMbean),
+    ]
 }
 
 fn queue_mbean(queue: &Arc<Queue>) -> Option<DestinationMbean> {

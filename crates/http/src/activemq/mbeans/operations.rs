@@ -17,9 +17,10 @@ use tokio::runtime::Handle;
 use super::attribute::JavaType::{self, Boolean, Data, DataList, Int, Long, Text, Void};
 use super::broker_attributes::health;
 use super::failure::JmxFailure;
-use super::message_data;
 use super::taking::{OldestMessages, selector_of_id, take};
-use super::{DestinationMbean, JmsDestinationType, Mbean, MbeanServer};
+use super::{
+    DestinationMbean, JmsDestinationType, Mbean, MbeanServer, job_scheduler, message_data,
+};
 use crate::activemq::session::OpenwireSession;
 use crate::activemq::text_message::{
     BODY_BYTES_MAX, MessageDefaults, MessageHeaders, queue_or_topic,
@@ -43,7 +44,7 @@ pub(in crate::activemq) struct OperationCall<'c> {
     pub arguments: &'c [Value],
 }
 
-const fn operation(
+pub(super) const fn operation(
     name: &'static str,
     parameters: &'static [(&'static str, JavaType)],
     returns: JavaType,
@@ -63,6 +64,7 @@ pub(in crate::activemq) fn of(mbean: &Mbean) -> &'static [MbeanOperation] {
     match mbean {
         Mbean::Broker(_) => &BROKER,
         Mbean::Health(_) => &HEALTH,
+        Mbean::Scheduler(_) => &job_scheduler::OPERATIONS,
         Mbean::Destination(mbean) => match mbean.kind {
             JmsDestinationType::Queue | JmsDestinationType::TempQueue => &QUEUE,
             JmsDestinationType::Topic => &TOPIC,
@@ -297,7 +299,14 @@ fn headers(argument: &Value) -> Result<Vec<(String, OpenwireValue)>, JmxFailure>
 impl MbeanOperation {
     /// Whether the audit log has it if it is refused. It has no sent messages.
     pub fn is_change(&self) -> bool {
-        let others = ["healthStatus", "browse", "getMessage", "sendTextMessage"];
+        let others = [
+            "healthStatus",
+            "browse",
+            "getMessage",
+            "sendTextMessage",
+            "getAllJobs",
+            "getExecutionCount",
+        ];
         !others.contains(&self.name)
     }
 
@@ -344,7 +353,7 @@ impl OperationCall<'_> {
     fn destination(&self) -> &DestinationMbean {
         match self.mbean {
             Mbean::Destination(mbean) => mbean,
-            Mbean::Broker(_) | Mbean::Health(_) | Mbean::Subscription(_) => {
+            Mbean::Broker(_) | Mbean::Health(_) | Mbean::Scheduler(_) | Mbean::Subscription(_) => {
                 unreachable!("an operation of a destination")
             }
         }
