@@ -1,16 +1,18 @@
-"""stomp.py's load for the kill rounds: sends and ACKs with receipts, without and with transactions.
+"""stomp.py's load for kill rounds and clusters: sends and ACKs with receipts, without and with transactions.
 
 The harness's `delivery_check.rs` describes the records. `mode=load` works until it reads a line, and `mode=drain`
-consumes what is left.
+consumes what is left. With `ways`, it is a part of a cluster's load, whose dialogue `cluster/load.rs` describes.
 """
 
 import contextlib
 import itertools
 import logging
 import queue
+import random
 import sys
 import threading
 import time
+import types
 
 import stomp
 from scenario import run
@@ -18,24 +20,36 @@ from stomp_peer import Peer
 
 BATCH = 5
 PAUSE_S = 0.02
+HEART_BEAT_MS = 1000
+TIMEOUT_S = 3
 END = "end"
 
 stopping = threading.Event()
 logging.disable()
 
 
-def repeat(s, name, role, work):
+def connect(s, hosts):
+    if not hosts:
+        return Peer(s)
+    node = types.SimpleNamespace(host=random.choice(hosts), args={})
+    return Peer(node, heartbeats=(HEART_BEAT_MS, HEART_BEAT_MS), timeout=TIMEOUT_S)
+
+
+def repeat(s, name, role, work, hosts=None):
     """Does the work on one connection after the other, until it returns."""
     destination, numbers = s.name(f"/queue/neverlose.{name}"), itertools.count(1)
     with open(f"{s.args['records']}/{name}.{role}", "a", buffering=1) as record:
         while True:
             peer = None
             try:
-                peer = Peer(s)
-                work(s, peer, destination, name == "stomptx", numbers, record)
+                peer = connect(s, hosts)
+                work(s, peer, destination, name.startswith("stomptx"), numbers, record)
                 peer.close()
                 return
-            except (OSError, queue.Empty, stomp.exception.StompException):
+            except (OSError, queue.Empty, stomp.exception.StompException) as failure:
+                if hosts:
+                    with open(f"{record.name}.errors", "a") as errors:
+                        print(time.strftime("%X"), repr(failure), file=errors)
                 time.sleep(5 * PAUSE_S)
             finally:
                 if peer:
@@ -44,7 +58,10 @@ def repeat(s, name, role, work):
 
 
 def publish(s, peer, destination, is_transacted, numbers, record):
-    while not stopping.wait(PAUSE_S):
+    pause_s = int(s.args["pause_ms"]) / 1000 if "ways" in s.args else PAUSE_S
+    # A whole batch is skipped, so that each transaction keeps its own number.
+    record.write(f"s {list(itertools.islice(numbers, BATCH))[0]}\n")
+    while not stopping.wait(pause_s):
         if not is_transacted:
             number = next(numbers)
             peer.send(destination, str(number), {"persistent": "true"})
@@ -64,11 +81,12 @@ def publish(s, peer, destination, is_transacted, numbers, record):
 
 
 def consume(s, peer, destination, is_transacted, numbers, record):
-    if s.args["mode"] == "drain":
+    if s.args.get("mode") == "drain":
         peer.send(destination, END, {"persistent": "true"})
-    peer.subscribe(destination, {"ack": "client", "activemq.prefetchSize": str(4 * BATCH)})
+    exclusive = {"activemq.exclusive": "true"} if "ways" in s.args else {}
+    peer.subscribe(destination, {"ack": "client", "activemq.prefetchSize": str(4 * BATCH), **exclusive})
     record.write("s\n")
-    while not stopping.is_set():
+    while "ways" in s.args or not stopping.is_set():
         frames = []
         with contextlib.suppress(queue.Empty):
             while len(frames) < BATCH:
@@ -86,19 +104,40 @@ def consume(s, peer, destination, is_transacted, numbers, record):
             return
 
 
-def load(s):
-    failures = []
-    threading.excepthook = failures.append
+def start(*part):
+    thread = threading.Thread(target=repeat, args=part, daemon=True)
+    thread.start()
+    return thread
+
+
+def in_cluster(s):
+    publishers = []
+    for way, name in itertools.product(s.args["ways"].split(","), ("stomp", "stomptx")):
+        hosts = s.args[way].split(",")
+        publishers.append(start(s, f"{name}-{way}", "published", publish, hosts))
+        start(s, f"{name}-{way}", "consumed", consume, hosts)
+    sys.stdin.readline()
+    stopping.set()
+    for publisher in publishers:
+        publisher.join()
+    print("READY", flush=True)
+    sys.stdin.readline()
+
+
+def at_single_node(s):
     roles = {"consumed": consume} if s.args["mode"] == "drain" else {"consumed": consume, "published": publish}
-    parts = [(s, name, role, work) for name in ("stomp", "stomptx") for role, work in roles.items()]
-    threads = [threading.Thread(target=repeat, args=part, daemon=True) for part in parts]
-    for thread in threads:
-        thread.start()
+    threads = [start(s, name, role, work) for name in ("stomp", "stomptx") for role, work in roles.items()]
     if s.args["mode"] != "drain":
         sys.stdin.readline()
         stopping.set()
     for thread in threads:
         thread.join()
+
+
+def load(s):
+    failures = []
+    threading.excepthook = failures.append
+    (in_cluster if "ways" in s.args else at_single_node)(s)
     s.equal([], failures, "failures of threads")
 
 

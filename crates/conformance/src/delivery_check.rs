@@ -13,6 +13,9 @@
 //! | `t TX FIRST COUNT` | transacted sender | about to commit these ids |
 //! | `C TX` | transacted sender | the commit was answered |
 //! | `r TX FIRST COUNT` | transacted sender | about to roll these ids back |
+//! | `j FIRST COUNT PERIOD` | sender of jobs | about to schedule a job that is due once for each of these ids |
+//! | `R TX`, `l TX` | XA transaction manager | a new connection has found this prepared branch; it is not listed |
+//! | `f ID TIME` | consumer of jobs | the time at which the server has stored this repetition |
 //! | `s` | consumer | a new session starts |
 //! | `d ID REDELIVERED` | consumer | delivered; 1 if marked redelivered |
 //! | `a ID` | consumer | its settlement was answered |
@@ -26,8 +29,11 @@
 //! Caveat: one publisher and one consumer per queue; more would need the publisher's name in the
 //! ids.
 
+mod activemq;
 #[cfg(test)]
 mod tests;
+
+pub use activemq::{branches, jobs};
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -217,6 +223,7 @@ fn deliveries(
                 all.redelivered += redelivered as usize;
                 farthest = farthest.max(position);
             }
+            ('f', [_, _]) => {}
             ('a', &[id]) => {
                 all.settled.insert(id);
             }

@@ -31,7 +31,7 @@ pub enum BrokerLoad {
     QueueOptions,
     /// Two queues of STOMP clients, one with transactions.
     Stomp,
-    /// Sends and acknowledgements in XA transactions, which are mostly prepared.
+    /// XA transactions that send, acknowledge, or do both, and are mostly prepared.
     Xa,
 }
 
@@ -211,7 +211,11 @@ impl BrokerLoad {
                 transactions("amqptx")?,
                 queue("jms", DeliveryOrder::AsSent)?,
                 transactions("jmstx")?,
-                queue("jobs", DeliveryOrder::Any)?,
+                delivery_check::jobs(
+                    "jobs",
+                    &read("jobs", "published")?,
+                    &read("jobs", "consumed")?,
+                ),
                 partitions("rocketmq")?,
             ],
             BrokerLoad::QueueOptions => vec![
@@ -225,7 +229,15 @@ impl BrokerLoad {
                 queue("stomp", DeliveryOrder::AsSent)?,
                 transactions("stomptx")?,
             ],
-            BrokerLoad::Xa => vec![transactions("xa")?],
+            BrokerLoad::Xa => {
+                let (sent, consumed) = (read("xa", "published")?, read("xa", "consumed")?);
+                let records = [&*sent, &*consumed, &*read("xa", "branches")?];
+                vec![delivery_check::branches(
+                    "xa",
+                    records,
+                    DeliveryOrder::AsSent,
+                )]
+            }
         };
         delivery_check::summarize(verdicts)
     }

@@ -55,15 +55,21 @@ enum FlowKind {
     Ordered,
     /// It has no consumer until the end.
     HalfMessages,
+    /// XA transactions. Their messages pass a second queue on their way.
+    Branches,
+    /// Scheduled messages that repeat.
+    Jobs,
 }
 
 impl FlowKind {
     /// Those that get answers all the time.
     fn roles(self) -> &'static [&'static str] {
         match self {
-            FlowKind::Queue | FlowKind::Transactions | FlowKind::Partitions => {
-                &["published", "consumed"]
-            }
+            FlowKind::Queue
+            | FlowKind::Transactions
+            | FlowKind::Partitions
+            | FlowKind::Branches
+            | FlowKind::Jobs => &["published", "consumed"],
             FlowKind::Ordered => &[],
             FlowKind::HalfMessages => &["published"],
         }
@@ -127,6 +133,23 @@ const PIKA: LoadClient = LoadClient {
     set: "",
     flows: &[("pika", FlowKind::Queue)],
 };
+
+/// What only ActiveMQ has.
+pub const ACTIVEMQ_CLIENTS: &[LoadClient] = &[
+    LoadClient {
+        program: "cluster.BranchesAndJobs",
+        flows: &[("xa", FlowKind::Branches), ("jobs", FlowKind::Jobs)],
+        ..JMS
+    },
+    LoadClient {
+        program: "stomp_load",
+        flows: &[
+            ("stomp", FlowKind::Queue),
+            ("stomptx", FlowKind::Transactions),
+        ],
+        ..PIKA
+    },
+];
 
 pub const ALL_CLIENTS: &[LoadClient] = &[ROCKETMQ, JMS, AMQP, PIKA, GO];
 
@@ -330,6 +353,12 @@ impl ClusterLoad {
         self.programs
             .iter_mut()
             .try_for_each(RunningProgram::until_ready)?;
+        if (self.flows().iter()).any(|(_, kind, _)| *kind == FlowKind::Jobs) {
+            cluster.wait("all jobs have ended", |cluster| {
+                let listed = cluster.at_leader(&["scheduled", "list"])?;
+                expect(listed.trim() == "0 scheduled messages", listed)
+            })?;
+        }
         for way in &self.ways {
             cluster.wait("the queues are empty", |cluster| {
                 let messages = cluster.messages(&format!("-{}", way.name))?;
@@ -359,6 +388,12 @@ impl ClusterLoad {
             FlowKind::Partitions => {
                 delivery_check::partitions(flow, &published, &read("consumed")?, &read("drained")?)
             }
+            FlowKind::Branches => {
+                // A prepare that arrives late hides its messages until the next recovery.
+                let records = [&*published, &*read("consumed")?, &*read("branches")?];
+                delivery_check::branches(flow, records, DeliveryOrder::Any)
+            }
+            FlowKind::Jobs => delivery_check::jobs(flow, &published, &read("consumed")?),
             FlowKind::Ordered => {
                 delivery_check::ordered(flow, &read("ordered")?, &read("drained")?)
             }

@@ -15,6 +15,7 @@
 //!
 //! A failed scenario leaves the file `story` with its steps, each node's `log` and `data`, and the clients' `records`.
 
+mod activemq;
 mod faults;
 mod java_recipes;
 mod kept;
@@ -69,6 +70,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         rounds::SCENARIOS,
         requirements::SCENARIOS,
         operations::SCENARIOS,
+        activemq::SCENARIOS,
         relays::SCENARIOS,
         two_machines::SCENARIOS,
         upgrade::SCENARIOS,

@@ -115,7 +115,7 @@ fn tour(trial: &mut ClusterTrial) -> Result<String, String> {
     plan.run(trial, "").map(|()| note)
 }
 
-fn random_rounds(trial: &mut ClusterTrial) -> Result<String, String> {
+pub fn random_rounds(trial: &mut ClusterTrial) -> Result<String, String> {
     let (seed, began) = (trial.seed, Instant::now());
     println!(
         "cluster rounds: TROIKA_CLUSTER_SEED={seed}, files in {}",

@@ -88,7 +88,7 @@ fn from_previous(trial: &mut ClusterTrial) -> Result<String, String> {
 }
 
 /// `more` goes into `[cluster]`.
-fn configure(cluster: &TestCluster, node: usize, more: &str) -> Result<(), String> {
+pub fn configure(cluster: &TestCluster, node: usize, more: &str) -> Result<(), String> {
     let machine = &cluster.nodes[node];
     machine.configure(&cluster.member_names(), "")?;
     let path = machine.dir.join("troika.toml");

@@ -272,6 +272,14 @@ fn by_subject() -> Vec<Case> {
         settings: include_str!("../../settings/virtual_destinations.toml"),
         ..java("openwire.VirtualDestinations", "openwire-5.18")
     });
+    cases.push(Case {
+        settings: include_str!("../../settings/scheduled_routing.toml"),
+        ..java("openwire.ScheduledRouting", "openwire-5.18")
+    });
+    cases.push(Case {
+        is_long: true,
+        ..with_argument(java("openwire.Scheduler", "openwire-5.18"), "cron=yes")
+    });
     cases.push(java("filters.Sql92", "rocketmq-5.3"));
     for &class in OPENWIRE_OLD {
         cases.push(java(class, "openwire-5.9"));

@@ -9,12 +9,12 @@ import javax.jms.Message;
 import javax.jms.MessageConsumer;
 import javax.jms.MessageProducer;
 import javax.jms.Session;
-import javax.jms.TextMessage;
 import javax.jms.TransactionRolledBackException;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
 import org.apache.activemq.RedeliveryPolicy;
 import org.apache.activemq.transport.DefaultTransportListener;
+import troika.RepeatingJobs;
 
 /**
  * The JMS client with {@code failover:}, which reconnects and resends by itself: a queue with synchronous sends and
@@ -27,14 +27,13 @@ public final class Jms {
   private final Load load;
   private final ActiveMQConnectionFactory factory;
 
-  private interface Work {
+  interface Work {
     void run(ActiveMQConnection c, String queue, Load.Record record) throws Exception;
   }
 
-  private Jms(Load load, List<String> hosts) {
+  Jms(Load load, List<String> hosts) {
     this.load = load;
-    String urls = hosts.stream().map(host -> "tcp://" + host + ":61616" + TCP_OPTIONS).collect(Collectors.joining(","));
-    factory = new ActiveMQConnectionFactory(Load.USER, Load.PASSWORD, "failover:(" + urls + ")?maxReconnectDelay=200");
+    factory = new ActiveMQConnectionFactory(Load.USER, Load.PASSWORD, failoverUrl(hosts));
     factory.setSendAcksAsync(false);
     factory.setCloseTimeout(Load.TIMEOUT_MS);
     // The client would hide the duplicates that the harness looks for.
@@ -43,6 +42,14 @@ public final class Jms {
     factory.getRedeliveryPolicy().setMaximumRedeliveries(RedeliveryPolicy.NO_MAXIMUM_REDELIVERIES);
     factory.getRedeliveryPolicy().setInitialRedeliveryDelay(0);
     factory.getRedeliveryPolicy().setRedeliveryDelay(0);
+  }
+
+  static String url(String host) {
+    return "tcp://" + host + ":61616" + TCP_OPTIONS;
+  }
+
+  static String failoverUrl(List<String> hosts) {
+    return "failover:(" + hosts.stream().map(Jms::url).collect(Collectors.joining(",")) + ")?maxReconnectDelay=200";
   }
 
   public static void main(String[] argv) {
@@ -57,7 +64,7 @@ public final class Jms {
     });
   }
 
-  private Load.Attempt connected(String queue, Work work) {
+  Load.Attempt connected(String queue, Work work) {
     return record -> {
       ActiveMQConnection c = (ActiveMQConnection) factory.createConnection();
       try {
@@ -120,14 +127,10 @@ public final class Jms {
     while (messages.size() < count) {
       Message m = consumer.receive(300);
       if (m == null) break;
-      record.write("d " + id(m) + (m.getJMSRedelivered() ? " 1" : " 0"));
+      record.write(RepeatingJobs.delivery(m));
       messages.add(m);
     }
     return messages;
-  }
-
-  private static String id(Message m) throws JMSException {
-    return ((TextMessage) m).getText().trim();
   }
 
   /**
@@ -152,13 +155,13 @@ public final class Jms {
       if (messages.isEmpty()) return;
       int now = interruptions.get();
       if (now == known) {
-        for (Message m : messages) record.write("a " + id(m));
+        for (Message m : messages) record.write("a " + RepeatingJobs.id(m));
       }
       known = now;
     }
   }
 
-  private static void consume(ActiveMQConnection c, String queue, Load.Record record) throws Exception {
+  static void consume(ActiveMQConnection c, String queue, Load.Record record) throws Exception {
     Settlements settlements = new Settlements(c);
     Session session = c.createSession(false, Session.CLIENT_ACKNOWLEDGE);
     MessageConsumer consumer = subscribe(session, queue);

@@ -6,6 +6,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
+import troika.Lines;
 import troika.Scenario;
 
 /** What the programs of a cluster's load share. The harness's {@code cluster/load.rs} describes their dialogue. */
@@ -35,7 +36,7 @@ final class Load {
   }
 
   /** A file of lines for the harness, and the next id if its role publishes. */
-  static final class Record {
+  static final class Record implements Lines {
     private final FileOutputStream out;
     long next = 1;
 
@@ -43,7 +44,8 @@ final class Load {
       out = new FileOutputStream(path, true);
     }
 
-    void write(String line) throws IOException {
+    @Override
+    public void write(String line) throws IOException {
       out.write((line + "\n").getBytes(StandardCharsets.UTF_8));
     }
   }

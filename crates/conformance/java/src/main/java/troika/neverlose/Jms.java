@@ -6,12 +6,12 @@ import javax.jms.*;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
 import org.apache.activemq.transport.DefaultTransportListener;
+import troika.RepeatingJobs;
 import troika.Scenario;
 
 /** JMS load: synchronous persistent sends with answered acknowledgements, and transactions on both sides. */
 public final class Jms {
   private static final int PER_TRANSACTION = 10;
-  private static final int PER_JOB = 3;
 
   public static void main(String[] argv) {
     Scenario.run(argv, s -> {
@@ -67,32 +67,18 @@ public final class Jms {
     }
   }
 
-  /** Each job is due several times, and each time counts as a message. */
   static void schedule(Scenario s, String name, AtomicLong next, Record record) throws Exception {
     ActiveMQConnection c = connect(s);
     try {
       Session session = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
       MessageProducer producer = session.createProducer(session.createQueue(name));
       while (!Record.stopped()) {
-        long first = next.getAndAdd(PER_JOB);
-        Message job = session.createTextMessage(String.valueOf(first));
-        job.setLongProperty("AMQ_SCHEDULED_PERIOD", 100);
-        job.setIntProperty("AMQ_SCHEDULED_REPEAT", PER_JOB - 1);
-        producer.send(job);
-        for (long id = first; id < first + PER_JOB; id++) record.write("c " + id);
+        RepeatingJobs.schedule(session, producer, next.getAndAdd(RepeatingJobs.IDS), record);
         Thread.sleep(20);
       }
     } finally {
       c.close();
     }
-  }
-
-  /** The id of a repetition ends with its number, from 1. */
-  static String id(Message m) throws JMSException {
-    String text = ((TextMessage) m).getText().trim();
-    if (!m.propertyExists("scheduledJobId")) return text;
-    String id = m.getJMSMessageID();
-    return String.valueOf(Long.parseLong(text) + Long.parseLong(id.substring(id.lastIndexOf(':') + 1)) - 1);
   }
 
   /**
@@ -126,12 +112,8 @@ public final class Jms {
       int now = interruptions.get();
       if (now != known) record.write("s");
       known = now;
-      record.write(delivery(m));
+      record.write(RepeatingJobs.delivery(m));
     }
-  }
-
-  static String delivery(Message m) throws JMSException {
-    return "d " + id(m) + (m.getJMSRedelivered() ? " 1" : " 0");
   }
 
   static void consume(Scenario s, String name, Record record) throws Exception {
@@ -149,7 +131,7 @@ public final class Jms {
           Message m = consumer.receive(held.isEmpty() && Record.drains(s) ? Record.QUIET_MS : 200);
           if (m == null) break;
           deliveries.write(m);
-          held.add(id(m));
+          held.add(RepeatingJobs.id(m));
           last = m;
         }
         if (last != null) {

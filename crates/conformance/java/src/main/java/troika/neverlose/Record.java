@@ -8,10 +8,11 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.concurrent.atomic.AtomicBoolean;
+import troika.Lines;
 import troika.Scenario;
 
 /** A file of what was promised or seen, one line each, written at once; and the roles that write such files. */
-final class Record {
+final class Record implements Lines {
   /** One attempt of a role: connect, work until it fails or {@link #stopped}; it is begun again after a failure. */
   interface Role {
     void run(Record record) throws Exception;
@@ -28,7 +29,12 @@ final class Record {
     this.out = out;
   }
 
-  synchronized void write(String line) throws IOException {
+  static Record open(Scenario s, String file) throws IOException {
+    return new Record(new FileOutputStream(s.arg("records") + "/" + file, true));
+  }
+
+  @Override
+  public synchronized void write(String line) throws IOException {
     out.write((line + "\n").getBytes(StandardCharsets.UTF_8));
   }
 
@@ -65,7 +71,7 @@ final class Record {
   }
 
   static Thread start(Scenario s, String file, Role role) throws IOException {
-    Record record = new Record(new FileOutputStream(s.arg("records") + "/" + file, true));
+    Record record = open(s, file);
     Thread thread =
         new Thread(
             () -> {

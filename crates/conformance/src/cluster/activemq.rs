@@ -1,0 +1,115 @@
+//! What only ActiveMQ has, in a cluster: XA transactions, scheduled messages, STOMP and the table `[activemq]`.
+
+use std::fs;
+
+use super::faults::FaultTarget::Leader;
+use super::faults::NodeFault::{CutOff, Kill};
+use super::faults::{FaultLength, strike};
+use super::load::{ACTIVEMQ_CLIENTS, LoadClient};
+use super::nodes::{NODES, TestCluster, expect, others};
+use super::{ClusterCase, ClusterTrial, at_path, rounds, upgrade};
+use crate::case::{ProgramLanguage, ServerSetup};
+use crate::program::{self, RunningProgram};
+use crate::toolchain::ScenarioNeed;
+
+const FEATURES: LoadClient = {
+    let mut client = LoadClient::driven("cluster_features", "");
+    client.language = ProgramLanguage::Python;
+    client
+};
+
+const ROUNDS_MAX: u32 = 100;
+
+const TABLE: &str = r#"
+[activemq]
+virtual_topics = [{ name = "Orders.>", prefix = "VTC.*." }]
+policies = [{ queue = "RANKED.>", prioritized_messages = true }]
+"#;
+
+pub const SCENARIOS: &[ClusterCase] = &[
+    ClusterCase {
+        clients: ACTIVEMQ_CLIENTS,
+        ..ClusterCase::new("elects under XA, jobs and STOMP", elections)
+    },
+    ClusterCase {
+        setup: ServerSetup::Forgetful,
+        is_long: true,
+        clients: ACTIVEMQ_CLIENTS,
+        needs: &[ScenarioNeed::Vde],
+        ..ClusterCase::new("has random faults under XA, jobs and STOMP", random_faults)
+    },
+    ClusterCase {
+        clients: &[FEATURES],
+        ..ClusterCase::new("has ActiveMQ's features from machine version 3", features)
+    },
+];
+
+fn elections(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.found_with_load()?;
+    for fault in [Kill, CutOff] {
+        let struck = strike(trial, fault, Leader, FaultLength::Whole);
+        struck.map_err(|reason| format!("{fault:?}: {reason}"))?;
+    }
+    let follower = others(trial.cluster.wait_for_leader()?)[0];
+    trial.cluster.make_leader(follower)?;
+    trial.wait_for_clients().map(|_| String::new())
+}
+
+fn random_faults(trial: &mut ClusterTrial) -> Result<String, String> {
+    trial.rounds = trial.rounds.min(ROUNDS_MAX);
+    rounds::random_rounds(trial)
+}
+
+/// Runs a step of the program at a node that does not lead, until it succeeds. Each attempt has its own names.
+/// Returns the argument that tells a later step those of the last one.
+fn at_follower(
+    cluster: &mut TestCluster,
+    step: &str,
+    arguments: &[String],
+) -> Result<String, String> {
+    let mut attempt = 0;
+    cluster.wait(step, |cluster| {
+        attempt += 1;
+        let mut followers = others(cluster.leader()?).into_iter();
+        let follower = followers.find(|node| cluster.passes(*node, "ready"));
+        let host = &cluster.nodes[follower.ok_or("no follower is ready")?].address;
+        let mut command = program::command(FEATURES.language, FEATURES.program, "", &cluster.dir)?;
+        command.args([format!("step={step}"), format!("host={host}")]);
+        command.arg(format!("run={attempt}")).args(arguments);
+        let mut running =
+            RunningProgram::start(cluster.at_clients(&command), program::ends_a_step)?;
+        expect(running.finish(), running.tail())?;
+        Ok(format!("earlier={attempt}"))
+    })
+}
+
+fn features(trial: &mut ClusterTrial) -> Result<String, String> {
+    let cluster = &mut trial.cluster;
+    for node in NODES {
+        upgrade::configure(cluster, node, "machine_version_max = 2\n")?;
+    }
+    trial.found()?;
+    let cluster = &mut trial.cluster;
+    at_follower(cluster, "held", &[])?;
+    for node in &cluster.nodes {
+        let path = node.dir.join("troika.toml");
+        let text = fs::read_to_string(&path).map_err(at_path(&path))?;
+        fs::write(&path, text + TABLE).map_err(at_path(&path))?;
+    }
+    cluster.wait("the table is refused", |cluster| {
+        let answer = cluster.at_leader(&["cluster", "apply-config"]);
+        let is_named =
+            |text: &String| text.contains("the table [activemq]") && text.contains("upgrade");
+        expect(answer.as_ref().is_err_and(is_named), format!("{answer:?}"))
+    })?;
+
+    cluster.kill_all();
+    cluster.configure_all(TABLE)?;
+    cluster.start_all()?;
+    cluster.operate(&["cluster", "apply-config"])?;
+    let earlier = at_follower(cluster, "before", &[])?;
+    cluster.wait_until_whole()?;
+    let leader = cluster.wait_for_leader()?;
+    cluster.kill(leader);
+    at_follower(cluster, "after", &[earlier]).map(|_| String::new())
+}
