@@ -52,9 +52,9 @@ struct JobScenario {
 }
 
 impl JobScenario {
-    fn run(setup: SimSetup, seed: u64) -> SimResult<SimCounters> {
+    fn run(setup: SimSetup, seed: u64, bug: InjectedBug) -> SimResult<SimCounters> {
         let mut scenario = JobScenario {
-            node: SimNode::new(setup, seed, InjectedBug::NoBug, |_| Frontends::default())?,
+            node: SimNode::new(setup, seed, bug, |_| Frontends::default())?,
             counters: SimCounters::default(),
             jobs: Vec::new(),
             pending: BTreeMap::new(),
@@ -300,6 +300,16 @@ fn random_scenarios() {
             0 => SimSetup::Cluster(ALL_DATA),
             _ => SimSetup::Single,
         };
-        JobScenario::run(setup, seed).map_err(|failure| format!("seed {seed}: {failure}"))
+        JobScenario::run(setup, seed, InjectedBug::NoBug)
+            .map_err(|failure| format!("seed {seed}: {failure}"))
     });
+}
+
+#[test]
+fn a_job_that_is_confirmed_too_early_is_detected() {
+    let is_detected = |seed| {
+        let result = JobScenario::run(SimSetup::Single, seed, InjectedBug::EarlyConfirms);
+        result.is_err_and(|failure| failure.to_string().contains("is_confirmed: true"))
+    };
+    assert!((0..24).any(is_detected));
 }

@@ -13,10 +13,12 @@ const SEEDS: Range<u64> = 0..8;
 const REGRESSION_SEEDS: [u64; 1] = [1779];
 
 /// Events that a default run must contain.
-const EXPECTED: [&str; 22] = [
+const EXPECTED: [&str; 24] = [
     "AMQP confirm",
     "OpenWire commit",
     "RocketMQ read",
+    "STOMP message",
+    "STOMP receipt",
     "broken link",
     "change of the lead",
     "confirmed",
