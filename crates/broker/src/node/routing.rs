@@ -56,7 +56,16 @@ impl Node {
         }
     }
 
-    /// The same, but the message enters at another address.
+    /// The queue that a message returns to after an attempt. The rules of that queue have been applied to it.
+    pub(super) fn queue_of_redelivery(&self, envelope: &Envelope<'_>) -> Option<QueueId> {
+        if !envelope.address.is_empty() || envelope.attempts == 0 {
+            return None;
+        }
+        let queue = self.planned.scope(envelope.namespace).queue(envelope.key);
+        queue.map(|queue| queue.id)
+    }
+
+    /// Like [`Node::route`], but the message enters at another address.
     pub(super) fn route_from(
         &mut self,
         address: &Address,

@@ -331,7 +331,10 @@ impl Node {
     fn route_due(&mut self, record: &Record<'_>, now: Millis, records: &dyn Records) {
         let mut envelope = record.envelope.clone();
         envelope.received = now;
-        let targets = self.route(&envelope, record.native, records);
+        let targets = match self.queue_of_redelivery(&envelope) {
+            Some(queue) => self.route_to(queue, &envelope, record.native, records),
+            None => self.route(&envelope, record.native, records),
+        };
         if targets.is_empty() && !targets.found.is_duplicate() {
             self.count_drops(DropReason::DelayedUnroutable, 1);
         }
