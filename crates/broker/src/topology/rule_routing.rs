@@ -3,9 +3,10 @@
 //! A message passes each queue, topic and rule once. So cycles end, and a queue gets one copy, however many ways
 //! lead to it. The rules of a queue apply however the message has reached it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::bindings::BindingSet;
 use super::route::{Route, visit_bindings};
 use super::routing_rules::{ForwardRule, RulePlace, SourceKeeps};
 use super::rule_index::RuleIndex;
@@ -28,6 +29,9 @@ pub(super) struct RuleWalk {
     topics: BTreeMap<Arc<str>, usize>,
     /// The forward rules that were applied, with whether their source keeps the message.
     applied: BTreeMap<usize, bool>,
+    /// The sets of subscribers that no further topic can add a queue of, by their place in memory. Each mirror is
+    /// a topic of its own, and may have the same subscribers.
+    finished: BTreeSet<usize>,
     /// Reached by rules, and not visited yet.
     pending: Vec<RulePlace>,
 }
@@ -38,6 +42,7 @@ impl RuleWalk {
         self.queues.clear();
         self.topics.clear();
         self.applied.clear();
+        self.finished.clear();
         self.pending.clear();
     }
 }
@@ -206,20 +211,30 @@ impl Topology {
         out: &mut Route,
     ) -> bool {
         let before = out.queues.len();
-        let mut visit = |binding: &Arc<Binding>| {
-            let rule = index.rule_of(binding);
-            if let BindingTarget::Queue(queue) = binding.spec.target
-                && rule.topics.matches(topic)
-            {
-                out.differs_per_message |= rule.needs_consumer;
-                if !rule.needs_consumer || self.is_taken(index, queue, properties) {
-                    out.queues.push(queue);
+        let mut visit = |set: &BindingSet| {
+            let place = std::ptr::from_ref(set).addr();
+            if out.rule_walk().finished.contains(&place) {
+                return;
+            }
+            let mut is_finished = true;
+            set.for_each(&mut |binding: &Arc<Binding>| {
+                let rule = index.rule_of(binding);
+                out.steps += 1;
+                if !rule.topics.matches(topic) {
+                    is_finished = false;
+                } else if let BindingTarget::Queue(queue) = binding.spec.target {
+                    out.differs_per_message |= rule.needs_consumer;
+                    if !rule.needs_consumer || self.is_taken(index, queue, properties) {
+                        out.queues.push(queue);
+                    }
                 }
+            });
+            if is_finished {
+                out.rule_walk().finished.insert(place);
             }
         };
         let entered = &mut VisitedSet::default();
-        let subscribers = &index.subscribers;
-        let steps = subscribers.visit(topic, entered, &mut |set| set.for_each(&mut visit));
+        let steps = index.subscribers.visit(topic, entered, &mut visit);
         out.steps += steps;
         out.queues.len() > before
     }

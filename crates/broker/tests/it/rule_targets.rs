@@ -1,9 +1,10 @@
 //! The targets of routing rules: when they exist, and how a search for routes follows them.
 
-use broker::id::NamespaceId;
+use broker::id::{NamespaceId, SessionId};
+use broker::topology::Route;
 
 use super::script_words::ScriptWords;
-use super::test_node::{SyncMode, TestNode};
+use super::test_node::{SyncMode, TestNode, queue};
 
 fn with_rules(durability: SyncMode, rules: &[&str]) -> TestNode {
     let mut world = TestNode::new();
@@ -50,4 +51,18 @@ fn a_search_for_routes_follows_the_rules() {
     assert_eq!(reached("keys", Some("t")), "far");
     assert_eq!(reached("keys", Some("other")), "");
     assert_eq!(reached("keys", None), "far");
+}
+
+#[test]
+fn mirrors_with_the_same_subscribers_take_linear_work() {
+    let rules = ["rule mirror prefix=t.", "rule subscribe t.# prefix=c.*."];
+    let mut world = with_rules(SyncMode::Immediate, &rules);
+    for name in (0..200).map(|n| format!("c.{n}.t.#")).chain(["in".into()]) {
+        world.fill_queue(SessionId(1), queue(&name), 0, "");
+    }
+    let (topology, mut route) = (world.node.topology(), Route::default());
+    let default = topology.scope(NamespaceId::DEFAULT).address("").unwrap();
+    topology.route(default, &["in"], &(), &mut route);
+    assert_eq!(route.queues.len(), 201);
+    assert!(route.steps < 20 * 200, "{} steps", route.steps);
 }
