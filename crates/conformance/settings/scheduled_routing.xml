@@ -3,6 +3,7 @@
   xsi:schemaLocation="http://www.springframework.org/schema/beans
     http://www.springframework.org/schema/beans/spring-beans.xsd
     http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
+  <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
   <broker xmlns="http://activemq.apache.org/schema/core" brokerName="localhost" schedulerSupport="true">
     <destinationInterceptors>
       <virtualDestinationInterceptor>
@@ -39,7 +40,7 @@
       <timeStampingBrokerPlugin ttlCeiling="600000"/>
     </plugins>
     <transportConnectors>
-      <transportConnector name="openwire" uri="tcp://127.0.0.1:61616"/>
+      <transportConnector name="openwire" uri="tcp://127.0.0.1:${openwire.port:61616}"/>
     </transportConnectors>
   </broker>
 </beans>

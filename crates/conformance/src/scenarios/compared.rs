@@ -38,6 +38,10 @@ pub const GROUPS: &[ComparedGroup] = &[
         programs: &[(Java, "openwire.VirtualDestinations", &[])],
     },
     ComparedGroup {
+        xml: "settings/scheduled_routing.xml",
+        programs: &[(Java, "openwire.ScheduledRouting", &[])],
+    },
+    ComparedGroup {
         xml: "activemq/secured.xml",
         programs: &[(Java, "openwire.Authorization", &["removal=unchecked"])],
     },

@@ -15,19 +15,21 @@ const LOCAL_TIME: &str = "%Y-%m-%d %H:%M:%S";
 const EXPRESSION_MAX: usize = 512;
 /// The days of each month in a leap year.
 const MONTH_DAYS: [u32; 12] = [31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+/// Like 0.
+const SUNDAY: u32 = 7;
 const FIELDS: [CronField; 5] = [
     CronField::new("minute", 0, 59, 60),
     CronField::new("hour", 0, 23, 24),
     CronField::new("day", 1, 31, 32),
     CronField::new("month", 1, 12, 12),
-    CronField::new("weekday", 0, 6, 6),
+    CronField::new("weekday", 0, 6, SUNDAY),
 ];
 
 struct CronField {
     name: &'static str,
     first: u32,
     last: u32,
-    /// Clients accept values up to this one, as in `0-60`. Those above `last` never match.
+    /// Clients accept values up to this one, as in `0-60`. Those above `last` never match, but for [`SUNDAY`].
     tolerated: u32,
 }
 
@@ -59,7 +61,9 @@ impl CronField {
             }
             selected = (from..=to).fold(selected, |bits, value| bits | (1 << value));
         }
-        let is_selected = |value: &u32| (selected >> value) & 1 == 1 && value.is_multiple_of(step);
+        let has = |value: u32| (selected >> value) & 1 == 1 && value.is_multiple_of(step);
+        let has_sunday = self.tolerated == SUNDAY && has(SUNDAY);
+        let is_selected = |value: &u32| has(*value) || (*value == 0 && has_sunday);
         let values: Vec<u32> = (self.first..=self.last).filter(is_selected).collect();
         (!values.is_empty()).then_some(values)
     }
@@ -202,6 +206,7 @@ mod tests {
             assert_eq!(spelled_out(expression), Err(reason.to_owned()));
         }
         assert_eq!(spelled_out("0-60 0,24 ? 1-2 *").unwrap(), "* 0 * 1,2 *");
+        assert_eq!(spelled_out("7 7 7 7 5-7").unwrap(), "7 7 7 7 0,5,6");
     }
 
     #[test]
