@@ -7,7 +7,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use crate::reader::check_limit;
-use crate::{OpenwireIdentity, OpenwireMalformed};
+use crate::{OpenwireIdentity, OpenwireMalformed, TransactionId};
 
 /// The size for a negotiated 0, and the largest that fits the signed 16-bit index.
 pub(crate) const CACHE_SLOTS_DEFAULT: usize = 16_383;
@@ -28,6 +28,7 @@ pub(crate) struct MarshalCache {
     next: usize,
     /// Length of `issued` when the current frame began.
     frame_mark: usize,
+    pub(crate) skips_xids: bool,
 }
 
 impl MarshalCache {
@@ -40,6 +41,7 @@ impl MarshalCache {
             issued,
             next: 0,
             frame_mark: 0,
+            skips_xids: false,
         }
     }
 
@@ -69,12 +71,16 @@ impl MarshalCache {
         self.indices.get(identity).copied()
     }
 
-    /// The index at which the peer stores `identity`, or −1 if the cache is full.
+    /// The index at which the peer stores `identity`, or −1 if it is not cached.
     pub(crate) fn issue(&mut self, identity: Option<OpenwireIdentity>) -> i16 {
         let Ok(index) = i16::try_from(self.next) else {
             return NOT_CACHED;
         };
-        if self.issued.len() >= self.slots {
+        let is_xid = matches!(
+            identity,
+            Some(OpenwireIdentity::Transaction(TransactionId::Xa(_)))
+        );
+        if self.issued.len() >= self.slots || (is_xid && self.skips_xids) {
             return NOT_CACHED;
         }
         self.next = (self.next + 1) % self.slots;
@@ -180,6 +186,19 @@ mod tests {
             assert_eq!(receiver.held(index), Ok(identity(oldest).as_ref()));
             assert_eq!(sender.index_of(&identity(number.wrapping_sub(29))), None);
         }
+    }
+
+    #[test]
+    fn a_skipped_xid_takes_no_slot() {
+        let xid = TransactionId::Xa(crate::XaTransactionId::default());
+        let xid = Some(OpenwireIdentity::Transaction(xid));
+        let mut sender = MarshalCache::new(128);
+        sender.skips_xids = true;
+        assert_eq!(sender.issue(xid.clone()), NOT_CACHED);
+        assert_eq!(
+            (sender.index_of(&xid), sender.issue(identity(0))),
+            (None, 0)
+        );
     }
 
     #[test]

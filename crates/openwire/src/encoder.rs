@@ -78,6 +78,14 @@ impl OpenwireEncoder {
         });
     }
 
+    /// Keeps the ids of XA transactions out of the negotiated cache. A broker rarely sends one twice, and they
+    /// would fill the cache of every consumer.
+    pub fn skip_xids_in_cache(&mut self) {
+        if let Some(cache) = &mut self.state.cache {
+            cache.skips_xids = true;
+        }
+    }
+
     /// Appends the frame of `command` to `out`. On an error `out` is unchanged.
     pub fn encode(
         &mut self,

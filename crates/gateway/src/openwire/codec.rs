@@ -24,6 +24,7 @@ impl OpenwireCodec {
     pub fn negotiated(&mut self, agreed: &Negotiated) {
         self.decoder.switch(agreed);
         self.encoder.switch(agreed);
+        self.encoder.skip_xids_in_cache();
         self.frame_bytes_max = agreed.frame_bytes_max;
     }
 
