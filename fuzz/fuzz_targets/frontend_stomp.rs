@@ -10,6 +10,9 @@ mod harness;
 #[path = "../../crates/gateway/tests/it/harness_access.rs"]
 mod harness_access;
 #[allow(dead_code)]
+#[path = "../../crates/gateway/tests/it/harness_connections.rs"]
+mod harness_connections;
+#[allow(dead_code)]
 #[path = "../../crates/gateway/tests/it/lookup.rs"]
 mod lookup;
 #[allow(dead_code)]

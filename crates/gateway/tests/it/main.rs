@@ -12,6 +12,7 @@ mod floods;
 mod fuzz_corpus;
 mod harness;
 mod harness_access;
+mod harness_connections;
 mod lookup;
 mod openwire_ack_ranges;
 mod openwire_captures;
