@@ -27,6 +27,9 @@ use super::xa_branches::ActiveBranches;
 use crate::frontend::{Alarms, DiskUsage, ProcessMemory};
 use crate::partition::PartitionChooser;
 
+/// A quarter of what ActiveMQ offers: a client with transactions fills every slot with the id of a finished one.
+const CACHE_SLOTS: i32 = 256;
+
 pub(super) struct OpenwireCoordinator {
     pub settings: OpenwireSettings,
     /// The server's side of the negotiation.
@@ -78,8 +81,10 @@ impl OpenwireCoordinator {
         }
         let frame_bytes_max = i64::try_from(settings.frame_bytes_max).unwrap_or(i64::MAX);
         let platform = format!("Troika {}", env!("CARGO_PKG_VERSION"));
-        let options =
-            WireFormatOptions::broker(&settings.provider_version, &platform, frame_bytes_max);
+        let options = WireFormatOptions {
+            cache_size: CACHE_SLOTS,
+            ..WireFormatOptions::broker(&settings.provider_version, &platform, frame_bytes_max)
+        };
         OpenwireCoordinator {
             watchers: Watchers::new(&settings.broker_id),
             cluster_clients: ClusterClients::new(settings.cluster_clients),
