@@ -1,6 +1,7 @@
 //! The name of an XA branch in the log and for operators: `format:global id:branch qualifier`, the last two
 //! in hexadecimal digits.
 
+use std::io::Write;
 use std::sync::Arc;
 
 use openwire::XaTransactionId;
@@ -8,24 +9,31 @@ use openwire::XaTransactionId;
 use super::error::{OpenwireError, XaErrorCode};
 use super::limits::XID_PART_BYTES_MAX;
 
+const NAME_BYTES_MAX: usize = "-2147483648".len() + 2 * (1 + 2 * XID_PART_BYTES_MAX);
+
 /// # Errors
 /// A part is longer than [`XID_PART_BYTES_MAX`].
 pub(super) fn branch_name(xid: &XaTransactionId) -> Result<Arc<str>, OpenwireError> {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let mut name = xid.format_id.to_string();
+    // Each step of a transaction needs the name, so it is built on the stack.
+    let mut name = [0; NAME_BYTES_MAX];
+    let mut rest = &mut name[..];
+    write!(rest, "{}", xid.format_id).expect("the name has room for any format");
+    let mut end = NAME_BYTES_MAX - rest.len();
     for part in [&xid.global_transaction_id, &xid.branch_qualifier] {
         let part = part.as_deref().unwrap_or_default();
         if part.len() > XID_PART_BYTES_MAX {
             let text = format!("A part of the Xid is longer than {XID_PART_BYTES_MAX} bytes");
             return Err(OpenwireError::xa(XaErrorCode::Invalid, text));
         }
-        name.reserve(1 + 2 * part.len());
-        name.push(':');
-        for digit in part.iter().flat_map(|byte| [byte >> 4, byte & 15]) {
-            name.push(char::from(DIGITS[usize::from(digit)]));
+        name[end] = b':';
+        for (digits, byte) in name[end + 1..].chunks_exact_mut(2).zip(part) {
+            digits[0] = DIGITS[usize::from(byte >> 4)];
+            digits[1] = DIGITS[usize::from(byte & 15)];
         }
+        end += 1 + 2 * part.len();
     }
-    Ok(name.into())
+    Ok(str::from_utf8(&name[..end]).expect("it is ASCII").into())
 }
 
 /// `None` if [`branch_name`] has not made this name.
@@ -67,7 +75,11 @@ mod tests {
     #[test]
     fn an_xid_is_found_again_from_its_name() {
         let longest = [0xab; XID_PART_BYTES_MAX];
-        for one in [xid(7, &[0, 255], &[16]), xid(i32::MIN, &longest, &[])] {
+        for one in [
+            xid(7, &[0, 255], &[16]),
+            xid(1, &longest, &[]),
+            xid(i32::MIN, &longest, &longest),
+        ] {
             assert_eq!(xid_of(&branch_name(&one).unwrap()), Some(one));
         }
         assert_eq!(
