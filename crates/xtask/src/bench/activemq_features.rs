@@ -106,10 +106,13 @@ fn ratios(compared: &[BrokerComparison]) -> String {
     );
     for one in compared {
         let (peer, troika) = (&one.peer, &one.troika);
+        let throughput = match peer.undelivered > 0.0 {
+            true => "–".to_owned(),
+            false => format!("{:.1} ×", troika.per_second / peer.per_second),
+        };
         table += &format!(
-            "| {} | {:.1} × | 1/{:.1} | 1/{:.1} |\n",
+            "| {} | {throughput} | 1/{:.1} | 1/{:.1} |\n",
             one.scenario.title,
-            troika.per_second / peer.per_second,
             peer.cpu_us / troika.cpu_us,
             peer.peak_mb / troika.peak_mb,
         );

@@ -43,7 +43,7 @@ pub const USAGE: &str =
 
 pub const HELP: &str =
     "bench   beside the real brokers, as a cluster, memory, the operator's jobs: all of these if none is named;
-        writes docs/benchmarks.md and docs/images. *-features, routing and instructions are only printed
+        writes docs/benchmarks.md and docs/images. amqp-features, routing and instructions are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
         --rounds N   runs of each broker, in turn; medians are reported (3)
         --only X     only comparisons whose name contains X; prints, leaves the documents alone
@@ -85,10 +85,7 @@ impl BenchSubject {
     pub fn is_in_manual(self) -> bool {
         !matches!(
             self,
-            BenchSubject::AmqpFeatures
-                | BenchSubject::ActivemqFeatures
-                | BenchSubject::Routing
-                | BenchSubject::Instructions
+            BenchSubject::AmqpFeatures | BenchSubject::Routing | BenchSubject::Instructions
         )
     }
 
@@ -241,7 +238,13 @@ mod tests {
         assert_eq!(
             names,
             [
-                "amqp", "openwire", "rocketmq", "cluster", "memory", "operator"
+                "amqp",
+                "openwire",
+                "activemq-features",
+                "rocketmq",
+                "cluster",
+                "memory",
+                "operator"
             ]
         );
         assert_eq!(
