@@ -44,7 +44,7 @@ pub enum ScheduledVerb {
         /// Those sent to this exchange, RocketMQ topic, queue://NAME or topic://NAME
         #[arg(long, value_name = "DESTINATION", value_parser = NonEmptyStringValueParser::new())]
         to: Option<String>,
-        /// All of the virtual host, including RocketMQ's retries
+        /// All of the virtual host, including RocketMQ's retries and JMS redeliveries
         #[arg(long)]
         all: bool,
         /// The virtual host [default: /; any with an id]

@@ -45,6 +45,7 @@ pub fn detach(words: impl Iterator<Item = OsString>, path: &Path) -> Result<u32,
         log.read_to_string(&mut logged)
     });
     let last = logged.lines().last().unwrap_or_default();
+    let last = last.strip_prefix("troika: ").unwrap_or(last);
     Err(format!(
         "the server has not started: {last}; its log is {}",
         path.display()
