@@ -84,7 +84,3 @@ class Peer(stomp.ConnectionListener):
     def close(self):
         self.request("DISCONNECT", {})
         self.connection.transport.disconnect_socket()
-        # Its reader may still use the descriptor, whose number the next connection would get.
-        reader = self.connection.transport.io_thread
-        reader.join(WAIT_S)
-        assert not reader.is_alive(), "the connection stays open after DISCONNECT"

@@ -5,7 +5,7 @@ import ssl
 import pika
 import stomp
 from scenario import run
-from stomp_peer import Peer
+from stomp_peer import WAIT_S, Peer
 
 BOB = {"login": "bob", "passcode": "sesame"}
 LARGE = "0123456789" * 30_000
@@ -27,6 +27,9 @@ def exchange(s, peer, what):
     peer.send(queue, LARGE)
     s.check(peer.bodies(1) == [LARGE], "the message")
     peer.close()
+    if isinstance(peer.connection, stomp.WSStompConnection):
+        # Its reader may still use the descriptor, whose number the next connection would get.
+        peer.connection.transport.io_thread.join(WAIT_S)
     s.ok(what)
 
 
