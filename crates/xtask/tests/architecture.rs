@@ -52,6 +52,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "server", "terminal",
         ],
     ),
+    ("grpc", &["config", "gateway", "remoting", "server"]),
     ("cli", &["api", "config", "terminal"]),
     ("rabbitmqctl", &["api", "cli", "config", "terminal"]),
     // The load generator is a client.
@@ -71,6 +72,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "config",
             "control",
             "engine",
+            "grpc",
             "http",
             "joining",
             "links",
@@ -133,7 +135,7 @@ const SOCKETS: &[&str] = &[
     "UnixStream",
     "mio::",
 ];
-/// Asynchronous code is allowed only in the HTTP API: the message path is plain threads.
+/// Asynchronous code is allowed only in the HTTP API and for gRPC: the broker is plain threads.
 const ASYNCHRONOUS: &[&str] = &["tokio", "axum", "hyper"];
 /// Protocol terms are forbidden in the core.
 const PROTOCOL_WORDS: &[&str] = &[
@@ -288,9 +290,9 @@ fn with_used(name: &'static str) -> Vec<&'static str> {
 }
 
 #[test]
-fn only_the_http_api_is_asynchronous() {
+fn only_the_http_api_and_grpc_are_asynchronous() {
     for (name, _) in MAY_USE {
-        if ["http", "xtask", "conformance"].contains(name) {
+        if ["http", "grpc", "xtask", "conformance"].contains(name) {
             continue;
         }
         check(&[name], ASYNCHRONOUS);
