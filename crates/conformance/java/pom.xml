@@ -3,6 +3,7 @@
   Foreign-client scenarios. The sources are compiled once, against the oldest supported client of each
   world (profile `compile`), and run against each client version by swapping the class path: each
   profile is one set of jars, which `cargo xtask test` copies. Maven builds nothing here.
+  The package `rocketmq5` uses what only RocketMQ 5 has, and is compiled against `rocketmq-grpc`.
 -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
@@ -17,6 +18,7 @@
     <amqp.version>5.38.0</amqp.version>
     <hop.version>5.7.0</hop.version>
     <narayana.version>7.3.4.Final</narayana.version>
+    <rocketmq-spring.version>2.3.6</rocketmq-spring.version>
     <slf4j.version>1.7.36</slf4j.version>
     <spring.version>5.3.39</spring.version>
     <spring-amqp.version>4.2.0</spring-amqp.version>
@@ -163,6 +165,22 @@
           <groupId>org.apache.rocketmq</groupId>
           <artifactId>rocketmq-filter</artifactId>
           <version>4.9.7</version>
+        </dependency>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-spring-boot</artifactId>
+          <version>${rocketmq-spring.version}</version>
+          <exclusions>
+            <exclusion>
+              <groupId>*</groupId>
+              <artifactId>*</artifactId>
+            </exclusion>
+          </exclusions>
+        </dependency>
+        <dependency>
+          <groupId>org.springframework</groupId>
+          <artifactId>spring-messaging</artifactId>
+          <version>${spring.version}</version>
         </dependency>
       </dependencies>
     </profile>
@@ -455,6 +473,94 @@
           <groupId>org.slf4j</groupId>
           <artifactId>slf4j-nop</artifactId>
           <version>${slf4j.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>rocketmq-4.4</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-tools</artifactId>
+          <version>4.4.0</version>
+        </dependency>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-acl</artifactId>
+          <version>4.4.0</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>rocketmq-5.5</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-tools</artifactId>
+          <version>5.5.0</version>
+          <exclusions>
+            <exclusion>
+              <groupId>ch.qos.logback</groupId>
+              <artifactId>*</artifactId>
+            </exclusion>
+          </exclusions>
+        </dependency>
+        <dependency>
+          <groupId>org.slf4j</groupId>
+          <artifactId>slf4j-nop</artifactId>
+          <version>${slf4j.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <!-- The gRPC client has its own copy of the message types. -->
+    <profile>
+      <id>rocketmq-grpc</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-client-java</artifactId>
+          <version>5.2.2</version>
+        </dependency>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-tools</artifactId>
+          <version>5.3.3</version>
+          <exclusions>
+            <exclusion>
+              <groupId>ch.qos.logback</groupId>
+              <artifactId>*</artifactId>
+            </exclusion>
+            <exclusion>
+              <groupId>org.apache.rocketmq</groupId>
+              <artifactId>rocketmq-proto</artifactId>
+            </exclusion>
+          </exclusions>
+        </dependency>
+        <dependency>
+          <groupId>org.slf4j</groupId>
+          <artifactId>slf4j-nop</artifactId>
+          <version>${slf4j.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>rocketmq-spring</id>
+      <dependencyManagement>
+        <dependencies>
+          <dependency>
+            <groupId>org.springframework.boot</groupId>
+            <artifactId>spring-boot-dependencies</artifactId>
+            <version>${spring-boot-3.version}</version>
+            <type>pom</type>
+            <scope>import</scope>
+          </dependency>
+        </dependencies>
+      </dependencyManagement>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-spring-boot-starter</artifactId>
+          <version>${rocketmq-spring.version}</version>
         </dependency>
       </dependencies>
     </profile>

@@ -104,6 +104,11 @@
         </dependency>
         <dependency>
           <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-proxy</artifactId>
+          <version>${rocketmq.version}</version>
+        </dependency>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
           <artifactId>rocketmq-example</artifactId>
           <version>${rocketmq.version}</version>
         </dependency>

@@ -318,8 +318,16 @@ pub fn jars(pom: &Path, profile: &str) -> Result<PathBuf, String> {
 
 fn java_classes(source: &Path) -> Result<PathBuf, String> {
     let (jars, sources) = (ScenarioNeed::Jars("compile").installed()?, sources(source)?);
-    CacheEntry::own("java", (&jars, &sources))
-        .fill(|into| quiet(javac(&jars, into).args(sources.keys())))
+    let newer_jars = ScenarioNeed::Jars("rocketmq-grpc").installed()?;
+    let (newer, common): (Vec<_>, Vec<_>) = (sources.keys())
+        .partition(|path| path.parent().is_some_and(|it| it.ends_with("rocketmq5")));
+    CacheEntry::own("java", (&jars, &newer_jars, &sources)).fill(|into| {
+        quiet(javac(&jars, into).args(common))?;
+        match newer.is_empty() {
+            true => Ok(()),
+            false => quiet(javac(&newer_jars, into).args(newer)),
+        }
+    })
 }
 
 fn jakarta_classes(source: &Path) -> Result<PathBuf, String> {
@@ -346,7 +354,7 @@ fn javac(jars: &Path, into: &Path) -> Command {
         .args(JVM_OPTIONS.map(|option| format!("-J{option}")))
         .args(["--release", "17", "-encoding", "UTF-8", "-g", "-proc:none"])
         .arg("-cp")
-        .arg(jars.join("*"))
+        .arg(format!("{}:{}", jars.join("*").display(), into.display()))
         .arg("-d")
         .arg(into);
     javac
