@@ -130,6 +130,8 @@ impl ProgramLaunch<'_> {
             .arg(format!("amqp={}", self.ports.amqp))
             .arg(format!("openwire={}", self.ports.openwire))
             .arg(format!("nameserver={}", self.ports.nameserver))
+            .arg(format!("remoting={}", self.ports.remoting))
+            .arg(format!("grpc={}", self.ports.grpc))
             .arg(format!("management={}", self.ports.management))
             .arg(format!("metrics={}", self.ports.metrics))
             .arg(format!("activemq_api={}", self.ports.activemq_api))

@@ -29,6 +29,7 @@ pub struct ServerPorts {
     pub remoting: u16,
     /// The second RocketMQ port; clients derive it as `remoting - 2`.
     pub remoting_vip: u16,
+    pub grpc: u16,
     pub management: u16,
     pub metrics: u16,
     pub activemq_api: u16,
@@ -59,6 +60,7 @@ impl ServerPorts {
         nameserver: 9876,
         remoting: 10911,
         remoting_vip: 10909,
+        grpc: 8081,
         management: 15672,
         metrics: 15692,
         activemq_api: 8161,
@@ -115,6 +117,7 @@ impl ServerPorts {
                     auto: base + 15,
                     stomp_wss: base + 16,
                     auto_tls: base + 17,
+                    grpc: base + 18,
                 };
             }
         }

@@ -1,9 +1,11 @@
 //! `cargo xtask differential`: plays the same scripts with an original broker and with Troika, and
 //! compares what their clients receive: from RabbitMQ over AMQP or from its HTTP API, and from the
 //! HTTP API of ActiveMQ. The scripts and the programs that play them are in
-//! `crates/conformance/python/differential`. [`same_xml`] compares what ActiveMQ's clients see.
+//! `crates/conformance/python/differential`. [`same_xml`] compares what ActiveMQ's clients see, and
+//! [`rocketmq`] what RocketMQ's see.
 
 mod outcomes;
+mod rocketmq;
 mod same_xml;
 
 use std::path::PathBuf;
@@ -16,11 +18,12 @@ use crate::root;
 pub const USAGE: &str =
     "       cargo xtask differential amqp|http|activemq [--record] [--only TEXT] [--troika FILE]
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
-       cargo xtask differential activemq-xml [--only TEXT] [--troika FILE]";
+       cargo xtask differential activemq-xml|rocketmq [--only TEXT] [--troika FILE]";
 
 pub const HELP: &str =
-    "differential  compares Troika's answers with those of the real RabbitMQ, as root, or ActiveMQ
+    "differential  compares Troika's answers with those of the real RabbitMQ, as root, ActiveMQ or RocketMQ
         activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
+        rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
         --record     writes their answers to the scripts
         --only X     only the sections, or the programs and files, whose name contains X
         --random N   N random sequences of commands instead of the scripts, from seed S (1)
@@ -35,6 +38,8 @@ enum ComparedApi {
     Activemq,
     /// OpenWire and STOMP, with the same `activemq.xml`.
     ActivemqXml,
+    /// Remoting and gRPC.
+    Rocketmq,
 }
 
 /// The arguments of the Python program, and the binary to test.
@@ -52,6 +57,7 @@ impl DifferentialPlan {
             Some((&"http", rest)) => (ComparedApi::Http, rest),
             Some((&"activemq", rest)) => (ComparedApi::Activemq, rest),
             Some((&"activemq-xml", rest)) => (ComparedApi::ActivemqXml, rest),
+            Some((&"rocketmq", rest)) => (ComparedApi::Rocketmq, rest),
             _ => return Err(USAGE.into()),
         };
         let mut plan = DifferentialPlan {
@@ -61,7 +67,9 @@ impl DifferentialPlan {
         };
         while let Some((&word, more)) = rest.split_first() {
             rest = more;
-            if word == "--record" && api != ComparedApi::ActivemqXml {
+            if word == "--record"
+                && !matches!(api, ComparedApi::ActivemqXml | ComparedApi::Rocketmq)
+            {
                 plan.arguments.push("record=true".into());
                 continue;
             }
@@ -86,14 +94,12 @@ impl DifferentialPlan {
 
 pub fn run(words: &[&str]) -> Result<(), String> {
     let plan = DifferentialPlan::parse(words)?;
+    let only = plan.arguments.last();
+    let only = only.and_then(|it| it.strip_prefix("filter="));
+    let (only, troika) = (only.unwrap_or_default(), plan.troika.as_deref());
     let original = match plan.api {
-        ComparedApi::ActivemqXml => {
-            let only = plan
-                .arguments
-                .last()
-                .and_then(|it| it.strip_prefix("filter="));
-            return same_xml::run(only.unwrap_or_default(), plan.troika.as_deref());
-        }
+        ComparedApi::ActivemqXml => return same_xml::run(only, troika),
+        ComparedApi::Rocketmq => return rocketmq::run(only, troika),
         ComparedApi::Amqp | ComparedApi::Http => {
             install::rabbitmq()?;
             ComparedBroker::RabbitMqWithPlugins
@@ -104,7 +110,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         }
     };
     install::python()?;
-    let binary = troika_binary(plan.troika.as_deref())?;
+    let binary = troika_binary(troika)?;
     let original = RunningBroker::start(original, &binary)?;
     let troika = RunningBroker::start(ComparedBroker::Troika, &binary)?;
     println!("{} and Troika", original.broker.name());
@@ -121,7 +127,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             .arg(format!("rabbitmq={}", original.ports.management()))
             .arg(format!("rabbitmq_amqp={}", original.ports.amqp()))
             .arg(format!("management={}", troika.ports.management())),
-        ComparedApi::ActivemqXml => unreachable!("it has its own programs"),
+        ComparedApi::ActivemqXml | ComparedApi::Rocketmq => unreachable!("it has its own programs"),
         ComparedApi::Activemq => compare
             .arg(folder.join("compare_activemq.py"))
             .arg(format!("activemq={}", original.ports.activemq_api()))
@@ -156,6 +162,7 @@ mod tests {
             &["http", "--random", "1"],
             &["activemq", "--seed", "1"],
             &["activemq-xml", "--record"],
+            &["rocketmq", "--record"],
         ] {
             assert!(DifferentialPlan::parse(wrong).is_err(), "{wrong:?}");
         }

@@ -3,6 +3,7 @@
 mod access;
 mod activemq_xml;
 pub mod compared;
+pub mod compared_rocketmq;
 mod cross_protocol;
 pub mod follower;
 mod stomp;

@@ -58,6 +58,9 @@ fn every_program_on_disk_is_run() {
     let compared = compared::GROUPS.iter().flat_map(|group| group.programs);
     run.extend(compared.map(|(_, program, _)| program.to_string()));
     run.insert("observed.Observer".into());
+    let compared = compared_rocketmq::GROUPS.iter();
+    let compared = compared.flat_map(|group| group.programs);
+    run.extend(compared.map(|(_, program, ..)| program.to_string()));
     let mut found = BTreeSet::new();
     for case in cases() {
         if let CaseKind::Program(programs) = case.kind {

@@ -1,10 +1,25 @@
-//! Compares the steps of a program with ActiveMQ and with Troika, and with the list of known differences.
+//! Compares the steps of a program with an original broker and with Troika, and with the known differences.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::fs;
 
-const DIFFERENCES: &str = "crates/conformance/activemq/differences.txt";
+/// An original broker, and the file that lists its known differences.
+#[derive(Clone, Copy)]
+pub struct ComparedOriginal {
+    name: &'static str,
+    differences: &'static str,
+}
+
+pub const ACTIVEMQ: ComparedOriginal = ComparedOriginal {
+    name: "ActiveMQ",
+    differences: "crates/conformance/activemq/differences.txt",
+};
+
+pub const ROCKETMQ: ComparedOriginal = ComparedOriginal {
+    name: "RocketMQ",
+    differences: "crates/conformance/rocketmq/differences.txt",
+};
 
 /// What one program has reported of one broker.
 #[derive(Default)]
@@ -17,15 +32,15 @@ pub struct StepOutcomes {
 pub struct KnownDifference {
     program: String,
     step: String,
-    /// With ActiveMQ and with Troika.
+    /// With the original and with Troika.
     outcomes: [String; 2],
     page: String,
     /// The words with which the page describes it.
     quote: String,
 }
 
-#[derive(Default)]
 pub struct StepTotals {
+    original: ComparedOriginal,
     same: usize,
     known: usize,
     wrong: usize,
@@ -48,43 +63,54 @@ impl StepOutcomes {
 
 /// # Errors
 /// The list is malformed, or the manual lacks one of its quotes.
-pub fn known_differences() -> Result<Vec<KnownDifference>, String> {
+pub fn known_differences(original: ComparedOriginal) -> Result<Vec<KnownDifference>, String> {
+    let file = original.differences;
     let read = |path: &str| {
         fs::read_to_string(crate::root().join(path)).map_err(|error| format!("{path}: {error}"))
     };
-    let known = parse(&read(DIFFERENCES)?)?;
+    let known = parse(original, &read(file)?)?;
     for KnownDifference { page, quote, .. } in &known {
         let text = read(page)?.split_whitespace().collect::<Vec<_>>().join(" ");
         if !text.contains(quote) {
-            return Err(format!("{DIFFERENCES}: {page} does not say \"{quote}\""));
+            return Err(format!("{file}: {page} does not say \"{quote}\""));
         }
     }
     Ok(known)
 }
 
-fn parse(text: &str) -> Result<Vec<KnownDifference>, String> {
+fn parse(original: ComparedOriginal, text: &str) -> Result<Vec<KnownDifference>, String> {
+    let file = original.differences;
     let lines = text.lines().map(str::trim);
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     let lines: Vec<_> = lines.map(|line| line.split_once(": ")).collect();
     let entry = |lines: &[Option<(&str, &str)>]| match *lines {
         [
             Some((program, step)),
-            Some(("ActiveMQ", theirs)),
+            Some((name, theirs)),
             Some(("Troika", ours)),
             Some((page, quote)),
-        ] => Ok(KnownDifference {
+        ] if name == original.name => Ok(KnownDifference {
             program: program.into(),
             step: step.into(),
             outcomes: [theirs.into(), ours.into()],
             page: page.into(),
             quote: quote.into(),
         }),
-        _ => Err(format!("{DIFFERENCES}: malformed entry {lines:?}")),
+        _ => Err(format!("{file}: malformed entry {lines:?}")),
     };
     lines.chunks(4).map(entry).collect()
 }
 
 impl StepTotals {
+    pub fn new(original: ComparedOriginal) -> StepTotals {
+        StepTotals {
+            original,
+            same: 0,
+            known: 0,
+            wrong: 0,
+        }
+    }
+
     /// Counts the steps of a program, and returns the lines to show.
     pub fn compare(
         &mut self,
@@ -96,7 +122,7 @@ impl StepTotals {
         let known: Vec<_> = known.iter().filter(|it| it.program == program).collect();
         let mut steps: BTreeSet<_> = theirs.steps.keys().chain(ours.steps.keys()).collect();
         steps.extend(known.iter().map(|it| &it.step));
-        let mut shown = String::new();
+        let (mut shown, original) = (String::new(), self.original.name);
         for step in steps {
             let found = [theirs.of(step), ours.of(step)];
             let listed = known.iter().find(|it| it.step == *step);
@@ -114,11 +140,11 @@ impl StepTotals {
                 [both, _] if is_same => writeln!(shown, "  {verdict}: {program}: {step} => {both}"),
                 [theirs, ours] => writeln!(
                     shown,
-                    "  {verdict}: {program}: {step}\n    ActiveMQ: {theirs}\n    Troika: {ours}"
+                    "  {verdict}: {program}: {step}\n    {original}: {theirs}\n    Troika: {ours}"
                 ),
             };
         }
-        for (broker, outcomes) in [("ActiveMQ", theirs), ("Troika", ours)] {
+        for (broker, outcomes) in [(original, theirs), ("Troika", ours)] {
             if let Some(failure) = &outcomes.failure {
                 self.wrong += 1;
                 let failure = failure.replace('\n', "\n    ");
@@ -129,13 +155,19 @@ impl StepTotals {
     }
 
     pub fn verdict(&self) -> Result<String, String> {
-        let StepTotals { same, known, wrong } = self;
+        let StepTotals {
+            original,
+            same,
+            known,
+            wrong,
+        } = self;
         let line = format!("{same} steps are the same, {known} differ as the manual says");
         match (same + known, wrong) {
             (0, 0) => Err("no program or file has such a name".into()),
             (_, 0) => Ok(line),
             _ => Err(format!(
-                "{line}, {wrong} failed: see above, and {DIFFERENCES}"
+                "{line}, {wrong} failed: see above, and {}",
+                original.differences
             )),
         }
     }
@@ -144,21 +176,32 @@ impl StepTotals {
 #[cfg(test)]
 mod tests {
     use conformance::scenarios::compared::GROUPS;
+    use conformance::scenarios::compared_rocketmq;
 
     use super::*;
 
     #[test]
     fn each_known_difference_has_a_program_and_stands_in_the_manual() {
-        for known in known_differences().unwrap() {
+        for known in known_differences(ACTIVEMQ).unwrap() {
             let mut programs = GROUPS.iter().flat_map(|group| group.programs);
             let is_run = programs.any(|(_, name, _)| *name == known.program);
+            assert!(is_run, "{}", known.program);
+        }
+        for known in known_differences(ROCKETMQ).unwrap() {
+            let groups = compared_rocketmq::GROUPS.iter();
+            let mut programs = groups.flat_map(|group| group.programs);
+            let is_run = programs.any(|it| compared_rocketmq::label(it) == known.program);
             assert!(is_run, "{}", known.program);
         }
     }
 
     #[test]
     fn only_the_listed_differences_pass() {
-        let known = parse("# c\np: b\n  ActiveMQ: 1\n  Troika: 2\n  page: words\n").unwrap();
+        let known = parse(
+            ACTIVEMQ,
+            "# c\np: b\n  ActiveMQ: 1\n  Troika: 2\n  page: words\n",
+        )
+        .unwrap();
         let outcomes = |text: &str| {
             let mut outcomes = StepOutcomes::default();
             text.split(',').for_each(|line| outcomes.read(line));
@@ -175,11 +218,11 @@ mod tests {
             ("ok a", "ok a", false),
             ("ok b => 1,FAILED", "ok b => 2,FAILED", false),
         ] {
-            let mut totals = StepTotals::default();
+            let mut totals = StepTotals::new(ACTIVEMQ);
             let shown = totals.compare("p", &outcomes(theirs), &outcomes(ours), &known);
             assert_eq!(totals.verdict().is_ok(), passes, "{shown}");
         }
-        assert!(StepTotals::default().verdict().is_err());
-        assert!(parse("p: b\n  Troika: 2\n").is_err());
+        assert!(StepTotals::new(ACTIVEMQ).verdict().is_err());
+        assert!(parse(ACTIVEMQ, "p: b\n  Troika: 2\n").is_err());
     }
 }

@@ -18,10 +18,10 @@ use crate::peers::{install, paths};
 
 /// `only` chooses the programs that have it in their name, or in that of their file.
 pub fn run(only: &str, troika: Option<&Path>) -> Result<(), String> {
-    let known = outcomes::known_differences()?;
+    let known = outcomes::known_differences(outcomes::ACTIVEMQ)?;
     install::activemq_distribution()?;
     let (troika, key_store) = (troika_binary(troika)?, key_store()?);
-    let mut totals = StepTotals::default();
+    let mut totals = StepTotals::new(outcomes::ACTIVEMQ);
     for group in GROUPS {
         let mut programs = group.programs.to_vec();
         programs.retain(|(_, name, _)| group.xml.contains(only) || name.contains(only));

@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod from_xml;
 mod rabbitmq;
 mod rocketmq;
+pub mod rocketmq_compared;
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};

@@ -1,0 +1,58 @@
+//! The programs that `cargo xtask differential rocketmq` runs with Apache RocketMQ and with Troika.
+//!
+//! Each prints `ok STEP`, or `ok STEP => OUTCOME` for what it has seen without judging it.
+
+use crate::case::ProgramLanguage::{self, Java};
+
+/// Programs that share one new broker, in this order.
+pub struct RocketmqGroup {
+    pub name: &'static str,
+    /// Apache's version: a profile of `rocketmq/pom.xml`.
+    pub apache: &'static str,
+    /// Apache's broker runs inside its proxy, which serves gRPC.
+    pub has_proxy: bool,
+    /// The last lines of its `broker.conf`.
+    pub apache_settings: &'static str,
+    /// More members of the object in its `rmq-proxy.json`, each followed by a comma.
+    pub proxy_settings: &'static str,
+    /// Paths below its home directory, with their texts.
+    pub apache_files: &'static [(&'static str, &'static str)],
+    /// Troika's `troika.toml`.
+    pub troika_settings: &'static str,
+    pub programs: &'static [RocketmqProgram],
+}
+
+/// The language, the name, the set of jars (empty for other languages than Java), and arguments.
+pub type RocketmqProgram = (
+    ProgramLanguage,
+    &'static str,
+    &'static str,
+    &'static [&'static str],
+);
+
+impl RocketmqGroup {
+    pub const PLAIN: RocketmqGroup = RocketmqGroup {
+        name: "",
+        apache: "5.5.0",
+        has_proxy: false,
+        apache_settings: "",
+        proxy_settings: "",
+        apache_files: &[],
+        troika_settings: "",
+        programs: &[],
+    };
+}
+
+/// The program's name in the report and in `rocketmq/differences.txt`.
+pub fn label((_, name, set, _): &RocketmqProgram) -> String {
+    format!("{name} {set}").trim_end().into()
+}
+
+pub const GROUPS: &[RocketmqGroup] = &[
+    // One group for each subject, because a program may change the broker's settings.
+    RocketmqGroup {
+        name: "remoting",
+        programs: &[(Java, "rocketmq.TagFilter", "rocketmq-5.3", &[])],
+        ..RocketmqGroup::PLAIN
+    },
+];
