@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 111] = [
+pub(super) const KEYS: [&str; 124] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -100,6 +100,19 @@ pub(super) const KEYS: [&str; 111] = [
     "activemq.scheduler",
     "activemq.scheduler_repeat_max",
     "activemq.scheduler_time_zone",
+    "rocketmq.auto_create_topics",
+    "rocketmq.auto_create_groups",
+    "rocketmq.default_queues",
+    "rocketmq.max_message_size",
+    "rocketmq.delay_levels",
+    "rocketmq.transaction_timeout_ms",
+    "rocketmq.transaction_check_interval_ms",
+    "rocketmq.transaction_check_max",
+    "rocketmq.timer_max_delay_ms",
+    "rocketmq.order_messages",
+    "rocketmq.name_servers",
+    "rocketmq.allowed_brokers",
+    "rocketmq.name_server_only",
     "limits.connections",
     "limits.unauthenticated_connections",
     "limits.outbox_bytes",
@@ -292,6 +305,14 @@ impl ConfigValueKind {
             }
             "activemq.scheduler" => ConfigValueKind::Choice,
             "activemq.scheduler_repeat_max" => ConfigValueKind::Number,
+            "rocketmq.auto_create_topics"
+            | "rocketmq.auto_create_groups"
+            | "rocketmq.order_messages"
+            | "rocketmq.name_server_only" => ConfigValueKind::Choice,
+            "rocketmq.delay_levels" | "rocketmq.file" => ConfigValueKind::Text,
+            "rocketmq.name_servers" => ConfigValueKind::Addresses,
+            "rocketmq.allowed_brokers" => ConfigValueKind::Networks,
+            _ if key.starts_with("rocketmq.") => ConfigValueKind::Number,
             "broker.advertised_host" => ConfigValueKind::Address,
             "listeners.bind" | "cluster.nodes" => ConfigValueKind::Addresses,
             "listeners.proxies" | "access.anonymous_networks" => ConfigValueKind::Networks,

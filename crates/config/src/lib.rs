@@ -24,6 +24,7 @@ mod openwire;
 pub mod password;
 mod rabbitmq_node;
 mod renamed;
+mod rocketmq;
 mod shared;
 mod sources;
 pub mod spelling;
@@ -51,6 +52,7 @@ pub use listeners::{ConfiguredDialect, ListenHost, ListenerName, ListenersConfig
 pub use mistake::toml_mistake;
 pub use openwire::OpenwireConfig;
 pub use rabbitmq_node::{RabbitmqNode, host_name};
+pub use rocketmq::{DelayLevels, RocketmqConfig};
 pub use sources::ConfigSources;
 pub use tls::{CertLoginFrom, CertLoginSanType, StorePassword, TlsConfig};
 pub use user::{PasswordConfig, SecretKey, UserConfig};
@@ -99,6 +101,7 @@ pub struct ServerConfig {
     pub amqp: AmqpConfig,
     pub openwire: OpenwireConfig,
     pub activemq: activemq::ActivemqConfig,
+    pub rocketmq: RocketmqConfig,
     pub limits: LimitsConfig,
     pub compaction: CompactionConfig,
     pub retention: RetentionConfig,
@@ -476,6 +479,7 @@ impl ServerConfig {
         self.broker.check(&self.listeners)?;
         self.openwire.check()?;
         self.activemq.check()?;
+        self.rocketmq.check()?;
         self.amqp.check()?;
         self.tls.check(&self.listeners)?;
         if !LEVELS.contains(&self.log.level.to_lowercase().as_str()) {
@@ -490,6 +494,12 @@ impl ServerConfig {
             if self.standby {
                 return wrong(
                     "standby cannot be used with [cluster]: each node has its own data directory"
+                        .into(),
+                );
+            }
+            if self.rocketmq.name_server_only {
+                return wrong(
+                    "rocketmq.name_server_only cannot be used with [cluster]: name servers are independent"
                         .into(),
                 );
             }

@@ -22,6 +22,11 @@ impl Network {
         self.0.contains(&address.to_canonical())
     }
 
+    /// Its first address, and the number of bits that all its addresses share.
+    pub fn prefix(&self) -> (IpAddr, u8) {
+        (self.0.network(), self.0.prefix_len())
+    }
+
     /// Whether all its addresses are loopback addresses.
     pub fn is_loopback(&self) -> bool {
         Network::loopback()

@@ -1,5 +1,5 @@
 //! The settings that the members of a cluster share: `[[users]]`, `[[vhosts]]`, `[access]`, `[retention]`,
-//! `[activemq]`, `broker.name`, `broker.groups`, `broker.cluster` and the virtual hosts of the listeners.
+//! `[activemq]`, `[rocketmq]`, `broker.name`, `broker.groups`, `broker.cluster` and the virtual hosts of the listeners.
 
 use serde_json::{Value, json};
 
@@ -18,9 +18,9 @@ fn is_shared_key(key: &str) -> bool {
         "listeners.openwire_vhost",
         "listeners.remoting_vhost",
     ];
-    let sections = ["access.", "retention.", "activemq."];
+    let sections = ["access.", "retention.", "activemq.", "rocketmq."];
     let is_in_section = sections.iter().any(|section| key.starts_with(section));
-    (is_in_section && key != "activemq.file") || KEYS.contains(&key)
+    (is_in_section && !key.ends_with(".file")) || KEYS.contains(&key)
 }
 
 impl ServerConfig {
@@ -36,6 +36,7 @@ impl ServerConfig {
         config.access = new.access.clone();
         config.retention = new.retention.clone();
         config.activemq = new.activemq.clone();
+        config.rocketmq = new.rocketmq.clone();
         config.broker.name = new.broker.name.clone();
         config.broker.groups = new.broker.groups.clone();
         config.broker.cluster = new.broker.cluster.clone();
@@ -45,12 +46,13 @@ impl ServerConfig {
         config
     }
 
-    /// The first shared setting for ActiveMQ's clients that is used. Programs without these would drop it, fail to
+    /// The first shared setting in use that needs the third machine version. Older programs would drop it, fail to
     /// read it, or let in a user whom it keeps out.
-    pub fn shared_setting_of_activemq(&self) -> Option<&'static str> {
+    pub fn shared_setting_of_third_version(&self) -> Option<&'static str> {
         let mut tags = self.users.iter().flat_map(|user| &user.tags);
         let settings = [
             ("the table [activemq]", !self.activemq.is_default()),
+            ("the table [rocketmq]", !self.rocketmq.is_default()),
             ("access.activemq_anonymous", self.access.activemq_anonymous),
             (
                 "access.activemq_anonymous_group",
@@ -109,6 +111,11 @@ impl ServerConfig {
             if *activemq_anonymous || activemq_anonymous_group.is_some() {
                 values.push(json!([activemq_anonymous, activemq_anonymous_group]));
             }
+            values.extend(
+                self.rocketmq
+                    .shared_value()
+                    .map(|it| json!({ "rocketmq": it })),
+            );
         }
         values.to_string()
     }
@@ -191,6 +198,8 @@ mod tests {
             "activemq.queues = \"x\"",
             "[[activemq.policies]]",
             "[[activemq.policies]]\nproducer_flow_control = false",
+            "rocketmq.default_queues = 4",
+            "rocketmq.name_servers = 'ns1:9876'",
             "broker.name = \"x\"",
             "broker.cluster = \"x\"",
             "broker.groups = \"broker-a,x\"",
@@ -210,14 +219,15 @@ mod tests {
 
     #[test]
     fn settings_that_older_members_lack_are_named() {
-        assert_eq!(parse(ANN).shared_setting_of_activemq(), None);
+        assert_eq!(parse(ANN).shared_setting_of_third_version(), None);
         for (text, name) in [
             ("activemq.store_usage = 1", "[activemq]"),
+            ("rocketmq.order_messages = true", "[rocketmq]"),
             ("access.activemq_anonymous = true", "activemq_anonymous"),
             ("access.activemq_anonymous_group = 'a'", "_group"),
             (&format!("{ANN}tags = ['activemq-only']"), "activemq-only"),
         ] {
-            let found = parse(text).shared_setting_of_activemq();
+            let found = parse(text).shared_setting_of_third_version();
             assert!(found.is_some_and(|it| it.ends_with(name)), "{text}");
         }
     }

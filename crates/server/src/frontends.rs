@@ -1,6 +1,7 @@
 //! Creates the three front ends.
 
 use api::node::NodeIdentity;
+use config::networks::Network;
 use config::{AmqpConfig, RetentionConfig, ServerConfig};
 use gateway::amqp::{AmqpFrontend, AmqpSettings};
 use gateway::frontend::Frontend;
@@ -43,8 +44,9 @@ fn limit(count: u64) -> usize {
     }
 }
 
-/// Settings of the RocketMQ front end.
+/// Settings of the RocketMQ front end. The configuration has checked that all values fit their types.
 pub(crate) fn rocketmq_settings(config: &ServerConfig) -> gateway::rocketmq::RocketmqSettings {
+    let table = &config.rocketmq;
     gateway::rocketmq::RocketmqSettings {
         broker: config.broker.name.as_str().into(),
         further_brokers: config
@@ -58,6 +60,21 @@ pub(crate) fn rocketmq_settings(config: &ServerConfig) -> gateway::rocketmq::Roc
         has_ipv4_loopback: config.listeners.has_ipv4_loopback(),
         broker_port: config.listeners.remoting,
         retention_hours: retention_hours(&config.retention),
+        auto_create_topics: table.auto_create_topics,
+        auto_create_groups: table.auto_create_groups,
+        template_queues: table.default_queues as u32,
+        message_bytes_max: table.max_message_size as usize,
+        delay_levels_ms: table.delay_levels.milliseconds().to_vec(),
+        timer_delay_ms_max: table.timer_max_delay_ms,
+        transactions: gateway::rocketmq::TransactionSettings {
+            timeout_ms: table.transaction_timeout_ms,
+            check_interval_ms: table.transaction_check_interval_ms,
+            checks_max: table.transaction_check_max as u32,
+        },
+        order_messages: table.order_messages,
+        name_servers: Vec::from_iter(table.name_servers.iter().map(|it| it.as_str().into())),
+        allowed_brokers: Vec::from_iter(table.allowed_brokers.iter().map(Network::prefix)),
+        name_server_only: table.name_server_only,
         ..gateway::rocketmq::RocketmqSettings::default()
     }
 }
@@ -101,6 +118,10 @@ mod tests {
         assert_eq!(
             amqp_settings(&AmqpConfig::default(), &NodeIdentity::single()),
             AmqpSettings::default()
+        );
+        assert_eq!(
+            rocketmq_settings(&ServerConfig::default()),
+            gateway::rocketmq::RocketmqSettings::default()
         );
     }
 }

@@ -66,7 +66,7 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let outer = header.properties.as_deref().unwrap_or_default();
-        check_size(request.command.body, outer)?;
+        check_size(request.command.body, outer, &scope.shared.settings)?;
         // An invalid batch is refused as a whole, so all items are checked before any is stored.
         let mut count = 0;
         for item in BatchItems::new(request.command.body) {

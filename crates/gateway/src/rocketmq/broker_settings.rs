@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 
 use remoting::body::{DataVersion, to_vec};
 use remoting::header::admin::BrokerConfigResponse;
-use remoting::message::BODY_BYTES_MAX;
 
 use super::broker_groups::MASTER;
 use super::connection::{RocketmqConnection, RocketmqScope};
@@ -93,11 +92,16 @@ fn properties(settings: &RocketmqSettings, host: SocketAddr) -> BTreeMap<&'stati
         ("enablePropertyFilter", "true".to_owned()),
         ("flushDiskType", "SYNC_FLUSH".to_owned()),
         ("listenPort", host.port().to_string()),
-        ("maxMessageSize", BODY_BYTES_MAX.to_string()),
+        ("maxMessageSize", settings.message_bytes_max.to_string()),
         ("messageDelayLevel", delays.join(" ")),
         ("msgTraceTopicName", topic::TRACE.to_owned()),
+        ("namesrvAddr", settings.name_servers.join(";")),
         ("regionId", REGION.to_owned()),
         ("slaveReadEnable", "false".to_owned()),
+        (
+            "timerMaxDelaySec",
+            (settings.timer_delay_ms_max / 1000).to_string(),
+        ),
         ("traceOn", "true".to_owned()),
         ("traceTopicEnable", "true".to_owned()),
         (

@@ -10,8 +10,6 @@ use remoting::message::properties::{RemotingProperties, name};
 use super::error::RocketmqError;
 use super::settings::RocketmqSettings;
 
-/// Maximum delay of a timed message: 3 days.
-const TIMER_MS_MAX: u64 = 3 * 24 * 3600 * 1000;
 /// Tick of the timer wheel in the reference implementation.
 const TIMER_PRECISION_MS: u64 = 1_000;
 
@@ -126,10 +124,11 @@ impl<'a> SystemProperties<'a> {
         if at <= now {
             return Ok(DeliveryTime::Now);
         }
-        if at.since(now) > TIMER_MS_MAX {
+        let delay_ms_max = settings.timer_delay_ms_max;
+        if at.since(now) > delay_ms_max {
             let remark = format!(
                 "timer message illegal, the delay time should not be bigger than the max delay \
-                 {TIMER_MS_MAX}ms; or if set del msg, the delay time should be bigger than the \
+                 {delay_ms_max}ms; or if set del msg, the delay time should be bigger than the \
                  current time"
             );
             return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark));

@@ -101,7 +101,7 @@ impl RocketmqConnection {
             .target_of(request, &header, self.broker_group, scope.cx)?;
         let partition = scope.shared.partition_of(&target)?;
         let properties = header.properties.as_deref().unwrap_or_default();
-        check_size(request.command.body, properties)?;
+        check_size(request.command.body, properties, &scope.shared.settings)?;
         let producer = RemotingProperties::new(properties).get(name::REPLY_TO_CLIENT);
         let producer = producer.ok_or_else(|| {
             let remark = "reply message properties[REPLY_TO_CLIENT] is null";

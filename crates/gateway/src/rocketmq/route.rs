@@ -1,6 +1,8 @@
 //! Handles NameServer requests: routes and topic lists (105, 106, 206, 224, 304, 305), and the
 //! key-value tables, which are empty.
 
+use std::borrow::Cow;
+
 use broker::id::BrokerGroup;
 use broker::topology::PartitionsSpec;
 use remoting::body::{ClusterInfo, QueueData, TopicList, TopicRouteData, to_standard_vec, to_vec};
@@ -36,8 +38,9 @@ impl RocketmqConnection {
         let only = scope.shared.groups.named(&header.topic, settings);
         let only = only.filter(|_| *header.topic != *settings.cluster);
         let route = self.route(scope.shared, |group| {
-            let partitions = address.spec.partitions_in(group);
-            partitions.filter(|_| only.is_none_or(|only| only == group))
+            let stored = address.spec.partitions_in(group);
+            let stored = stored.filter(|_| only.is_none_or(|only| only == group))?;
+            settings.routed_partitions(&header.topic, stored)
         });
         if route.broker_datas.is_empty() {
             return Err(no_route(&header.topic).into());
@@ -58,7 +61,9 @@ impl RocketmqConnection {
     ) {
         let partitions = topic::plain(1, topic::READ | topic::WRITE);
         let is_first = |group| group == BrokerGroup::FIRST;
-        let route = self.route(scope.shared, |group| is_first(group).then_some(&partitions));
+        let route = self.route(scope.shared, |group| {
+            is_first(group).then_some(Cow::Borrowed(&partitions))
+        });
         send_route(responder, command, &route, scope.cx);
     }
 
@@ -66,7 +71,7 @@ impl RocketmqConnection {
     fn route<'p>(
         &self,
         shared: &RocketmqCoordinator,
-        queues_of: impl Fn(BrokerGroup) -> Option<&'p PartitionsSpec>,
+        queues_of: impl Fn(BrokerGroup) -> Option<Cow<'p, PartitionsSpec>>,
     ) -> TopicRouteData {
         let mut route = TopicRouteData::default();
         for RoutedGroup { group, data } in
@@ -79,7 +84,7 @@ impl RocketmqConnection {
                 broker_name: data.broker_name.clone(),
                 perm: partitions.permissions as i32,
                 read_queue_nums: partitions.read as i32,
-                topic_sys_flag: TopicExtras::of(partitions).sys_flag,
+                topic_sys_flag: TopicExtras::of(&partitions).sys_flag,
                 write_queue_nums: partitions.write as i32,
             });
             route.broker_datas.push(data);

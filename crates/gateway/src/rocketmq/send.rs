@@ -10,7 +10,7 @@ use broker::record::Envelope;
 use remoting::ResponseCode;
 use remoting::header::send::{SendMessage, SendMessageResponse};
 use remoting::message::properties::{RemotingProperties, name};
-use remoting::message::{BODY_BYTES_MAX, PROPERTIES_BYTES_MAX, sys_flag};
+use remoting::message::{PROPERTIES_BYTES_MAX, sys_flag};
 
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::creation::RequestError;
@@ -21,6 +21,7 @@ use super::message::{DeliveryTime, SystemProperties, body_range, with_property};
 use super::pending::RequestContinuation;
 use super::responder::Responder;
 use super::send_target::is_batch;
+use super::settings::RocketmqSettings;
 use super::storing::{MessageDraft, REGION, broker_properties};
 use super::topic::{self, TopicLookup};
 use super::unique::InlineKey;
@@ -70,7 +71,7 @@ impl RocketmqConnection {
             return self.send_batch(request, &header, target.address, partition, scope);
         }
         let given = header.properties.as_deref().unwrap_or_default();
-        check_size(request.command.body, given)?;
+        check_size(request.command.body, given, &scope.shared.settings)?;
         let mut system = SystemProperties::of(given);
         let cleaned = cleaned(given, &system, target.is_dead_letter);
         if let Some(text) = &cleaned {
@@ -283,11 +284,16 @@ fn cleaned(
     cleaned
 }
 
-pub fn check_size(body: &[u8], properties: &str) -> Result<(), RocketmqError> {
-    if body.is_empty() || body.len() > BODY_BYTES_MAX || properties.len() > PROPERTIES_BYTES_MAX {
+pub fn check_size(
+    body: &[u8],
+    properties: &str,
+    settings: &RocketmqSettings,
+) -> Result<(), RocketmqError> {
+    let bytes_max = settings.message_bytes_max;
+    if body.is_empty() || body.len() > bytes_max || properties.len() > PROPERTIES_BYTES_MAX {
         let remark = format!(
             "the message is illegal, maybe msg body or properties length not matched. msg body \
-             length limit {BODY_BYTES_MAX}B, msg properties length limit 32KB."
+             length limit {bytes_max}B, msg properties length limit 32KB."
         );
         return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark));
     }

@@ -116,7 +116,9 @@ fn missing_topic(
         RequestError::Missing(Box::new(topic))
     };
     let template = match topic::find(names, &header.default_topic) {
-        TopicLookup::Topic(_, template) => Some(template),
+        TopicLookup::Topic(_, stored) => shared
+            .settings
+            .routed_partitions(&header.default_topic, stored),
         TopicLookup::Taken | TopicLookup::Absent => None,
     };
     let usable = template.filter(|template| {

@@ -1,15 +1,18 @@
 //! Settings of the RocketMQ front end, and its reserved topics.
 
+use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use broker::id::BrokerGroup;
 use broker::topology::{AddressSpec, PartitionsSpec};
 use remoting::Version;
+use remoting::message::BODY_BYTES_MAX;
 
 use super::topic;
 use crate::frontend::Peer;
 
-/// Queues of the template for automatically created topics.
+/// Stored queues of the template for automatically created topics. Clients see
+/// [`RocketmqSettings::template_queues`].
 const TEMPLATE_QUEUES: u32 = 8;
 
 /// Settings of the [`RocketmqFrontend`](super::RocketmqFrontend). The defaults are those of
@@ -37,11 +40,23 @@ pub struct RocketmqSettings {
     /// Maximum number of read and write queues of an automatically created topic; clients request
     /// fewer.
     pub template_queues: u32,
+    /// Of the body of a new message.
+    pub message_bytes_max: usize,
+    /// How far ahead a timed message may be due.
+    pub timer_delay_ms_max: u64,
     /// The delays of `DELAY` levels 1, 2, … in milliseconds.
     pub delay_levels_ms: Vec<u64>,
     /// How long topics keep their messages; `None` is forever. Only reported to tools.
     pub retention_hours: Option<u64>,
     pub transactions: TransactionSettings,
+    /// Routes contain the order configuration of their topic.
+    pub order_messages: bool,
+    /// The name servers with which this broker registers, as `HOST:PORT`.
+    pub name_servers: Vec<Box<str>>,
+    /// The networks from which brokers may register: first address, and length of the prefix.
+    pub allowed_brokers: Vec<(IpAddr, u8)>,
+    /// Routes contain only the brokers that have registered.
+    pub name_server_only: bool,
 }
 
 /// How undecided half messages are checked.
@@ -72,9 +87,15 @@ impl Default for RocketmqSettings {
             auto_create_topics: true,
             auto_create_groups: true,
             template_queues: TEMPLATE_QUEUES,
+            message_bytes_max: BODY_BYTES_MAX,
+            timer_delay_ms_max: 3 * 24 * 60 * MINUTE,
             delay_levels_ms: seconds.into_iter().chain(minutes).collect(),
             retention_hours: Some(72),
             transactions: TransactionSettings::default(),
+            order_messages: false,
+            name_servers: Vec::new(),
+            allowed_brokers: Vec::new(),
+            name_server_only: false,
         }
     }
 }
@@ -99,6 +120,41 @@ impl RocketmqSettings {
     pub fn broker_names(&self) -> impl Iterator<Item = &str> {
         let all = [&self.broker].into_iter().chain(&self.further_brokers);
         all.map(|name| &**name)
+    }
+
+    /// The queues of a topic as clients and name servers see them. The stored template never changes: it has
+    /// [`RocketmqSettings::template_queues`] here, and is absent while sends create no topics.
+    pub fn routed_partitions<'p>(
+        &self,
+        name: &str,
+        stored: &'p PartitionsSpec,
+    ) -> Option<Cow<'p, PartitionsSpec>> {
+        if name != topic::TEMPLATE {
+            return Some(Cow::Borrowed(stored));
+        }
+        self.auto_create_topics.then(|| {
+            Cow::Owned(PartitionsSpec {
+                read: self.template_queues,
+                write: self.template_queues,
+                ..stored.clone()
+            })
+        })
+    }
+
+    /// Whether a broker at this address may register.
+    pub fn allows_broker(&self, ip: IpAddr) -> bool {
+        self.allowed_brokers.iter().any(|(network, length)| {
+            let equal_bits = match (network, ip.to_canonical()) {
+                (IpAddr::V4(one), IpAddr::V4(other)) => {
+                    (one.to_bits() ^ other.to_bits()).leading_zeros()
+                }
+                (IpAddr::V6(one), IpAddr::V6(other)) => {
+                    (one.to_bits() ^ other.to_bits()).leading_zeros()
+                }
+                _ => return false,
+            };
+            equal_bits >= u32::from(*length)
+        })
     }
 
     /// The address at which a client can reach the broker again.
@@ -166,5 +222,29 @@ fn reserved(name: &str, queues: u32, permissions: u32) -> AddressSpec {
         reserved: true,
         partitions: Some(partitions.clone()),
         ..topic::spec(name, partitions)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_brokers_in_an_allowed_network_may_register() {
+        let ip = |text: &str| text.parse::<IpAddr>().unwrap();
+        let settings = RocketmqSettings {
+            allowed_brokers: vec![(ip("10.0.0.0"), 8), (ip("::1"), 128)],
+            ..RocketmqSettings::default()
+        };
+        for (address, is_allowed) in [
+            ("10.255.0.1", true),
+            ("::ffff:10.0.0.1", true),
+            ("::1", true),
+            ("11.0.0.1", false),
+            ("::", false),
+        ] {
+            assert_eq!(settings.allows_broker(ip(address)), is_allowed, "{address}");
+            assert!(!RocketmqSettings::default().allows_broker(ip(address)));
+        }
     }
 }

@@ -39,6 +39,7 @@ mod rocketmq_dead_letters;
 mod rocketmq_limits;
 mod rocketmq_queries;
 mod rocketmq_sending;
+mod rocketmq_settings;
 mod rocketmq_shares;
 mod rocketmq_transactions;
 mod serving_nodes;

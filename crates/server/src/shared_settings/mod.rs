@@ -13,8 +13,8 @@
 //! - A file that cannot be applied is reported. It ends neither the lead nor the process.
 //! - The log has no password, and no fast hash of a file.
 //!
-//! Caveat: front ends keep the broker's names, their virtual hosts and `[activemq]` for a whole lead. If these
-//! change, the lead ends, and clients reconnect.
+//! Caveat: front ends keep the broker's names, their virtual hosts, `[activemq]` and `[rocketmq]` for a whole lead.
+//! If these change, the lead ends, and clients reconnect.
 
 mod keeper;
 mod own_file;

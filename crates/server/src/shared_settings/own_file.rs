@@ -218,7 +218,7 @@ impl OwnFile {
         let _alone = handle.lock_rewriting();
         let mut lead = LeadChanges(handle);
         let mut topology = lead.take_topology()?;
-        if let Some(setting) = self.config.shared_setting_of_activemq() {
+        if let Some(setting) = self.config.shared_setting_of_third_version() {
             let version = topology.require_version(MACHINE_VERSION_THIRD, setting);
             version.map_err(ServerError::NeedsUpgrade)?;
         }

@@ -2,7 +2,7 @@
 
 use broker::topology::Topology;
 use config::activemq::ActivemqConfig;
-use config::{AccessConfig, RetentionConfig, ServerConfig};
+use config::{AccessConfig, RetentionConfig, RocketmqConfig, ServerConfig};
 use serde::{Deserialize, Serialize};
 
 use super::record::SettingsRecord;
@@ -27,6 +27,8 @@ pub struct SharedValues {
     remoting_vhost: String,
     #[serde(default, skip_serializing_if = "ActivemqConfig::is_default")]
     activemq: ActivemqConfig,
+    #[serde(default, skip_serializing_if = "RocketmqConfig::is_default")]
+    rocketmq: RocketmqConfig,
 }
 
 impl SharedValues {
@@ -54,6 +56,7 @@ impl SharedValues {
             openwire_vhost: config.listeners.openwire_vhost.clone(),
             remoting_vhost: config.listeners.remoting_vhost.clone(),
             activemq: config.activemq.clone(),
+            rocketmq: config.rocketmq.clone(),
         }
     }
 
@@ -70,6 +73,7 @@ impl SharedValues {
         config.listeners.openwire_vhost = self.openwire_vhost.clone();
         config.listeners.remoting_vhost = self.remoting_vhost.clone();
         config.activemq = self.activemq.clone();
+        config.rocketmq = self.rocketmq.clone();
         config
     }
 
@@ -82,7 +86,7 @@ impl SharedValues {
     }
 
     /// What front ends keep for a whole lead.
-    pub(super) fn of_frontends(&self) -> (Vec<&String>, &ActivemqConfig) {
+    pub(super) fn of_frontends(&self) -> (Vec<&String>, &ActivemqConfig, &RocketmqConfig) {
         let names = [
             &self.broker_name,
             &self.cluster_name,
@@ -90,7 +94,7 @@ impl SharedValues {
             &self.remoting_vhost,
         ];
         let names = names.into_iter().chain(self.broker_groups.iter().skip(1));
-        (names.collect(), &self.activemq)
+        (names.collect(), &self.activemq, &self.rocketmq)
     }
 }
 
@@ -108,6 +112,7 @@ mod tests {
             "access.loopback_users = \"ann\"\nretention.hours = 5\nbroker.name = \"west\"\n\
              broker.groups = \"west,east\"\nactivemq.policies = [{ subscription_recovery.policy = 'timed' }]\n\
              broker.cluster = \"prod\"\nlisteners.openwire_vhost = \"jms\"\nlisteners.remoting_vhost = \"rmq\"\n\
+             rocketmq.delay_levels = '2s 1d'\nrocketmq.allowed_brokers = '10.0.0.0/8'\n\
              [[users]]\nname = \"ann\"\npassword = \"sesame\"\nsecret_key = \"sesame\"\n",
         );
         for (file, other) in [(&chosen, &parse("")), (&parse(""), &chosen)] {
