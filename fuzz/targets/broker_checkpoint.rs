@@ -17,6 +17,7 @@ pub fn config() -> NodeConfig {
         limits: TopologyLimits::default(),
         tag_hash: |text| text.len() as u32,
         implicit_options: |_| QueueOptions::default(),
+        partition_age_ms: |_| None,
     }
 }
 

@@ -58,6 +58,7 @@ fn member() -> Node {
         limits: TopologyLimits::default(),
         tag_hash: |_| 0,
         implicit_options: |_| QueueOptions::default(),
+        partition_age_ms: |_| None,
     });
     node.set_replicated();
     node

@@ -30,10 +30,12 @@
 //! ids.
 
 mod activemq;
+mod recalls;
 #[cfg(test)]
 mod tests;
 
 pub use activemq::{branches, jobs};
+pub use recalls::recalls;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 

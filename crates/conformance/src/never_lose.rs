@@ -24,7 +24,7 @@ const LOAD_MS_MAX: u64 = 5000;
 /// The programs that work during the rounds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BrokerLoad {
-    /// One queue or topic of each protocol, transactions, and scheduled messages that repeat.
+    /// One queue or topic of each protocol, transactions, scheduled messages that repeat, and recalls.
     Protocols,
     /// AMQP queues with priorities, length limits, delayed messages and dead letters, and a stream,
     /// while their policies change.
@@ -125,6 +125,7 @@ impl BrokerLoad {
                     "jmstx.published",
                     "jobs.published",
                     "rocketmq.published",
+                    "recalls.published",
                 ],
                 Some("rocketmq.consumed"),
             ),
@@ -217,6 +218,11 @@ impl BrokerLoad {
                     &read("jobs", "consumed")?,
                 ),
                 partitions("rocketmq")?,
+                delivery_check::recalls(
+                    "recalls",
+                    &read("recalls", "published")?,
+                    &read("recalls", "drained")?,
+                ),
             ],
             BrokerLoad::QueueOptions => vec![
                 queue("priority", DeliveryOrder::ByPriority)?,

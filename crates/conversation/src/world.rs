@@ -68,6 +68,7 @@ impl ConversationWorld {
             limits: TopologyLimits::default(),
             tag_hash: gateway::partition::tag_hash,
             implicit_options: gateway::openwire::implicit_options,
+            partition_age_ms: gateway::rocketmq::reserved_ms,
         });
         let engine = ConversationEngine {
             node,

@@ -53,6 +53,7 @@ pub fn node_config() -> NodeConfig {
         implicit_binding: gateway::implicit_binding::implicit_binding,
         tag_hash: gateway::partition::tag_hash,
         implicit_options: gateway::openwire::implicit_options,
+        partition_age_ms: gateway::rocketmq::reserved_ms,
         limits: TopologyLimits::default(),
     }
 }

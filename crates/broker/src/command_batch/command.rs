@@ -16,6 +16,7 @@ use crate::id::{
 };
 use crate::per_shard::PerShard;
 use crate::schedule::{DelayedAction, DelayedSelection};
+use crate::shard_state::RecallMark;
 use crate::topology::TopologyChange;
 
 /// A command of a session. Commands of one session are executed in order.
@@ -185,6 +186,12 @@ pub enum Command {
         token: Token,
         selection: Box<DelayedSelection>,
         action: Box<DelayedAction>,
+    },
+    /// Drops the delayed messages with this mark when they are due, whether any exists or not. Answered when this
+    /// is durable, or refused with `NoMessage` if their time has come. No part of a transaction.
+    Recall {
+        token: Token,
+        mark: RecallMark,
     },
     /// Finds messages in partitions by a key. Answered with `Found`.
     Search {

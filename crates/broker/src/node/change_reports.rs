@@ -40,6 +40,7 @@ impl Node {
             | TopologyChange::EditPartitions { .. }
             | TopologyChange::SetGroup(_)
             | TopologyChange::DeleteGroup { .. }
+            | TopologyChange::RetireGroup { .. }
             | TopologyChange::SetUser(_)
             | TopologyChange::DeleteUser { .. }
             | TopologyChange::SetNamespace(_)

@@ -58,6 +58,7 @@ impl Node {
             limits,
             tag_hash: _,
             implicit_options: _,
+            partition_age_ms: _,
         } = &config;
         node.visible =
             Topology::decode_checkpoint(reader.bytes()?, addresses, *implicit_binding, *limits)?;

@@ -317,6 +317,7 @@ impl Node {
                     context.answer(session, token, Err(refusal));
                 }
             }
+            Command::Recall { token, mark } => self.recall(session, token, mark, context),
             Command::Search { token, search } => {
                 let shard = &mut self.shards[ShardId::LOG];
                 let reads = &mut shard.dispatch.reads;

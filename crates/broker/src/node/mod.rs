@@ -56,6 +56,7 @@ mod policy_passes;
 mod publish;
 mod publisher_pace;
 mod queues;
+mod recalls;
 mod removal_reports;
 mod reports;
 mod republisher;
@@ -81,7 +82,8 @@ use crate::per_shard::PerShard;
 pub use crate::shard_state::Retention;
 use crate::shard_state::{Fact, SettleReason};
 use crate::topology::{
-    AddressSpec, ImplicitBindingRule, QueueOptions, Route, Topology, TopologyFact, TopologyLimits,
+    AddressSpec, ImplicitBindingRule, PartitionsSpec, QueueOptions, Route, Topology, TopologyFact,
+    TopologyLimits,
 };
 use branches::BranchTable;
 pub use checkpoint::{NodeCheckpoint, NodeSnapshot};
@@ -98,6 +100,7 @@ use pending_barriers::PendingBarriers;
 use pending_removals::PendingRemovals;
 use publisher_pace::PacedSessions;
 pub use publisher_pace::PublisherPace;
+use recalls::RecallProgress;
 use republisher::Republisher;
 use retention::RetentionProgress;
 use shard::{PendingEntry, Shard};
@@ -119,6 +122,8 @@ pub struct NodeConfig {
     pub tag_hash: fn(&str) -> u32,
     /// The options of queues that are created because a message was sent to them.
     pub implicit_options: fn(&str) -> QueueOptions,
+    /// How long these partitions keep their messages, if their attributes say so.
+    pub partition_age_ms: fn(&PartitionsSpec) -> Option<u64>,
 }
 
 pub struct Node {
@@ -131,6 +136,7 @@ pub struct Node {
     logged: Option<Topology>,
     tag_hash: fn(&str) -> u32,
     implicit_options: fn(&str) -> QueueOptions,
+    partition_age_ms: fn(&PartitionsSpec) -> Option<u64>,
     /// Deletions that are decided but not applied; `visible` still has these objects.
     deleted_targets: DeletedTargets,
     created_queues: CreatedQueues,
@@ -144,6 +150,7 @@ pub struct Node {
     branches: BranchTable,
     timer_progress: TimerProgress,
     delayed_scans: DelayedScans,
+    recall_progress: RecallProgress,
     waiting_room: WaitingRoom,
     republisher: Republisher,
     history_copies: HistoryCopies,
@@ -182,6 +189,7 @@ struct NodeParts {
     log: Shard,
     tag_hash: fn(&str) -> u32,
     implicit_options: fn(&str) -> QueueOptions,
+    partition_age_ms: fn(&PartitionsSpec) -> Option<u64>,
 }
 
 impl Node {
@@ -191,6 +199,7 @@ impl Node {
             log: Shard::new(ShardId::LOG),
             tag_hash: config.tag_hash,
             implicit_options: config.implicit_options,
+            partition_age_ms: config.partition_age_ms,
         })
     }
 
@@ -204,6 +213,7 @@ impl Node {
             logged: None,
             tag_hash: parts.tag_hash,
             implicit_options: parts.implicit_options,
+            partition_age_ms: parts.partition_age_ms,
             deleted_targets: DeletedTargets::default(),
             created_queues: CreatedQueues::default(),
             shards,
@@ -214,6 +224,7 @@ impl Node {
             branches: BranchTable::default(),
             timer_progress: TimerProgress::default(),
             delayed_scans: DelayedScans::default(),
+            recall_progress: RecallProgress::default(),
             waiting_room: WaitingRoom::default(),
             republisher: Republisher::default(),
             dead_letters: DeadLetterCounters::default(),
@@ -375,6 +386,7 @@ impl Node {
                     partition,
                     below: _,
                 } => self.retention.trimmed(*partition),
+                Fact::Recalled(mark) => self.recall_progress.decided.remove(*mark),
                 Fact::Decided { transaction, .. } => self.branches.applied(*transaction),
                 Fact::Settled { .. }
                 | Fact::Returned { .. }

@@ -18,7 +18,7 @@ const PAGES_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct RetentionProgress {
-    /// That of all partitions. Each stream has its own.
+    /// That of all partitions, unless their address has an age of its own. Each stream has its own.
     pub retention: Retention,
     last_checked: Option<Millis>,
     /// Where the next check continues.
@@ -89,8 +89,16 @@ impl Node {
         for (partition, pages) in partitions.take(CHECKED_MAX) {
             checked += 1;
             last = Some(partition);
+            // A longer age holds as soon as it is decided. Its log entry precedes the trim of a shorter one.
+            let address = self.planned.address_by_id(partition.address);
+            let spec = address.and_then(|it| it.spec.partitions_in(partition.broker_group()));
+            let age_ms = spec.and_then(self.partition_age_ms);
+            let retention = Retention {
+                age_ms: age_ms.or(retaining.retention.age_ms),
+                ..retaining.retention
+            };
             if !retaining.trimming.contains_key(&partition)
-                && let Some(below) = retaining.retention.start(pages, now)
+                && let Some(below) = retention.start(pages, now)
             {
                 retaining.trimming.insert(partition, below);
                 self.republisher.fact(Fact::Trimmed { partition, below });

@@ -444,6 +444,7 @@ impl Shard {
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
                 | Fact::Trimmed { .. }
+                | Fact::Recalled(_)
                 | Fact::Producer { .. }
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }

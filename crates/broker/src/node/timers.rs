@@ -12,7 +12,8 @@
 //! may still be in an unread bucket.
 //!
 //! A message for a full queue goes to the [waiting room](super::waiting_room). A [job](super::jobs) may be
-//! stored again, and a [scan](super::delayed_scans) may cancel a message in any bucket.
+//! stored again, and a [scan](super::delayed_scans) may cancel a message in any bucket. A
+//! [recalled](super::recalls) message is dropped when it is due.
 //!
 //! Invariant: only one fact removes a message from its bucket. A second one could hit another message,
 //! if the bucket is removed and created again in between.
@@ -180,6 +181,7 @@ impl TimerProgress {
                 | Fact::Returned { .. }
                 | Fact::Marked { .. }
                 | Fact::Trimmed { .. }
+                | Fact::Recalled(_)
                 | Fact::Cursor { .. }
                 | Fact::Producer { .. }
                 | Fact::Prepared { .. }
@@ -275,6 +277,7 @@ impl Node {
     /// Fires the delayed messages that are due.
     pub(super) fn fire(&mut self, now: Millis, records: &dyn Records, effects: &mut Effects) {
         let time = now.max(self.shards[ShardId::LOG].state.time());
+        self.recall_progress.fired_until = self.recall_progress.fired_until.max(time);
         let progress = &mut self.timer_progress;
         if !self.disk_full && !progress.postponed.is_empty() {
             progress.ready.append(&mut progress.postponed);
@@ -322,6 +325,9 @@ impl Node {
             }
             match schedule {
                 Some(schedule) => self.fire_job(&record, schedule, now, records),
+                None if self.is_recalled(due.at, &record, records) => {
+                    self.count_drops(DropReason::Purged, 1);
+                }
                 None => self.route_due(&record, now, records),
             }
         }

@@ -103,6 +103,7 @@ impl ShardState {
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
                 | Fact::Trimmed { .. }
+                | Fact::Recalled(_)
                 | Fact::Cursor { .. }
                 | Fact::Producer { .. }
                 | Fact::Branched { .. }
@@ -127,6 +128,9 @@ impl ShardState {
             self.apply_fact(fact, &mut applied);
         }
         self.timers.drop_emptied();
+        if !self.recalls.is_empty() {
+            self.recalls.drop_ended(&self.timers, self.time);
+        }
         applied
     }
 
@@ -255,6 +259,7 @@ impl ShardState {
             Fact::Finished { transaction } => {
                 self.decided.remove(transaction);
             }
+            Fact::Recalled(mark) => self.recalls.insert(*mark),
             Fact::Trimmed { partition, below } => {
                 let Some(state) = self.partitions.get_mut(partition) else {
                     return;

@@ -4,8 +4,8 @@ use super::branches::StoredBranches;
 use super::held::HeldMessages;
 use super::key_windows::KeyWindows;
 use super::{
-    IndexPages, PageOwner, PartitionState, ProducerSequences, QueueState, ShardState, Timers,
-    TransactionDecision, fact,
+    IndexPages, PageOwner, PartitionState, ProducerSequences, QueueState, RecallMarks, ShardState,
+    Timers, TransactionDecision, fact,
 };
 use crate::band::Band;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
@@ -14,6 +14,7 @@ use crate::id::{ConsumerGroupId, Index, MessageRef, Millis, Position, QueueId, S
 
 /// The tags of the sections at the end. A section without content is left out.
 const BRANCHES: u8 = 1;
+const RECALLS: u8 = 8;
 
 impl ShardState {
     /// Encodes the shard state as of the last applied log entry. Call [`ShardState::spill`] first.
@@ -113,6 +114,10 @@ impl ShardState {
         if !self.branches.is_empty() {
             out.put_u8(BRANCHES);
             self.branches.encode(out);
+        }
+        if !self.recalls.is_empty() {
+            out.put_u8(RECALLS);
+            self.recalls.encode(out);
         }
     }
 
@@ -262,6 +267,7 @@ impl ShardState {
         while !reader.is_empty() {
             match reader.u8()? {
                 BRANCHES => state.branches = StoredBranches::decode(reader)?,
+                RECALLS => state.recalls = RecallMarks::decode(reader)?,
                 _ => return Err(Undecodable("section of the state")),
             }
         }

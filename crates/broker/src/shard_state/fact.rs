@@ -7,7 +7,7 @@ mod tests;
 
 use std::ops::Range;
 
-use super::{Bucket, HolderKey, PreparedBranch, ReleaseCounts};
+use super::{Bucket, HolderKey, PreparedBranch, RecallMark, ReleaseCounts};
 use crate::id::{ConsumerGroupId, PartitionId, Position, QueueId, ShardId};
 use crate::index_entry::IndexEntry;
 use crate::position_set::PositionSet;
@@ -48,6 +48,8 @@ pub enum Fact {
         first: Position,
         entries: Box<[IndexEntry]>,
     },
+    /// The delayed messages with this mark are dropped when they are due.
+    Recalled(RecallMark),
     /// Retention removed all messages below this position.
     Trimmed {
         partition: PartitionId,
@@ -159,6 +161,7 @@ impl Fact {
             | Fact::Marked { .. }
             | Fact::Fired { .. }
             | Fact::Trimmed { .. }
+            | Fact::Recalled(_)
             | Fact::Cursor { .. }
             | Fact::Producer { .. }
             | Fact::Rescheduled { .. }

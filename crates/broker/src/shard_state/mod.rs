@@ -21,6 +21,7 @@ mod pages;
 mod producers;
 mod queue;
 mod rebuild;
+mod recalls;
 mod release_counts;
 mod slices;
 mod spilled;
@@ -41,6 +42,7 @@ pub use pages::{
 };
 pub use queue::QueueState;
 pub use rebuild::{PageRebuild, RebuildReport};
+pub use recalls::{RecallMark, RecallMarks};
 pub use release_counts::ReleaseCounts;
 pub use spilled::PageOwner;
 pub use stored_contents::{StoredContents, StoredRange};
@@ -68,6 +70,7 @@ pub struct ShardState {
     partitions: BTreeMap<PartitionId, PartitionState>,
     cursors: BTreeMap<(PartitionId, ConsumerGroupId), Position>,
     timers: Timers,
+    recalls: RecallMarks,
     /// The sequence number of the last stored forward, by source and target.
     forwarded: BTreeMap<(ShardId, ShardId), u64>,
     producers: ProducerSequences,
@@ -115,6 +118,7 @@ impl ShardState {
             partitions: BTreeMap::new(),
             cursors: BTreeMap::new(),
             timers: Timers::default(),
+            recalls: RecallMarks::default(),
             forwarded: BTreeMap::new(),
             producers: ProducerSequences::default(),
             keys: KeyWindows::default(),
@@ -242,6 +246,10 @@ impl ShardState {
     /// The delayed messages.
     pub fn timers(&self) -> &Timers {
         &self.timers
+    }
+
+    pub fn recalls(&self) -> &RecallMarks {
+        &self.recalls
     }
 
     /// The sequence number of the last stored forward between two shards; 0 if there is none.

@@ -268,6 +268,7 @@ impl ShardState {
                 | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Trimmed { .. }
+                | Fact::Recalled(_)
                 | Fact::Cursor { .. }
                 | Fact::Producer { .. } => {}
             }

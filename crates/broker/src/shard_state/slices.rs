@@ -63,6 +63,7 @@ impl ShardState {
     }
 
     pub(crate) fn slice_timers(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {
+        self.recalls.slice(from, out)?;
         for (bucket, pages) in self.timers.down_from(Bucket::at_key([from[0], from[1]])) {
             let [level, number] = bucket.key();
             let from = from.min([level, number, u64::MAX]);

@@ -282,6 +282,13 @@ impl Timers {
         reached.map(|(bucket, pages)| (*bucket, pages))
     }
 
+    /// No message in the wheel is due before this time.
+    pub(super) fn first_start(&self) -> Option<Millis> {
+        let first = |level| self.buckets.range(Bucket { level, number: 0 }..).next();
+        let firsts = (0..Bucket::LEVELS).filter_map(first);
+        firsts.map(|(bucket, _)| bucket.start()).min()
+    }
+
     /// When the next bucket is reached.
     pub fn next_start_after(&self, time: Millis) -> Option<Millis> {
         let next = |level| {

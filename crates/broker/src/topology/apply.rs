@@ -345,9 +345,13 @@ impl Topology {
 
     fn set_group(&mut self, id: ConsumerGroupId, spec: &ConsumerGroupSpec) {
         self.counters.group = self.counters.group.max(id.0 + 1);
-        self.names_of(spec.namespace)
-            .groups
-            .insert_mut(Arc::clone(&spec.name), id);
+        let names = self.names_of(spec.namespace);
+        let (old, new) = match spec.is_retired() {
+            true => (&mut names.groups, &mut names.retired_groups),
+            false => (&mut names.retired_groups, &mut names.groups),
+        };
+        old.remove_mut(&spec.name);
+        new.insert_mut(Arc::clone(&spec.name), id);
         self.groups.insert_mut(
             id,
             Arc::new(ConsumerGroup {
@@ -362,9 +366,11 @@ impl Topology {
             return;
         };
         self.groups.remove_mut(&id);
-        let names = &mut self.names_of(group.spec.namespace).groups;
-        if names.get(&group.spec.name) == Some(&id) {
-            names.remove_mut(&group.spec.name);
+        let names = self.names_of(group.spec.namespace);
+        for names in [&mut names.groups, &mut names.retired_groups] {
+            if names.get(&group.spec.name) == Some(&id) {
+                names.remove_mut(&group.spec.name);
+            }
         }
     }
 }

@@ -61,6 +61,7 @@ mod queue_options;
 mod reachability;
 mod removal_plan;
 mod reservation;
+mod retired_groups;
 mod route;
 mod routing_rules;
 mod rule_index;
@@ -103,6 +104,7 @@ pub use plan::{TopologyAnswer, TopologyPlan};
 pub use policy::*;
 pub use policy_index::Policy;
 pub use queue_options::*;
+pub use retired_groups::RETIRED_GROUPS_MAX;
 pub use route::{Hold, Route};
 pub use routing_rules::{
     ForwardRule, NameAffixes, RoutingRules, RulePlace, RuleTarget, SourceKeeps, SubscriptionRule,
@@ -150,6 +152,8 @@ pub struct TopologyLimits {
     pub policies: usize,
     pub permissions: usize,
     pub parameters: usize,
+    /// Marks of recalled messages, of about 45 bytes each.
+    pub recall_marks: usize,
     /// The maximum length of names and binding keys.
     pub name_bytes: usize,
 }
@@ -166,6 +170,7 @@ impl Default for TopologyLimits {
             policies: 10_000,
             permissions: 1_000_000,
             parameters: 1_000,
+            recall_marks: 1_000_000,
             name_bytes: 255,
         }
     }
@@ -308,7 +313,9 @@ impl Topology {
     }
 
     pub fn group_by_id(&self, id: ConsumerGroupId) -> Option<&Arc<ConsumerGroup>> {
-        self.groups.get(&id)
+        self.groups
+            .get(&id)
+            .filter(|group| !group.spec.is_retired())
     }
 
     pub fn user(&self, name: &str) -> Option<&Arc<UserSpec>> {

@@ -97,6 +97,7 @@ pub(super) struct Names {
     /// How many of them are for replies.
     pub(super) reply_queues: usize,
     pub(super) groups: RedBlackTreeMapSync<Arc<str>, ConsumerGroupId>,
+    pub(super) retired_groups: RedBlackTreeMapSync<Arc<str>, ConsumerGroupId>,
     pub(super) policies: PolicyIndex,
     /// By user.
     pub(super) permissions: RedBlackTreeMapSync<Arc<str>, Arc<Permission>>,
@@ -107,10 +108,14 @@ pub(super) struct Names {
 }
 
 impl Names {
+    fn group_count(&self) -> usize {
+        self.groups.size() + self.retired_groups.size()
+    }
+
     /// Whether there are no names but those of the predeclared addresses.
     pub(super) fn is_empty(&self) -> bool {
         let mut addresses = self.addresses.values();
-        self.queues.is_empty() && self.groups.is_empty() && addresses.all(|id| id.is_predeclared())
+        self.queues.is_empty() && self.group_count() == 0 && addresses.all(|id| id.is_predeclared())
     }
 }
 
@@ -261,13 +266,13 @@ impl Topology {
         let names = &namespace.names;
         let queues = names.queues.values();
         let queues = queues.map(|id| TopologyFact::QueueRemoved { id: *id });
-        let groups = names.groups.values();
+        let groups = names.groups.values().chain(names.retired_groups.values());
         let groups = groups.map(|id| TopologyFact::GroupRemoved { id: *id });
         let mut draft = RemovalPlan::new(self);
         for removal in queues.chain(groups).take(at_most) {
             draft.remove(removal);
         }
-        let rest = at_most.saturating_sub(names.queues.size() + names.groups.size());
+        let rest = at_most.saturating_sub(names.queues.size() + names.group_count());
         let addresses = names.addresses.values();
         for address in addresses.filter(|id| !id.is_predeclared()).take(rest) {
             draft.remove_address(*address);

@@ -135,6 +135,7 @@ stored_options! {
     ConsumerGroupSpec {
         2 => config,
         4 => namespace,
+        18 => retirement,
     }
     UserSpec {
         2 => password_hash,

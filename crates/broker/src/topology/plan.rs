@@ -138,6 +138,7 @@ impl TopologyScope<'_> {
             } => self.plan_unbind(source, target, key, arguments),
             TopologyChange::SetGroup(spec) => self.plan_set_group(spec),
             TopologyChange::DeleteGroup { name } => Ok(self.plan_delete_group(name)),
+            TopologyChange::RetireGroup { name } => self.plan_retire_group(name),
             TopologyChange::SetUser(spec) => self.topology.plan_set_user(spec),
             TopologyChange::DeleteUser { name } => Ok(self.topology.plan_delete_user(name)),
             TopologyChange::SetNamespace(spec) => self.topology.plan_set_namespace(spec),
@@ -383,9 +384,8 @@ impl TopologyScope<'_> {
             )?;
         }
         check_group_texts(spec, known.map(|known| &known.spec))?;
-        let id = known.map_or(ConsumerGroupId(self.topology.counters.group), |group| {
-            group.id
-        });
+        let earlier = known.or_else(|| self.retired_group(&spec.name));
+        let id = earlier.map_or(ConsumerGroupId(self.topology.counters.group), |it| it.id);
         let answer = TopologyAnswer::GroupSet {
             id,
             created: known.is_none(),
@@ -407,10 +407,12 @@ impl TopologyScope<'_> {
     }
 
     fn plan_delete_group(&self, name: &str) -> TopologyPlan {
-        match self.group(name) {
+        match self.group(name).or_else(|| self.retired_group(name)) {
             Some(group) => TopologyPlan::one(
                 TopologyFact::GroupRemoved { id: group.id },
-                TopologyAnswer::Deleted { existed: true },
+                TopologyAnswer::Deleted {
+                    existed: !group.spec.is_retired(),
+                },
             ),
             None => TopologyPlan::nothing(TopologyAnswer::Deleted { existed: false }),
         }

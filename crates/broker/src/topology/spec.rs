@@ -299,6 +299,8 @@ pub struct ConsumerGroupSpec {
     pub name: Arc<str>,
     /// Configuration of the declaring front end, not interpreted by the core.
     pub config: Arc<[u8]>,
+    /// Above 0 if the group is deleted and only its cursors are kept; higher for later deletions.
+    pub retirement: u64,
     pub unknown_options: Box<[UnknownOption]>,
 }
 
@@ -308,6 +310,7 @@ impl ConsumerGroupSpec {
             namespace: NamespaceId::DEFAULT,
             name: name.into(),
             config: config.into(),
+            retirement: 0,
             unknown_options: Box::default(),
         }
     }
@@ -366,6 +369,10 @@ pub enum TopologyChange {
     },
     SetGroup(ConsumerGroupSpec),
     DeleteGroup {
+        name: Arc<str>,
+    },
+    /// Deletes a group, but keeps its cursors for the next group with this name.
+    RetireGroup {
         name: Arc<str>,
     },
     SetUser(UserSpec),

@@ -45,6 +45,7 @@ pub fn config() -> NodeConfig {
         limits: TopologyLimits::default(),
         tag_hash,
         implicit_options: |_| QueueOptions::default(),
+        partition_age_ms: |_| None,
     }
 }
 

@@ -18,7 +18,7 @@ use broker::node::{MACHINE_VERSION, Node, StateDigest, StateSlice};
 use broker::position_set::PositionSet;
 use broker::properties::Value;
 use broker::shard_state::{
-    Bucket, Fact, PreparedBranch, ReleaseCounts, SettleReason, TransactionDecision,
+    Bucket, Fact, PreparedBranch, RecallMark, ReleaseCounts, SettleReason, TransactionDecision,
 };
 use broker::topology::{
     DeduplicationSpec, KeyRetention, KeyWindowSpec, NamespaceSpec, PermissionSpec, PolicyLayer,
@@ -401,6 +401,58 @@ fn branches_are_in_every_checkpoint_and_in_slices_of_every_size() {
             "restored at {checkpointed}"
         );
         assert_eq!(sliced(&node), sliced(&whole), "restored at {checkpointed}");
+    }
+}
+
+/// Entry 1 has a delayed message, two marks and a retired group. Only the mark before the message's bucket ends.
+#[test]
+fn the_recorded_recalls_have_their_digest_from_every_checkpoint() {
+    const FACTS: &str = "3b81a0f1c2b134760e9a63a3604e67db16eeeb756db383\
+                         3bf4a3f1c2b134760e9a63a3604e67db16eeeb756db383\
+                         0a09010701016712010700";
+    const DIGEST: &str = "051f0c8941aab9284fd6ec486e09953f47bbd9e4fb1ed8b8ef334c5da0a74caf";
+    let mark = |ms| {
+        Fact::Recalled(RecallMark::of(
+            START.plus(ms),
+            NamespaceId::DEFAULT,
+            "t",
+            "1",
+        ))
+    };
+    let retired = TopologyFact::GroupSet {
+        id: ConsumerGroupId(1),
+        spec: broker::topology::ConsumerGroupSpec {
+            retirement: 7,
+            ..broker::topology::ConsumerGroupSpec::new("g", [])
+        },
+    };
+    let facts = vec![mark(1), mark(500), Fact::Topology(retired)];
+    let mut bytes = Vec::new();
+    facts.iter().for_each(|fact| fact.encode(&mut bytes));
+    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(hex, FACTS);
+    let mut log = vec![encode(&(
+        vec![head(Destination::Timer(START.plus(500)))],
+        facts,
+    ))];
+    let items = |node: &ReplayingNode| round(&node.node, 1).len();
+    let first = ReplayingNode::after(&log);
+    log.extend([(); 600].map(|()| encode(&(vec![], vec![]))));
+    let whole = ReplayingNode::after(&log);
+    assert_eq!(
+        (first.node.recall_marks(), whole.node.recall_marks()),
+        (2, 1)
+    );
+    assert_eq!(items(&first), items(&whole) + 1);
+    assert_eq!(whole.digests().1.to_string(), DIGEST);
+    for checkpointed in [1, 2, 3, log.len()] {
+        let mut node = ReplayingNode::after(&log[..checkpointed]);
+        node.restart();
+        log[checkpointed..]
+            .iter()
+            .for_each(|entry| node.apply(entry));
+        assert_eq!(node.digests(), whole.digests());
+        assert_eq!(round(&node.node, 1), round(&whole.node, 1));
     }
 }
 

@@ -18,6 +18,7 @@ mod machine_version;
 mod messages;
 mod model;
 mod operator_jobs;
+mod recalls;
 mod removals;
 mod render;
 mod rng;

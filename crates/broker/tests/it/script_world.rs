@@ -206,6 +206,14 @@ impl ScriptWorld {
                     self.groups.insert(plain[1].into(), id);
                 }
             }
+            "delete-group" => {
+                let name = plain[1].into();
+                let change = match words.has("keep-cursors") {
+                    true => TopologyChange::RetireGroup { name },
+                    false => TopologyChange::DeleteGroup { name },
+                };
+                self.change(session, line, change);
+            }
             "publish" | "send" | "append" => self.publish(&words, session),
             "fill" => self.fill(&words, session),
             "consume" => self.consume(&words, session, line),
@@ -280,6 +288,10 @@ impl ScriptWorld {
             }),
             "job" => self.job(&words, session),
             "cancel-delayed" | "list-jobs" => self.scan_delayed(&words, session, line),
+            "recall" => self.recall(&words, session, line),
+            "recalls" => self
+                .reports
+                .push(format!("recalls {}", self.world.node.recall_marks())),
             "sizes" => {
                 let queue = self.world.queue(plain[1]);
                 let sizes = self.world.node.queue_sizes(queue);

@@ -44,7 +44,7 @@ pub const SCENARIOS: &[ClusterCase] = &[
     },
 ];
 
-fn elections(trial: &mut ClusterTrial) -> Result<String, String> {
+pub(super) fn elections(trial: &mut ClusterTrial) -> Result<String, String> {
     trial.found_with_load()?;
     for fault in [Kill, CutOff] {
         let struck = strike(trial, fault, Leader, FaultLength::Whole);

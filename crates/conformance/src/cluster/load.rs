@@ -55,6 +55,8 @@ enum FlowKind {
     Ordered,
     /// It has no consumer until the end.
     HalfMessages,
+    /// Timed messages, of which some are recalled. It has no consumer until the end.
+    Recalls,
     /// XA transactions. Their messages pass a second queue on their way.
     Branches,
     /// Scheduled messages that repeat.
@@ -71,7 +73,7 @@ impl FlowKind {
             | FlowKind::Branches
             | FlowKind::Jobs => &["published", "consumed"],
             FlowKind::Ordered => &[],
-            FlowKind::HalfMessages => &["published"],
+            FlowKind::HalfMessages | FlowKind::Recalls => &["published"],
         }
     }
 }
@@ -108,6 +110,12 @@ pub const ROCKETMQ: LoadClient = LoadClient {
     program: "cluster.RocketMq",
     set: "rocketmq-5.3",
     flows: &[("rocketmq", FlowKind::Partitions)],
+};
+
+pub const RECALLS: LoadClient = LoadClient {
+    program: "cluster.Recalls",
+    flows: &[("recalls", FlowKind::Recalls)],
+    ..ROCKETMQ
 };
 
 const JMS: LoadClient = LoadClient {
@@ -163,6 +171,7 @@ pub const LONG_CLIENTS: &[LoadClient] = &[
         ],
         ..ROCKETMQ
     },
+    RECALLS,
     JMS,
     AMQP,
     PIKA,
@@ -257,7 +266,10 @@ impl ClusterLoad {
     /// Deletes the topics and the records of a load that has finished. The next one gets other names.
     pub fn renew(&mut self, cluster: &mut TestCluster) -> Result<(), String> {
         for (flow, kind, _) in self.flows() {
-            if matches!(kind, FlowKind::Partitions | FlowKind::HalfMessages) {
+            if matches!(
+                kind,
+                FlowKind::Partitions | FlowKind::HalfMessages | FlowKind::Recalls
+            ) {
                 cluster.wait(&format!("{flow} is deleted"), |cluster| {
                     let answer = cluster.at_leader(&["topic", "delete", &flow]);
                     let topics = cluster.at_leader(&["topic", "list", "--json"])?;
@@ -394,6 +406,7 @@ impl ClusterLoad {
                 delivery_check::branches(flow, records, DeliveryOrder::Any)
             }
             FlowKind::Jobs => delivery_check::jobs(flow, &published, &read("consumed")?),
+            FlowKind::Recalls => delivery_check::recalls(flow, &published, &read("drained")?),
             FlowKind::Ordered => {
                 delivery_check::ordered(flow, &read("ordered")?, &read("drained")?)
             }

@@ -27,6 +27,7 @@ mod nodes;
 mod operations;
 mod proxy;
 mod rabbitmq_recipe;
+mod recalls;
 mod relays;
 mod requirements;
 mod rounds;
@@ -78,6 +79,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         watching::SCENARIOS,
         java_recipes::SCENARIOS,
         rabbitmq_recipe::SCENARIOS,
+        recalls::SCENARIOS,
         xa::SCENARIOS,
     ];
     all.into_iter().flatten()

@@ -51,6 +51,16 @@ pub fn label((_, name, set, _): &RocketmqProgram) -> String {
 pub const GROUPS: &[RocketmqGroup] = &[
     // One group for each subject, because a program may change the broker's settings.
     RocketmqGroup {
+        name: "recall",
+        apache: "5.3.3",
+        apache_settings: "recallMessageEnable=true",
+        programs: &[
+            (Java, "rocketmq5.Recall", "rocketmq-grpc", &[]),
+            (Java, "rocketmq.KeptOffsets", "rocketmq-5.3", &[]),
+        ],
+        ..RocketmqGroup::PLAIN
+    },
+    RocketmqGroup {
         name: "remoting",
         programs: &[(Java, "rocketmq.TagFilter", "rocketmq-5.3", &[])],
         ..RocketmqGroup::PLAIN

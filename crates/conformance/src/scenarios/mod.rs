@@ -173,6 +173,7 @@ const ROCKETMQ: &[&str] = &[
     "rocketmq.Delay",
     "rocketmq.Transactions",
     "rocketmq.Offsets",
+    "rocketmq.KeptOffsets",
     "rocketmq.Pull",
     "rocketmq.Queries",
     "rocketmq.DeadLetters",
@@ -239,6 +240,10 @@ fn by_subject() -> Vec<Case> {
             cases.push(java(class, set));
         }
     }
+    cases.push(with_argument(
+        java("rocketmq5.Recall", "rocketmq-grpc"),
+        "kill=true",
+    ));
     let trimmed = Program {
         language: ProgramLanguage::Java,
         program: "rocketmq.Queries",

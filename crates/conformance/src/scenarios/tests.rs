@@ -27,6 +27,7 @@ fn every_program_on_disk_is_run() {
         "openwire.XaClients".into(),
         "Lines".into(),
         "RepeatingJobs".into(),
+        "RecalledMessages".into(),
         "XaRole".into(),
         "neverlose.Xa".into(),
         "openwire.Jms".into(),

@@ -11,7 +11,7 @@ use remoting::header::client::{AllSubscriptionGroupsResponse, DeleteSubscription
 use remoting::header::topic::{AllTopicConfigResponse, CreateTopic, Topic};
 use remoting::{ResponseCode, Version};
 
-use super::attributes::altered;
+use super::attributes::{RESERVE_TIME, altered};
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::creation::{Prerequisite, RequestError};
 use super::dispatch::Request;
@@ -65,6 +65,7 @@ impl RocketmqConnection {
             let current = known.is_some().then_some(&extras.attributes);
             extras.attributes = altered(current, attributes)
                 .map_err(|remark| RocketmqError::new(ResponseCode::SystemError, remark))?;
+            extras.has_dormant_reserve &= !attributes.contains(RESERVE_TIME);
         }
         let filter = TopicFilterType::from_name(&header.topic_filter_type).ok_or_else(|| {
             let remark = format!("there is no filter type {}", header.topic_filter_type);
@@ -217,8 +218,8 @@ impl RocketmqConnection {
         Ok(())
     }
 
-    /// Request 207: delete a consumer group. Its offsets are always deleted, whatever `cleanOffset`
-    /// says: a new group of the same name is another group.
+    /// Request 207: delete a consumer group. Its offsets are kept unless `cleanOffset` is set, which the tools
+    /// of RocketMQ 4.9 call `removeOffset`.
     pub fn delete_group(
         &mut self,
         request: &Request<'_>,
@@ -236,8 +237,10 @@ impl RocketmqConnection {
             return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
         }
         let key = format!("delete group {}", header.group_name).into();
-        let change = TopologyChange::DeleteGroup {
-            name: header.group_name.as_ref().into(),
+        let name = header.group_name.as_ref().into();
+        let change = match header.clean_offset.or(header.remove_offset) {
+            Some(true) => TopologyChange::DeleteGroup { name },
+            Some(false) | None => TopologyChange::RetireGroup { name },
         }
         .into();
         scope.request_change(Prerequisite { key, change }, responder);

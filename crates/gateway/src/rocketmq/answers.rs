@@ -8,6 +8,7 @@ use super::client_calls::CallPurpose;
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::coordinator::RocketmqCoordinator;
 use super::pending::{RequestContinuation, SharedContinuation};
+use super::recall;
 use super::responder::Responder;
 use crate::frontend::Context;
 
@@ -39,6 +40,7 @@ impl RocketmqConnection {
             | RequestContinuation::Moved(_)
             | RequestContinuation::Direct(_)
             | RequestContinuation::SendBack(_)
+            | RequestContinuation::Recall(_)
             | RequestContinuation::View(_)
             | RequestContinuation::Query(_) => {}
         }
@@ -59,6 +61,9 @@ impl RocketmqConnection {
                 if let Err(refusal) = result {
                     responder.refuse(&(&refusal).into(), scope.cx);
                 }
+            }
+            RequestContinuation::Recall(unique) => {
+                recall::answer(responder, &unique, result, scope.cx)
             }
             RequestContinuation::Offset(asked) => {
                 self.offset_answered(responder, asked, result, scope)
@@ -97,6 +102,7 @@ impl RocketmqConnection {
             | RequestContinuation::Moved(_)
             | RequestContinuation::Direct(_)
             | RequestContinuation::SendBack(_)
+            | RequestContinuation::Recall(_)
             | RequestContinuation::SentBack
             | RequestContinuation::View(_)
             | RequestContinuation::Query(_) => {}

@@ -2,7 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker::topology::PartitionsSpec;
+
+use super::topic::TopicExtras;
+
 pub type Attributes = BTreeMap<String, String>;
+
+/// The hours for which a topic keeps its messages. 0 and -1 mean the broker's retention.
+pub const RESERVE_TIME: &str = "reserve.time";
+
+/// How long a topic keeps its messages, if it has a retention of its own.
+pub fn reserved_ms(partitions: &PartitionsSpec) -> Option<u64> {
+    let extras = TopicExtras::of(partitions);
+    let hours: u64 = extras.attributes.get(RESERVE_TIME)?.parse().ok()?;
+    (hours > 0 && !extras.has_dormant_reserve).then(|| hours.saturating_mul(3_600_000))
+}
 
 /// A supported topic attribute.
 struct TopicAttribute {
@@ -27,7 +41,7 @@ const TOPIC_ATTRIBUTES: &[TopicAttribute] = &[
         is_changeable: true,
     },
     TopicAttribute {
-        key: "reserve.time",
+        key: RESERVE_TIME,
         values: AttributeValues::From(-1),
         is_changeable: true,
     },

@@ -208,6 +208,7 @@ impl RocketmqConnection {
             Code::ViewMessageById => self.view(request, scope),
             Code::QueryMessage => self.query(request, scope),
             Code::ConsumerSendMsgBack => self.send_back(request, scope),
+            Code::RecallMessage => self.recall(request, scope),
             Code::EndTransaction => self.end_transaction(request, scope),
             Code::SendReplyMessage | Code::SendReplyMessageV2 => self.send_reply(request, scope),
 
@@ -311,7 +312,6 @@ impl RocketmqConnection {
             | Code::UpdateAndGetGroupForbidden
             | Code::CheckRocksdbCqWriteProgress
             | Code::ExportRocksdbConfigToJson
-            | Code::RecallMessage
             | Code::SetMessageRequestMode
             | Code::GetAllMessageRequestMode
             | Code::UpdateAndCreateStaticTopic

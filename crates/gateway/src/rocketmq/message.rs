@@ -133,10 +133,13 @@ impl<'a> SystemProperties<'a> {
             );
             return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark));
         }
-        // Round down to a tick; a time exactly on a tick fires one tick earlier, as in Apache.
-        let ticks = at.0.div_ceil(TIMER_PRECISION_MS) - 1;
-        Ok(DeliveryTime::Timed(Millis(ticks * TIMER_PRECISION_MS)))
+        Ok(DeliveryTime::Timed(tick_before(at)))
     }
+}
+
+/// Rounds down to a tick; a time exactly on a tick fires one tick earlier, as in Apache.
+pub fn tick_before(at: Millis) -> Millis {
+    Millis(at.0.saturating_sub(1) / TIMER_PRECISION_MS * TIMER_PRECISION_MS)
 }
 
 /// The delay of a level; levels beyond the last one count as the last.

@@ -21,7 +21,7 @@
 //! - A pull ([`pull`]) is a partition read; offsets ([`offset`]) are a group's cursors. Tools find
 //!   messages by id ([`lookup`]) and by key ([`query`]).
 //! - Messages sent back for a retry ([`retry`]) and delayed messages are new messages, invisible
-//!   until due.
+//!   until due. A sender can [`recall`] a timed one.
 //! - Transactions ([`transaction`]) work as in Apache: half messages in one internal partition,
 //!   decisions in another; both are read at startup. They continue without the connection of the
 //!   producer.
@@ -69,6 +69,7 @@ mod operated;
 mod pending;
 mod pull;
 mod query;
+mod recall;
 mod recent_totals;
 mod refused_change;
 mod reply;
@@ -106,6 +107,7 @@ use broker::map::IdMap;
 use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::TopologyFact;
 
+pub use attributes::reserved_ms;
 pub use group::{declare as declare_group, is_internal_group, retries as group_retries};
 pub use resend::ResentMessage;
 pub use settings::{RocketmqSettings, TransactionSettings, configured_topics, predeclared};

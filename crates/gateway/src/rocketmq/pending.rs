@@ -44,6 +44,8 @@ pub enum RequestContinuation {
     SendBack(Box<retry::SendBack>),
     /// A message sent back for a retry is being stored.
     SentBack,
+    /// The recall of the message with this unique key is being stored.
+    Recall(Box<str>),
     View(Box<lookup::MessageLookup>),
     Query(Box<query::MessageQuery>),
 }

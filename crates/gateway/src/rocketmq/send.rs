@@ -19,6 +19,7 @@ use super::error::RocketmqError;
 use super::half_messages::HalfMessage;
 use super::message::{DeliveryTime, SystemProperties, body_range, with_property};
 use super::pending::RequestContinuation;
+use super::recall::RecallHandle;
 use super::responder::Responder;
 use super::send_target::is_batch;
 use super::settings::RocketmqSettings;
@@ -36,6 +37,8 @@ pub struct PendingSend {
     unique: InlineKey,
     /// Set for a half message.
     half: Option<Box<HalfMessage>>,
+    /// Set for a timed message.
+    recall_handle: Option<Box<str>>,
 }
 
 impl PendingSend {
@@ -132,12 +135,21 @@ impl RocketmqConnection {
         let settings = Arc::clone(&scope.shared.settings);
         let mut added = broker_properties(&settings, &draft.system_properties, unique);
         let (number, timer_out);
+        let mut recall_handle = None;
         match due {
             DeliveryTime::Now => {}
             DeliveryTime::Delayed(at) | DeliveryTime::Timed(at) => {
                 if let DeliveryTime::Timed(_) = due {
                     timer_out = at.0.to_string();
                     added.push(name::TIMER_OUT_MS, &timer_out);
+                    let handle = RecallHandle {
+                        topic: draft.topic,
+                        broker: settings.broker_name(self.broker_group),
+                        time: at.plus(1),
+                        unique,
+                    };
+                    let is_retry = draft.topic.starts_with(topic::RETRY_PREFIX);
+                    recall_handle = (!is_retry).then(|| handle.encode());
                 }
                 number = draft.partition.within_group().to_string();
                 added.push(name::REAL_TOPIC, draft.topic);
@@ -154,6 +166,7 @@ impl RocketmqConnection {
                     queue_id: topic::queue_id(draft.partition.number),
                     unique: InlineKey::new(unique),
                     half: None,
+                    recall_handle,
                 };
                 let continuation = RequestContinuation::Send(sent);
                 Some(scope.shared.pending.add(draft.responder, continuation)?)
@@ -195,6 +208,7 @@ impl RocketmqConnection {
                 queue_id: topic::queue_id(draft.partition.number),
                 unique: InlineKey::new(unique),
                 half: Some(Box::new(half.sent_by(user))),
+                recall_handle: None,
             };
             // A one-way half message is tracked, too.
             let continuation = RequestContinuation::Send(sent);
@@ -257,6 +271,7 @@ impl RocketmqConnection {
             queue_id: sent.queue_id,
             queue_offset: position.0 as i64,
             transaction_id: Some(sent.unique.as_str().into()),
+            recall_handle: sent.recall_handle.as_deref().map(Into::into),
             msg_region: Some(REGION.into()),
             trace_on: Some("true".into()),
             ..SendMessageResponse::default()

@@ -10,7 +10,7 @@ use broker::topology::{
 };
 use remoting::body::{TopicConfig, TopicFilterType};
 
-use super::attributes::Attributes;
+use super::attributes::{Attributes, RESERVE_TIME};
 
 /// The permission bits of a topic.
 pub const READ: u32 = 4;
@@ -241,6 +241,9 @@ pub struct TopicExtras {
     pub multi_tag: bool,
     pub sys_flag: i32,
     pub attributes: Attributes,
+    /// `reserve.time` was stored by a release that ignores it. It has no effect until it is set again, so that an
+    /// upgrade deletes no message.
+    pub has_dormant_reserve: bool,
 }
 
 const EXTRAS_VERSION: u8 = 1;
@@ -254,6 +257,10 @@ impl TopicExtras {
         for (key, value) in &self.attributes {
             out.put_str(key);
             out.put_str(value);
+        }
+        // Older releases neither write nor read this flag.
+        if self.attributes.contains_key(RESERVE_TIME) && !self.has_dormant_reserve {
+            out.put_flag(true);
         }
         out.into()
     }
@@ -275,6 +282,7 @@ impl TopicExtras {
             attributes.insert(reader.str()?.to_owned(), reader.str()?.to_owned());
         }
         Ok(TopicExtras {
+            has_dormant_reserve: attributes.contains_key(RESERVE_TIME) && reader.is_empty(),
             multi_tag,
             sys_flag,
             attributes,
@@ -324,6 +332,7 @@ mod tests {
             multi_tag: true,
             sys_flag: -3,
             attributes: altered(None, "+message.type=FIFO,+reserve.time=5").unwrap(),
+            has_dormant_reserve: false,
         };
         assert_eq!(TopicExtras::decode(&extras.encode()), Ok(extras));
         assert!(TopicExtras::decode(&[2]).is_err());

@@ -93,6 +93,7 @@ impl GatewayHarness {
             limits,
             tag_hash: gateway::partition::tag_hash,
             implicit_options: gateway::openwire::implicit_options,
+            partition_age_ms: gateway::rocketmq::reserved_ms,
         };
         let engine = HarnessEngine {
             node: Node::new(config.clone()),
@@ -393,6 +394,12 @@ impl GatewayHarness {
         for frontend in self.event_loop.frontends.each() {
             frontend.set_tracing(NamespaceId::DEFAULT, is_on);
         }
+    }
+
+    pub fn retain_for(&mut self, ms: u64) {
+        let (age_ms, bytes_max) = (Some(ms), None);
+        let retention = broker::node::Retention { age_ms, bytes_max };
+        self.event_loop.engine.node.set_retention(retention);
     }
 
     /// Sets whether the disk is full.

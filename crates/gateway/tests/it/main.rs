@@ -38,6 +38,8 @@ mod rocketmq_dashboard;
 mod rocketmq_dead_letters;
 mod rocketmq_limits;
 mod rocketmq_queries;
+mod rocketmq_recall;
+mod rocketmq_retention;
 mod rocketmq_sending;
 mod rocketmq_settings;
 mod rocketmq_shares;

@@ -26,6 +26,7 @@ const FEW: TopologyLimits = TopologyLimits {
     policies: 10,
     permissions: 10,
     parameters: 1,
+    recall_marks: 8,
     name_bytes: 255,
 };
 

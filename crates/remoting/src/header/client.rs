@@ -43,6 +43,7 @@ headers! {
     DeleteSubscriptionGroup<'a> {
         "groupName" group_name: HeaderText<'a>,
         "cleanOffset" clean_offset: Option<bool>,
+        "removeOffset" remove_offset: Option<bool>,
     }
 
     /// 353 UPDATE_AND_GET_GROUP_FORBIDDEN.

@@ -106,6 +106,7 @@ headers! {
     /// The answer to 370.
     RecallMessageResponse<'a> {
         "msgId" msg_id: HeaderText<'a>,
+        "MSG_REGION" msg_region: Option<HeaderText<'a>>,
     }
 
     /// 326 PUSH_REPLY_MESSAGE_TO_CLIENT, broker to producer.

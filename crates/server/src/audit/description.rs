@@ -51,7 +51,9 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
             &binding_name(source, target_name(target), key),
         ),
         TopologyChange::SetGroup(spec) => named(ChangeKind::SetGroup.name(), &spec.name),
-        TopologyChange::DeleteGroup { name } => named(ChangeKind::DeleteGroup.name(), name),
+        TopologyChange::DeleteGroup { name } | TopologyChange::RetireGroup { name } => {
+            named(ChangeKind::DeleteGroup.name(), name)
+        }
         TopologyChange::SetUser(spec) => AuditedAction {
             value: changed_fields(spec, reported.replaced_user.as_deref()),
             ..named("set user", &spec.name)

@@ -10,7 +10,7 @@ use crate::id::{AddressId, ConsumerGroupId, Millis, PartitionId, Position, Queue
 use crate::index_entry::EntryFlags;
 use crate::position_set::PositionSet;
 use crate::record::MESSAGE_VERSION;
-use crate::shard_state::{Bucket, HolderKey, PreparedBranch, ReleaseCounts, pages};
+use crate::shard_state::{Bucket, HolderKey, PreparedBranch, RecallMark, ReleaseCounts, pages};
 use crate::topology::TopologyFact;
 
 const SETTLED: u8 = 1;
@@ -32,6 +32,7 @@ const RETURNED_COUNTED: u8 = 50;
 const FIRED_HELD: u8 = 51;
 /// From machine version 3 on.
 const BRANCHED: u8 = 52;
+const RECALLED: u8 = 59;
 
 impl Fact {
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -96,6 +97,10 @@ impl Fact {
                 for entry in entries {
                     out.extend_from_slice(&entry.to_bytes());
                 }
+            }
+            Fact::Recalled(mark) => {
+                out.put_u8(RECALLED);
+                mark.encode(out);
             }
             Fact::Trimmed { partition, below } => {
                 out.put_u8(TRIMMED);
@@ -213,6 +218,7 @@ impl Fact {
                     entries,
                 }
             }
+            RECALLED => Fact::Recalled(RecallMark::decode(reader)?),
             TRIMMED => Fact::Trimmed {
                 partition: partition(reader)?,
                 below: Position(reader.number()?),

@@ -75,6 +75,12 @@ fn xa_branches_survive_elections() {
 }
 
 #[test]
+fn recalls_survive_elections() {
+    let setup = SimSetup::Cluster(ALL_DATA);
+    frontends::rocketmq_recalls::run_with_recalls(setup, 4, &["lead lost"]);
+}
+
+#[test]
 fn random_scenarios_with_a_witness() {
     let expected = [
         "confirmed",

@@ -5,7 +5,7 @@ use store::Rng;
 
 use super::super::counters::SimCounters;
 use super::super::failure::{SimFailure, SimResult};
-use super::super::judge::{PartitionJudge, QueueJudge};
+use super::super::judge::{PartitionJudge, QueueJudge, RecallJudge};
 use super::message::ScenarioQueue;
 
 /// The state that a client may use in a step.
@@ -13,6 +13,7 @@ pub(super) struct SimContext<'a> {
     pub rng: &'a mut Rng,
     pub queues: &'a mut QueueJudge<ScenarioQueue>,
     pub partitions: &'a mut PartitionJudge,
+    pub recalls: &'a mut RecallJudge,
     pub counters: &'a mut SimCounters,
     /// Bytes that the client sends.
     pub out: &'a mut Vec<u8>,

@@ -46,6 +46,7 @@ pub(crate) mod pipes;
 mod rocketmq;
 mod rocketmq_actions;
 mod rocketmq_half_messages;
+pub(super) mod rocketmq_recalls;
 mod scenario;
 mod stomp;
 

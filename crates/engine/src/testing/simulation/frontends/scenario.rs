@@ -7,7 +7,7 @@ use store::Rng;
 
 use super::super::counters::SimCounters;
 use super::super::failure::{SimFailure, SimResult, ensure};
-use super::super::judge::{PartitionJudge, QueueJudge};
+use super::super::judge::{PartitionJudge, QueueJudge, RecallJudge};
 use super::super::node::{InjectedBug, SimSetup};
 use super::FIRST_XA_SEED;
 use super::amqp::SimAmqpClient;
@@ -17,6 +17,7 @@ use super::harness::SimHarness;
 use super::message::{QUEUES, ScenarioQueue, is_delayed};
 use super::openwire::SimOpenwireClient;
 use super::rocketmq::SimRocketmqClient;
+use super::rocketmq_recalls::{self, SimRecallClient};
 use super::stomp::SimStompClient;
 
 const STEPS: u64 = 250;
@@ -43,6 +44,7 @@ pub(super) struct FrontendScenario {
     clients: Vec<ScenarioClient>,
     queues: QueueJudge<ScenarioQueue>,
     partitions: PartitionJudge,
+    recalls: RecallJudge,
     /// Separate from the node's random numbers.
     rng: Rng,
     /// Probability in percent that the disk works in a step.
@@ -64,6 +66,7 @@ impl FrontendScenario {
             clients: Vec::new(),
             queues: QueueJudge::default(),
             partitions: PartitionJudge::default(),
+            recalls: RecallJudge::default(),
             rng,
             disk_percent,
             is_quorum: seed % 4 == 3,
@@ -84,6 +87,10 @@ impl FrontendScenario {
         // The scenarios of the regression seeds have no such client.
         if matches!(seed % 5, 1 | 2) {
             scenario.add_client(SimStompClient::default());
+        }
+        if rocketmq_recalls::is_chosen(seed) {
+            scenario.run_client(&mut SimRecallClient::new(), SimRecallClient::send)?;
+            scenario.add_client(SimRecallClient::new());
         }
         for _ in 0..steps {
             if let Err(stop) = scenario.step() {
@@ -107,6 +114,7 @@ impl FrontendScenario {
             rng: &mut self.rng,
             queues: &mut self.queues,
             partitions: &mut self.partitions,
+            recalls: &mut self.recalls,
             counters: &mut self.counters,
             out: &mut out,
         };
@@ -191,6 +199,7 @@ impl FrontendScenario {
                 rng: &mut self.rng,
                 queues: &mut self.queues,
                 partitions: &mut self.partitions,
+                recalls: &mut self.recalls,
                 counters: &mut self.counters,
                 out: &mut out,
             };
@@ -473,6 +482,11 @@ impl FrontendScenario {
         self.drain_queues()?;
         self.crash()?;
         self.drain_queues()?;
+        if !self.recalls.is_empty() {
+            self.check_idle()?;
+            self.run_client(&mut SimRecallClient::new(), SimRecallClient::drain_queues)?;
+            self.recalls.check_end()?;
+        }
         let held = self.harness.node.engine().held_bytes();
         ensure(held == 0, || format!("{held} bytes are held for nobody"))
     }

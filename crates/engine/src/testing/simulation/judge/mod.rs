@@ -3,7 +3,8 @@
 //! A simulation reports what was sent, answered, delivered and settled, and when the process
 //! crashed or stopped. The judge knows nothing of protocols or of the broker's implementation.
 //! `queues` judges queues, `restarts` what is lost in a crash, `groups` transactions and dead
-//! letters, and `partitions` offsets. `violations` proves that each kind of violation is found.
+//! letters, `partitions` offsets, and `recalls` recalled messages. `violations` proves that each kind of
+//! violation is found.
 //!
 //! A message may be delivered unless it is known to be settled, refused or uncommitted. It must be
 //! delivered in the end if it was confirmed or seen, and not settled. If a client has settled a
@@ -19,12 +20,14 @@ mod groups;
 mod partitions;
 mod positions;
 mod queues;
+mod recalls;
 mod restarts;
 mod violations;
 
 pub(super) use groups::{AtomicGroup, AtomicGroupState};
 pub(super) use partitions::{OffsetCommit, PartitionJudge, PartitionListing};
 pub(super) use queues::{ExpectedState, JudgedDelivery, QueueJudge, ReceivedMessage};
+pub(super) use recalls::RecallJudge;
 
 /// The highest priority of a message.
 pub(super) const PRIORITY_MAX: u8 = 3;

@@ -7,6 +7,7 @@ import org.apache.rocketmq.client.consumer.store.ReadOffsetType;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.message.*;
+import troika.RecalledMessages;
 import troika.Scenario;
 
 /** RocketMQ load: synchronous sends, and a reader whose offsets are stored with an answer. */
@@ -15,14 +16,18 @@ public final class RocketMq {
   public static void main(String[] argv) {
     Scenario.run(argv, s -> {
       String topic = s.name("NeverLose");
+      RecalledMessages timed = new RecalledMessages(s.name("NeverLoseTimed"));
       if (Record.drains(s)) {
-        Record.await(s, Record.start(s, "rocketmq.drained", r -> drain(s, topic, r)));
+        Record.await(
+            s,
+            Record.start(s, "rocketmq.drained", r -> drain(s, topic, r)),
+            Record.start(s, "recalls.drained", r -> recall(s, timed, r)));
         return;
       }
       AtomicLong next = new AtomicLong(1);
       Record.roles(
           s,
-          Map.of("rocketmq.published", r -> send(s, topic, next, r)),
+          Map.of("rocketmq.published", r -> send(s, topic, next, r), "recalls.published", r -> recall(s, timed, r)),
           Map.of("rocketmq.consumed", r -> consume(s, topic, r)));
     });
   }
@@ -45,6 +50,25 @@ public final class RocketMq {
       }
     } finally {
       p.shutdown();
+    }
+  }
+
+  static void recall(Scenario s, RecalledMessages timed, Record record) throws Exception {
+    DefaultMQProducer p = new DefaultMQProducer(s.name("PG_recalls"));
+    p.setNamesrvAddr(s.nameserver());
+    p.setInstanceName("recall" + System.nanoTime());
+    p.setRetryTimesWhenSendFailed(0);
+    DefaultMQPullConsumer c = Record.drains(s) ? reader(s, "CG_recalls") : null;
+    try {
+      p.start();
+      if (c != null) timed.drain(p, c, record);
+      while (c == null && !Record.stopped()) {
+        timed.send(p, record);
+        Thread.sleep(20);
+      }
+    } finally {
+      p.shutdown();
+      if (c != null) c.shutdown();
     }
   }
 

@@ -1,0 +1,90 @@
+//! Recalls delayed messages: logs a [`RecallMark`], and drops the messages that have one when they are due.
+//!
+//! A recall is accepted only while no message with its due time can have fired, and holds from then on. If a crash
+//! loses its log entry, it also loses every later one that has dropped a message.
+
+use super::batch_context::BatchContext;
+use super::{MACHINE_VERSION_THIRD, Node};
+use crate::event::{CommandAnswer, Records};
+use crate::id::{Millis, SessionId, ShardId, Token};
+use crate::properties::Value;
+use crate::record::Record;
+use crate::refusal::Refusal;
+use crate::shard_state::{Fact, RecallMark, RecallMarks};
+
+#[derive(Debug, Default)]
+pub(super) struct RecallProgress {
+    /// Marks that are decided but not applied.
+    pub decided: RecallMarks,
+    /// Messages that are due at or before this time may have fired in this lead.
+    pub fired_until: Millis,
+}
+
+impl Node {
+    /// The number of marks of recalled messages.
+    pub fn recall_marks(&self) -> usize {
+        self.shards[ShardId::LOG].state.recalls().len()
+    }
+
+    pub(super) fn recall(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        mark: RecallMark,
+        context: &mut BatchContext<'_>,
+    ) {
+        if let Err(refusal) = self.check_recall(mark, context.now) {
+            return context.answer(session, token, Err(refusal));
+        }
+        self.recall_progress.decided.insert(mark);
+        let draft = context.log_draft();
+        draft.fact(Fact::Recalled(mark));
+        draft.must_sync = true;
+        context.answer_when_applied(session, token, Ok(CommandAnswer::Done));
+    }
+
+    fn check_recall(&self, mark: RecallMark, now: Millis) -> Result<(), Refusal> {
+        self.planned
+            .require_version(MACHINE_VERSION_THIRD, "the recall of a message")?;
+        let (state, progress) = (&self.shards[ShardId::LOG].state, &self.recall_progress);
+        if mark.due() <= now.max(state.time()).max(progress.fired_until) {
+            return Err(Refusal::NoMessage);
+        }
+        if self.disk_full {
+            return Err(Refusal::DiskFull);
+        }
+        let (marks, marks_max) = (state.recalls(), self.planned.limits().recall_marks);
+        // Only a log entry ends marks, so an idle node can have ended ones.
+        let has_room = marks.len() + progress.decided.len() < marks_max
+            || progress.decided.is_empty() && marks.has_ended(state.timers(), now);
+        match has_room || marks.contains(mark) {
+            true => Ok(()),
+            false => Err(Refusal::LimitReached {
+                limit: "recalled messages that are not due yet",
+                max: marks_max as u64,
+            }),
+        }
+    }
+
+    /// Whether a message that is due has a mark.
+    pub(super) fn is_recalled(
+        &self,
+        due: Millis,
+        record: &Record<'_>,
+        records: &dyn Records,
+    ) -> bool {
+        let applied = self.shards[ShardId::LOG].state.recalls();
+        let all = [applied, &self.recall_progress.decided];
+        if !all.iter().any(|marks| marks.has_any_at(due)) {
+            return false;
+        }
+        let (envelope, mut is_recalled) = (&record.envelope, false);
+        records.with_properties(record, &mut |properties| {
+            if let Some(Value::Text(id)) = properties.property(RecallMark::ID_PROPERTY) {
+                let mark = RecallMark::of(due, envelope.namespace, envelope.address, id);
+                is_recalled = all.iter().any(|marks| marks.contains(mark));
+            }
+        });
+        is_recalled
+    }
+}
