@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::command_batch::{KeySearch, MessageHead};
+use crate::command_batch::{KeySearch, LeaseAnswer, MessageHead};
 use crate::id::{
     ConsumerId, Index, MessageRef, Millis, NamespaceId, PartitionId, Position, QueueId, SessionId,
     ShardId, Token,
@@ -140,6 +140,7 @@ pub enum CommandAnswer {
     Branches(Vec<BranchReport>),
     Bounds(PartitionBounds),
     Offset(Option<Position>),
+    Lease(LeaseAnswer),
     Message(MessageRef),
     /// Oldest first.
     Found(Vec<FoundMessage>),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{
     AckMode, BatchSlot, BranchCommand, ConsumerOptions, Credit, DeliveryOutcome, IfDeleted,
-    Positions,
+    LeaseCommand, Positions,
 };
 use crate::drops::DropReason;
 use crate::event::DelayedPlace;
@@ -154,7 +154,10 @@ pub enum Command {
         group: ConsumerGroupId,
         partition: PartitionId,
     },
-    /// Sets the cursor of a group. Not answered; ignored if the partition does not exist.
+    /// Boxed because it is large. Not allowed in a transaction.
+    Lease(Box<LeaseCommand>),
+    /// Sets the cursor of a group, and voids its leases in the partition. Not answered; ignored if the partition
+    /// does not exist.
     SetCursor {
         group: ConsumerGroupId,
         partition: PartitionId,

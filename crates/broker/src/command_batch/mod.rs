@@ -4,6 +4,7 @@
 mod branch;
 mod command;
 mod consume;
+mod lease;
 mod message_batch;
 
 pub use branch::{BranchCommand, BranchPreparation};
@@ -11,6 +12,10 @@ pub use command::{Command, DeleteCondition, KeySearch, OffsetBoundary, Partition
 pub use consume::{
     AckMode, ConsumerOptions, Credit, DeliveryOutcome, Exclusivity, ForwardOptions, Positions,
     StreamStart, TakeOver,
+};
+pub use lease::{
+    LeaseAnswer, LeaseCommand, LeaseLimits, LeaseReceipt, LeaseSource, LeaseStart, LeaseTake,
+    ReceiptOutcome, ReceiptRenewal, TakeMode, TakeOrder, TakenMessage, TakenMessages,
 };
 pub use message_batch::{
     Destination, Destinations, IndexSummary, MessageBatch, MessageHead, record_ranges,

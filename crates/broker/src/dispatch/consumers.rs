@@ -371,6 +371,7 @@ impl Dispatch {
     /// Stops all deliveries to the session.
     pub fn stop_deliveries(&mut self, session: SessionId) {
         self.reads.end_session(session);
+        self.group_leases.end_session(session);
         if let Some(state) = self.sessions.get_mut(&session) {
             state.has_ended = true;
         }

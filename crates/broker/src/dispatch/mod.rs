@@ -24,6 +24,7 @@ mod delivery_marks;
 mod delivery_step;
 mod expiry_sweep;
 mod filters;
+mod group_leases;
 mod lag;
 mod leads;
 mod lease_ages;
@@ -60,6 +61,8 @@ use delivery_marks::DeliveryMarks;
 use delivery_step::DELIVERED_BYTES_MAX;
 use expiry_sweep::ExpirySweep;
 use filters::FilterEvaluator;
+use group_leases::GroupLeases;
+pub(crate) use group_leases::LeaseContext;
 use lag::DeliveryLag;
 use leads::FloodLeads;
 pub(crate) use leads::LeadTarget;
@@ -99,6 +102,7 @@ pub struct Dispatch {
     /// When the first delivery of a queue must be settled.
     ack_checks: BTreeSet<(Millis, QueueId)>,
     pub(crate) reads: Reads,
+    pub(crate) group_leases: GroupLeases,
     pending_facts: PendingFacts,
     pending_loads: PendingLoads,
     awaited: AwaitedRecords,
@@ -132,6 +136,7 @@ impl Dispatch {
             mark_checks: BTreeSet::new(),
             ack_checks: BTreeSet::new(),
             reads: Reads::default(),
+            group_leases: GroupLeases::default(),
             pending_facts: PendingFacts::default(),
             pending_loads: PendingLoads::default(),
             awaited: AwaitedRecords::default(),
@@ -195,6 +200,7 @@ impl Dispatch {
         !self.dirty.is_empty()
             || !self.pending_facts.is_empty()
             || self.reads.has_work()
+            || self.group_leases.has_work()
             || self.can_resume_removals()
     }
 
@@ -204,6 +210,7 @@ impl Dispatch {
             self.mark_checks.first().map(|(at, _)| *at),
             self.ack_checks.first().map(|(at, _)| *at),
             self.reads.deadline(),
+            self.group_leases.deadline(),
             self.pending_loads.deadline(),
             self.awaited.deadline(),
             self.sweep.deadline(),
@@ -317,6 +324,7 @@ impl Dispatch {
         self.pending_loads.advance(now);
         self.lag.advance(now);
         self.leads.advance(now);
+        self.group_leases.answered(shard_state.applied());
         self.check_marks(shard_state, now);
         self.return_overdue(shard_state, now, effects);
         self.loading = self.stalled.len() + self.waiting.len();

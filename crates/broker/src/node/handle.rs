@@ -68,6 +68,7 @@ impl Node {
             context.transaction.is_none(),
             "a transaction ends in its command batch"
         );
+        self.serve_takes(&mut context);
         for shard in self.shards.values_mut() {
             context.writes[shard.id].flush(shard, now, context.effects);
         }
@@ -344,6 +345,7 @@ impl Node {
                 let cursor = self.shards[ShardId::LOG].cursor(group, partition);
                 context.answer(session, token, Ok(CommandAnswer::Offset(cursor)));
             }
+            Command::Lease(command) => self.execute_lease(session, *command, context),
             Command::CountDrop(reason) => self.count_drops(reason, 1),
             Command::SetCursor {
                 group,

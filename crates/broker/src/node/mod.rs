@@ -46,6 +46,7 @@ mod history;
 mod incoming_keys;
 mod jobs;
 mod lead;
+mod leases;
 mod live;
 mod loads;
 mod offline;
@@ -392,6 +393,7 @@ impl Node {
                 | Fact::Returned { .. }
                 | Fact::Marked { .. }
                 | Fact::Cursor { .. }
+                | Fact::Lease { .. }
                 | Fact::Producer { .. }
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }

@@ -43,7 +43,7 @@ pub struct Shard {
     sent: BTreeMap<Box<str>, u64>,
     pub incoming_keys: IncomingKeys,
     /// Cursors that are decided but not applied, each with the last log entry that sets it.
-    cursors: BTreeMap<(PartitionId, ConsumerGroupId), (Position, Index)>,
+    pub(super) cursors: BTreeMap<(PartitionId, ConsumerGroupId), (Position, Index)>,
     /// The sequence number of the last decided forward, by source.
     forwards: BTreeMap<ShardId, u64>,
     /// Messages of the volatile shard that are in several queues, and in how many.
@@ -196,11 +196,15 @@ impl Shard {
     /// Sets a cursor in the log entry under construction.
     pub fn set_cursor(&mut self, group: ConsumerGroupId, partition: PartitionId, offset: Position) {
         self.cursors.insert((partition, group), (offset, self.next));
+        self.dispatch.group_leases.void((partition, group));
     }
 
     /// The cursor of a group, decided or applied. Consumers set it without waiting for an answer,
     /// and the next owner of their partition must not start before it.
     pub fn cursor(&self, group: ConsumerGroupId, partition: PartitionId) -> Option<Position> {
+        if let Some(leases) = self.dispatch.group_leases.table.leases((partition, group)) {
+            return Some(leases.cursor());
+        }
         self.cursors
             .get(&(partition, group))
             .map(|(offset, _)| *offset)
@@ -209,6 +213,7 @@ impl Shard {
 
     pub fn begin_lead(&mut self) {
         self.state.begin_lead();
+        self.dispatch.group_leases.table.restore(&self.state);
         self.next = self.state.applied().next();
         self.time = self.state.time();
     }
@@ -387,6 +392,7 @@ impl Shard {
             }
             for partition in applied.partitions {
                 self.dispatch.reads.partition_grown(partition);
+                self.dispatch.group_leases.partition_grown(partition);
             }
             let placed = applied.placed;
             self.forget_decided(index, &facts);
@@ -437,13 +443,15 @@ impl Shard {
                         self.cursors.remove(&key);
                     }
                 }
-                Fact::Topology(_)
+                Fact::Topology(_) | Fact::Trimmed { .. } => {
+                    self.dispatch.group_leases.applied(fact, &self.state);
+                }
+                Fact::Lease { .. }
                 | Fact::Settled { .. }
                 | Fact::Returned { .. }
                 | Fact::Marked { .. }
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
-                | Fact::Trimmed { .. }
                 | Fact::Recalled(_)
                 | Fact::Producer { .. }
                 | Fact::Prepared { .. }

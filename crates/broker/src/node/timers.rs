@@ -183,6 +183,7 @@ impl TimerProgress {
                 | Fact::Trimmed { .. }
                 | Fact::Recalled(_)
                 | Fact::Cursor { .. }
+                | Fact::Lease { .. }
                 | Fact::Producer { .. }
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }

@@ -105,6 +105,7 @@ impl ShardState {
                 | Fact::Trimmed { .. }
                 | Fact::Recalled(_)
                 | Fact::Cursor { .. }
+                | Fact::Lease { .. }
                 | Fact::Producer { .. }
                 | Fact::Branched { .. }
                 | Fact::Finished { .. }
@@ -269,6 +270,7 @@ impl ShardState {
                     .pages
                     .settle_range(state.first..below, &mut self.freed);
                 state.first = state.first.max(below);
+                self.trim_leases(*partition, below);
             }
             Fact::Cursor {
                 group,
@@ -276,7 +278,13 @@ impl ShardState {
                 offset,
             } => {
                 self.cursors.insert((*partition, *group), *offset);
+                self.leases.remove(&(*partition, *group));
             }
+            Fact::Lease {
+                group,
+                partition,
+                change,
+            } => self.change_leases((*partition, *group), change),
             Fact::Producer { name, sequence } => {
                 self.producers.stored(name, *sequence, self.time);
             }
@@ -371,10 +379,12 @@ impl ShardState {
                 let cursors = (first, ConsumerGroupId(0))..=(last, ConsumerGroupId(u64::MAX));
                 while let Some((&cursor, _)) = self.cursors.range(cursors.clone()).next() {
                     self.cursors.remove(&cursor);
+                    self.leases.remove(&cursor);
                 }
             }
             TopologyFact::GroupRemoved { id } => {
                 self.cursors.retain(|(_, group), _| group != id);
+                self.leases.retain(|(_, group), _| group != id);
             }
             TopologyFact::AddressSet { .. }
             | TopologyFact::Bound { .. }

@@ -14,6 +14,7 @@ use crate::id::{ConsumerGroupId, Index, MessageRef, Millis, Position, QueueId, S
 
 /// The tags of the sections at the end. A section without content is left out.
 const BRANCHES: u8 = 1;
+const LEASES: u8 = 2;
 const RECALLS: u8 = 8;
 
 impl ShardState {
@@ -114,6 +115,10 @@ impl ShardState {
         if !self.branches.is_empty() {
             out.put_u8(BRANCHES);
             self.branches.encode(out);
+        }
+        if !self.leases.is_empty() {
+            out.put_u8(LEASES);
+            self.encode_leases(out);
         }
         if !self.recalls.is_empty() {
             out.put_u8(RECALLS);
@@ -267,6 +272,7 @@ impl ShardState {
         while !reader.is_empty() {
             match reader.u8()? {
                 BRANCHES => state.branches = StoredBranches::decode(reader)?,
+                LEASES => state.decode_leases(reader)?,
                 RECALLS => state.recalls = RecallMarks::decode(reader)?,
                 _ => return Err(Undecodable("section of the state")),
             }

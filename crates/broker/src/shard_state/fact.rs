@@ -7,7 +7,7 @@ mod tests;
 
 use std::ops::Range;
 
-use super::{Bucket, HolderKey, PreparedBranch, RecallMark, ReleaseCounts};
+use super::{Bucket, HolderKey, LeaseChange, PreparedBranch, RecallMark, ReleaseCounts};
 use crate::id::{ConsumerGroupId, PartitionId, Position, QueueId, ShardId};
 use crate::index_entry::IndexEntry;
 use crate::position_set::PositionSet;
@@ -55,10 +55,17 @@ pub enum Fact {
         partition: PartitionId,
         below: Position,
     },
+    /// It voids the leases of the group in the partition.
     Cursor {
         group: ConsumerGroupId,
         partition: PartitionId,
         offset: Position,
+    },
+    /// It also moves the cursor, to the first message that is not done.
+    Lease {
+        group: ConsumerGroupId,
+        partition: PartitionId,
+        change: LeaseChange,
     },
     /// The last sequence number of a producer.
     Producer {
@@ -148,6 +155,20 @@ impl Fact {
             ) if last == bucket && open.end == range.start && held == holder => {
                 open.end = range.end;
             }
+            (
+                Some(Fact::Lease {
+                    group: last,
+                    partition: within,
+                    change: LeaseChange::Ended(open),
+                }),
+                Fact::Lease {
+                    group,
+                    partition,
+                    change: LeaseChange::Ended(range),
+                },
+            ) if last == group && within == partition && open.end == range.start => {
+                open.end = range.end;
+            }
             _ => facts.push(self),
         }
     }
@@ -163,6 +184,7 @@ impl Fact {
             | Fact::Trimmed { .. }
             | Fact::Recalled(_)
             | Fact::Cursor { .. }
+            | Fact::Lease { .. }
             | Fact::Producer { .. }
             | Fact::Rescheduled { .. }
             | Fact::Prepared { .. }

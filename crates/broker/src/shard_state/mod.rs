@@ -13,8 +13,10 @@ mod branches;
 mod canonical;
 mod checkpoint;
 mod fact;
+mod group_leases;
 mod held;
 mod key_windows;
+mod leases;
 mod live_messages;
 mod options;
 mod pages;
@@ -33,8 +35,11 @@ mod timers;
 pub use apply::{AppliedChanges, SettledRange};
 pub use branches::PreparedBranch;
 pub use fact::{Fact, SettleReason, TransactionDecision};
+pub use group_leases::LeaseKey;
+pub(crate) use group_leases::lease_keys_of;
 pub use held::HolderKey;
 pub use key_windows::KnownKey;
+pub use leases::{LeaseChange, LeaseTerms, PartitionLeases};
 pub use live_messages::{LiveWalk, LiveWalkStep, SpanWalk};
 pub use options::{LengthLimits, Retention, ReturnRules};
 pub use pages::{
@@ -69,6 +74,7 @@ pub struct ShardState {
     queues: IdMap<QueueId, QueueState>,
     partitions: BTreeMap<PartitionId, PartitionState>,
     cursors: BTreeMap<(PartitionId, ConsumerGroupId), Position>,
+    leases: BTreeMap<LeaseKey, PartitionLeases>,
     timers: Timers,
     recalls: RecallMarks,
     /// The sequence number of the last stored forward, by source and target.
@@ -117,6 +123,7 @@ impl ShardState {
             queues: IdMap::default(),
             partitions: BTreeMap::new(),
             cursors: BTreeMap::new(),
+            leases: BTreeMap::new(),
             timers: Timers::default(),
             recalls: RecallMarks::default(),
             forwarded: BTreeMap::new(),

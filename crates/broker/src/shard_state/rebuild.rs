@@ -270,6 +270,7 @@ impl ShardState {
                 | Fact::Trimmed { .. }
                 | Fact::Recalled(_)
                 | Fact::Cursor { .. }
+                | Fact::Lease { .. }
                 | Fact::Producer { .. } => {}
             }
         }

@@ -58,7 +58,12 @@ impl ShardState {
         let mut cursors = self.cursors.range(..=last).rev();
         cursors.try_for_each(|((partition, group), offset)| {
             let key = [partition.address.0, partition.number.into(), group.0];
-            out.item(key, |out| out.put_number(offset.0))
+            out.item(key, |out| {
+                out.put_number(offset.0);
+                if let Some(leases) = self.leases.get(&(*partition, *group)) {
+                    leases.encode_summary(out);
+                }
+            })
         })
     }
 

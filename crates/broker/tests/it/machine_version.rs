@@ -18,7 +18,8 @@ use broker::node::{MACHINE_VERSION, Node, StateDigest, StateSlice};
 use broker::position_set::PositionSet;
 use broker::properties::Value;
 use broker::shard_state::{
-    Bucket, Fact, PreparedBranch, RecallMark, ReleaseCounts, SettleReason, TransactionDecision,
+    Bucket, Fact, LeaseChange, LeaseTerms, PreparedBranch, RecallMark, ReleaseCounts, SettleReason,
+    TransactionDecision,
 };
 use broker::topology::{
     DeduplicationSpec, KeyRetention, KeyWindowSpec, NamespaceSpec, PermissionSpec, PolicyLayer,
@@ -454,6 +455,59 @@ fn the_recorded_recalls_have_their_digest_from_every_checkpoint() {
         assert_eq!(node.digests(), whole.digests());
         assert_eq!(round(&node.node, 1), round(&whole.node, 1));
     }
+}
+
+/// The facts of [`lease_facts`] as they are logged, and the digest after them.
+const LEASES: [&str; 2] = [
+    "3701d10f01e8073501d10f01e9070887a0f1c2b134d2d4030e00053601d10f01eb07023501d10f01ee070187a0f1c2b134d2d4030e01053701d10f01fc07",
+    "ae7c747626f75ee80fbd6a6c97ad8ab9cba8c85af11f1675a4b22eadfb8ca1a8",
+];
+
+fn lease_facts() -> Vec<Fact> {
+    let granted = |start, end, redeliveries| {
+        let terms = LeaseTerms {
+            stamp: START.plus(7),
+            until: START.plus(30_000),
+            first_taken: START,
+            redeliveries,
+            attempt: 5,
+        };
+        LeaseChange::Granted(Box::new((Position(start)..Position(end), terms)))
+    };
+    let changes = [
+        LeaseChange::Passed(Position(1000)),
+        granted(1001, 1009, 0),
+        LeaseChange::Ended(Position(1003)..Position(1005)),
+        granted(1006, 1007, 1),
+        LeaseChange::Passed(Position(1020)),
+    ];
+    let fact = |change| Fact::Lease {
+        group: ConsumerGroupId(1),
+        partition: PARTITION,
+        change,
+    };
+    changes.map(fact).into()
+}
+
+#[test]
+fn leases_are_in_every_checkpoint_digest_and_slice() {
+    let mut bytes = Vec::new();
+    lease_facts()
+        .iter()
+        .for_each(|fact| fact.encode(&mut bytes));
+    assert_eq!(Fact::decode_all(&bytes), Ok(lease_facts()));
+    let seen = |node: &ReplayingNode| (node.digests().1.to_string(), round(&node.node, 100));
+    let [mut whole, mut restarted] = [(); 2].map(|()| ReplayingNode::after(&recorded(3)));
+    for fact in lease_facts() {
+        let (before, entry) = (seen(&whole), encode(&(vec![], vec![fact])));
+        whole.apply(&entry);
+        assert_ne!(seen(&whole).1, before.1);
+        restarted.apply(&entry);
+        restarted.restart();
+        assert_eq!(seen(&restarted), seen(&whole));
+    }
+    let hex: String = golden::hex(&bytes).split_whitespace().collect();
+    assert_eq!([hex, seen(&whole).0], LEASES);
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod invalid_commands;
 mod jobs;
 mod large_messages;
 mod leads;
+mod leases;
 mod lookup;
 mod machine_version;
 mod messages;

@@ -236,6 +236,9 @@ impl ScriptWorld {
                     }) => Some(format!("measured messages={messages} bytes={body_bytes}")),
                     Ok(CommandAnswer::Branches(list)) => Some(super::branches::render(&list)),
                     Ok(CommandAnswer::Occurred(sent)) => Some(format!("occurred {}", sent.key)),
+                    Ok(CommandAnswer::Lease(answer)) => {
+                        Some(self.render_lease(&what.clone(), answer))
+                    }
                     Ok(CommandAnswer::Offset(None)) => Some("offset none".into()),
                     Ok(CommandAnswer::Message(message)) => {
                         Some(format!("message {}", self.world.message_name(message)))

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::command_batch::{
-    BranchCommand, Command, ConsumerOptions, Credit, DeleteCondition, Exclusivity, OffsetBoundary,
-    StreamStart, TakeOver,
+    BranchCommand, Command, ConsumerOptions, Credit, DeleteCondition, Exclusivity, LeaseReceipt,
+    OffsetBoundary, StreamStart, TakeOver,
 };
 use broker::event::CommandAnswer;
 use broker::id::{
@@ -30,8 +30,10 @@ pub struct ScriptWorld {
     sessions: Vec<String>,
     pub consumers: Vec<String>,
     pub queues: BTreeMap<u64, String>,
-    groups: BTreeMap<String, ConsumerGroupId>,
+    pub groups: BTreeMap<String, ConsumerGroupId>,
     pub held: BTreeMap<(String, String), HeldMessage>,
+    /// The receipts of each leased message, oldest first.
+    pub receipts: BTreeMap<String, Vec<LeaseReceipt>>,
     pub pending_commands: BTreeMap<Token, String>,
     in_transaction: bool,
     /// The next verbs go into one command batch.
@@ -49,6 +51,7 @@ impl ScriptWorld {
             queues: BTreeMap::new(),
             groups: BTreeMap::new(),
             held: BTreeMap::new(),
+            receipts: BTreeMap::new(),
             pending_commands: BTreeMap::new(),
             in_transaction: false,
             is_one_batch: false,
@@ -328,6 +331,13 @@ impl ScriptWorld {
             "one-batch" => self.is_one_batch = true,
             "end-batch" => self.is_one_batch = false,
             "read" => self.read(&words, session),
+            "take" | "peek" | "watch" | "ack" | "extend" | "progress" | "lease-limits" => {
+                self.lease_verb(&words, session, line);
+            }
+            "delete-group" => {
+                let name = plain[1].into();
+                self.change(session, line, TopologyChange::DeleteGroup { name });
+            }
             "bounds" => {
                 let partition = self.partition(plain[1]);
                 self.ask(session, line, |token| Command::Bounds { token, partition });

@@ -275,6 +275,7 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Branches(_)
         | CommandAnswer::Bounds(_)
         | CommandAnswer::Offset(_)
+        | CommandAnswer::Lease(_)
         | CommandAnswer::Message(_)
         | CommandAnswer::Found(_)
         | CommandAnswer::Occurred(_)

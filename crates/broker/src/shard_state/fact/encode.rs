@@ -10,7 +10,9 @@ use crate::id::{AddressId, ConsumerGroupId, Millis, PartitionId, Position, Queue
 use crate::index_entry::EntryFlags;
 use crate::position_set::PositionSet;
 use crate::record::MESSAGE_VERSION;
-use crate::shard_state::{Bucket, HolderKey, PreparedBranch, RecallMark, ReleaseCounts, pages};
+use crate::shard_state::{
+    Bucket, HolderKey, LeaseChange, LeaseTerms, PreparedBranch, RecallMark, ReleaseCounts, pages,
+};
 use crate::topology::TopologyFact;
 
 const SETTLED: u8 = 1;
@@ -32,6 +34,9 @@ const RETURNED_COUNTED: u8 = 50;
 const FIRED_HELD: u8 = 51;
 /// From machine version 3 on.
 const BRANCHED: u8 = 52;
+const LEASES_GRANTED: u8 = 53;
+const LEASES_ENDED: u8 = 54;
+const LEASES_PASSED: u8 = 55;
 const RECALLED: u8 = 59;
 
 impl Fact {
@@ -117,6 +122,11 @@ impl Fact {
                 put_partition(out, *partition);
                 out.put_number(offset.0);
             }
+            Fact::Lease {
+                group,
+                partition,
+                change,
+            } => put_lease(out, *group, *partition, change),
             Fact::Producer { name, sequence } => {
                 out.put_u8(PRODUCER);
                 out.put_str(name);
@@ -228,6 +238,18 @@ impl Fact {
                 partition: partition(reader)?,
                 offset: Position(reader.number()?),
             },
+            tag @ (LEASES_GRANTED | LEASES_ENDED | LEASES_PASSED) => Fact::Lease {
+                group: ConsumerGroupId(reader.number()?),
+                partition: partition(reader)?,
+                change: match tag {
+                    LEASES_GRANTED => LeaseChange::Granted(Box::new((
+                        range(reader)?,
+                        LeaseTerms::decode(reader)?,
+                    ))),
+                    LEASES_ENDED => LeaseChange::Ended(range(reader)?),
+                    _ => LeaseChange::Passed(Position(reader.number()?)),
+                },
+            },
             PRODUCER => Fact::Producer {
                 name: reader.str()?.into(),
                 sequence: reader.number()?,
@@ -320,6 +342,33 @@ impl TransactionDecision {
         } else {
             TransactionDecision::Abort
         })
+    }
+}
+
+fn put_lease(
+    out: &mut Vec<u8>,
+    group: ConsumerGroupId,
+    partition: PartitionId,
+    change: &LeaseChange,
+) {
+    let mut begin = |tag, start: Position| {
+        out.put_u8(tag);
+        out.put_number(group.0);
+        put_partition(out, partition);
+        out.put_number(start.0);
+    };
+    match change {
+        LeaseChange::Granted(granted) => {
+            let (range, terms) = &**granted;
+            begin(LEASES_GRANTED, range.start);
+            out.put_number(range.end.0 - range.start.0);
+            terms.encode(out);
+        }
+        LeaseChange::Ended(range) => {
+            begin(LEASES_ENDED, range.start);
+            out.put_number(range.end.0 - range.start.0);
+        }
+        LeaseChange::Passed(next) => begin(LEASES_PASSED, *next),
     }
 }
 

@@ -1,0 +1,221 @@
+//! Chooses the messages of a take in one partition after the other: first those with expired leases, then new ones.
+
+use std::ops::Range;
+
+use super::LeaseContext;
+use super::table::LeaseTable;
+use crate::command_batch::{Destination, LeaseTake, TakeMode, TakeOrder};
+use crate::dispatch::filters::FilterEvaluator;
+use crate::dispatch::reads::MessageScan;
+use crate::event::Load;
+use crate::id::{MessageRef, PartitionId, Position};
+use crate::shard_state::{EntryLookup, IndexPages, LeaseTerms, PartitionLeases};
+
+pub(super) struct TakeChoice<'a> {
+    take: &'a LeaseTake,
+    context: LeaseContext<'a>,
+    /// Their records are in memory.
+    pub chosen: Vec<ChosenMessage>,
+    pub bytes: u64,
+    /// How many new messages the group may still lease.
+    room: u64,
+    /// How far the partitions were scanned.
+    pub passed: Vec<(PartitionId, Position)>,
+    /// Leased messages that a repair has removed.
+    pub lost: Vec<(PartitionId, Position)>,
+    /// The number of index entries that were examined.
+    pub cost: u64,
+}
+
+pub(super) struct ChosenMessage {
+    pub partition: PartitionId,
+    pub position: Position,
+    pub message: MessageRef,
+    pub earlier: Option<LeaseTerms>,
+}
+
+/// Whether the leases are those of an earlier take with the same attempt.
+pub(super) fn is_repeated(order: TakeOrder, terms: &LeaseTerms) -> bool {
+    terms.attempt != 0
+        && order
+            == TakeOrder::Strict {
+                attempt: terms.attempt,
+            }
+}
+
+impl<'a> TakeChoice<'a> {
+    pub fn new(take: &'a LeaseTake, room: u64, context: LeaseContext<'a>) -> TakeChoice<'a> {
+        TakeChoice {
+            take,
+            context,
+            chosen: Vec::new(),
+            bytes: 0,
+            room,
+            passed: Vec::new(),
+            lost: Vec::new(),
+            cost: 0,
+        }
+    }
+
+    /// How many more messages the take wants.
+    pub fn wanted(&self) -> usize {
+        match self.bytes < u64::from(self.take.bytes_max) {
+            true => self.take.messages_max as usize - self.chosen.len(),
+            false => 0,
+        }
+    }
+
+    fn fits(&self, bytes: u64) -> bool {
+        self.chosen.is_empty() || self.bytes + bytes <= u64::from(self.take.bytes_max)
+    }
+
+    /// Adds messages of a partition. Returns what must be loaded to get more of them.
+    pub fn add_from(
+        &mut self,
+        partition: PartitionId,
+        table: &mut LeaseTable,
+        filters: &FilterEvaluator,
+    ) -> Result<(), Load> {
+        let Some((pages, _)) = self.context.state.partition(partition) else {
+            return Ok(());
+        };
+        let key = (partition, self.take.source.group);
+        let untaken = table.untaken(key, self.context);
+        if self.take.mode != TakeMode::Peek
+            && let Some(entry) = table.entry(key)
+            && entry.leases.messages() > 0
+        {
+            let may_yield =
+                self.take.order == TakeOrder::Free && !untaken.is_empty() && self.room > 0;
+            if !(entry.prefers_new && may_yield) {
+                let (before, (due, allows_new)) = (self.chosen.len(), self.due(&entry.leases));
+                let result = self.add_again(partition, pages, &due);
+                let is_all = result == Ok(true) && self.wanted() > 0;
+                entry.prefers_new = !is_all && self.chosen.len() > before;
+                if !is_all || !allows_new {
+                    return result.map(drop);
+                }
+            } else {
+                let result = self.add_new(partition, pages, untaken, filters);
+                entry.prefers_new = result.is_err();
+                return result;
+            }
+        }
+        self.add_new(partition, pages, untaken, filters)
+    }
+
+    /// The leased messages to deliver again, and whether new ones may follow them.
+    fn due(&self, leases: &PartitionLeases) -> (Vec<(Position, LeaseTerms)>, bool) {
+        let (order, now, wanted) = (self.take.order, self.context.now, self.wanted());
+        let each = |(run, terms): (Range<Position>, LeaseTerms)| {
+            (run.start.0..run.end.0).map(move |at| (Position(at), terms))
+        };
+        let (due, allows_new): (Vec<_>, _) = if order == TakeOrder::Free {
+            (
+                leases.expired(now).flat_map(each).take(wanted).collect(),
+                true,
+            )
+        } else if leases.next_expiry(now).is_none() {
+            (leases.runs().flat_map(each).take(wanted).collect(), true)
+        } else {
+            let same = leases
+                .runs()
+                .take_while(|(_, terms)| is_repeated(order, terms));
+            (same.flat_map(each).take(wanted).collect(), false)
+        };
+        let is_all = due.len() < wanted;
+        (due, allows_new && is_all)
+    }
+
+    /// Returns whether all fitted.
+    fn add_again(
+        &mut self,
+        partition: PartitionId,
+        pages: &IndexPages,
+        due: &[(Position, LeaseTerms)],
+    ) -> Result<bool, Load> {
+        let (mut missing, mut missing_bytes) = (Vec::new(), 0);
+        for (position, terms) in due.iter().copied() {
+            self.cost += 1;
+            let entry = match pages.get(position) {
+                EntryLookup::Entry(entry) => entry,
+                EntryLookup::Spilled(slot) if missing.is_empty() => return Err(Load::Page(slot)),
+                EntryLookup::Spilled(_) => break,
+                EntryLookup::Absent => {
+                    self.lost.push((partition, position));
+                    continue;
+                }
+            };
+            let (size, message) = (u64::from(entry.size()), self.context.state.message(entry));
+            if !missing.is_empty() || self.context.records.record(message).is_none() {
+                missing.push(message);
+                missing_bytes += size;
+                if missing_bytes >= u64::from(self.take.bytes_max) {
+                    break;
+                }
+            } else if self.fits(size) {
+                self.bytes += size;
+                self.chosen.push(ChosenMessage {
+                    partition,
+                    position,
+                    message,
+                    earlier: Some(terms),
+                });
+            } else {
+                return Ok(false);
+            }
+        }
+        match missing.is_empty() {
+            true => Ok(true),
+            false => Err(Load::Records(missing)),
+        }
+    }
+
+    fn add_new(
+        &mut self,
+        partition: PartitionId,
+        pages: &IndexPages,
+        untaken: Range<Position>,
+        filters: &FilterEvaluator,
+    ) -> Result<(), Load> {
+        let wanted = self.room.min(self.wanted() as u64);
+        if wanted == 0 || untaken.is_empty() {
+            return Ok(());
+        }
+        let scan = MessageScan {
+            pages,
+            from: untaken.start,
+            end: untaken.end,
+            messages_max: wanted as u32,
+            bytes_max: self.take.bytes_max - self.bytes as u32,
+            tags: self.take.tags.as_deref(),
+        };
+        let (filter, records) = (self.take.filter.as_deref(), self.context.records);
+        let of = Destination::Partition(partition);
+        let matches = |_, record: &[u8]| {
+            filter.is_none_or(|filter| filters.matches_record(filter, of, record, records))
+        };
+        let (next, result) = match scan.run(self.context.state, records, matches) {
+            Ok(found) if self.fits(found.bytes) => {
+                self.bytes += found.bytes;
+                self.room -= found.messages.len() as u64;
+                let chosen = |(position, message)| ChosenMessage {
+                    partition,
+                    position,
+                    message,
+                    earlier: None,
+                };
+                self.chosen.extend(found.messages.into_iter().map(chosen));
+                (found.next, Ok(()))
+            }
+            // Its only message is too large.
+            Ok(found) => (found.messages[0].0, Ok(())),
+            Err((load, next)) => (next, Err(load)),
+        };
+        self.cost += next.0 - untaken.start.0;
+        if next > untaken.start {
+            self.passed.push((partition, next));
+        }
+        result
+    }
+}

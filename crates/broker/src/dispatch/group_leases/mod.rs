@@ -1,0 +1,247 @@
+//! Decides about the leases of consumer groups on partitions.
+//!
+//! The [`table`] is the logged state plus what is decided and not applied. A take [chooses](choice) messages
+//! in it, or [waits](waiters). Takes run at the end of a command batch, so that they see its acknowledgements and
+//! share its log entry.
+//!
+//! # Invariants
+//!
+//! * A lease is durable before its message is delivered, and an acknowledgement before it is answered.
+//! * The cursor of a group never passes a leased message. Setting the cursor voids the leases.
+//! * Expiry is not logged and costs no work: an expired lease stays until a take replaces it.
+//! * The work of a step is limited by [`STEP_COST_MAX`], and does not depend on the number of leases.
+//!
+//! # Caveats
+//!
+//! A take from any partition looks at each of them. A take that waits at a limit of the leases continues when its own
+//! partition changes. A checkpoint and the start of a lead copy all runs of leases.
+
+mod choice;
+mod table;
+mod take;
+mod waiters;
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::Dispatch;
+use crate::command_batch::{LeaseTake, TakenMessages};
+use crate::event::{Effects, Records};
+use crate::id::{Index, Millis, PartitionId, Position, SessionId, Token};
+use crate::shard_state::{Fact, LeaseKey, ShardState};
+use crate::topology::{Topology, TopologyFact};
+use table::LeaseTable;
+use take::TakeStep;
+use waiters::WaitingTakes;
+
+/// The work of one step, in partitions and index entries that it looks at.
+const STEP_COST_MAX: u64 = 32_768;
+/// Takes pause while the answers that wait for a sync have this many bytes of records.
+const ANSWER_BYTES_MAX: usize = 32 << 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct GroupLeases {
+    pub table: LeaseTable,
+    pub waiting: WaitingTakes,
+    /// To be tried in the next step.
+    ready: VecDeque<PendingTake>,
+    /// Waiting for a record or a page.
+    loading: Vec<PendingTake>,
+    /// Partitions with new messages, for which takes may wait.
+    grown: BTreeSet<PartitionId>,
+    /// Where waiting takes may find something.
+    changed: BTreeSet<LeaseKey>,
+    /// The log entries whose answers have records, with the size of these.
+    answers: VecDeque<(Index, usize)>,
+    answer_bytes: usize,
+    next_serial: u64,
+}
+
+#[derive(Debug)]
+struct PendingTake {
+    session: SessionId,
+    token: Token,
+    take: LeaseTake,
+    /// In the order of arrival.
+    serial: u64,
+    /// Selects the partition that is tried first.
+    turn: u32,
+}
+
+/// What decisions about leases look at.
+#[derive(Clone, Copy)]
+pub(crate) struct LeaseContext<'a> {
+    pub state: &'a ShardState,
+    /// With all decided changes.
+    pub topology: &'a Topology,
+    /// The cursor of a group without leases, decided or applied.
+    pub cursor: &'a dyn Fn(LeaseKey) -> Option<Position>,
+    pub records: &'a dyn Records,
+    pub now: Millis,
+    /// The log entry that gets the facts.
+    pub entry: Index,
+}
+
+/// An answer that must wait until the log entry is applied.
+pub(crate) type GrantedTake = (SessionId, Token, Box<TakenMessages>);
+
+impl GroupLeases {
+    pub fn add(&mut self, session: SessionId, token: Token, take: LeaseTake) {
+        assert!(
+            take.messages_max > 0 && take.bytes_max > 0,
+            "a take has room for a message"
+        );
+        self.next_serial += 1;
+        // Scattered, so that no pattern of requests leaves a partition out.
+        let turn = self.next_serial.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
+        self.ready.push_back(PendingTake {
+            session,
+            token,
+            take,
+            serial: self.next_serial,
+            turn: turn as u32,
+        });
+    }
+
+    pub fn partition_grown(&mut self, partition: PartitionId) {
+        if self.waiting.has_any_at(partition.address) {
+            self.grown.insert(partition);
+        }
+    }
+
+    /// Lets the takes that wait for this partition look again.
+    pub fn wake(&mut self, key: LeaseKey) {
+        if self.waiting.has_any_at(key.0.address) {
+            self.changed.insert(key);
+        }
+    }
+
+    /// The cursor of a group is set.
+    pub fn void(&mut self, key: LeaseKey) {
+        self.table.remove(key);
+        self.wake(key);
+    }
+
+    /// Follows the facts that end leases without a decision here.
+    pub fn applied(&mut self, fact: &Fact, state: &ShardState) {
+        if let Fact::Trimmed { partition, .. } = fact
+            && let Some((_, first)) = state.partition(*partition)
+        {
+            self.table.trim(*partition, first);
+            self.partition_grown(*partition);
+        } else if let Fact::Topology(TopologyFact::GroupRemoved { id }) = fact {
+            self.table.remove_all(|(_, group)| group == *id);
+            self.ready.extend(self.waiting.remove_group(*id));
+        } else if let Fact::Topology(TopologyFact::AddressRemoved { id, .. }) = fact {
+            self.table.remove_address(*id);
+            self.ready.extend(self.waiting.remove_address(*id));
+        }
+    }
+
+    /// The answers of the log entries up to this one are sent.
+    pub fn answered(&mut self, applied: Index) {
+        while let Some(&(_, bytes)) = self.answers.front().filter(|(at, _)| *at <= applied) {
+            self.answers.pop_front();
+            self.answer_bytes -= bytes;
+        }
+    }
+
+    pub fn end_session(&mut self, session: SessionId) {
+        self.ready.retain(|take| take.session != session);
+        self.loading.retain(|take| take.session != session);
+        self.waiting.end_session(session);
+    }
+
+    fn has_room_for_answers(&self) -> bool {
+        self.answer_bytes < ANSWER_BYTES_MAX
+    }
+
+    pub fn has_work(&self) -> bool {
+        (!self.ready.is_empty() || !self.grown.is_empty() || !self.changed.is_empty())
+            && self.has_room_for_answers()
+    }
+
+    /// Whether [`Dispatch::serve_takes`] has nothing to do, now or at a later time.
+    pub fn is_idle(&self) -> bool {
+        !self.has_work() && self.loading.is_empty() && self.deadline().is_none()
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        match (self.waiting.deadline(), self.table.deadline()) {
+            (Some(one), Some(other)) => Some(one.min(other)),
+            (one, other) => one.or(other),
+        }
+    }
+
+    /// Collects the takes and partitions that need a look.
+    fn collect_due(&mut self, now: Millis) {
+        for _ in 0..STEP_COST_MAX {
+            if let Some(take) = self.waiting.pop_overdue(now) {
+                self.ready.push_back(take);
+            } else if let Some(key) = self.table.pop_expired(now) {
+                self.wake(key);
+            } else {
+                break;
+            }
+        }
+        while let Some(partition) = self.grown.pop_first() {
+            let groups = self.waiting.groups_at(partition.address);
+            self.changed.extend(groups.map(|group| (partition, group)));
+        }
+        // Their records may be gone after this step.
+        for take in self.loading.drain(..).rev() {
+            self.ready.push_front(take);
+        }
+    }
+}
+
+impl Dispatch {
+    /// Runs the takes that can continue. Their facts are among those of dispatch.
+    pub(crate) fn serve_takes(
+        &mut self,
+        context: LeaseContext<'_>,
+        effects: &mut Effects,
+    ) -> Vec<GrantedTake> {
+        self.pending_loads.advance(context.now);
+        self.group_leases.collect_due(context.now);
+        let mut step = TakeStep::new(context, effects);
+        let may_continue = |leases: &GroupLeases, step: &TakeStep<'_, '_>| {
+            step.cost < STEP_COST_MAX && leases.has_room_for_answers()
+        };
+        // Takes that have waited come first, and get at most half of the step.
+        while may_continue(&self.group_leases, &step)
+            && step.cost < STEP_COST_MAX / 2
+            && let Some(key) = self.group_leases.changed.pop_first()
+        {
+            step.cost += 1;
+            for is_strict in [false, true] {
+                while self
+                    .group_leases
+                    .table
+                    .is_available(key, is_strict, context)
+                {
+                    if !may_continue(&self.group_leases, &step) {
+                        self.group_leases.changed.insert(key);
+                        break;
+                    }
+                    let Some(mut take) = self.group_leases.waiting.pop(key, is_strict) else {
+                        break;
+                    };
+                    take.turn = key.0.within_group();
+                    self.run_take(take, &mut step);
+                }
+            }
+            self.let_wait(&mut step);
+        }
+        for _ in 0..self.group_leases.ready.len() {
+            if may_continue(&self.group_leases, &step)
+                && let Some(take) = self.group_leases.ready.pop_front()
+            {
+                self.run_take(take, &mut step);
+            } else {
+                break;
+            }
+        }
+        self.let_wait(&mut step);
+        step.granted
+    }
+}

@@ -1,0 +1,303 @@
+//! The leases as decided: every change is applied here when its fact is created.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::LeaseContext;
+use crate::command_batch::{LeaseLimits, LeaseReceipt, LeaseStart, ReceiptOutcome, ReceiptRenewal};
+use crate::dispatch::Dispatch;
+use crate::id::{AddressId, ConsumerGroupId, Millis, PartitionId, Position};
+use crate::map::IdMap;
+use crate::shard_state::{
+    Fact, LeaseChange, LeaseKey, LeaseTerms, PartitionLeases, ShardState, lease_keys_of,
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct LeaseTable {
+    /// Every group with leases, and those that have taken from a partition during this lead.
+    entries: BTreeMap<LeaseKey, LeaseEntry>,
+    /// When to wake the takes of a partition. It may be earlier than the next expiry.
+    checks: BTreeSet<(Millis, LeaseKey)>,
+    of_groups: IdMap<ConsumerGroupId, u64>,
+    messages: u64,
+    pub limits: LeaseLimits,
+    /// Above the stamps of all voided leases.
+    stamp_min: Millis,
+}
+
+#[derive(Debug)]
+pub(super) struct LeaseEntry {
+    pub leases: PartitionLeases,
+    check: Option<Millis>,
+    /// The last take had room for redeliveries only, so the next one prefers new messages.
+    pub prefers_new: bool,
+}
+
+impl LeaseTable {
+    /// Call it when a lead begins.
+    pub fn restore(&mut self, state: &ShardState) {
+        for (key, leases) in state.leases() {
+            self.insert(key, leases.clone());
+        }
+    }
+
+    fn insert(&mut self, key: LeaseKey, leases: PartitionLeases) {
+        self.remove(key);
+        self.count(key.1, 0, leases.messages());
+        let entry = LeaseEntry {
+            leases: leases.with_expiries(),
+            check: None,
+            prefers_new: false,
+        };
+        self.entries.insert(key, entry);
+        self.check_after(key, Millis(0));
+    }
+
+    pub fn leases(&self, key: LeaseKey) -> Option<&PartitionLeases> {
+        self.entries.get(&key).map(|entry| &entry.leases)
+    }
+
+    pub(super) fn entry(&mut self, key: LeaseKey) -> Option<&mut LeaseEntry> {
+        self.entries.get_mut(&key)
+    }
+
+    fn count(&mut self, group: ConsumerGroupId, before: u64, after: u64) {
+        if before != after {
+            self.messages = self.messages + after - before;
+            let of_group = self.of_groups.entry(group).or_default();
+            *of_group = *of_group + after - before;
+            if *of_group == 0 {
+                self.of_groups.remove(&group);
+            }
+        }
+    }
+
+    /// How many more messages a group may lease.
+    pub(super) fn room(&self, group: ConsumerGroupId) -> u64 {
+        let held = self.of_groups.get(&group).copied().unwrap_or(0);
+        let of_node = self.limits.of_node.saturating_sub(self.messages);
+        let of_node = of_node.max(self.limits.guaranteed.saturating_sub(held));
+        of_node.min(self.limits.of_group.saturating_sub(held))
+    }
+
+    /// The limit that leaves a group no room, and its value.
+    pub(super) fn reached_limit(&self, group: ConsumerGroupId) -> (&'static str, u64) {
+        match self.of_groups.get(&group) >= Some(&self.limits.of_group) {
+            true => ("unacknowledged messages of a group", self.limits.of_group),
+            false => ("unacknowledged messages of all groups", self.limits.of_node),
+        }
+    }
+
+    /// A stamp that no earlier lease of a new message had.
+    pub(super) fn stamp(&self, now: Millis) -> Millis {
+        now.max(self.stamp_min)
+    }
+
+    /// The messages that the group has never leased.
+    pub(super) fn untaken(
+        &self,
+        key: LeaseKey,
+        context: LeaseContext<'_>,
+    ) -> std::ops::Range<Position> {
+        let (first, end) = bounds(key.0, context.state);
+        let next = self.leases(key).map(PartitionLeases::next);
+        let next = next.or_else(|| (context.cursor)(key)).unwrap_or(first);
+        next.clamp(first, end)..end
+    }
+
+    /// Whether a take without a filter would get a message.
+    pub(super) fn is_available(
+        &self,
+        key: LeaseKey,
+        is_strict: bool,
+        context: LeaseContext<'_>,
+    ) -> bool {
+        match self.leases(key).filter(|leases| leases.messages() > 0) {
+            Some(leases) if is_strict => leases.next_expiry(context.now).is_none(),
+            Some(leases) if leases.expired(context.now).next().is_some() => true,
+            Some(_) | None => !self.untaken(key, context).is_empty() && self.room(key.1) > 0,
+        }
+    }
+
+    fn apply(&mut self, key: LeaseKey, change: &LeaseChange) {
+        let entry = self.entries.get_mut(&key).expect("opened before");
+        let before = entry.leases.messages();
+        entry.leases.apply(change, Position(0));
+        let after = entry.leases.messages();
+        self.count(key.1, before, after);
+        if let LeaseChange::Granted(granted) = change {
+            self.check_at(key, granted.1.until);
+        }
+    }
+
+    fn check_at(&mut self, key: LeaseKey, at: Millis) {
+        let entry = self.entries.get_mut(&key).expect("it has leases");
+        if entry.check.is_none_or(|check| at < check) {
+            if let Some(check) = entry.check.replace(at) {
+                self.checks.remove(&(check, key));
+            }
+            self.checks.insert((at, key));
+        }
+    }
+
+    fn check_after(&mut self, key: LeaseKey, now: Millis) {
+        if let Some(at) = self.leases(key).and_then(|leases| leases.next_expiry(now)) {
+            self.check_at(key, at);
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Millis> {
+        self.checks.first().map(|(at, _)| *at)
+    }
+
+    /// A partition in which a lease may have expired.
+    pub(super) fn pop_expired(&mut self, now: Millis) -> Option<LeaseKey> {
+        let &(_, key) = self.checks.first().filter(|(at, _)| *at <= now)?;
+        self.checks.pop_first();
+        self.entries.get_mut(&key).expect("it has a check").check = None;
+        self.check_after(key, now);
+        Some(key)
+    }
+
+    pub(super) fn remove(&mut self, key: LeaseKey) {
+        let Some(entry) = self.entries.remove(&key) else {
+            return;
+        };
+        self.count(key.1, entry.leases.messages(), 0);
+        if let Some(check) = entry.check {
+            self.checks.remove(&(check, key));
+        }
+        let stamps = entry.leases.runs().map(|(_, terms)| terms.stamp.plus(1));
+        self.stamp_min = stamps.fold(self.stamp_min, Millis::max);
+    }
+
+    pub(super) fn remove_all(&mut self, goes: impl Fn(LeaseKey) -> bool) {
+        let keys = self.entries.keys().copied().filter(|key| goes(*key));
+        for key in keys.collect::<Vec<_>>() {
+            self.remove(key);
+        }
+    }
+
+    pub(super) fn remove_address(&mut self, address: AddressId) {
+        let first = (PartitionId { address, number: 0 }, ConsumerGroupId(0));
+        while let Some((&key, _)) = self.entries.range(first..).next()
+            && key.0.address == address
+        {
+            self.remove(key);
+        }
+    }
+
+    pub(super) fn trim(&mut self, partition: PartitionId, below: Position) {
+        let keys = self.entries.range(lease_keys_of(partition));
+        for key in keys.map(|(key, _)| *key).collect::<Vec<_>>() {
+            self.apply(key, &LeaseChange::Ended(Position(0)..below));
+        }
+    }
+}
+
+/// The first and the next position of a partition.
+fn bounds(partition: PartitionId, state: &ShardState) -> (Position, Position) {
+    let known = state.partition(partition);
+    known.map_or_else(Default::default, |(pages, first)| (first, pages.next()))
+}
+
+impl Dispatch {
+    pub(super) fn change_leases(&mut self, (partition, group): LeaseKey, change: LeaseChange) {
+        self.group_leases.table.apply((partition, group), &change);
+        // Skipping again after a crash does no harm.
+        self.pending_facts.must_sync |= !matches!(change, LeaseChange::Passed(_));
+        let fact = Fact::Lease {
+            group,
+            partition,
+            change,
+        };
+        fact.join(&mut self.pending_facts.facts);
+    }
+
+    /// Gives a group its entry for a partition, and a cursor if it has none or one beyond the end.
+    pub(super) fn open_leases(
+        &mut self,
+        key: LeaseKey,
+        start: LeaseStart,
+        context: LeaseContext<'_>,
+    ) {
+        if self.group_leases.table.entries.contains_key(&key) {
+            return;
+        }
+        let (first, end) = bounds(key.0, context.state);
+        let cursor = (context.cursor)(key);
+        let next = match (cursor, start) {
+            (Some(cursor), _) => cursor.min(end),
+            (None, LeaseStart::First) => first,
+            (None, LeaseStart::LastUnlessFewer(few)) if first.0 == 0 && end.0 < few => first,
+            (None, LeaseStart::LastUnlessFewer(_)) => first.max(Position(end.0.saturating_sub(1))),
+        };
+        let leases = PartitionLeases::starting_at(next);
+        self.group_leases.table.insert(key, leases);
+        if cursor != Some(next) {
+            self.change_leases(key, LeaseChange::Passed(next));
+            self.pending_facts.must_sync = true;
+        }
+    }
+
+    /// Ends the leases that have the stamp of the receipt.
+    pub(crate) fn acknowledge_leases(
+        &mut self,
+        receipt: &LeaseReceipt,
+        state: &ShardState,
+    ) -> ReceiptOutcome {
+        let key = (receipt.partition, receipt.group);
+        let (mut rest, mut outcome) = (receipt.positions.clone(), None);
+        while !rest.is_empty()
+            && let Some(leases) = self.group_leases.table.leases(key)
+            && let Some((run, terms)) = leases.first_in(rest.clone())
+        {
+            rest.start = run.end;
+            if terms.stamp == receipt.stamp {
+                self.change_leases(key, LeaseChange::Ended(run));
+                self.group_leases.wake(key);
+                outcome = Some(ReceiptOutcome::Valid(terms.stamp));
+            } else {
+                outcome.get_or_insert(ReceiptOutcome::Replaced);
+            }
+        }
+        outcome.unwrap_or_else(|| without_lease(receipt, state))
+    }
+
+    pub(crate) fn extend_lease(
+        &mut self,
+        receipt: &LeaseReceipt,
+        (until, renewal): (Millis, ReceiptRenewal),
+        now: Millis,
+        state: &ShardState,
+    ) -> ReceiptOutcome {
+        let key = (receipt.partition, receipt.group);
+        let start = receipt.positions.start;
+        let one = start..Position(start.0.saturating_add(1));
+        let leases = self.group_leases.table.leases(key);
+        let Some((one, terms)) = leases.and_then(|leases| leases.first_in(one)) else {
+            return without_lease(receipt, state);
+        };
+        if terms.stamp != receipt.stamp {
+            return ReceiptOutcome::Replaced;
+        }
+        let stamp = match renewal {
+            ReceiptRenewal::Keep => terms.stamp,
+            ReceiptRenewal::Replace => now.max(terms.stamp.plus(1)),
+        };
+        let terms = LeaseTerms {
+            stamp,
+            until,
+            ..terms
+        };
+        self.change_leases(key, LeaseChange::Granted(Box::new((one, terms))));
+        ReceiptOutcome::Valid(stamp)
+    }
+}
+
+fn without_lease(receipt: &LeaseReceipt, state: &ShardState) -> ReceiptOutcome {
+    let (first, next) = bounds(receipt.partition, state);
+    match (first..next).contains(&receipt.positions.start) {
+        true => ReceiptOutcome::NotLeased,
+        false => ReceiptOutcome::Outside { first, next },
+    }
+}

@@ -1,0 +1,269 @@
+//! Runs one take: grants the leases of the messages that it has chosen, and answers it or lets it wait.
+
+use super::choice::{ChosenMessage, TakeChoice, is_repeated};
+use super::{GrantedTake, LeaseContext, PendingTake, STEP_COST_MAX};
+use crate::command_batch::{
+    LeaseAnswer, LeaseSource, LeaseTake, TakeMode, TakeOrder, TakenMessage, TakenMessages,
+};
+use crate::dispatch::Dispatch;
+use crate::event::{CommandAnswer, Effects, Event, Load};
+use crate::id::{Millis, PartitionId};
+use crate::node::MACHINE_VERSION_THIRD;
+use crate::refusal::{Refusal, ResourceKind};
+use crate::shard_state::{LeaseChange, LeaseTerms};
+use crate::topology::Topology;
+
+/// Copying this many bytes costs as much as looking at an index entry.
+const BYTES_PER_COST: u64 = 256;
+
+/// One step of all takes.
+pub(super) struct TakeStep<'a, 'e> {
+    context: LeaseContext<'a>,
+    effects: &'e mut Effects,
+    pub cost: u64,
+    pub granted: Vec<GrantedTake>,
+    /// Takes that found nothing, and will wait.
+    unserved: Vec<PendingTake>,
+}
+
+impl<'a, 'e> TakeStep<'a, 'e> {
+    pub fn new(context: LeaseContext<'a>, effects: &'e mut Effects) -> TakeStep<'a, 'e> {
+        TakeStep {
+            context,
+            effects,
+            cost: 0,
+            granted: Vec::new(),
+            unserved: Vec::new(),
+        }
+    }
+
+    /// Answers without waiting for the log.
+    fn answer(&mut self, pending: &PendingTake, result: Result<TakenMessages, Refusal>) {
+        let answer = |taken| CommandAnswer::Lease(LeaseAnswer::Taken(Box::new(taken)));
+        self.effects.events.push(Event::Done {
+            session: pending.session,
+            token: pending.token,
+            result: result.map(answer),
+        });
+    }
+}
+
+impl LeaseSource {
+    /// The number of its partitions that exist. No fact about leases may follow the removal of its group or address.
+    pub(crate) fn existing(&self, topology: &Topology) -> Result<u32, Refusal> {
+        topology.require_version(MACHINE_VERSION_THIRD, "consuming with receipts")?;
+        let gone = |kind| Refusal::NotFound {
+            kind,
+            name: "".into(),
+        };
+        if topology.group_by_id(self.group).is_none() {
+            return Err(gone(ResourceKind::ConsumerGroup));
+        }
+        let address = topology.address_by_id(self.first.address);
+        let known = address.and_then(|found| found.spec.partitions_in(self.first.broker_group()));
+        let count = known.map_or(0, |partitions| partitions.count());
+        match count.saturating_sub(self.first.within_group()) {
+            0 => Err(gone(ResourceKind::Address)),
+            count => Ok(count.min(self.any_of.unwrap_or(1))),
+        }
+    }
+
+    fn partition(&self, offset: u32) -> PartitionId {
+        PartitionId {
+            number: self.first.number + offset,
+            ..self.first
+        }
+    }
+}
+
+impl Dispatch {
+    pub(super) fn run_take(&mut self, mut pending: PendingTake, step: &mut TakeStep<'_, '_>) {
+        let (context, source) = (step.context, pending.take.source);
+        let count = match source.existing(context.topology) {
+            Ok(count) => count,
+            Err(refusal) => return step.answer(&pending, Err(refusal)),
+        };
+        step.cost += 1 + u64::from(count);
+        let (mut taken, load) = self.take_messages(&pending.take, &mut pending.turn, count, step);
+        if let Some(load) = load {
+            let (loads, now) = (&mut self.pending_loads, context.now);
+            match load {
+                Load::Records(messages) => loads.request_records(messages, now, step.effects),
+                Load::Page(slot) => loads.request_page(slot, now, step.effects),
+                Load::Candidates { .. } => unreachable!("a take searches no log"),
+            }
+            return self.group_leases.loading.push(pending);
+        }
+        let (take, table) = (&pending.take, &self.group_leases.table);
+        let is_strict = take.order != TakeOrder::Free;
+        for key in (0..count).map(|offset| (source.partition(offset), source.group)) {
+            let untaken = table.untaken(key, context);
+            taken.rest += untaken.end.0 - untaken.start.0;
+            let first = || table.leases(key)?.runs().next();
+            taken.is_available = taken.is_available
+                || table.is_available(key, is_strict, context)
+                || is_strict && first().is_some_and(|(_, terms)| is_repeated(take.order, &terms));
+        }
+        let may_wait = take.wait_until.is_some_and(|until| until > context.now);
+        match take.mode {
+            TakeMode::Lease { .. } if !taken.messages.is_empty() => {
+                if taken.is_available {
+                    self.lag.served_backlog(context.now);
+                }
+                let leases = &mut self.group_leases;
+                leases
+                    .answers
+                    .push_back((context.entry, taken.records.len()));
+                leases.answer_bytes += taken.records.len();
+                step.granted
+                    .push((pending.session, pending.token, Box::new(taken)));
+            }
+            // Only messages that do not match were examined so far.
+            TakeMode::Lease { .. } if taken.is_available && may_wait => {
+                self.group_leases.ready.push_back(pending);
+            }
+            TakeMode::Lease { .. } | TakeMode::Watch if !taken.is_available && may_wait => {
+                step.unserved.push(pending);
+            }
+            TakeMode::Lease { .. } if taken.rest > 0 && table.room(source.group) == 0 => {
+                let (limit, max) = table.reached_limit(source.group);
+                step.answer(&pending, Err(Refusal::LimitReached { limit, max }));
+            }
+            TakeMode::Lease { .. } | TakeMode::Peek | TakeMode::Watch => {
+                step.answer(&pending, Ok(taken));
+            }
+        }
+    }
+
+    pub(super) fn let_wait(&mut self, step: &mut TakeStep<'_, '_>) {
+        for pending in std::mem::take(&mut step.unserved) {
+            match self.group_leases.waiting.check_room(&pending.take) {
+                Ok(()) => self.group_leases.waiting.insert(pending),
+                Err(refusal) => step.answer(&pending, Err(refusal)),
+            }
+        }
+    }
+
+    /// Returns a load only without messages; `turn` then selects the partition that needs it.
+    fn take_messages(
+        &mut self,
+        take: &LeaseTake,
+        turn: &mut u32,
+        count: u32,
+        step: &mut TakeStep<'_, '_>,
+    ) -> (TakenMessages, Option<Load>) {
+        let (context, source) = (step.context, take.source);
+        let room = match take.mode {
+            TakeMode::Lease { start, .. } => {
+                for offset in 0..count {
+                    self.open_leases((source.partition(offset), source.group), start, context);
+                }
+                self.group_leases.table.room(source.group)
+            }
+            TakeMode::Peek => u64::MAX,
+            TakeMode::Watch => return Default::default(),
+        };
+        let (mut choice, mut load) = (TakeChoice::new(take, room, context), None);
+        for offset in (*turn..*turn + count).map(|offset| offset % count) {
+            *turn = offset;
+            if choice.wanted() == 0 || choice.cost >= STEP_COST_MAX {
+                break;
+            }
+            let table = &mut self.group_leases.table;
+            let added = choice.add_from(source.partition(offset), table, &self.filters);
+            if added.is_err() && choice.chosen.is_empty() {
+                load = added.err();
+                break;
+            }
+        }
+        step.cost += choice.cost + choice.bytes / BYTES_PER_COST;
+        let chosen = &mut choice.chosen;
+        chosen.sort_unstable_by_key(|one| (one.partition, one.position));
+        let stamps = chosen
+            .iter()
+            .filter_map(|one| Some(one.earlier?.stamp.plus(1)));
+        let mut taken = TakenMessages {
+            stamp: stamps.fold(self.group_leases.table.stamp(context.now), Millis::max),
+            messages: Vec::with_capacity(chosen.len()),
+            records: Vec::with_capacity(choice.bytes as usize),
+            ..TakenMessages::default()
+        };
+        for one in &choice.chosen {
+            let start = taken.records.len();
+            let record = context.records.record(one.message);
+            taken
+                .records
+                .extend_from_slice(record.expect("it was chosen in this step"));
+            taken.messages.push(TakenMessage {
+                partition: one.partition,
+                position: one.position,
+                message: one.message,
+                record: start..taken.records.len(),
+                redeliveries: redeliveries(one, take.order),
+                first_taken: one.earlier.map(|terms| terms.first_taken),
+            });
+        }
+        if let TakeMode::Lease { duration_ms, .. } = take.mode {
+            self.grant(take, &taken, context.now.plus(duration_ms));
+            self.pass(take, &choice, context);
+        }
+        (taken, load)
+    }
+
+    fn grant(&mut self, take: &LeaseTake, taken: &TakenMessages, until: Millis) {
+        let is_run = |one: &TakenMessage, next: &TakenMessage| {
+            (
+                one.partition,
+                one.position.next(),
+                one.redeliveries,
+                one.first_taken,
+            ) == (
+                next.partition,
+                next.position,
+                next.redeliveries,
+                next.first_taken,
+            )
+        };
+        for run in taken.messages.chunk_by(is_run) {
+            let (first, last) = (&run[0], &run[run.len() - 1]);
+            let terms = LeaseTerms {
+                stamp: taken.stamp,
+                until,
+                first_taken: first.first_taken.unwrap_or(taken.stamp),
+                redeliveries: first.redeliveries,
+                attempt: match take.order {
+                    TakeOrder::Free => 0,
+                    TakeOrder::Strict { attempt } => attempt,
+                },
+            };
+            let granted = Box::new((first.position..last.position.next(), terms));
+            self.change_leases(
+                (first.partition, take.source.group),
+                LeaseChange::Granted(granted),
+            );
+        }
+    }
+
+    /// Moves the group past the messages that it has skipped, and those that no longer exist.
+    fn pass(&mut self, take: &LeaseTake, choice: &TakeChoice<'_>, context: LeaseContext<'_>) {
+        for (partition, position) in choice.lost.iter().copied() {
+            let ended = LeaseChange::Ended(position..position.next());
+            self.change_leases((partition, take.source.group), ended);
+        }
+        for (partition, next) in choice.passed.iter().copied() {
+            let key = (partition, take.source.group);
+            let untaken = self.group_leases.table.untaken(key, context);
+            if untaken.start < next {
+                self.change_leases(key, LeaseChange::Passed(next));
+            }
+            self.leads.read(partition, next, untaken.end);
+        }
+    }
+}
+
+fn redeliveries(chosen: &ChosenMessage, order: TakeOrder) -> u32 {
+    chosen.earlier.map_or(0, |terms| {
+        let is_counted = !is_repeated(order, &terms);
+        terms.redeliveries.saturating_add(is_counted.into())
+    })
+}

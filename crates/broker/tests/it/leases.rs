@@ -1,0 +1,138 @@
+//! The verbs of scripts for the leases of consumer groups.
+//!
+//! `take g T/0` and `take g T/0 any=4` lease for 10 s. `ack g m` and `extend g m` use the newest receipt of a
+//! message, and with `old` the one before it.
+
+use std::fmt::Write;
+
+use broker::command_batch::{
+    LeaseAnswer, LeaseCommand, LeaseLimits, LeaseReceipt, LeaseSource, LeaseStart, LeaseTake,
+    ReceiptOutcome, ReceiptRenewal, TakeMode, TakeOrder,
+};
+use broker::id::{Position, SessionId};
+use broker::record::Record;
+
+use super::script_words::{ScriptWords, equals};
+use super::script_world::ScriptWorld;
+use super::test_node::tag_hash;
+use super::test_records::name_of;
+
+impl ScriptWorld {
+    pub fn lease_verb(&mut self, words: &ScriptWords<'_>, session: SessionId, line: &str) {
+        if words.plain[0] == "lease-limits" {
+            let limit = |name| words.number(name).expect("a limit");
+            return self.world.node.set_lease_limits(LeaseLimits {
+                of_group: limit("group"),
+                of_node: limit("node"),
+                guaranteed: limit("guaranteed"),
+            });
+        }
+        let token = self.world.token();
+        let (group, what) = (self.groups[words.plain[1]], words.plain[2]);
+        let duration_ms = words.time("for").unwrap_or(10_000);
+        let receipt = || {
+            let mut newest_first = self.receipts[what].iter().rev();
+            let known = newest_first
+                .nth(words.has("old").into())
+                .expect("it was taken");
+            let start = known.positions.start;
+            LeaseReceipt {
+                group,
+                positions: start..Position(start.0 + words.number("count").unwrap_or(1)),
+                ..known.clone()
+            }
+        };
+        let take = |mode| LeaseTake {
+            source: LeaseSource {
+                group,
+                first: self.partition(what),
+                any_of: words.number("any").map(|count| count as u32),
+            },
+            mode,
+            order: words
+                .number("attempt")
+                .map_or(TakeOrder::Free, |attempt| TakeOrder::Strict { attempt }),
+            messages_max: words.number("max").unwrap_or(32) as u32,
+            bytes_max: words.number("bytes").unwrap_or(1 << 20) as u32,
+            tags: words.value("tag").map(|tag| [tag_hash(tag)].into()),
+            filter: words.value("filter").map(equals),
+            wait_until: words.time("wait").map(|wait| self.world.now.plus(wait)),
+        };
+        let start = words
+            .number("last-unless-fewer")
+            .map_or(LeaseStart::First, LeaseStart::LastUnlessFewer);
+        let command = match words.plain[0] {
+            "ack" => LeaseCommand::Acknowledge {
+                token: Some(token),
+                receipt: receipt(),
+            },
+            "extend" => LeaseCommand::Extend {
+                token,
+                receipt: receipt(),
+                until: self.world.now.plus(duration_ms),
+                renewal: match words.has("keep") {
+                    true => ReceiptRenewal::Keep,
+                    false => ReceiptRenewal::Replace,
+                },
+            },
+            "progress" => LeaseCommand::Progress {
+                token,
+                group,
+                partition: self.partition(what),
+            },
+            verb => {
+                let take = take(match verb {
+                    "take" => TakeMode::Lease { duration_ms, start },
+                    "peek" => TakeMode::Peek,
+                    _ => TakeMode::Watch,
+                });
+                LeaseCommand::Take { token, take }
+            }
+        };
+        self.pending_commands.insert(token, line.into());
+        self.world.commands.push(session, command.into());
+    }
+
+    /// Also keeps the receipts. A redelivered message is shown as `name*count`.
+    pub fn render_lease(&mut self, line: &str, answer: LeaseAnswer) -> String {
+        let words = ScriptWords::of(line);
+        let result = match answer {
+            LeaseAnswer::Taken(taken) if words.plain[0] == "watch" => {
+                format!(" {}", taken.is_available)
+            }
+            LeaseAnswer::Taken(taken) => {
+                let mut names = String::new();
+                for one in &taken.messages {
+                    let record = Record::decode(&taken.records[one.record.clone()]);
+                    let name = name_of(record.expect("written by us").native);
+                    write!(names, " {name}").expect("a string");
+                    names.extend((one.redeliveries > 0).then(|| format!("*{}", one.redeliveries)));
+                    self.receipts.entry(name).or_default().push(LeaseReceipt {
+                        group: self.groups[words.plain[1]],
+                        partition: one.partition,
+                        positions: one.position..one.position.next(),
+                        stamp: taken.stamp,
+                    });
+                }
+                format!("{names} rest={}", taken.rest)
+            }
+            LeaseAnswer::Receipt(ReceiptOutcome::Valid(stamp)) => {
+                let known = self.receipts.get_mut(words.plain[2]).expect("it was taken");
+                let last = known.last().expect("not empty").clone();
+                known.extend((last.stamp < stamp).then_some(LeaseReceipt { stamp, ..last }));
+                " valid".into()
+            }
+            LeaseAnswer::Receipt(ReceiptOutcome::Replaced) => " replaced".into(),
+            LeaseAnswer::Receipt(ReceiptOutcome::NotLeased) => " not leased".into(),
+            LeaseAnswer::Receipt(ReceiptOutcome::Outside { first, next }) => {
+                format!(" outside {first}..{next}")
+            }
+            LeaseAnswer::Progress { cursor, next } => match cursor.zip(next) {
+                Some((cursor, next)) => format!(" {cursor}..{next}"),
+                None => " none".into(),
+            },
+            LeaseAnswer::Waiting(count) => format!(" {count}"),
+        };
+        format!("{line}:{result}")
+    }
+}
