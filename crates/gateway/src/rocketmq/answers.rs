@@ -34,6 +34,7 @@ impl RocketmqConnection {
             RequestContinuation::SentBack => responder.done(scope.cx),
             // The others do not publish.
             RequestContinuation::Pull(_)
+            | RequestContinuation::Pop(_)
             | RequestContinuation::Offset(_)
             | RequestContinuation::Stats(_)
             | RequestContinuation::Reset(_)
@@ -65,6 +66,7 @@ impl RocketmqConnection {
             RequestContinuation::Recall(unique) => {
                 recall::answer(responder, &unique, result, scope.cx)
             }
+            RequestContinuation::Pop(pop) => self.pop_answered(responder, pop, result, scope),
             RequestContinuation::Offset(asked) => {
                 self.offset_answered(responder, asked, result, scope)
             }
@@ -97,6 +99,7 @@ impl RocketmqConnection {
             // The others do not read.
             RequestContinuation::Send(_)
             | RequestContinuation::Batch(_)
+            | RequestContinuation::Pop(_)
             | RequestContinuation::Offset(_)
             | RequestContinuation::Reset(_)
             | RequestContinuation::Moved(_)

@@ -1,5 +1,5 @@
 //! Assigns queues to 5.x consumers that do not balance by themselves (request 400). They are told
-//! to pull; POP is not supported.
+//! to pull, or to pop if that is the [mode](super::pop::modes) of their group.
 
 use std::ops::Range;
 
@@ -13,6 +13,7 @@ use super::connection::{RocketmqConnection, RocketmqScope};
 use super::creation::RequestError;
 use super::dispatch::Request;
 use super::heartbeat::unreadable;
+use super::pop::modes;
 use super::topic::{self, TopicLookup};
 use crate::access::{Action, Resource};
 
@@ -64,23 +65,19 @@ impl RocketmqConnection {
         let resource = Resource::Group(&body.consumer_group);
         self.authorize(Action::Read, resource, scope)?;
         let queues = readable_queues(&body.topic, scope);
-        let count = queues.as_ref().map(|queues| queues.len() as u32);
-        let numbers = count.and_then(|count| assigned(&body, count, &scope.shared.clients));
-        let assignment = |number: u32| {
-            let (broker, queue) = *queues.as_ref()?.get(number as usize)?;
-            Some(MessageQueueAssignment {
-                attachments: None,
-                message_queue: MessageQueue {
-                    broker_name: broker.to_owned(),
-                    queue_id: queue as i32,
-                    topic: body.topic.clone(),
-                },
-                mode: Some(AssignmentMode::Pull),
-            })
+        let shares = modes::pop_shares(scope.cx.names, &body.topic, &body.consumer_group);
+        let assignment = |(broker, queue_id): (&str, i32)| MessageQueueAssignment {
+            attachments: None,
+            message_queue: MessageQueue {
+                broker_name: broker.to_owned(),
+                queue_id,
+                topic: body.topic.clone(),
+            },
+            mode: Some(shares.map_or(AssignmentMode::Pull, |_| AssignmentMode::Pop)),
         };
+        let own = queues.and_then(|queues| assigned(&body, &queues, shares, &scope.shared.clients));
         let response = QueryAssignmentResponse {
-            message_queue_assignments: numbers
-                .map(|numbers| numbers.into_iter().filter_map(assignment).collect()),
+            message_queue_assignments: own.map(|own| own.into_iter().map(assignment).collect()),
         };
         request.responder.body(&to_vec(&response), scope.cx);
         Ok(())
@@ -108,22 +105,38 @@ fn readable_queues<'s>(
     Some(queues)
 }
 
-/// The queues of the client that asks; `None` if it must keep what it has.
-fn assigned(
+/// The queues of the client that asks; `None` if it must keep what it has. Queue -1 is any queue of its broker.
+fn assigned<'s>(
     body: &QueryAssignmentBody,
-    queues: u32,
+    queues: &[(&'s str, u32)],
+    pop_shares: Option<i32>,
     clients: &RocketmqClients,
-) -> Option<Vec<u32>> {
+) -> Option<Vec<(&'s str, i32)>> {
+    let named = |(broker, queue): &(&'s str, u32)| (*broker, *queue as i32);
     if body.message_model? == MessageModel::Broadcasting {
-        return Some((0..queues).collect());
+        return Some(queues.iter().map(named).collect());
     }
     let ids = clients.consumer_group(&body.consumer_group)?.client_ids();
     let strategy = AllocationStrategy::named(&body.strategy_name)?;
+    let (count, members) = (queues.len() as u32, ids.len() as u32);
+    let allocate = |member| strategy.allocate(count, member, members);
     // A client that is not a member must release all queues.
     let member = ids.iter().position(|id| *id == body.client_id);
-    Some(member.map_or_else(Vec::new, |member| {
-        strategy.allocate(queues, member as u32, ids.len() as u32)
-    }))
+    let member = member.map(|member| member as u32);
+    let numbers = match pop_shares {
+        None => Some(member.map_or_else(Vec::new, allocate)),
+        Some(shares) => modes::popped_queues(shares, (member, members), count, allocate),
+    };
+    let Some(numbers) = numbers else {
+        let brokers = queues.chunk_by(|one, next| one.0 == next.0);
+        return Some(brokers.map(|of_broker| (of_broker[0].0, -1)).collect());
+    };
+    Some(
+        numbers
+            .iter()
+            .map(|number| named(&queues[*number as usize]))
+            .collect(),
+    )
 }
 
 #[cfg(test)]

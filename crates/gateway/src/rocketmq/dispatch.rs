@@ -205,6 +205,16 @@ impl RocketmqConnection {
                 result
             }
             Code::PullMessage | Code::LitePullMessage => self.pull(request, scope),
+            Code::PopMessage
+            | Code::AckMessage
+            | Code::BatchAckMessage
+            | Code::PeekMessage
+            | Code::ChangeMessageInvisibleTime
+            | Code::Notification
+            | Code::PollingInfo
+            | Code::PopRollback
+            | Code::SetMessageRequestMode
+            | Code::GetAllMessageRequestMode => self.dispatch_pop(request, scope),
             Code::ViewMessageById => self.view(request, scope),
             Code::QueryMessage => self.query(request, scope),
             Code::ConsumerSendMsgBack => self.send_back(request, scope),
@@ -312,8 +322,6 @@ impl RocketmqConnection {
             | Code::UpdateAndGetGroupForbidden
             | Code::CheckRocksdbCqWriteProgress
             | Code::ExportRocksdbConfigToJson
-            | Code::SetMessageRequestMode
-            | Code::GetAllMessageRequestMode
             | Code::UpdateAndCreateStaticTopic
             | Code::GetBrokerMemberGroup
             | Code::AddBroker
@@ -345,15 +353,7 @@ impl RocketmqConnection {
             | Code::AuthUpdateAcl
             | Code::AuthDeleteAcl
             | Code::AuthGetAcl
-            | Code::AuthListAcl
-            | Code::PopMessage
-            | Code::AckMessage
-            | Code::PeekMessage
-            | Code::ChangeMessageInvisibleTime
-            | Code::Notification
-            | Code::PollingInfo
-            | Code::PopRollback
-            | Code::BatchAckMessage => Err(unsupported(request.command.code).into()),
+            | Code::AuthListAcl => Err(unsupported(request.command.code).into()),
         }
     }
 }

@@ -20,6 +20,7 @@
 //!   physical offset in the protocol is the internal message reference.
 //! - A pull ([`pull`]) is a partition read; offsets ([`offset`]) are a group's cursors. Tools find
 //!   messages by id ([`lookup`]) and by key ([`query`]).
+//! - A pop ([`pop`]) leases messages to its group.
 //! - Messages sent back for a retry ([`retry`]) and delayed messages are new messages, invisible
 //!   until due. A sender can [`recall`] a timed one.
 //! - Transactions ([`transaction`]) work as in Apache: half messages in one internal partition,
@@ -32,7 +33,7 @@
 //! - Traffic is counted ([`traffic`], [`topic_traffic`]) for admin tools ([`runtime`],
 //!   [`broker_stats`]) and reports ([`report`]). Tools can also read settings ([`broker_settings`]).
 //!
-//! Caveats: POP and key-value configuration are not supported; see `docs/protocols/rocketmq.md`.
+//! Caveats: key-value configuration is not supported; see `docs/protocols/rocketmq.md`.
 
 mod admin;
 mod answers;
@@ -67,6 +68,7 @@ mod offset;
 mod open_connections;
 mod operated;
 mod pending;
+mod pop;
 mod pull;
 mod query;
 mod recall;

@@ -24,7 +24,7 @@ use crate::access::{Action, Resource};
 /// In a queue with fewer messages, a new group starts at the first message. Apache does the same
 /// while the whole queue is in memory. That includes an empty queue: a client that gets no offset asks
 /// for the end next, and would skip a message that arrives in between.
-const NEAR_MESSAGES_MAX: u64 = 1_000_000;
+pub const NEAR_MESSAGES_MAX: u64 = 1_000_000;
 /// Why the broker was asked for an offset.
 #[derive(Clone, Copy, Debug)]
 pub enum OffsetQuery {

@@ -8,6 +8,7 @@ use broker::refusal::Refusal;
 
 use super::client_calls::{CallOutcome, CallPurpose};
 use super::error::RocketmqError;
+use super::pop::PopContinuation;
 use super::responder::Responder;
 use super::token_map::{self, TokenMap};
 use super::transaction::{TRANSACTION_SESSION, TransactionTask};
@@ -35,6 +36,7 @@ pub enum RequestContinuation {
     Send(send::PendingSend),
     Batch(batch::PendingBatch),
     Pull(Box<pull::PullRequest>),
+    Pop(PopContinuation),
     Offset(offset::OffsetQuery),
     Stats(Box<stats::StatsRequest>),
     Reset(Box<reset::OffsetReset>),

@@ -26,14 +26,14 @@ use crate::convert::to_rocketmq::RocketmqLocation;
 use crate::frontend::Context;
 
 /// Limits for the response of one pull, whatever it asks for; the first message always fits.
-const MESSAGES_MAX: u32 = 32;
-const BYTES_MAX: u32 = 256 * 1024;
+pub const MESSAGES_MAX: u32 = 32;
+pub const BYTES_MAX: u32 = 256 * 1024;
 /// Maximum waiting time of a pull.
-const HOLD_MS_MAX: u64 = 120_000;
+pub const HOLD_MS_MAX: u64 = 120_000;
 /// While fewer requests are pending, a waiting pull counts for no user, which is cheaper.
-const UNCOUNTED_MAX: usize = 1024;
+pub const UNCOUNTED_MAX: usize = 1024;
 /// A user's share of the other waiting pulls. Further ones are answered immediately.
-const HELD_MAX: usize = (PartitionRead::WAITING_MAX - UNCOUNTED_MAX) / 2;
+pub const HELD_MAX: usize = (PartitionRead::WAITING_MAX - UNCOUNTED_MAX) / 2;
 
 /// A pull in progress.
 #[derive(Debug)]

@@ -1,7 +1,7 @@
 //! Reports refused changes of topics and groups.
 
 use remoting::RequestCode;
-use remoting::body::{SubscriptionGroupConfig, from_slice};
+use remoting::body::{SetMessageRequestModeBody, SubscriptionGroupConfig, from_slice};
 use remoting::header::Header;
 use remoting::header::client::DeleteSubscriptionGroup;
 use remoting::header::offset::ResetOffset;
@@ -22,6 +22,10 @@ pub(super) fn report(request: &Request<'_>, error: &RocketmqError, cx: &mut Cont
         RequestCode::UpdateAndCreateSubscriptionGroup => {
             let config = from_slice::<SubscriptionGroupConfig>(request.command.body).ok();
             (ChangeKind::SetGroup, config.map(|config| config.group_name))
+        }
+        RequestCode::SetMessageRequestMode => {
+            let body = from_slice::<SetMessageRequestModeBody>(request.command.body).ok();
+            (ChangeKind::SetGroup, body.map(|body| body.consumer_group))
         }
         RequestCode::DeleteSubscriptionGroup => {
             let header = DeleteSubscriptionGroup::parse(fields).ok();

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::command_batch::{Command, PartitionRead};
+use broker::command_batch::{Command, LeaseAnswer, LeaseCommand, PartitionRead};
 use broker::event::{CommandAnswer, PartitionBounds};
 use broker::id::{AddressId, BrokerGroup, ConsumerGroupId, Millis, PartitionId, Position};
 use broker::refusal::Refusal;
@@ -63,6 +63,8 @@ struct StatsRow {
     partition: PartitionId,
     bounds: PartitionBounds,
     cursor: Option<Position>,
+    /// The first message that was never popped.
+    popped: Option<Position>,
     /// The time of the last message that the row covers; 0 if unknown.
     time: Millis,
 }
@@ -97,7 +99,9 @@ impl StatsRequest {
         if let Some(row) = self.rows.get_mut(part / 2) {
             match result {
                 Ok(CommandAnswer::Bounds(bounds)) => row.bounds = *bounds,
-                Ok(CommandAnswer::Offset(cursor)) => row.cursor = *cursor,
+                Ok(CommandAnswer::Lease(LeaseAnswer::Progress { cursor, next })) => {
+                    (row.cursor, row.popped) = (*cursor, *next);
+                }
                 // A queue deleted meanwhile counts as empty.
                 Ok(_) | Err(_) => {}
             }
@@ -153,6 +157,7 @@ fn rows_of(
         partition: PartitionId::new(address, broker_group, number),
         bounds: PartitionBounds::default(),
         cursor: None,
+        popped: None,
         time: Millis(0),
     };
     (0..count).map(row).collect()
@@ -189,11 +194,11 @@ impl RocketmqConnection {
             let token = token_map::with_part(token, at * 2);
             let command = match question {
                 StatsQuery::Bounds => Command::Bounds { token, partition },
-                StatsQuery::Cursor(group) => Command::Cursor {
+                StatsQuery::Cursor(group) => Command::from(LeaseCommand::Progress {
                     token: token_map::with_part(token, at * 2 + 1),
                     group,
                     partition,
-                },
+                }),
                 StatsQuery::Time(offset) => Command::Read {
                     token,
                     read: PartitionRead {
@@ -423,7 +428,7 @@ impl RocketmqConnection {
                             broker_offset: row.bounds.next.0 as i64,
                             consumer_offset: cursor,
                             last_timestamp: row.time.0 as i64,
-                            pull_offset: Some(cursor),
+                            pull_offset: Some(row.popped.map_or(cursor, |next| next.0 as i64)),
                         };
                         (row.queue, offset)
                     })

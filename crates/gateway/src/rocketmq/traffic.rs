@@ -219,6 +219,24 @@ impl RocketmqConnection {
         total.clients.deliveries.delivered += messages as u64;
         self.counters.deliveries.delivered += messages as u64;
     }
+
+    /// Counts messages of POP consumers that were delivered again, or acknowledged.
+    pub fn count_receipts(
+        &mut self,
+        redelivered: u64,
+        acknowledged: u64,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        let total = scope
+            .shared
+            .traffic
+            .of_mut(self.broker_group)
+            .at(scope.cx.now);
+        for counters in [&mut total.clients.deliveries, &mut self.counters.deliveries] {
+            counters.redelivered += redelivered;
+            counters.acknowledged += acknowledged;
+        }
+    }
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ mod rocketmq_consuming;
 mod rocketmq_dashboard;
 mod rocketmq_dead_letters;
 mod rocketmq_limits;
+mod rocketmq_pop;
 mod rocketmq_queries;
 mod rocketmq_recall;
 mod rocketmq_retention;

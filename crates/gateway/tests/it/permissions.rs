@@ -18,6 +18,7 @@ use crate::harness::GatewayHarness;
 use crate::harness_access::SIGNING_SECRET;
 use crate::openwire_client::{OpenwireTestClient, queue, topic};
 use crate::rocketmq_client::{ReceivedCommand, RocketmqTestClient, send_fields};
+use crate::rocketmq_pop::pop_fields;
 use crate::transcript::harness;
 
 const USER: &str = "guest";
@@ -178,6 +179,32 @@ const TABLE: &[Row] = &[
     }),
     Row("RocketMQ: pull retries", &["r CG"], |w, c| {
         c.rocketmq.pull(w, "%RETRY%CG", 0, "*").code.to_string()
+    }),
+    Row("RocketMQ: pop", &["r T", "r CG"], |w, c| {
+        let answer = c
+            .rocketmq
+            .request(w, RequestCode::PopMessage, &pop_fields(&[]), &[]);
+        answer.code.to_string()
+    }),
+    Row("RocketMQ: ack", &["r T", "r CG"], |w, c| {
+        let answer = c
+            .rocketmq
+            .request(w, RequestCode::AckMessage, &pop_fields(&[]), &[]);
+        answer.code.to_string()
+    }),
+    Row("RocketMQ: ack a batch", &["r T", "r CG"], |w, c| {
+        let body = br#"{"acks":[{"b":"AQ==","c":"CG","t":"T"}]}"#;
+        let answer = c
+            .rocketmq
+            .request(w, RequestCode::BatchAckMessage, &[], body);
+        answer.code.to_string()
+    }),
+    Row("RocketMQ: set the consume mode", &["c CG"], |w, c| {
+        let body = br#"{"consumerGroup":"CG","mode":"POP","topic":"T"}"#;
+        let answer = c
+            .rocketmq
+            .request(w, RequestCode::SetMessageRequestMode, &[], body);
+        answer.code.to_string()
     }),
     Row("RocketMQ: count messages", &["r T", "r CG"], |w, c| {
         let fields = [("statsName", "GROUP_GET_NUMS"), ("statsKey", "T@CG")];

@@ -167,10 +167,10 @@ fn refusals_have_the_codes_of_apache() {
         (missing.code, missing.remark.as_str()),
         (1, "the custom field <producerGroup> is null")
     );
-    let unserved = new.request(&mut world, Code::PopMessage, &[], &[]);
+    let unserved = new.request(&mut world, Code::AddBroker, &[], &[]);
     assert_eq!(
         (unserved.code, unserved.remark.as_str()),
-        (3, " request type 200050 not supported")
+        (3, " request type 902 not supported")
     );
 }
 

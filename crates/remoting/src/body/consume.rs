@@ -1,4 +1,4 @@
-//! Bodies for queue assignment by the broker (400, 401), direct consumption (309) and subscriptions
+//! Bodies for queue assignment by the broker (400 to 402), batches of acks (200151), direct consumption (309) and subscriptions
 //! (345).
 
 use std::collections::BTreeMap;
@@ -49,6 +49,37 @@ body! {
         "mode" mode: Option<AssignmentMode> = Some(AssignmentMode::Pull),
         "popShareQueueNum" pop_share_queue_num: i32,
         "topic" topic: String,
+    }
+}
+
+body! {
+    /// The answer to 402: the settings by topic and group.
+    pub struct MessageRequestModes {
+        "messageRequestModeMap" message_request_mode_map: BTreeMap<String, BTreeMap<String, SetMessageRequestModeBody>>,
+    }
+}
+
+body! {
+    /// 200151 BATCH_ACK_MESSAGE.
+    pub struct BatchAckBody {
+        "acks" acks: Vec<BatchAck>,
+        "brokerName" broker_name: Option<String>,
+    }
+}
+
+body! {
+    /// Messages of one queue with the same pop time.
+    pub struct BatchAck {
+        /// The bytes of a Java `BitSet` in base64. Bit 0 stands for the start offset.
+        "b" bit_set: String,
+        "c" consumer_group: String,
+        "it" invisible_time: i64,
+        "pt" pop_time: i64,
+        "q" queue_id: i32,
+        "r" retry: String,
+        "rq" revive_queue_id: i32,
+        "so" start_offset: i64,
+        "t" topic: String,
     }
 }
 

@@ -21,9 +21,9 @@ pub use client::{
     ProducerConnection, ProducerData, ProducerInfo, ProducerTable, SubscriptionData,
 };
 pub use consume::{
-    AssignmentMode, ConsumeMessageDirectlyResult, ConsumeResult, MessageQueueAssignment,
-    QueryAssignmentBody, QueryAssignmentResponse, QuerySubscriptionResponse,
-    SetMessageRequestModeBody,
+    AssignmentMode, BatchAck, BatchAckBody, ConsumeMessageDirectlyResult, ConsumeResult,
+    MessageQueueAssignment, MessageRequestModes, QueryAssignmentBody, QueryAssignmentResponse,
+    QuerySubscriptionResponse, SetMessageRequestModeBody,
 };
 pub use group::{
     CustomizedRetryPolicy, ExponentialRetryPolicy, GroupList, GroupRetryPolicy,

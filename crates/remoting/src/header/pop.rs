@@ -55,6 +55,8 @@ headers! {
         "extraInfo" extra_info: HeaderText<'a>,
         "offset" offset: i64,
         "invisibleTime" invisible_time: i64,
+        /// Troika's own: the pop time stays, and with it the handle.
+        "keepHandle" keep_handle: Option<bool>,
     }
 
     /// The answer to 200053. The new pop time invalidates the old handle.
