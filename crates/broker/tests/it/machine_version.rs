@@ -459,7 +459,8 @@ fn the_recorded_recalls_have_their_digest_from_every_checkpoint() {
 
 /// The facts of [`lease_facts`] as they are logged, and the digest after them.
 const LEASES: [&str; 2] = [
-    "3701d10f01e8073501d10f01e9070887a0f1c2b134d2d4030e00053601d10f01eb07023501d10f01ee070187a0f1c2b134d2d4030e01053701d10f01fc07",
+    "3701d10f01e8073501d10f01e9070887a0f1c2b134d2d4030e00053601d10f01eb0702\
+     3501d10f01ee070187a0f1c2b134d2d4030e01053701d10f01fc07",
     "ae7c747626f75ee80fbd6a6c97ad8ab9cba8c85af11f1675a4b22eadfb8ca1a8",
 ];
 

@@ -1,5 +1,5 @@
-//! Bodies for queue assignment by the broker (400 to 402), batches of acks (200151), direct consumption (309) and subscriptions
-//! (345).
+//! Bodies for queue assignment by the broker (400 to 402), batches of acks (200151), direct
+//! consumption (309) and subscriptions (345).
 
 use std::collections::BTreeMap;
 

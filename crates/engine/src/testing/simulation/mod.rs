@@ -3,8 +3,8 @@
 //! slow, loses data, tears writes, fills up and fails. Some messages fit into no cache, and in some
 //! scenarios each read takes up to a second.
 //!
-//! [`frontends`] adds the protocols. [`cluster`] runs both kinds of scenarios on three members. [`jobs`] has
-//! scenarios of its own.
+//! [`frontends`] adds the protocols. [`cluster`] runs both kinds of scenarios on three members. [`jobs`] and
+//! [`leases`] have scenarios of their own.
 //!
 //! Both simulations report to the same [`judge`], which knows nothing of protocols, pages, log
 //! entries and checkpoints. This simulation sees more than clients do: the positions of messages,
@@ -44,6 +44,7 @@ mod follower;
 pub(crate) mod frontends;
 mod jobs;
 mod judge;
+mod leases;
 mod message;
 pub(crate) mod node;
 mod partitions;

@@ -24,7 +24,7 @@
 //!
 //! Caveats: clients send only valid requests, which are refused only if the disk or a queue is full,
 //! or memory is short. There are no expiring messages, volatile queues, `no_ack`, selectors, shared
-//! RocketMQ consumer groups, retries or POP: scripts and the simulation of the node test those. An
+//! RocketMQ consumer groups, retries or POP: scripts and the other simulations test those. An
 //! orderly stop does not wait for dead letters: they stay in their old queue.
 
 mod amqp;

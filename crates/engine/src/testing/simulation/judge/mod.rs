@@ -17,6 +17,7 @@
 
 mod branches;
 mod groups;
+mod leases;
 mod partitions;
 mod positions;
 mod queues;
@@ -25,6 +26,7 @@ mod restarts;
 mod violations;
 
 pub(super) use groups::{AtomicGroup, AtomicGroupState};
+pub(super) use leases::{LeaseJudge, LeasedPlace, UsedReceipt};
 pub(super) use partitions::{OffsetCommit, PartitionJudge, PartitionListing};
 pub(super) use queues::{ExpectedState, JudgedDelivery, QueueJudge, ReceivedMessage};
 pub(super) use recalls::RecallJudge;
