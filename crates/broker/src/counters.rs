@@ -196,7 +196,7 @@ pub struct PartitionReport {
 pub struct CursorReport {
     pub partition: PartitionId,
     pub group: ConsumerGroupId,
-    /// The number of stored messages after the cursor.
+    /// The number of stored messages after the cursor, without those that were acknowledged one by one.
     pub lag: u64,
 }
 

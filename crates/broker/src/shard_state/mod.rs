@@ -222,8 +222,9 @@ impl ShardState {
         cursors.map(|((partition, group), offset)| {
             let state = self.partitions.get(partition);
             let unread = |state: &PartitionState| {
-                let from = state.first.max(*offset);
-                state.pages.next().0.saturating_sub(from.0)
+                let leases = self.leases.get(&(*partition, *group));
+                let (next, leased) = leases.map_or((*offset, 0), |it| (it.next(), it.messages()));
+                state.pages.next().0.saturating_sub(state.first.max(next).0) + leased
             };
             CursorReport {
                 partition: *partition,

@@ -128,7 +128,12 @@ impl ScriptWorld {
                 format!(" outside {first}..{next}")
             }
             LeaseAnswer::Progress { cursor, next } => match cursor.zip(next) {
-                Some((cursor, next)) => format!(" {cursor}..{next}"),
+                Some((cursor, next)) => {
+                    let key = (self.partition(words.plain[2]), self.groups[words.plain[1]]);
+                    let mut reports = self.world.node.cursors_after(None);
+                    let report = reports.find(|one| (one.partition, one.group) == key);
+                    format!(" {cursor}..{next} lag={}", report.map_or(0, |one| one.lag))
+                }
                 None => " none".into(),
             },
             LeaseAnswer::Waiting(count) => format!(" {count}"),
