@@ -334,10 +334,6 @@ impl ScriptWorld {
             "take" | "peek" | "watch" | "ack" | "extend" | "progress" | "lease-limits" => {
                 self.lease_verb(&words, session, line);
             }
-            "delete-group" => {
-                let name = plain[1].into();
-                self.change(session, line, TopologyChange::DeleteGroup { name });
-            }
             "bounds" => {
                 let partition = self.partition(plain[1]);
                 self.ask(session, line, |token| Command::Bounds { token, partition });
