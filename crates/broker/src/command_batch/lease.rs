@@ -83,7 +83,7 @@ pub enum TakeMode {
     },
     /// Returns messages that were never leased, and changes nothing.
     Peek,
-    /// Returns no message: only [`TakenMessages::is_available`].
+    /// Returns no message: only [`TakeResult::is_available`].
     Watch,
 }
 
@@ -142,7 +142,7 @@ impl Default for LeaseLimits {
 
 #[derive(Clone, PartialEq, Debug)]
 pub enum LeaseAnswer {
-    Taken(Box<TakenMessages>),
+    Taken(Box<TakeResult>),
     Receipt(ReceiptOutcome),
     /// The first position that is not acknowledged, and the first that was never leased.
     Progress {
@@ -166,7 +166,7 @@ pub enum ReceiptOutcome {
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct TakenMessages {
+pub struct TakeResult {
     /// For the receipts. It is the time of the take, or a little later, so that no message gets a stamp twice.
     pub stamp: Millis,
     /// In the order of partition and position.
@@ -184,7 +184,7 @@ pub struct TakenMessage {
     pub partition: PartitionId,
     pub position: Position,
     pub message: MessageRef,
-    /// Its place in [`TakenMessages::records`].
+    /// Its place in [`TakeResult::records`].
     pub record: Range<usize>,
     pub redeliveries: u32,
     /// When it was first leased; `None` if that is now.

@@ -15,7 +15,7 @@ pub use consume::{
 };
 pub use lease::{
     LeaseAnswer, LeaseCommand, LeaseLimits, LeaseReceipt, LeaseSource, LeaseStart, LeaseTake,
-    ReceiptOutcome, ReceiptRenewal, TakeMode, TakeOrder, TakenMessage, TakenMessages,
+    ReceiptOutcome, ReceiptRenewal, TakeMode, TakeOrder, TakeResult, TakenMessage,
 };
 pub use message_batch::{
     Destination, Destinations, IndexSummary, MessageBatch, MessageHead, record_ranges,

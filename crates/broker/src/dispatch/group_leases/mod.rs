@@ -24,7 +24,7 @@ mod waiters;
 use std::collections::{BTreeSet, VecDeque};
 
 use super::Dispatch;
-use crate::command_batch::{LeaseTake, TakenMessages};
+use crate::command_batch::{LeaseTake, TakeResult};
 use crate::event::{Effects, Records};
 use crate::id::{Index, Millis, PartitionId, Position, SessionId, Token};
 use crate::shard_state::{Fact, LeaseKey, ShardState};
@@ -82,7 +82,7 @@ pub(crate) struct LeaseContext<'a> {
 }
 
 /// An answer that must wait until the log entry is applied.
-pub(crate) type GrantedTake = (SessionId, Token, Box<TakenMessages>);
+pub(crate) type GrantedTake = (SessionId, Token, Box<TakeResult>);
 
 impl GroupLeases {
     pub fn add(&mut self, session: SessionId, token: Token, take: LeaseTake) {

@@ -3,7 +3,7 @@
 use super::choice::{ChosenMessage, TakeChoice, is_repeated};
 use super::{GrantedTake, LeaseContext, PendingTake, STEP_COST_MAX};
 use crate::command_batch::{
-    LeaseAnswer, LeaseSource, LeaseTake, TakeMode, TakeOrder, TakenMessage, TakenMessages,
+    LeaseAnswer, LeaseSource, LeaseTake, TakeMode, TakeOrder, TakeResult, TakenMessage,
 };
 use crate::dispatch::Dispatch;
 use crate::event::{CommandAnswer, Effects, Event, Load};
@@ -38,7 +38,7 @@ impl<'a, 'e> TakeStep<'a, 'e> {
     }
 
     /// Answers without waiting for the log.
-    fn answer(&mut self, pending: &PendingTake, result: Result<TakenMessages, Refusal>) {
+    fn answer(&mut self, pending: &PendingTake, result: Result<TakeResult, Refusal>) {
         let answer = |taken| CommandAnswer::Lease(LeaseAnswer::Taken(Box::new(taken)));
         self.effects.events.push(Event::Done {
             session: pending.session,
@@ -151,7 +151,7 @@ impl Dispatch {
         turn: &mut u32,
         count: u32,
         step: &mut TakeStep<'_, '_>,
-    ) -> (TakenMessages, Option<Load>) {
+    ) -> (TakeResult, Option<Load>) {
         let (context, source) = (step.context, take.source);
         let room = match take.mode {
             TakeMode::Lease { start, .. } => {
@@ -182,11 +182,11 @@ impl Dispatch {
         let stamps = chosen
             .iter()
             .filter_map(|one| Some(one.earlier?.stamp.plus(1)));
-        let mut taken = TakenMessages {
+        let mut taken = TakeResult {
             stamp: stamps.fold(self.group_leases.table.stamp(context.now), Millis::max),
             messages: Vec::with_capacity(chosen.len()),
             records: Vec::with_capacity(choice.bytes as usize),
-            ..TakenMessages::default()
+            ..TakeResult::default()
         };
         for one in &choice.chosen {
             let start = taken.records.len();
@@ -210,7 +210,7 @@ impl Dispatch {
         (taken, load)
     }
 
-    fn grant(&mut self, take: &LeaseTake, taken: &TakenMessages, until: Millis) {
+    fn grant(&mut self, take: &LeaseTake, taken: &TakeResult, until: Millis) {
         let is_run = |one: &TakenMessage, next: &TakenMessage| {
             (
                 one.partition,

@@ -6,7 +6,7 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-use broker::command_batch::{LeaseTake, TakeMode, TakeOrder, TakenMessage, TakenMessages};
+use broker::command_batch::{LeaseTake, TakeMode, TakeOrder, TakeResult, TakenMessage};
 use broker::id::{ConsumerGroupId, PartitionId};
 use broker::refusal::Refusal;
 use remoting::ResponseCode;
@@ -52,7 +52,7 @@ impl PopRequest {
         self.topic.starts_with(topic::RETRY_PREFIX).into()
     }
 
-    fn header(&self, taken: &TakenMessages) -> PopMessageResponse<'static> {
+    fn header(&self, taken: &TakeResult) -> PopMessageResponse<'static> {
         let header = PopMessageResponse {
             rest_num: taken.rest as i64,
             ..PopMessageResponse::default()
@@ -113,7 +113,7 @@ impl RocketmqConnection {
         &mut self,
         responder: Responder,
         pop: &PopRequest,
-        taken: &TakenMessages,
+        taken: &TakeResult,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let header = pop.header(taken);
