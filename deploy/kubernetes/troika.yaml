@@ -15,6 +15,7 @@ spec:
     - {name: nameserver, port: 9876}
     - {name: remoting, port: 10911}
     - {name: remoting-vip, port: 10909}
+    - {name: grpc, port: 8081}
     - {name: management, port: 15672}
     - {name: metrics, port: 15692}
     - {name: activemq-api, port: 8161}
@@ -61,6 +62,7 @@ spec:
             - {name: nameserver, containerPort: 9876}
             - {name: remoting, containerPort: 10911}
             - {name: remoting-vip, containerPort: 10909}
+            - {name: grpc, containerPort: 8081}
             - {name: management, containerPort: 15672}
             - {name: metrics, containerPort: 15692}
             - {name: activemq-api, containerPort: 8161}

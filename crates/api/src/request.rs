@@ -255,6 +255,9 @@ pub enum ChangeRequest {
         /// Default: as many as it has; 16 for a new group.
         #[serde(default)]
         retries: Option<u32>,
+        /// Whether its gRPC consumers get the messages of a queue in order. Default: unchanged; not for a new group.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        ordered: Option<bool>,
     },
     /// Deletes a RocketMQ group with its offsets.
     DeleteGroup {

@@ -25,6 +25,9 @@ pub enum GroupVerb {
         /// Dead-letter a message after this many retries [default: unchanged, or 16]
         #[arg(long, value_name = "COUNT")]
         retries: Option<u32>,
+        /// Give gRPC consumers the messages of a queue in order [default: unchanged, or false]
+        #[arg(long, value_name = "BOOL", hide_possible_values = true)]
+        ordered: Option<bool>,
         #[command(flatten)]
         place: VhostOption,
         #[command(flatten)]
@@ -74,12 +77,14 @@ pub fn change_group(verb: GroupVerb) -> Result<(), CommandFailure> {
         GroupVerb::Declare {
             name,
             retries,
+            ordered,
             place: VhostOption { vhost },
             server,
         } => server.change(ChangeRequest::DeclareGroup {
             vhost,
             name,
             retries,
+            ordered,
         }),
         GroupVerb::Delete {
             name,

@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 124] = [
+pub(super) const KEYS: [&str; 125] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -25,6 +25,7 @@ pub(super) const KEYS: [&str; 124] = [
     "listeners.nameserver",
     "listeners.remoting",
     "listeners.remoting_vip",
+    "listeners.grpc",
     "listeners.management",
     "listeners.metrics",
     "listeners.activemq_api",
@@ -337,6 +338,7 @@ impl ConfigValueKind {
             | "listeners.stomp_wss"
             | "listeners.web_stomp"
             | "listeners.web_stomp_tls"
+            | "listeners.grpc"
             | "listeners.auto"
             | "listeners.auto_tls" => ConfigValueKind::PortOrFalse,
             "listeners.web_origins" => ConfigValueKind::Origins,

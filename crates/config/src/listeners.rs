@@ -39,6 +39,8 @@ pub struct ListenersConfig {
     pub remoting: u16,
     /// Port of RocketMQ's VIP channel. Default: `remoting` minus 2, as clients compute it.
     pub remoting_vip: Option<u16>,
+    /// RocketMQ's gRPC clients, with and without TLS.
+    pub grpc: OptionalPort,
     /// RabbitMQ's HTTP API.
     pub management: u16,
     /// Metrics for Prometheus.
@@ -92,6 +94,7 @@ impl Default for ListenersConfig {
             nameserver: 9876,
             remoting: 10911,
             remoting_vip: None,
+            grpc: OptionalPort::Usual(8081),
             management: 15672,
             metrics: 15692,
             activemq_api: 8161,
@@ -147,6 +150,7 @@ impl ListenersConfig {
                 let beside = ListenersConfig::vip_beside(self.remoting);
                 Some(self.remoting_vip.unwrap_or(beside))
             }
+            ListenerName::Grpc => self.optional(self.grpc),
             ListenerName::Management => Some(self.management),
             ListenerName::Metrics => Some(self.metrics),
             ListenerName::ActivemqApi => Some(self.activemq_api),
@@ -181,6 +185,7 @@ impl ListenersConfig {
             ListenerName::Nameserver => Some(&mut self.nameserver),
             ListenerName::Remoting => Some(&mut self.remoting),
             ListenerName::RemotingVip => self.remoting_vip.as_mut(),
+            ListenerName::Grpc => self.grpc.chosen_mut(),
             ListenerName::Management => Some(&mut self.management),
             ListenerName::Metrics => Some(&mut self.metrics),
             ListenerName::ActivemqApi => Some(&mut self.activemq_api),
@@ -270,10 +275,11 @@ pub enum ListenerName {
     WebStompTls,
     Auto,
     AutoTls,
+    Grpc,
 }
 
 impl ListenerName {
-    pub const ALL: [ListenerName; 19] = [
+    pub const ALL: [ListenerName; 20] = [
         ListenerName::Amqp,
         ListenerName::Openwire,
         ListenerName::Nameserver,
@@ -293,6 +299,7 @@ impl ListenerName {
         ListenerName::WebStompTls,
         ListenerName::Auto,
         ListenerName::AutoTls,
+        ListenerName::Grpc,
     ];
 
     /// Whether its connections use HTTP.
@@ -309,6 +316,7 @@ impl ListenerName {
             | ListenerName::Nameserver
             | ListenerName::Remoting
             | ListenerName::RemotingVip
+            | ListenerName::Grpc
             | ListenerName::Stomp
             | ListenerName::Stomps
             | ListenerName::StompWs
@@ -322,8 +330,12 @@ impl ListenerName {
 
     /// Whether it is for OpenWire or STOMP.
     pub(crate) fn is_of_activemq(self) -> bool {
-        use ListenerName::{Amqp, Amqps, Nameserver, Remoting, RemotingVip};
-        !self.is_http() && !matches!(self, Amqp | Amqps | Nameserver | Remoting | RemotingVip)
+        use ListenerName::{Amqp, Amqps, Grpc, Nameserver, Remoting, RemotingVip};
+        !self.is_http()
+            && !matches!(
+                self,
+                Amqp | Amqps | Grpc | Nameserver | Remoting | RemotingVip
+            )
     }
 
     /// Whether its connections always use TLS.
@@ -341,6 +353,7 @@ impl ListenerName {
             | ListenerName::Nameserver
             | ListenerName::Remoting
             | ListenerName::RemotingVip
+            | ListenerName::Grpc
             | ListenerName::Management
             | ListenerName::Metrics
             | ListenerName::ActivemqApi
@@ -372,6 +385,7 @@ impl ListenerName {
             ListenerName::WebStompTls => "web_stomp_tls",
             ListenerName::Auto => "auto",
             ListenerName::AutoTls => "auto_tls",
+            ListenerName::Grpc => "grpc",
         }
     }
 }

@@ -469,6 +469,7 @@ tags = ["management"]
             .args(["--stomp-ws-port", &self.ports.stomp_ws.to_string()])
             .args(["--web-stomp-port", &self.ports.web_stomp.to_string()])
             .args(["--auto-port", &self.ports.auto.to_string()])
+            .args(["--grpc-port", &self.ports.grpc.to_string()])
             .args(flags)
             .envs(self.environment.iter().copied())
             // For placeholders in an `activemq.xml`.

@@ -174,7 +174,8 @@ impl ControlState {
                 vhost,
                 name,
                 retries,
-            } => groups::declare(handle, vhost, name, *retries).map(done),
+                ordered,
+            } => groups::declare(handle, vhost, name, *retries, *ordered).map(done),
             ChangeRequest::DeleteGroup {
                 vhost,
                 name,

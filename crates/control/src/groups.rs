@@ -18,11 +18,12 @@ pub(super) fn declare(
     vhost: &str,
     name: &str,
     retries_max: Option<u32>,
+    is_ordered: Option<bool>,
 ) -> Result<(), ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
     require_rocketmq(handle, vhost, scope)?;
-    let declared = rocketmq::declare_group(scope, name, retries_max);
+    let declared = rocketmq::declare_group(scope, name, retries_max, is_ordered);
     let change = declared.map_err(ControlError::Refused)?;
     change_in(handle, scope.namespace(), change).map(drop)
 }

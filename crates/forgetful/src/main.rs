@@ -16,7 +16,7 @@ use toml::Value;
 use disk::{ForgetfulDisk, ForgetfulLimits};
 
 /// The flags and their configuration keys.
-const FLAGS: [(&str, &str); 13] = [
+const FLAGS: [(&str, &str); 14] = [
     ("--data-dir", "data_dir"),
     ("--amqp-port", "listeners.amqp"),
     ("--openwire-port", "listeners.openwire"),
@@ -30,6 +30,7 @@ const FLAGS: [(&str, &str); 13] = [
     ("--stomp-ws-port", "listeners.stomp_ws"),
     ("--web-stomp-port", "listeners.web_stomp"),
     ("--auto-port", "listeners.auto"),
+    ("--grpc-port", "listeners.grpc"),
 ];
 
 fn main() -> ExitCode {

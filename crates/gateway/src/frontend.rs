@@ -317,6 +317,10 @@ pub trait Connections {
     fn stomp_dialect(&self, _session: SessionId) -> StompDialect {
         StompDialect::default()
     }
+    /// Whether the requests of a RocketMQ connection are translated from gRPC.
+    fn is_grpc(&self, _session: SessionId) -> bool {
+        false
+    }
     /// The user for whom the server has opened this connection to itself. The server has checked
     /// the credentials, so the login needs none. Always `None` for a connection from the network.
     fn local_user(&self, _session: SessionId) -> Option<Arc<str>> {

@@ -1,1 +1,67 @@
-//! RocketMQ's gRPC protocol.
+//! RocketMQ's gRPC protocol, as a translation to remoting. Sending, transactions, POP and recall exist once, in the
+//! front end; so do authentication, permissions, limits and the lists of clients.
+//!
+//! ```text
+//! client ⇄ socket ⇄ hyper, tonic (`framing`) ⇄ calls ⇄ link ⇄ the RocketMQ front end
+//! ```
+//!
+//! The reactor accepts a client, and [gives its socket away](server::grpc_clients) on the leader. One thread serves
+//! all of them (`connection`); it starts with the first. [`proto`] has the messages, and [`translate`] converts them
+//! without I/O.
+//!
+//! Invariants:
+//! - A connection to the front end belongs to one client's socket, and each ends with the other.
+//! - Receipts and transaction ids contain all that is needed to use them, on any connection and after an election.
+//! - No request body is read before the front end has accepted credentials on its connection.
+//! - The size of a request, and that of its decoded form, is checked before the memory is allocated.
+//!
+//! Caveats: leases are renewed only while the connection that received them lasts. Compressed calls, lite topics,
+//! priorities and the pull consumer are refused.
+
+mod budget;
+mod calls;
+mod connection;
+mod framing;
+mod link;
+pub mod proto;
+mod session;
+mod socket;
+pub mod translate;
+
+// The fuzz target uses the name of the crate.
+#[cfg(test)]
+extern crate self as grpc;
+
+use std::io;
+
+use server::grpc_clients::{GrpcClient, GrpcTranslation};
+use tokio::sync::mpsc::{self, UnboundedSender};
+use tokio::task::LocalSet;
+
+/// Costs nothing until its first client.
+pub fn serve() -> GrpcTranslation {
+    let mut thread: Option<UnboundedSender<GrpcClient>> = None;
+    Box::new(move |client| {
+        let clients = match thread.take().filter(|clients| !clients.is_closed()) {
+            Some(running) => running,
+            None => start_thread()?,
+        };
+        let sent = thread.insert(clients).send(client);
+        sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+    })
+}
+
+/// The thread ends with the sender. The reactor's limit of connections bounds the channel.
+fn start_thread() -> io::Result<UnboundedSender<GrpcClient>> {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_all().build()?;
+    let (clients, mut received) = mpsc::unbounded_channel();
+    let accept = async move {
+        while let Some(client) = received.recv().await {
+            tokio::task::spawn_local(connection::serve(client));
+        }
+    };
+    let thread = std::thread::Builder::new().name("grpc".into());
+    thread.spawn(move || LocalSet::new().block_on(&runtime, accept))?;
+    Ok(clients)
+}

@@ -128,6 +128,7 @@ pub(super) fn put_group(request: &ApiRequest, body: JsonBody<GroupFields>) -> Ap
         vhost: request.path("vhost").to_owned(),
         name: name.to_owned(),
         retries,
+        ordered: None,
     })?;
     Ok(ApiReply::put(is_new))
 }

@@ -49,6 +49,8 @@ pub mod java;
 
 pub mod signature;
 
+pub mod grpc;
+
 mod bytes;
 
 pub use code::{Language, RequestCode, ResponseCode, Version};

@@ -13,6 +13,7 @@ use config::LimitsConfig;
 use gateway::frontend::{CloseMode, Peer, TlsIdentity, UNAUTHENTICATED_BYTES_MAX};
 
 use crate::client_log::KnownClient;
+use crate::grpc_clients::GrpcOrigin;
 use crate::relay::RelayOrigin;
 use crate::relay::header::ClientTls;
 use crate::tls::TlsMode;
@@ -90,6 +91,8 @@ pub struct Connection {
     pub websocket: Option<Box<WebSocketStream>>,
     /// The socket is a link from the member that the client has dialled.
     pub relayed: Option<Box<RelayOrigin>>,
+    /// The socket leads to the translation of gRPC, which has the client's.
+    pub grpc: Option<Box<GrpcOrigin>>,
     /// Counts it for the limit of its listener, also while it is relayed.
     pub listener_place: Option<Arc<()>>,
     /// The user of a [`LocalClient`](crate::local_client::LocalClient). Lists omit such connections.
@@ -162,6 +165,7 @@ impl Connection {
             awaits_opening: false,
             websocket: None,
             relayed: None,
+            grpc: None,
             listener_place: None,
             local_user: None,
         }
@@ -322,6 +326,9 @@ impl Connection {
 
     /// What the client has negotiated with the node that it dialled.
     pub fn client_tls(&self) -> Option<ClientTls> {
+        if let Some(origin) = &self.grpc {
+            return origin.tls.clone();
+        }
         match &self.relayed {
             Some(origin) => origin.tls.clone(),
             None => self.tls.as_ref().map(|tls| ClientTls {

@@ -21,6 +21,7 @@ use crate::audit::RefusedChanges;
 use crate::client_log::ClientLog;
 use crate::connection::{Connection, PendingClose};
 use crate::fair_queue::{FairQueue, displaced};
+use crate::grpc_clients::{GrpcOrigin, TlsStream};
 use crate::throttle::network;
 
 /// The longest grace period that a front end can set.
@@ -29,6 +30,8 @@ const GRACE_MAX: Duration = Duration::from_secs(3600);
 const SPARE_BUFFERS_MAX: usize = 64;
 const SPARE_BUFFER_BYTES_MAX: usize = 1 << 20;
 const NEW_BUFFER_BYTES: usize = 4 << 10;
+/// The translation has two for each gRPC client.
+const GRPC_DESCRIPTORS: usize = 2;
 
 /// Index of a connection in the table, also its mio token.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -56,7 +59,7 @@ pub struct ConnectionTable {
     slots: Vec<SlotState>,
     free: Vec<ConnectionSlot>,
     count: usize,
-    /// Those of which this process has the other end, too.
+    /// Further descriptors of those of which this process has the other end, too.
     local_count: usize,
     /// Connections since the start.
     opened: u64,
@@ -127,6 +130,22 @@ impl ConnectionTable {
         {
             self.local_count += 1;
         }
+    }
+
+    /// Puts a local socket in the place of a gRPC client's, which it returns with its TLS.
+    pub fn replace_for_grpc(
+        &mut self,
+        slot: ConnectionSlot,
+        local: TcpStream,
+    ) -> Option<(TcpStream, Option<Box<TlsStream>>)> {
+        let connection = self.slots[slot.0 as usize].connection.as_mut()?;
+        let tls = connection.client_tls();
+        connection.grpc = Some(Box::new(GrpcOrigin { tls }));
+        connection.peer_closed = false;
+        connection.became_writable();
+        self.local_count += GRPC_DESCRIPTORS;
+        let socket = std::mem::replace(connection.socket_mut(), local);
+        Some((socket, connection.tls.take()))
     }
 
     /// The number of connections since the start.
@@ -248,6 +267,7 @@ impl ConnectionTable {
         let connection = self.slots.get_mut(slot.0 as usize)?.connection.take()?;
         self.count -= 1;
         self.local_count -= usize::from(connection.local_user.is_some());
+        self.local_count -= GRPC_DESCRIPTORS * usize::from(connection.grpc.is_some());
         self.closed_bytes.received += connection.received_bytes;
         self.closed_bytes.sent += connection.sent_bytes;
         if let Some(namespace) = &connection.namespace {
@@ -500,6 +520,12 @@ impl Connections for ConnectionTable {
         let slot = self.find(session).map(|slot| &self.slots[slot.0 as usize]);
         let connection = slot.and_then(|slot_state| slot_state.connection.as_ref());
         connection.map_or_else(StompDialect::default, |it| it.transport.dialect)
+    }
+
+    fn is_grpc(&self, session: SessionId) -> bool {
+        let slot = self.find(session).map(|slot| &self.slots[slot.0 as usize]);
+        let connection = slot.and_then(|slot_state| slot_state.connection.as_ref());
+        connection.is_some_and(|connection| connection.grpc.is_some())
     }
 
     fn local_user(&self, session: SessionId) -> Option<Arc<str>> {

@@ -41,6 +41,7 @@ pub mod fair_queue;
 mod foreign;
 pub mod forwarding;
 pub mod frontends;
+pub mod grpc_clients;
 mod lead_setup;
 mod linger;
 mod listeners;

@@ -200,6 +200,7 @@ fn tls_mode(name: ListenerName, config: &ListenersConfig) -> Option<TlsMode> {
         ListenerName::Nameserver,
         ListenerName::Remoting,
         ListenerName::RemotingVip,
+        ListenerName::Grpc,
     ];
     rocketmq.contains(&name).then_some(TlsMode::Optional)
 }
@@ -326,9 +327,10 @@ impl Listener {
             | ListenerName::StompWss
             | ListenerName::WebStomp
             | ListenerName::WebStompTls => Protocol::Stomp,
-            ListenerName::Nameserver | ListenerName::Remoting | ListenerName::RemotingVip => {
-                Protocol::Rocketmq
-            }
+            ListenerName::Nameserver
+            | ListenerName::Remoting
+            | ListenerName::RemotingVip
+            | ListenerName::Grpc => Protocol::Rocketmq,
             ListenerName::Management
             | ListenerName::ManagementTls
             | ListenerName::Metrics

@@ -14,6 +14,7 @@ use gateway::frontend::Frontend;
 use crate::audit::RecentChanges;
 use crate::error::ServerError;
 use crate::forwarding::Forwarding;
+use crate::grpc_clients::GrpcTranslation;
 use crate::lead_setup::LoadDefinitions;
 use crate::mailbox::ControlHandle;
 use crate::password_checker::PasswordChecker;
@@ -29,6 +30,7 @@ pub struct ServerParts {
     pub read_definitions: ReadDefinitions,
     pub load_definitions: LoadDefinitions,
     pub start_services: StartServices,
+    pub serve_grpc: fn() -> GrpcTranslation,
 }
 
 /// Fails if the definitions file of the configuration cannot be imported. Adds its users to a topology.
@@ -85,6 +87,7 @@ impl ServerParts {
             read_definitions: |_, _| Ok(None),
             load_definitions: |_, _| Ok(Vec::new()),
             start_services: |_| Ok(Box::new(())),
+            serve_grpc: || Box::new(|_| Err(std::io::ErrorKind::Unsupported.into())),
         }
     }
 }

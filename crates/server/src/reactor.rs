@@ -24,6 +24,7 @@
 mod changes;
 mod drops;
 mod exhaustions;
+mod grpc;
 mod handshakes;
 mod lead;
 mod lingering;

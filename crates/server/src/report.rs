@@ -97,8 +97,8 @@ pub(crate) fn listening(config: &ListenersConfig, addresses: &[(ListenerName, So
     tracing::info!("listening at {}", joined(&ips));
     if config.leaves_defaults() {
         tracing::info!(
-            "the default ports of STOMP stay closed, because AMQP or OpenWire is not at its own; \
-             listeners.stomp and listeners.stomp_ws open them"
+            "the default ports of STOMP and gRPC stay closed, because AMQP or OpenWire is not at its own; \
+             listeners.stomp, listeners.stomp_ws and listeners.grpc open them"
         );
     }
 }

@@ -208,6 +208,7 @@ impl Server {
         let lead = LeadSettings {
             create_frontends: parts.create_frontends,
             load_definitions: parts.load_definitions,
+            grpc: (parts.serve_grpc)(),
             config: config.clone(),
             node,
             handle: control.clone(),

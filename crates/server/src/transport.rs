@@ -19,6 +19,8 @@ pub enum TransportOpening {
     WebSocket,
     /// Enough bytes to know the protocol.
     Detection,
+    /// The preface of HTTP/2. Then the socket goes to the [translation](crate::grpc_clients).
+    Grpc,
 }
 
 impl ClientTransport {
@@ -35,6 +37,7 @@ impl ClientTransport {
             ListenerName::WebStomp | ListenerName::WebStompTls => {
                 (TransportOpening::WebSocket, StompDialect::Rabbitmq)
             }
+            ListenerName::Grpc => (TransportOpening::Grpc, StompDialect::default()),
             _ if config.detects_protocol(name) => (TransportOpening::Detection, configured),
             _ => return ClientTransport::default(),
         };

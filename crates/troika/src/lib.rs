@@ -1,4 +1,4 @@
-//! Puts a whole server together: the three front ends, the control socket and the HTTP API.
+//! Puts a whole server together: the three front ends, gRPC, the control socket and the HTTP API.
 
 use std::any::Any;
 use std::rc::Rc;
@@ -18,6 +18,7 @@ pub fn server_parts() -> ServerParts {
         read_definitions: read,
         load_definitions: load,
         start_services,
+        serve_grpc: grpc::serve,
     }
 }
 

@@ -61,6 +61,9 @@ pub struct ServeOptions {
     /// Second port of the RocketMQ broker, its VIP channel [default: the broker's port minus 2]
     #[arg(long, value_name = "PORT")]
     remoting_vip_port: Option<u16>,
+    /// Port for RocketMQ's gRPC clients [default: 8081]
+    #[arg(long, value_name = "PORT")]
+    grpc_port: Option<u16>,
     /// Port of RabbitMQ's management HTTP API [default: 15672]
     #[arg(long, value_name = "PORT")]
     management_port: Option<u16>,
@@ -123,6 +126,7 @@ impl ServeOptions {
             ("listeners.nameserver", self.nameserver_port),
             ("listeners.remoting", self.remoting_port),
             ("listeners.remoting_vip", self.remoting_vip_port),
+            ("listeners.grpc", self.grpc_port),
             ("listeners.management", self.management_port),
             ("listeners.metrics", self.metrics_port),
             ("listeners.activemq_api", self.activemq_api_port),

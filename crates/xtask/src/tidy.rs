@@ -19,7 +19,8 @@ const CHECKED_EXTENSIONS: [&str; 10] = [
 const LINES_MAX: usize = 1000;
 
 /// Types of a protocol's specification keep its names, whatever else is called so.
-const SPECIFIED: [&str; 3] = [
+const SPECIFIED: [&str; 4] = [
+    "crates/grpc/src/proto/",
     "crates/openwire/src/commands/",
     "crates/openwire/src/ids.rs",
     "crates/remoting/src/body/",

@@ -52,7 +52,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "server", "terminal",
         ],
     ),
-    ("grpc", &["config", "gateway", "remoting", "server"]),
+    ("grpc", &["remoting", "server"]),
     ("cli", &["api", "config", "terminal"]),
     ("rabbitmqctl", &["api", "cli", "config", "terminal"]),
     // The load generator is a client.

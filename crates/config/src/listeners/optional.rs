@@ -1,4 +1,4 @@
-//! The listeners that a server can do without: those of STOMP, and those that detect the protocol.
+//! The listeners that a server can do without: those of STOMP and gRPC, and those that detect the protocol.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -89,6 +89,7 @@ impl ListenersConfig {
             (ListenerName::Stomps, self.stomps),
             (ListenerName::StompWs, self.stomp_ws),
             (ListenerName::WebStomp, self.web_stomp),
+            (ListenerName::Grpc, self.grpc),
         ];
         let mut all = with_defaults.into_iter();
         all.any(|(known, port)| known == name && matches!(port, OptionalPort::Usual(_)))
@@ -124,12 +125,23 @@ impl ListenersConfig {
 
     /// Closes the defaults that give way, so that the settings say what is open.
     pub fn close_unused_defaults(&mut self) {
-        let ports = [self.stomp, self.stomps, self.stomp_ws, self.web_stomp];
-        [self.stomp, self.stomps, self.stomp_ws, self.web_stomp] =
-            ports.map(|port| match (port, self.optional(port)) {
-                (OptionalPort::Usual(_), None) => OptionalPort::Closed,
-                _ => port,
-            });
+        let ports = [
+            self.stomp,
+            self.stomps,
+            self.stomp_ws,
+            self.web_stomp,
+            self.grpc,
+        ];
+        [
+            self.stomp,
+            self.stomps,
+            self.stomp_ws,
+            self.web_stomp,
+            self.grpc,
+        ] = ports.map(|port| match (port, self.optional(port)) {
+            (OptionalPort::Usual(_), None) => OptionalPort::Closed,
+            _ => port,
+        });
     }
 
     /// Closes a default, because the server needs its port for something that is no listener.
@@ -139,6 +151,7 @@ impl ListenersConfig {
             &mut self.stomps,
             &mut self.stomp_ws,
             &mut self.web_stomp,
+            &mut self.grpc,
         ] {
             if *port == OptionalPort::Usual(needed) {
                 *port = OptionalPort::Closed;

@@ -244,6 +244,11 @@ fn by_subject() -> Vec<Case> {
         java("rocketmq5.Recall", "rocketmq-grpc"),
         "kill=true",
     ));
+    let sources = concat!("sources=", env!("CARGO_MANIFEST_DIR"), "/../grpc/src/proto");
+    cases.push(Case {
+        name: "rocketmq5.GrpcTypes rocketmq-grpc".into(),
+        ..with_argument(java("rocketmq5.GrpcTypes", "rocketmq-grpc"), sources)
+    });
     let trimmed = Program {
         language: ProgramLanguage::Java,
         program: "rocketmq.Queries",

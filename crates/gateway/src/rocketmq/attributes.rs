@@ -32,12 +32,19 @@ enum AttributeValues {
     From(i64),
 }
 
-/// The attributes of RocketMQ 5.3. Values for unsupported features are missing: batch queues,
-/// compaction, and topics of mixed message types, which Apache refuses by default.
+/// The attributes of RocketMQ 5.3. Values for unsupported features are missing: batch queues and
+/// compaction.
 const TOPIC_ATTRIBUTES: &[TopicAttribute] = &[
     TopicAttribute {
         key: "message.type",
-        values: AttributeValues::OneOf(&["UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION"]),
+        values: AttributeValues::OneOf(&[
+            "UNSPECIFIED",
+            "NORMAL",
+            "FIFO",
+            "DELAY",
+            "TRANSACTION",
+            "MIXED",
+        ]),
         is_changeable: true,
     },
     TopicAttribute {
@@ -158,7 +165,7 @@ mod tests {
         );
         check(None, "+message.type=", "value is not in set");
         check(None, "+message.type=fifo", "value is not in set");
-        check(None, "+message.type=MIXED", "value is not in set");
+        check(None, "+message.type=MIXED", "+message.type=MIXED");
         check(
             None,
             "+queue.type=BatchCQ",

@@ -84,7 +84,8 @@ impl RocketmqConnection {
         cx: &Context<'_>,
     ) -> RocketmqConnection {
         let access: &dyn Access = cx.access;
-        let identity = ClientIdentity::new(peer, access);
+        let mut identity = ClientIdentity::new(peer, access);
+        identity.is_grpc = cx.connections.is_grpc(session);
         // The first request of a producer may be a message of any size, with a signature over all
         // of it. If no user can sign requests, unauthenticated peers need only small frames.
         let takes_large_frames = identity.is_authenticated() || access.has_signing_users();

@@ -46,6 +46,7 @@ impl RocketmqConnection {
             return;
         }
         let responder = Responder::new(self.session, command, scope.shared.settings.version);
+        self.select_broker_group(responder);
         if let Err(refused) = self.authenticate(command, scope) {
             match command.request_code() {
                 Some(RequestCode::GetRouteInfoByTopic) => {
@@ -105,6 +106,7 @@ impl RocketmqConnection {
                 }
                 result
             }
+            None if self.identity.is_grpc => self.describe(responder, command, scope),
             None => Err(unsupported(command.code).into()),
         };
         match result {

@@ -51,11 +51,12 @@ pub fn is_legal(name: &str) -> bool {
     !name.is_empty() && name.len() <= NAME_BYTES_MAX && topic::is_legal(name)
 }
 
-/// Creates a group for an operator, or changes how often its messages are retried.
+/// Creates a group for an operator, or changes how often its messages are retried and whether they keep their order.
 pub fn declare(
     names: TopologyScope<'_>,
     name: &str,
     retries_max: Option<u32>,
+    is_ordered: Option<bool>,
 ) -> Result<TopologyChange, String> {
     if !is_legal(name) {
         return Err(format!(
@@ -72,6 +73,7 @@ pub fn declare(
     if let Some(retries_max) = retries_max {
         config.retry_max_times = retries_max.try_into().unwrap_or(i32::MAX);
     }
+    config.consume_message_orderly = is_ordered.unwrap_or(config.consume_message_orderly);
     let spec = ConsumerGroupSpec::new(name, to_vec(&config));
     Ok(TopologyChange::SetGroup(spec))
 }
@@ -109,7 +111,7 @@ mod tests {
         let mut topology = Topology::new(&[], |_| None, TopologyLimits::default());
         let mut declared = |retries_max| {
             let names = topology.scope(NamespaceId::DEFAULT);
-            let change = declare(names, "readers", retries_max).unwrap();
+            let change = declare(names, "readers", retries_max, None).unwrap();
             let plan = names.plan(&change).unwrap();
             plan.facts.iter().for_each(|fact| topology.apply(fact));
             let group = topology.scope(NamespaceId::DEFAULT).group("readers");

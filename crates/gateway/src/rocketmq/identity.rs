@@ -23,6 +23,8 @@ pub struct ClientIdentity {
     is_authenticated: bool,
     /// The client's name was logged.
     is_named: bool,
+    /// The requests are [translated](super::grpc), and only their date is signed.
+    pub is_grpc: bool,
 }
 
 impl ClientIdentity {
@@ -35,6 +37,7 @@ impl ClientIdentity {
             signer: None,
             permissions: PermissionCache::default(),
             is_named: false,
+            is_grpc: false,
         }
     }
 
@@ -68,7 +71,10 @@ impl ClientIdentity {
             None if self.anonymous.is_some() => None,
             None => Some(access.authenticate(&self.peer, Credentials::Missing)?),
             Some(name) => {
-                let is_signed_with = |secret: &str| command.is_signed_with(secret);
+                let is_signed_with = |secret: &str| match self.is_grpc {
+                    true => command.has_date_signed_with(secret),
+                    false => command.is_signed_with(secret),
+                };
                 let credentials = Credentials::Signature {
                     name,
                     is_signed_with: &is_signed_with,
@@ -114,7 +120,7 @@ impl ClientIdentity {
         first: &CommandRef<'_>,
         cx: &mut Context<'_>,
     ) {
-        if !self.is_named && first.request_code() != Some(RequestCode::HeartBeat) {
+        if !self.is_named && !self.is_grpc && first.request_code() != Some(RequestCode::HeartBeat) {
             let release = first.version.name().unwrap_or_default();
             let client = format!("{} {release}", first.language.name());
             self.log_client(session, client.trim_end(), cx);

@@ -30,6 +30,7 @@
 //!   register again. Clients that cannot balance get their queues assigned ([`assignment`]).
 //! - The broker also sends requests to clients ([`client_calls`]): for tools ([`consumer_info`])
 //!   and for replies to a producer ([`reply`]). Tools can also move a group's offsets ([`reset`]).
+//! - The calls of gRPC clients arrive as remoting requests, with a few additions ([`grpc`]).
 //! - Traffic is counted ([`traffic`], [`topic_traffic`]) for admin tools ([`runtime`],
 //!   [`broker_stats`]) and reports ([`report`]). Tools can also read settings ([`broker_settings`]).
 //!
@@ -55,6 +56,7 @@ mod delivery;
 mod dispatch;
 mod error;
 mod group;
+mod grpc;
 mod half_messages;
 mod half_record;
 mod heartbeat;
@@ -182,6 +184,7 @@ impl RocketmqFrontend {
         match request.continuation {
             RocketmqContinuation::Request(continuation) => {
                 self.with(responder.session, cx, |connection, scope| {
+                    connection.select_broker_group(responder);
                     connection.done(responder, continuation, result, scope);
                 });
             }
@@ -204,6 +207,7 @@ impl RocketmqFrontend {
                 ChangeWaiter::Retry(deferred) => {
                     let refused = refused.clone();
                     self.with(deferred.responder.session, cx, |connection, scope| {
+                        connection.select_broker_group(deferred.responder);
                         connection.resume(deferred, &change.key, refused, scope);
                     });
                 }
@@ -265,6 +269,7 @@ impl Frontend for RocketmqFrontend {
                 match request.continuation {
                     RocketmqContinuation::Request(continuation) => {
                         self.with(responder.session, cx, |connection, scope| {
+                            connection.select_broker_group(responder);
                             connection.stored(responder, continuation, message, at, scope);
                         });
                     }
@@ -295,6 +300,7 @@ impl Frontend for RocketmqFrontend {
                 match request.continuation {
                     RocketmqContinuation::Request(continuation) => {
                         self.with(responder.session, cx, |connection, scope| {
+                            connection.select_broker_group(responder);
                             connection.read(responder, continuation, &result, scope);
                         });
                     }

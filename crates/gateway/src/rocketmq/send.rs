@@ -58,8 +58,11 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let responder = request.responder;
-        let header = SendMessage::parse_as(request.code, &request.command.ext)?;
+        let mut header = SendMessage::parse_as(request.code, &request.command.ext)?;
         self.check_topic(request, &header.topic, scope)?;
+        if self.identity.is_grpc {
+            header.queue_id = self.choose_queue(request, &header.topic, scope)?;
+        }
         // A retry finishes the consumption of a message, so it is allowed during an alarm.
         if !header.topic.starts_with(topic::RETRY_PREFIX)
             && let Some(refused) = RocketmqError::of_alarms(scope.shared.alarms)

@@ -7,6 +7,7 @@
 mod client;
 mod consume;
 mod group;
+mod grpc;
 mod offset;
 mod register;
 mod replicas;
@@ -29,6 +30,7 @@ pub use group::{
     CustomizedRetryPolicy, ExponentialRetryPolicy, GroupList, GroupRetryPolicy,
     GroupRetryPolicyType, SubscriptionGroupConfig, SubscriptionGroupList, SubscriptionGroupWrapper,
 };
+pub use grpc::{GrpcDescription, GrpcRunningInfo};
 pub use offset::{
     ConsumerOffsets, ConsumerStatusBody, CorrectionOffsets, DelayOffsets, ResetOffsetBody,
     ResetOffsetBodyForC, ResetOffsetOfQueue,

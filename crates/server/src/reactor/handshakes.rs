@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::id::SessionId;
@@ -93,10 +94,15 @@ impl Reactor {
     }
 
     fn begin_tls(&mut self, session: SessionId, bytes: &[u8]) {
-        let created = self.tls.settings().and_then(TlsStream::new);
         let Some(connection) = self.event_loop.connections.of(session) else {
             return;
         };
+        let created = self.tls.settings().and_then(|mut settings| {
+            if connection.transport.opening == TransportOpening::Grpc {
+                Arc::make_mut(&mut settings).alpn_protocols = vec![b"h2".to_vec()];
+            }
+            TlsStream::new(settings)
+        });
         let started = match created {
             Ok(stream) => {
                 let tls = connection.tls.insert(Box::new(stream));

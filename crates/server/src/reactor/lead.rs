@@ -30,6 +30,7 @@ pub type CreateFrontends = Rc<dyn Fn(&ServerConfig, &NodeIdentity, u128) -> [Box
 pub(crate) struct LeadSettings {
     pub create_frontends: CreateFrontends,
     pub load_definitions: LoadDefinitions,
+    pub grpc: crate::grpc_clients::GrpcTranslation,
     pub config: ServerConfig,
     pub node: Arc<NodeIdentity>,
     pub handle: ControlHandle,

@@ -1,5 +1,5 @@
-//! The last step before a front end gets a connection: the upgrade to WebSocket, or the detection of the
-//! protocol. Only the leader takes it; a relay passes these bytes like all others.
+//! The last step before a front end gets a connection: the upgrade to WebSocket, the detection of the
+//! protocol, or the start of gRPC. Only the leader takes it; a relay passes these bytes like all others.
 
 use std::net::Ipv4Addr;
 
@@ -30,6 +30,7 @@ impl Reactor {
         match opening {
             TransportOpening::WebSocket => self.upgrade(session, peer, bytes),
             TransportOpening::Detection => self.detect(session, peer, bytes),
+            TransportOpening::Grpc => self.open_grpc(session, peer, bytes),
             TransportOpening::Nothing => unreachable!("such a connection awaits no opening"),
         }
     }
@@ -87,13 +88,13 @@ impl Reactor {
         }
     }
 
-    fn keep_for_later(&mut self, session: SessionId, bytes: Vec<u8>) {
+    pub(super) fn keep_for_later(&mut self, session: SessionId, bytes: Vec<u8>) {
         if let Some(connection) = self.event_loop.connections.of(session) {
             connection.keep_unread(bytes, 0);
         }
     }
 
-    fn finish_opening(&mut self, session: SessionId) {
+    pub(super) fn finish_opening(&mut self, session: SessionId) {
         if let Some(connection) = self.event_loop.connections.of(session) {
             connection.awaits_opening = false;
             connection.transport.opening = TransportOpening::Nothing;
@@ -102,7 +103,13 @@ impl Reactor {
         self.event_loop.offer_unread(session);
     }
 
-    fn refuse_opening(&mut self, session: SessionId, peer: Peer, reason: &str, answer: &[u8]) {
+    pub(super) fn refuse_opening(
+        &mut self,
+        session: SessionId,
+        peer: Peer,
+        reason: &str,
+        answer: &[u8],
+    ) {
         if let Some(suppressed) = self.foreign.next_line(self.event_loop.now, &peer) {
             let (address, port) = (peer.remote, peer.local.port());
             tracing::warn!(%address, port, reason, suppressed, "client refused");

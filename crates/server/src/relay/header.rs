@@ -68,6 +68,7 @@ impl RelayHeader {
                     TransportOpening::Nothing => 0,
                     TransportOpening::WebSocket => 1,
                     TransportOpening::Detection => 2,
+                    TransportOpening::Grpc => 3,
                 };
                 let dialect = match transport.dialect {
                     StompDialect::Activemq => 0,
@@ -179,7 +180,7 @@ impl<'a> RelayHeaderReader<'a> {
             0 => TransportOpening::Nothing,
             1 => TransportOpening::WebSocket,
             2 => TransportOpening::Detection,
-            _ => return Err(UNKNOWN),
+            _ => TransportOpening::Grpc,
         };
         let dialect = match byte >> 6 {
             0 => StompDialect::Activemq,

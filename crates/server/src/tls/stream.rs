@@ -6,7 +6,6 @@
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use mio::net::TcpStream;
 use rustls::pki_types::CertificateDer;
 use rustls::{ServerConfig, ServerConnection};
 
@@ -115,7 +114,7 @@ impl TlsStream {
     /// tell it the reason.
     pub fn read(
         &mut self,
-        socket: &mut TcpStream,
+        socket: &mut impl Read,
         plaintext: &mut [u8],
         records: &mut [u8],
     ) -> io::Result<TlsRead> {
@@ -163,7 +162,7 @@ impl TlsStream {
 
     /// Encrypts and writes until the socket is full: then fewer bytes are written than given. The
     /// next call must begin with the others, some of which are encrypted already.
-    pub fn write(&mut self, socket: &mut TcpStream, plaintext: &[u8]) -> io::Result<usize> {
+    pub fn write(&mut self, socket: &mut impl Write, plaintext: &[u8]) -> io::Result<usize> {
         let mut written = 0;
         loop {
             match self.write_records(socket) {
@@ -181,7 +180,7 @@ impl TlsStream {
     }
 
     /// Writes all encrypted bytes.
-    fn write_records(&mut self, socket: &mut TcpStream) -> io::Result<()> {
+    fn write_records(&mut self, socket: &mut impl Write) -> io::Result<()> {
         while self.session.wants_write() {
             match self.session.write_tls(socket) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
@@ -195,7 +194,7 @@ impl TlsStream {
 
     /// Tells the peer that everything was sent, unless some bytes are unsent: a peer could not tell
     /// a complete stream from a truncated one.
-    pub fn close(&mut self, socket: &mut TcpStream) {
+    pub fn close(&mut self, socket: &mut impl Write) {
         if !self.session.wants_write() {
             self.session.send_close_notify();
             // The socket is empty. If it is broken, the peer cannot be told.

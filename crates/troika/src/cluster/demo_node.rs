@@ -66,6 +66,9 @@ impl DemoNode {
             }),
             stomp_ws: OptionalPort::Closed,
             web_stomp: OptionalPort::Closed,
+            grpc: usual.grpc.number().map_or(OptionalPort::Closed, |port| {
+                OptionalPort::Chosen(port + shift)
+            }),
             ..usual
         };
         let link_port = CLUSTER_PORT + shift;

@@ -18,6 +18,7 @@ mod default_ports;
 mod deploy;
 mod description;
 mod forwarding;
+mod grpc;
 mod holding_consumer;
 mod http;
 mod ignored;

@@ -253,6 +253,7 @@ impl RocketmqConnection {
             (ReceiptRequest::Ack { is_ordered: true }, Replaced) => {
                 RocketmqError::new(ResponseCode::MessageIllegal, dead_handle().remark)
             }
+            (ReceiptRequest::Ack { .. }, Replaced) if self.identity.is_grpc => dead_handle(),
             (ReceiptRequest::Ack { .. }, Valid(_) | Replaced | NotLeased) => {
                 self.count_receipts(0, matches!(outcome, Valid(_)).into(), scope);
                 return responder.done(scope.cx);

@@ -137,6 +137,7 @@ fn connectors(server: &MbeanServer<'_>) -> Value {
             ListenerName::Nameserver
             | ListenerName::Remoting
             | ListenerName::RemotingVip
+            | ListenerName::Grpc
             | ListenerName::Management
             | ListenerName::ManagementTls
             | ListenerName::Metrics

@@ -50,7 +50,8 @@ fn random_header(rng: &mut Rng) -> RelayHeader {
             TransportOpening::Nothing,
             TransportOpening::WebSocket,
             TransportOpening::Detection,
-        ][below(3)],
+            TransportOpening::Grpc,
+        ][below(4)],
         dialect: [StompDialect::Activemq, StompDialect::Rabbitmq][below(2)],
     };
     let tls = (below(3) > 0).then(|| ClientTls {

@@ -1,9 +1,9 @@
 //! Clients of a node that does not lead.
 
-mod client;
+pub mod client;
 mod failures;
 mod header;
-mod nodes;
+pub mod nodes;
 mod transports;
 
 use std::io::{ErrorKind, Read, Write};

@@ -17,7 +17,7 @@ use crate::server::{DEADLINE, OperatorProcess, free_address};
 pub const SECRET: &str = "the secret of three relaying nodes";
 pub const TIMEOUT: Duration = Duration::from_secs(2);
 const LISTENERS: &str = "amqp amqps openwire openwires nameserver remoting remoting_vip management management_tls \
-                         metrics activemq_api stomp stomps stomp_ws stomp_wss web_stomp auto";
+                         metrics activemq_api stomp stomps stomp_ws stomp_wss web_stomp auto grpc";
 
 pub struct RelayingNodes {
     pub processes: Vec<OperatorProcess>,

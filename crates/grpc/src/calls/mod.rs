@@ -1,0 +1,209 @@
+//! The calls of `MessagingService`. A call that fails has gRPC's status OK, and RocketMQ's status in its response.
+
+mod consume;
+mod produce;
+mod renewal;
+mod telemetry;
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use hyper::body::Incoming;
+use hyper::{Request, Response};
+use tonic::{Code as CallCode, Status as CallStatus};
+
+pub use renewal::RenewedLeases;
+pub use telemetry::{TelemetryClients, pass_on};
+
+use crate::framing::{self, GrpcReply, ReplyStream, ResponseBody};
+use crate::proto::{self, HeartbeatResponse, Status, code};
+use crate::session::GrpcSession;
+use crate::translate::decode::{self, decoded};
+use crate::translate::metadata::CallMetadata;
+use crate::translate::{names, route};
+
+const SERVICE: &str = "/apache.rocketmq.v2.MessagingService/";
+
+/// Those with one request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum GrpcMethod {
+    QueryRoute,
+    QueryAssignment,
+    Heartbeat,
+    NotifyClientTermination,
+    SendMessage,
+    EndTransaction,
+    RecallMessage,
+    ReceiveMessage,
+    AckMessage,
+    ChangeInvisibleDuration,
+    ForwardMessageToDeadLetterQueue,
+}
+
+/// One call of an admitted client.
+pub struct GrpcCall {
+    session: Rc<GrpcSession>,
+    caller: Rc<CallMetadata>,
+}
+
+impl GrpcMethod {
+    fn named(name: &str) -> Option<GrpcMethod> {
+        Some(match name {
+            "QueryRoute" => GrpcMethod::QueryRoute,
+            "QueryAssignment" => GrpcMethod::QueryAssignment,
+            "Heartbeat" => GrpcMethod::Heartbeat,
+            "NotifyClientTermination" => GrpcMethod::NotifyClientTermination,
+            "SendMessage" => GrpcMethod::SendMessage,
+            "EndTransaction" => GrpcMethod::EndTransaction,
+            "RecallMessage" => GrpcMethod::RecallMessage,
+            "ReceiveMessage" => GrpcMethod::ReceiveMessage,
+            "AckMessage" => GrpcMethod::AckMessage,
+            "ChangeInvisibleDuration" => GrpcMethod::ChangeInvisibleDuration,
+            "ForwardMessageToDeadLetterQueue" => GrpcMethod::ForwardMessageToDeadLetterQueue,
+            _ => return None,
+        })
+    }
+}
+
+pub async fn answer(
+    session: Rc<GrpcSession>,
+    request: Request<Incoming>,
+) -> Response<ResponseBody> {
+    let (head, body) = request.into_parts();
+    let name = head.uri.path().strip_prefix(SERVICE).unwrap_or_default();
+    let method = GrpcMethod::named(name);
+    let encoding = head.headers.get("grpc-encoding");
+    let lacking = if method.is_none() && name != "Telemetry" {
+        Some("Troika does not have this method")
+    } else {
+        let is_compressed = encoding.is_some_and(|name| name != "identity");
+        is_compressed.then_some("Troika takes no compressed calls")
+    };
+    if let Some(message) = lacking {
+        session.count_refusal();
+        return CallStatus::unimplemented(message).into_http();
+    }
+    let caller = CallMetadata::of(&head.headers);
+    drop(head);
+    let admitted = match caller {
+        Ok(caller) => session.admit(&caller).await.map(|()| Rc::new(caller)),
+        Err(refusal) => Err(refusal),
+    };
+    if admitted.is_err() {
+        session.count_refusal();
+    }
+    let held = session.answers.clone();
+    let call = admitted.map(|caller| GrpcCall { session, caller });
+    let replies = match (call, method) {
+        (Ok(call), Some(method)) => call.read_and_execute(method, body).await,
+        (Ok(call), None) => return framing::response(call.open_telemetry(body), &held),
+        (Err(refusal), Some(_)) => Err(refusal),
+        (Err(refusal), None) => return telemetry::call_status(refusal).into_http(),
+    };
+    let replies = replies.unwrap_or_else(|refusal| {
+        let status = Some(refusal);
+        vec![GrpcReply::new(&HeartbeatResponse { status }, &held)]
+    });
+    framing::response(ReplyStream::Complete(replies.into_iter()), &held)
+}
+
+impl GrpcCall {
+    async fn read_and_execute(
+        &self,
+        method: GrpcMethod,
+        body: Incoming,
+    ) -> Result<Vec<GrpcReply>, Status> {
+        let (bytes_max, too_large) = match method == GrpcMethod::SendMessage {
+            true => (decode::SEND_BYTES_MAX, code::MESSAGE_BODY_TOO_LARGE),
+            false => (decode::REQUEST_BYTES_MAX, code::PAYLOAD_TOO_LARGE),
+        };
+        let unreadable = |error: CallStatus| match error.code() {
+            CallCode::OutOfRange => {
+                Status::new(too_large, format!("the request exceeds {bytes_max} bytes"))
+            }
+            CallCode::ResourceExhausted => Status::new(code::TOO_MANY_REQUESTS, error.message()),
+            _ => Status::new(code::BAD_REQUEST, error.message()),
+        };
+        // It holds the request's share of the budget until the answer.
+        let mut requests = framing::requests(body, bytes_max, &self.session.requests);
+        let request = requests.message().await.map_err(unreadable)?;
+        match (request, requests.message().await.map_err(unreadable)?) {
+            (Some(request), None) => self.execute(method, request).await,
+            _ => Err(Status::new(
+                code::BAD_REQUEST,
+                "this call takes exactly one message",
+            )),
+        }
+    }
+
+    /// Rare calls are boxed, so that the tasks of the frequent ones are small.
+    async fn execute(&self, method: GrpcMethod, bytes: Bytes) -> Result<Vec<GrpcReply>, Status> {
+        let done = |()| {
+            let status = Some(Status::ok());
+            self.reply(&HeartbeatResponse { status })
+        };
+        let reply = match method {
+            GrpcMethod::SendMessage => self.reply(&self.send(decode::send(bytes)?).await?),
+            GrpcMethod::AckMessage => self.reply(&self.ack(decoded(bytes)?).await?),
+            GrpcMethod::ReceiveMessage => return Box::pin(self.receive(decoded(bytes)?)).await,
+            GrpcMethod::QueryRoute => self.reply(&Box::pin(self.route(decoded(bytes)?)).await?),
+            GrpcMethod::QueryAssignment => {
+                self.reply(&Box::pin(self.assignment(decoded(bytes)?)).await?)
+            }
+            GrpcMethod::Heartbeat => done(Box::pin(self.heartbeat(bytes)).await?),
+            GrpcMethod::NotifyClientTermination => done(Box::pin(self.terminate(bytes)).await?),
+            GrpcMethod::EndTransaction => {
+                done(Box::pin(self.end_transaction(decoded(bytes)?)).await?)
+            }
+            GrpcMethod::RecallMessage => self.reply(&Box::pin(self.recall(decoded(bytes)?)).await?),
+            GrpcMethod::ChangeInvisibleDuration => {
+                self.reply(&Box::pin(self.change_invisible(decoded(bytes)?)).await?)
+            }
+            GrpcMethod::ForwardMessageToDeadLetterQueue => {
+                done(Box::pin(self.forward_dead_letter(decoded(bytes)?)).await?)
+            }
+        };
+        Ok(vec![reply])
+    }
+
+    fn reply(&self, message: &impl prost::Message) -> GrpcReply {
+        GrpcReply::new(message, &self.session.answers)
+    }
+
+    async fn route(
+        &self,
+        request: proto::QueryRouteRequest,
+    ) -> Result<proto::QueryRouteResponse, Status> {
+        let topic = names::topic(&request.topic)?;
+        let endpoints = route::endpoints(request.endpoints, self.session.local)?;
+        let description = self
+            .session
+            .describe(&self.caller, Some(topic), None)
+            .await?;
+        self.check_backlog()?;
+        route::route(&request.topic, &endpoints, &description)
+    }
+
+    async fn assignment(
+        &self,
+        request: proto::QueryAssignmentRequest,
+    ) -> Result<proto::QueryAssignmentResponse, Status> {
+        let (topic, group) = (names::topic(&request.topic)?, names::group(&request.group)?);
+        let endpoints = route::endpoints(request.endpoints, self.session.local)?;
+        let described = self
+            .session
+            .describe(&self.caller, Some(topic), Some(group));
+        let description = described.await?;
+        self.check_backlog()?;
+        route::assignment(&request.topic, &endpoints, &description)
+    }
+
+    /// Must precede an answer that can be large.
+    fn check_backlog(&self) -> Result<(), Status> {
+        let message = "this connection has too many answers that it has not read";
+        match self.session.has_backlog() {
+            true => Err(Status::new(code::TOO_MANY_REQUESTS, message)),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! The clients of a connection: their settings, their heartbeats, and the stream on which the broker asks them.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use hyper::body::Incoming;
+use remoting::body::{HeartbeatData, to_vec};
+use remoting::header::client::UnregisterClient;
+use remoting::{CommandRef, Opaque, RequestCode, ResponseCode};
+use tokio::sync::mpsc::{self, UnboundedSender, WeakUnboundedSender};
+use tonic::{Status as CallStatus, Streaming};
+
+use super::GrpcCall;
+use crate::framing::{self, GrpcReply, ReplyStream};
+use crate::link::FrontendRequest;
+use crate::proto::{self, Settings, Status, TelemetryCommand, code};
+use crate::session::{GrpcSession, now_ms};
+use crate::translate::decode::{self, decoded};
+use crate::translate::{inquiry, settings};
+
+const CLIENTS_MAX: usize = 256;
+/// As many as the front end lets one connection join.
+const TOPICS_MAX: usize = 2048;
+/// A client without a stream and without heartbeats for this time makes room for a new one.
+const SILENCE_MAX: Duration = Duration::from_secs(120);
+
+type TelemetrySender = UnboundedSender<Result<GrpcReply, CallStatus>>;
+
+/// By client id.
+#[derive(Default)]
+pub struct TelemetryClients(BTreeMap<String, TelemetryClient>);
+
+struct TelemetryClient {
+    /// What the front end gets with each heartbeat.
+    registration: HeartbeatData,
+    /// The stream ends with the task that reads it.
+    stream: WeakUnboundedSender<Result<GrpcReply, CallStatus>>,
+    heard: Instant,
+}
+
+impl TelemetryClients {
+    /// A producer that has not named the topic of a transaction is checked all the same, from its next heartbeat on.
+    pub fn add_topic(&mut self, client_id: &str, topic: &str) {
+        if let Some(client) = self.0.get_mut(client_id)
+            && !client.produces(topic)
+            && client.registration.producer_data_set.len() < TOPICS_MAX
+        {
+            let producers = &mut client.registration.producer_data_set;
+            producers.push(settings::producer_of(topic));
+        }
+    }
+
+    pub fn close(&mut self) {
+        for client in std::mem::take(&mut self.0).into_values() {
+            if let Some(stream) = client.stream.upgrade() {
+                let _ = stream.send(Err(CallStatus::unavailable(
+                    "the connection is being closed",
+                )));
+            }
+        }
+    }
+
+    fn insert(&mut self, client: TelemetryClient) -> Result<(), Status> {
+        let id = &client.registration.client_id;
+        self.0.retain(|known, it| {
+            known != id && (it.stream.strong_count() > 0 || it.heard.elapsed() < SILENCE_MAX)
+        });
+        if self.0.len() >= CLIENTS_MAX {
+            let message = format!("a connection has at most {CLIENTS_MAX} clients");
+            return Err(Status::new(code::TOO_MANY_REQUESTS, message));
+        }
+        self.0.insert(id.clone(), client);
+        Ok(())
+    }
+}
+
+impl TelemetryClient {
+    fn produces(&self, topic: &str) -> bool {
+        let mut producers = self.registration.producer_data_set.iter();
+        producers.any(|producer| producer.group_name == topic)
+    }
+
+    fn consumes_in(&self, group: &str) -> bool {
+        let mut consumers = self.registration.consumer_data_set.iter();
+        consumers.any(|consumer| consumer.group_name == group)
+    }
+}
+
+/// Clients expect gRPC's own status for an error of the stream.
+pub fn call_status(refusal: Status) -> CallStatus {
+    match refusal.code {
+        code::UNAUTHORIZED => CallStatus::unauthenticated(refusal.message),
+        code::TOO_MANY_REQUESTS => CallStatus::resource_exhausted(refusal.message),
+        code::NOT_IMPLEMENTED => CallStatus::unimplemented(refusal.message),
+        code::INTERNAL_SERVER_ERROR => CallStatus::internal(refusal.message),
+        _ => CallStatus::invalid_argument(refusal.message),
+    }
+}
+
+impl GrpcCall {
+    pub(super) fn open_telemetry(self, body: Incoming) -> ReplyStream {
+        let commands = framing::requests(body, decode::TELEMETRY_BYTES_MAX, &self.session.requests);
+        let (stream, replies) = mpsc::unbounded_channel();
+        tokio::task::spawn_local(async move {
+            if let Err(error) = self.read_telemetry(commands, &stream).await {
+                let _ = stream.send(Err(error));
+            }
+        });
+        ReplyStream::Telemetry(replies)
+    }
+
+    async fn read_telemetry(
+        &self,
+        mut commands: Streaming<Bytes>,
+        stream: &TelemetrySender,
+    ) -> Result<(), CallStatus> {
+        while let Some(bytes) = commands.message().await? {
+            let mut command = decode::telemetry(bytes).map_err(call_status)?;
+            match command.settings.take() {
+                Some(wanted) => {
+                    let granted = self.apply(wanted, stream).await.map_err(call_status)?;
+                    let _ = stream.send(Ok(self.reply(&TelemetryCommand {
+                        status: Some(Status::ok()),
+                        settings: Some(granted),
+                        ..TelemetryCommand::default()
+                    })));
+                }
+                None => self.pass_back(command),
+            }
+        }
+        Ok(())
+    }
+
+    async fn apply(&self, wanted: Settings, stream: &TelemetrySender) -> Result<Settings, Status> {
+        let (session, caller) = (&self.session, &*self.caller);
+        let registration = settings::registration(&caller.client_id, &wanted, now_ms())?;
+        let group = registration.consumer_data_set.first();
+        let group = group.map(|consumer| consumer.group_name.as_str());
+        let description = match session.describe(caller, None, group).await {
+            // As with Apache, the client starts, and receives once the group exists.
+            Err(refusal) if refusal.code == code::CONSUMER_GROUP_NOT_FOUND => Default::default(),
+            described => described?,
+        };
+        let body = to_vec(&registration);
+        session.clients.borrow_mut().insert(TelemetryClient {
+            registration,
+            stream: stream.downgrade(),
+            heard: Instant::now(),
+        })?;
+        self.register(&body).await?;
+        Ok(settings::granted(wanted, &description))
+    }
+
+    async fn register(&self, heartbeat: &[u8]) -> Result<(), Status> {
+        let request = FrontendRequest::new(RequestCode::HeartBeat, &self.caller);
+        let asked = self
+            .session
+            .link
+            .ask_with(request.with_body(heartbeat), &|_| {});
+        asked.success(&[]).await.map(drop)
+    }
+
+    /// The settings say more than the request does.
+    pub(super) async fn heartbeat(&self, request: Bytes) -> Result<(), Status> {
+        decoded::<()>(request)?;
+        let body = {
+            let mut clients = self.session.clients.borrow_mut();
+            let client = clients
+                .0
+                .get_mut(&self.caller.client_id)
+                .ok_or_else(no_settings)?;
+            client.heard = Instant::now();
+            to_vec(&client.registration)
+        };
+        self.register(&body).await
+    }
+
+    pub(super) async fn terminate(&self, request: Bytes) -> Result<(), Status> {
+        decoded::<()>(request)?;
+        let (session, id) = (&self.session, self.caller.client_id.as_str());
+        session.describe(&self.caller, None, None).await?;
+        session.leases.borrow_mut().release(session, id);
+        let asked: Vec<_> = {
+            let mut clients = session.clients.borrow_mut();
+            let ended = clients.0.remove(id).ok_or_else(no_settings)?.registration;
+            // The front end knows the connection as the member of a group.
+            let others = || clients.0.values();
+            let producers = ended
+                .producer_data_set
+                .iter()
+                .map(|it| it.group_name.as_str());
+            let producers = producers.filter(|topic| !others().any(|other| other.produces(topic)));
+            let consumers = ended
+                .consumer_data_set
+                .iter()
+                .map(|it| it.group_name.as_str());
+            let consumers =
+                consumers.filter(|group| !others().any(|other| other.consumes_in(group)));
+            let left = producers.map(|topic| (Some(topic), None));
+            let left = left.chain(consumers.map(|group| (None, Some(group))));
+            let leave = |(producer, consumer): (Option<&str>, Option<&str>)| {
+                let header = UnregisterClient {
+                    client_id: id.into(),
+                    producer_group: producer.map(Into::into),
+                    consumer_group: consumer.map(Into::into),
+                };
+                let request = FrontendRequest::new(RequestCode::UnregisterClient, &self.caller);
+                session.link.ask(request, &header)
+            };
+            left.map(leave).collect()
+        };
+        for asked in asked {
+            asked.success(&[]).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives the front end a client's answer. The nonce is the number of the front end's request.
+    fn pass_back(&self, command: TelemetryCommand) {
+        let clients = self.session.clients.borrow();
+        let Some(client) = clients.0.get(&self.caller.client_id) else {
+            return;
+        };
+        let status = command.status.unwrap_or_default();
+        let (nonce, result) = match (command.thread_stack_trace, command.verify_message_result) {
+            (Some(trace), _) => {
+                let stack = trace.thread_stack_trace.or(Some(status.message.clone()));
+                (
+                    trace.nonce,
+                    Some(inquiry::running_info(&client.registration, stack)),
+                )
+            }
+            (None, Some(verified)) => (verified.nonce, inquiry::consume_result(&status)),
+            (None, None) => return,
+        };
+        if let Ok(number) = nonce.parse() {
+            let remark = &status.message[..status.message.floor_char_boundary(1024)];
+            let result = result.ok_or((ResponseCode::SystemError, remark));
+            self.session.link.respond(Opaque(number), result);
+        }
+    }
+}
+
+fn no_settings() -> Status {
+    let message = "this client has sent no settings on this connection";
+    Status::new(code::UNRECOGNIZED_CLIENT_TYPE, message)
+}
+
+/// Passes a request of the front end to the client that it concerns.
+pub fn pass_on(session: &GrpcSession, request: &CommandRef<'_>) {
+    let result = ask_client(session, request);
+    if let Some(result) = result.transpose().filter(|_| !request.is_oneway()) {
+        session.link.respond(request.opaque, result);
+    }
+}
+
+/// Returns the answer, unless the client gives it later.
+fn ask_client(
+    session: &GrpcSession,
+    request: &CommandRef<'_>,
+) -> Result<Option<Vec<u8>>, (ResponseCode, &'static str)> {
+    const OFFLINE: (ResponseCode, &str) = (
+        ResponseCode::SystemError,
+        "the gRPC client cannot be asked now",
+    );
+    let clients = session.clients.borrow();
+    let named = || clients.0.get(&*request.ext.get("clientId")?);
+    let nonce = request.opaque.0.to_string();
+    let mut command = TelemetryCommand::default();
+    let client = match request.request_code() {
+        Some(RequestCode::CheckTransactionState) => {
+            let (topic, check) = inquiry::check_back(request).ok_or(OFFLINE)?;
+            command.recover_orphaned_transaction_command = Some(check);
+            let mut producers = clients.0.values().filter(|it| it.stream.strong_count() > 0);
+            producers.find(|client| client.produces(topic))
+        }
+        Some(RequestCode::GetConsumerRunningInfo) => {
+            if request.ext.get("jstackEnable").as_deref() != Some("true") {
+                let client = named().ok_or(OFFLINE)?;
+                return Ok(Some(inquiry::running_info(&client.registration, None)));
+            }
+            command.print_thread_stack_trace_command =
+                Some(proto::PrintThreadStackTraceCommand { nonce });
+            named()
+        }
+        Some(RequestCode::ConsumeMessageDirectly) => {
+            let message = Some(inquiry::message_in(request).ok_or(OFFLINE)?);
+            command.verify_message_command = Some(proto::VerifyMessageCommand { nonce, message });
+            named()
+        }
+        _ => {
+            let remark = "a gRPC client does not answer this request";
+            return Err((ResponseCode::RequestCodeNotSupported, remark));
+        }
+    };
+    let stream = client.and_then(|client| client.stream.upgrade());
+    let stream = stream.filter(|_| !session.has_backlog()).ok_or(OFFLINE)?;
+    let sent = stream.send(Ok(GrpcReply::new(&command, &session.answers)));
+    sent.map(|()| None).map_err(|_| OFFLINE)
+}

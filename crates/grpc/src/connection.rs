@@ -1,0 +1,117 @@
+//! The task of one connection. It alone reads and writes both sockets; each call has a task of its own.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::future::{Future, poll_fn};
+use std::io;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+use hyper::server::conn::http2;
+use hyper::service::service_fn;
+use server::grpc_clients::GrpcClient;
+use tokio::net::{TcpStream, UnixStream};
+use tokio::time::timeout;
+
+use crate::calls;
+use crate::session::GrpcSession;
+use crate::socket::{GrpcSocket, SharedGrpcSocket};
+
+/// Calls at once. A client queues further ones.
+const STREAMS_MAX: u32 = 1024;
+const HEADER_BYTES_MAX: u32 = 8 << 10;
+/// A connection with more answers that the client does not read is closed.
+const UNREAD_ANSWERS_BYTES_MAX: usize = 256 << 20;
+/// What an unauthenticated client may send before the calls in it are answered.
+const UNAUTHENTICATED_READ_BYTES: usize = 4 << 10;
+/// For the last answers, and for the last requests to the front end.
+const CLOSING_LIMIT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy)]
+struct SameThread;
+
+impl<F: Future + 'static> hyper::rt::Executor<F> for SameThread {
+    fn execute(&self, future: F) {
+        tokio::task::spawn_local(future);
+    }
+}
+
+pub async fn serve(client: GrpcClient) {
+    let remote = client.peer.remote;
+    let session = Rc::new(GrpcSession::new(client.peer.local));
+    if let Err(error) = run(client, &session).await {
+        tracing::debug!(%remote, "gRPC connection failed: {error}");
+    }
+    session.close();
+}
+
+async fn run(client: GrpcClient, session: &Rc<GrpcSession>) -> io::Result<()> {
+    let mut frontend = UnixStream::from_std(client.frontend)?;
+    let socket = GrpcSocket::new(
+        TcpStream::from_std(client.socket)?,
+        client.tls,
+        client.unread,
+    );
+    let socket = Rc::new(RefCell::new(socket));
+    let service = service_fn(|request| {
+        let session = Rc::clone(session);
+        async move { Ok::<_, Infallible>(calls::answer(session, request).await) }
+    });
+    let mut builder = http2::Builder::new(SameThread);
+    builder
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_header_list_size(HEADER_BYTES_MAX)
+        .auto_date_header(false);
+    let mut http = pin!(builder.serve_connection(SharedGrpcSocket(Rc::clone(&socket)), service));
+    let link = &session.link;
+
+    // `None`: our side ends the connection.
+    let ended = poll_fn(|cx| {
+        let on_request = |request: &remoting::CommandRef<'_>| calls::pass_on(session, request);
+        if link.poll_receive(&mut frontend, cx, on_request).is_ready()
+            || matches!(link.poll_send(&mut frontend, cx), Poll::Ready(Err(_)))
+            || link.is_closed()
+        {
+            return Poll::Ready(None);
+        }
+        if session.answers.total() > UNREAD_ANSWERS_BYTES_MAX {
+            return Poll::Ready(Some(Err(io::Error::other("the client reads no answers"))));
+        }
+        let ration = session.unauthenticated_reads();
+        let ration = ration.map(|reads| reads * UNAUTHENTICATED_READ_BYTES);
+        socket.borrow_mut().ration = ration;
+        let served = http.as_mut().poll(cx);
+        let socket = &mut *socket.borrow_mut();
+        if socket.ration != ration {
+            // The new calls run first.
+            cx.waker().wake_by_ref();
+        }
+        match socket.poll_send(cx) {
+            Poll::Ready(Err(error)) => Poll::Ready(Some(Err(error))),
+            Poll::Ready(Ok(())) | Poll::Pending => {
+                served.map(|result| Some(result.map_err(io::Error::other)))
+            }
+        }
+    })
+    .await;
+
+    session.close();
+    let mut is_served = ended.is_some();
+    if !is_served {
+        http.as_mut().graceful_shutdown();
+    }
+    let finish = poll_fn(|cx| {
+        is_served = is_served || http.as_mut().poll(cx).is_ready();
+        let requests = link.poll_send(&mut frontend, cx);
+        let socket = &mut *socket.borrow_mut();
+        if socket.poll_send(cx).is_pending() || requests.is_pending() || !is_served {
+            return Poll::Pending;
+        }
+        socket.close(cx);
+        Poll::Ready(())
+    });
+    let _ = timeout(CLOSING_LIMIT, finish).await;
+    ended.unwrap_or(Ok(()))
+}

@@ -1,0 +1,163 @@
+//! What the calls of one connection share. Several clients of one process may use the same connection.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::{Duration, Instant, SystemTime};
+
+use remoting::ResponseCode;
+use remoting::body::{GrpcDescription, SubscriptionGroupConfig, from_slice};
+use remoting::grpc::{DESCRIBE, GrpcDescribe};
+
+use crate::budget::HeldBytes;
+use crate::calls::{RenewedLeases, TelemetryClients};
+use crate::link::{FrontendLink, FrontendRequest};
+use crate::proto::{Status, code};
+use crate::translate::metadata::CallMetadata;
+use crate::translate::refusal::internal;
+
+/// Calls that are refused before the first one is accepted. Then the connection is closed.
+const UNAUTHENTICATED_CALLS_MAX: usize = 64;
+/// With more answers that the client has not read, it gets no messages.
+const BACKLOG_BYTES_MAX: usize = 32 << 20;
+/// A changed group takes effect after this time.
+const GROUP_AGE_MAX: Duration = Duration::from_secs(1);
+const CACHED_GROUPS_MAX: usize = 64;
+
+pub struct GrpcSession {
+    /// The address that the client has dialled.
+    pub local: SocketAddr,
+    pub link: FrontendLink,
+    pub requests: HeldBytes,
+    pub answers: HeldBytes,
+    pub clients: RefCell<TelemetryClients>,
+    pub leases: RefCell<RenewedLeases>,
+    pub last_call: Cell<Instant>,
+    /// Counts sent messages, from a different start for each connection.
+    pub turn: Cell<u16>,
+    is_authenticated: Cell<bool>,
+    /// Each call that waits for the check of its credentials has a clone.
+    admissions: Rc<()>,
+    refusals: Cell<usize>,
+    broker_names: RefCell<Vec<String>>,
+    groups: RefCell<BTreeMap<String, (Instant, Rc<SubscriptionGroupConfig>)>>,
+}
+
+impl GrpcSession {
+    pub fn new(local: SocketAddr) -> GrpcSession {
+        GrpcSession {
+            local,
+            link: FrontendLink::default(),
+            requests: HeldBytes::default(),
+            answers: HeldBytes::default(),
+            clients: RefCell::default(),
+            leases: RefCell::default(),
+            last_call: Cell::new(Instant::now()),
+            turn: Cell::new(now_ms() as u16),
+            is_authenticated: Cell::new(false),
+            admissions: Rc::default(),
+            refusals: Cell::new(0),
+            broker_names: RefCell::default(),
+            groups: RefCell::default(),
+        }
+    }
+
+    /// How often the socket may be read before the calls get a turn. `None`: without a limit.
+    pub fn unauthenticated_reads(&self) -> Option<usize> {
+        let is_idle = Rc::strong_count(&self.admissions) == 1;
+        (!self.is_authenticated.get()).then_some(is_idle.into())
+    }
+
+    /// Checks credentials until some were accepted. The front end checks those of each request, too.
+    pub async fn admit(&self, caller: &CallMetadata) -> Result<(), Status> {
+        self.last_call.set(Instant::now());
+        if !self.is_authenticated.get() {
+            let _waiting = Rc::clone(&self.admissions);
+            let described = self.describe(caller, None, None).await;
+            self.link.wake();
+            described?;
+            self.is_authenticated.set(true);
+        }
+        Ok(())
+    }
+
+    /// Must be called for each call that is refused before it is read.
+    pub fn count_refusal(&self) {
+        self.refusals.update(|count| count + 1);
+        if !self.is_authenticated.get() && self.refusals.get() > UNAUTHENTICATED_CALLS_MAX {
+            self.link.close();
+        }
+    }
+
+    pub fn has_backlog(&self) -> bool {
+        self.answers.total() > BACKLOG_BYTES_MAX
+    }
+
+    pub async fn describe(
+        &self,
+        caller: &CallMetadata,
+        topic: Option<&str>,
+        group: Option<&str>,
+    ) -> Result<GrpcDescription, Status> {
+        let header = GrpcDescribe {
+            client_id: caller.client_id.as_str().into(),
+            topic: topic.map(Into::into),
+            group: group.map(Into::into),
+        };
+        let asked = self
+            .link
+            .ask(FrontendRequest::private(DESCRIBE, caller), &header);
+        let answer = asked
+            .success(&[(ResponseCode::InvalidParameter, code::ILLEGAL_TOPIC)])
+            .await?;
+        let description: GrpcDescription = from_slice(answer.command().body).map_err(internal)?;
+        self.broker_names.replace(description.broker_names.clone());
+        Ok(description)
+    }
+
+    /// The number of the broker group with this name. Without a name, the first.
+    pub async fn broker_group(&self, caller: &CallMetadata, name: &str) -> Result<u8, Status> {
+        let find = || {
+            let names = self.broker_names.borrow();
+            names
+                .iter()
+                .position(|known| known == name || name.is_empty())
+        };
+        if find().is_none() {
+            self.describe(caller, None, None).await?;
+        }
+        let missing = || Status::new(code::BAD_REQUEST, "the request names an unknown broker");
+        find().map(|number| number as u8).ok_or_else(missing)
+    }
+
+    pub async fn group(
+        &self,
+        caller: &CallMetadata,
+        name: &str,
+    ) -> Result<Rc<SubscriptionGroupConfig>, Status> {
+        let known = self.groups.borrow().get(name).cloned();
+        if let Some((_, config)) = known.filter(|(since, _)| since.elapsed() < GROUP_AGE_MAX) {
+            return Ok(config);
+        }
+        let config = Rc::new(self.describe(caller, None, Some(name)).await?.group);
+        let mut groups = self.groups.borrow_mut();
+        if groups.len() >= CACHED_GROUPS_MAX {
+            groups.clear();
+        }
+        groups.insert(name.to_owned(), (Instant::now(), Rc::clone(&config)));
+        Ok(config)
+    }
+
+    /// Ends all calls. Can be repeated.
+    pub fn close(&self) {
+        self.link.close();
+        self.clients.borrow_mut().close();
+    }
+}
+
+/// Milliseconds since 1970.
+pub fn now_ms() -> i64 {
+    let since = SystemTime::UNIX_EPOCH.elapsed();
+    since.map_or(0, |since| since.as_millis() as i64)
+}

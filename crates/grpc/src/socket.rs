@@ -1,0 +1,181 @@
+//! A client's socket as hyper sees it. It continues the reactor's TLS session, and collects the frames of many calls
+//! for one write: hyper's flushes do nothing, and the connection's task sends when hyper has no more.
+
+use std::cell::RefCell;
+use std::io::{self, IoSlice, Read, Write};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf, Bytes};
+use hyper::rt::ReadBufCursor;
+use server::grpc_clients::TlsStream;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+
+/// The most plaintext per read, and the most that waits for the socket.
+pub const PIECE_BYTES: usize = 128 << 10;
+/// Space for the encrypted bytes of one read.
+const RECORDS_BYTES: usize = 64 << 10;
+
+thread_local! {
+    /// All sockets read into it, so that an idle one has no buffer.
+    pub static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; PIECE_BYTES + RECORDS_BYTES]);
+}
+
+pub struct GrpcSocket {
+    socket: TcpStream,
+    tls: Option<Box<TlsStream>>,
+    unread: Bytes,
+    unsent: Vec<u8>,
+    /// `Some`: only one read of this size is allowed. Then it is 0, and hyper waits without a waker.
+    pub ration: Option<usize>,
+}
+
+/// hyper's handle.
+pub struct SharedGrpcSocket(pub Rc<RefCell<GrpcSocket>>);
+
+/// Lets TLS use a socket of the runtime. `WouldBlock` means that the task will be woken.
+struct PolledSocket<'a, 'c>(Pin<&'a mut TcpStream>, &'a mut Context<'c>);
+
+impl GrpcSocket {
+    pub fn new(socket: TcpStream, tls: Option<Box<TlsStream>>, unread: Vec<u8>) -> GrpcSocket {
+        GrpcSocket {
+            socket,
+            tls,
+            unread: unread.into(),
+            unsent: Vec::new(),
+            ration: None,
+        }
+    }
+
+    /// Ready when the socket has taken everything.
+    pub fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut socket = PolledSocket(Pin::new(&mut self.socket), cx);
+        while !self.unsent.is_empty() || self.tls.as_ref().is_some_and(|tls| tls.has_unsent()) {
+            let written = ready!(polled(match &mut self.tls {
+                Some(tls) => tls.write(&mut socket, &self.unsent),
+                None => socket.write(&self.unsent),
+            }))?;
+            if written == 0 && !self.unsent.is_empty() {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            self.unsent.drain(..written);
+        }
+        self.unsent = Vec::new();
+        Poll::Ready(Ok(()))
+    }
+
+    /// Ends TLS in order, if the socket takes that at once.
+    pub fn close(&mut self, cx: &mut Context<'_>) {
+        if let Some(tls) = &mut self.tls {
+            tls.close(&mut PolledSocket(Pin::new(&mut self.socket), cx));
+        }
+    }
+
+    /// Returns 0 at the end of the stream.
+    fn read(&mut self, cx: &mut Context<'_>, scratch: &mut [u8]) -> io::Result<usize> {
+        let mut socket = PolledSocket(Pin::new(&mut self.socket), cx);
+        let (plaintext, records) = scratch.split_at_mut(PIECE_BYTES);
+        let plaintext = &mut plaintext[..self.ration.unwrap_or(PIECE_BYTES)];
+        let Some(tls) = &mut self.tls else {
+            return socket.read(plaintext);
+        };
+        loop {
+            let read = tls.read(&mut socket, plaintext, records)?;
+            if read.plaintext > 0 || read.is_end() {
+                return Ok(read.plaintext);
+            }
+        }
+    }
+}
+
+impl hyper::rt::Read for SharedGrpcSocket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        mut buffer: ReadBufCursor<'_>,
+    ) -> Poll<io::Result<()>> {
+        let socket = &mut *self.0.borrow_mut();
+        if !socket.unread.is_empty() {
+            let length = socket.unread.len().min(buffer.remaining());
+            buffer.put_slice(&socket.unread[..length]);
+            socket.unread.advance(length);
+            if socket.unread.is_empty() {
+                socket.unread = Bytes::new();
+            }
+            return Poll::Ready(Ok(()));
+        }
+        if socket.ration == Some(0) {
+            return Poll::Pending;
+        }
+        SCRATCH.with_borrow_mut(|scratch| {
+            let length = ready!(polled(socket.read(cx, scratch)))?;
+            let (now, later) = scratch[..length].split_at(length.min(buffer.remaining()));
+            buffer.put_slice(now);
+            socket.unread = Bytes::copy_from_slice(later);
+            socket.ration = socket.ration.map(|_| 0);
+            Poll::Ready(Ok(()))
+        })
+    }
+}
+
+impl hyper::rt::Write for SharedGrpcSocket {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let socket = &mut *self.0.borrow_mut();
+        if socket.unsent.len() >= PIECE_BYTES {
+            ready!(socket.poll_send(cx))?;
+        }
+        let length = bytes.len().min(PIECE_BYTES - socket.unsent.len());
+        socket.unsent.extend_from_slice(&bytes[..length]);
+        Poll::Ready(Ok(length))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}
+
+fn polled<T>(result: io::Result<T>) -> Poll<io::Result<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
+        result => Poll::Ready(result),
+    }
+}
+
+fn unpolled<T>(poll: Poll<io::Result<T>>) -> io::Result<T> {
+    match poll {
+        Poll::Ready(result) => result,
+        Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
+    }
+}
+
+impl Read for PolledSocket<'_, '_> {
+    fn read(&mut self, space: &mut [u8]) -> io::Result<usize> {
+        let mut buffer = ReadBuf::new(space);
+        unpolled(self.0.as_mut().poll_read(self.1, &mut buffer))?;
+        Ok(buffer.filled().len())
+    }
+}
+
+impl Write for PolledSocket<'_, '_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        unpolled(self.0.as_mut().poll_write(self.1, bytes))
+    }
+
+    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        unpolled(self.0.as_mut().poll_write_vectored(self.1, slices))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,105 @@
+//! The headers of a call.
+
+use hyper::HeaderMap;
+use remoting::grpc::SIGNED_DATE;
+use remoting::signature::{ACCESS_KEY, SIGNATURE};
+use remoting::{FrameWriter, Language};
+
+use crate::proto::{Status, code};
+
+/// Of the client id, the authorization and the date. Together they fit a frame of an unauthenticated peer.
+const HEADER_BYTES_MAX: usize = 512;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CallMetadata {
+    pub client_id: String,
+    pub language: Language,
+    /// How long the client waits for the answer.
+    pub timeout_ms: Option<i64>,
+    signature: Option<CallSignature>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct CallSignature {
+    access_key: String,
+    date: String,
+    hex: String,
+}
+
+impl CallMetadata {
+    pub fn of(headers: &HeaderMap) -> Result<CallMetadata, Status> {
+        let text = |name: &str| {
+            let value = headers.get(name).map(|value| value.as_bytes());
+            let value = value.filter(|value| value.len() <= HEADER_BYTES_MAX);
+            value.and_then(|value| str::from_utf8(value).ok())
+        };
+        let client_id = text("x-mq-client-id").filter(|id| !id.trim().is_empty());
+        let client_id = client_id.ok_or_else(|| {
+            let message = format!("x-mq-client-id must have 1 to {HEADER_BYTES_MAX} bytes");
+            Status::new(code::CLIENT_ID_REQUIRED, message)
+        })?;
+        let signature = match headers
+            .get("authorization")
+            .is_some_and(|value| !value.is_empty())
+        {
+            true => {
+                let parts = text("authorization").zip(text("x-mq-date-time"));
+                let parsed = parts.and_then(|(text, date)| CallSignature::parse(text, date));
+                let message = "authorization or x-mq-date-time is malformed";
+                Some(parsed.ok_or_else(|| Status::new(code::UNAUTHORIZED, message))?)
+            }
+            false => None,
+        };
+        Ok(CallMetadata {
+            client_id: client_id.to_owned(),
+            language: match text("x-mq-language").unwrap_or_default() {
+                "GOLANG" => Language::Go,
+                "DOT_NET" => Language::Dotnet,
+                name => Language::from_name(name).unwrap_or(Language::Other),
+            },
+            timeout_ms: text("grpc-timeout").and_then(timeout_ms),
+            signature,
+        })
+    }
+
+    /// Adds the credentials to a request, for the front end to check.
+    pub fn sign(&self, writer: &mut FrameWriter<'_, '_>) {
+        if let Some(signature) = &self.signature {
+            writer.field(ACCESS_KEY, &signature.access_key);
+            writer.field(SIGNED_DATE, &signature.date);
+            writer.field(SIGNATURE, &signature.hex);
+        }
+    }
+}
+
+impl CallSignature {
+    /// `MQv2-HMAC-SHA1 Credential=KEY[/region/service], SignedHeaders=x-mq-date-time, Signature=HEX`
+    fn parse(authorization: &str, date: &str) -> Option<CallSignature> {
+        let (_, parts) = authorization.split_once(' ')?;
+        let part = |name: &str| {
+            parts
+                .split(',')
+                .find_map(|part| part.trim().strip_prefix(name))
+        };
+        Some(CallSignature {
+            access_key: part("Credential=")?.split('/').next()?.to_owned(),
+            date: date.to_owned(),
+            hex: part("Signature=")?.to_owned(),
+        })
+    }
+}
+
+/// At most eight digits, and a unit.
+fn timeout_ms(text: &str) -> Option<i64> {
+    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let count = i64::from(digits.parse::<u32>().ok()?);
+    match unit {
+        "H" => Some(count * 3_600_000),
+        "M" => Some(count * 60_000),
+        "S" => Some(count * 1000),
+        "m" => Some(count),
+        "u" => Some(count / 1000),
+        "n" => Some(count / 1_000_000),
+        _ => None,
+    }
+}

@@ -1,0 +1,168 @@
+//! A receive as a POP request, and what becomes of the messages in its answer.
+
+use bytes::Bytes;
+use remoting::body::{SubscriptionData, SubscriptionGroupConfig};
+use remoting::header::Header;
+use remoting::header::pop::{PopMessage, PopMessageResponse};
+use remoting::message::RemotingRecords;
+use remoting::{CommandRef, ResponseCode};
+
+use super::receipt::PopReceipt;
+use super::refusal::{self, internal};
+use super::{message, settings};
+use crate::proto::{self, Resource, Status, code};
+
+/// The limits of Apache's proxy.
+pub const BATCH_MAX: i32 = 32;
+pub const POLL_MS_MAX: i64 = 20_000;
+const INVISIBLE_MS_MIN: i64 = 10_000;
+const INVISIBLE_MS_MAX: i64 = 12 * 3_600_000;
+/// The lease of a push consumer's message, and how long it is renewed.
+pub const RENEWED_MS: i64 = 60_000;
+pub const RENEWED_TOTAL_MS: i64 = 3 * 3_600_000;
+
+/// A poll ends this long before the client's deadline, so that no answer with messages comes too late.
+const DEADLINE_MARGIN_MS: i64 = 500;
+/// A group without offsets starts at the end.
+const FROM_THE_END: i32 = 1;
+
+#[derive(Debug)]
+pub struct PopPlan {
+    pub broker_group: u8,
+    /// The server renews the leases.
+    pub renews: bool,
+    topic: Resource,
+    filter: SubscriptionData,
+    count: i32,
+    invisible_ms: i64,
+    poll_ms: i64,
+    is_ordered: bool,
+    attempts_max: i32,
+    attempt_id: Option<String>,
+}
+
+pub enum PoppedMessage {
+    Wanted(proto::ReceiveMessageResponse),
+    /// The broker compares only the hashes of tags.
+    OtherTag,
+    /// It has had its last attempt.
+    Exhausted,
+}
+
+pub fn invisible_ms(duration: &Option<proto::Duration>, ms_min: i64) -> Result<i64, Status> {
+    let ms = duration.as_ref().map_or(0, proto::Duration::millis);
+    if !(ms_min..=INVISIBLE_MS_MAX).contains(&ms) {
+        let message =
+            format!("the invisible duration must be from {ms_min} to {INVISIBLE_MS_MAX} ms");
+        return Err(Status::new(code::ILLEGAL_INVISIBLE_TIME, message));
+    }
+    Ok(ms)
+}
+
+impl PopPlan {
+    pub fn new(
+        request: proto::ReceiveMessageRequest,
+        topic: Resource,
+        broker_group: u8,
+        group: &SubscriptionGroupConfig,
+        timeout_ms: Option<i64>,
+    ) -> Result<PopPlan, Status> {
+        if request.batch_size < 1 {
+            return Err(Status::new(
+                code::BAD_REQUEST,
+                "the batch size must be at least 1",
+            ));
+        }
+        let wanted_ms = request
+            .long_polling_timeout
+            .as_ref()
+            .map_or(POLL_MS_MAX, proto::Duration::millis);
+        let left_ms = timeout_ms.map_or(POLL_MS_MAX, |ms| ms - DEADLINE_MARGIN_MS);
+        Ok(PopPlan {
+            broker_group,
+            renews: request.auto_renew,
+            filter: settings::subscription(&topic.name, &request.filter_expression, 0)?,
+            topic,
+            count: request.batch_size.min(BATCH_MAX),
+            invisible_ms: match request.auto_renew {
+                true => RENEWED_MS,
+                false => invisible_ms(&request.invisible_duration, INVISIBLE_MS_MIN)?,
+            },
+            poll_ms: wanted_ms.min(left_ms).clamp(0, POLL_MS_MAX),
+            is_ordered: group.consume_message_orderly,
+            attempts_max: settings::attempts_max(group),
+            attempt_id: request.attempt_id,
+        })
+    }
+
+    /// As with Apache, it takes from any queue of the broker group, whichever the client has named.
+    pub fn header<'h>(&'h self, group: &'h str) -> PopMessage<'h> {
+        PopMessage {
+            consumer_group: group.into(),
+            topic: self.topic.name.as_str().into(),
+            queue_id: -1,
+            max_msg_nums: self.count,
+            invisible_time: self.invisible_ms,
+            poll_time: self.poll_ms,
+            // The front end takes its own time.
+            born_time: 0,
+            init_mode: FROM_THE_END,
+            exp_type: self.filter.expression_type.as_deref().map(Into::into),
+            exp: Some(self.filter.sub_string.as_str().into()),
+            order: Some(self.is_ordered),
+            attempt_id: self.attempt_id.as_deref().map(Into::into),
+        }
+    }
+
+    /// `frame` has the bytes of `answer`.
+    pub fn sort(
+        &self,
+        answer: &CommandRef<'_>,
+        frame: &Bytes,
+        mut take: impl FnMut(PopReceipt, PoppedMessage),
+    ) -> Result<(), Status> {
+        if matches!(
+            answer.response_code(),
+            Some(ResponseCode::PollingTimeout | ResponseCode::PullNotFound)
+        ) {
+            return Ok(());
+        }
+        refusal::check(answer, &[])?;
+        let header = PopMessageResponse::parse(&answer.ext).map_err(internal)?;
+        for record in RemotingRecords::new(answer.body) {
+            let record = record.map_err(internal)?;
+            let receipt = PopReceipt {
+                physical_offset: record.physical_offset,
+                pop_time: header.pop_time,
+                invisible_ms: if self.renews {
+                    RENEWED_TOTAL_MS
+                } else {
+                    header.invisible_time
+                },
+                revive_queue: header.revive_qid,
+                broker_group: self.broker_group,
+                queue_id: record.queue_id,
+                offset: record.queue_offset,
+            };
+            let tags = &self.filter.tags_set;
+            let has_tag = |tag: &str| tags.iter().any(|wanted| wanted == tag);
+            if !tags.is_empty() && !record.properties().tags().is_some_and(has_tag) {
+                take(receipt, PoppedMessage::OtherTag);
+            } else if record.reconsume_times >= self.attempts_max {
+                take(receipt, PoppedMessage::Exhausted);
+            } else {
+                let mut message =
+                    message::delivered(&record, self.topic.clone(), frame.slice_ref(record.body));
+                let system = message.system_properties.get_or_insert_default();
+                system.receipt_handle = Some(receipt.to_string());
+                system.invisible_duration = Some(proto::Duration::of_millis(self.invisible_ms));
+                let response = proto::ReceiveMessageResponse {
+                    message: Some(message),
+                    ..proto::ReceiveMessageResponse::default()
+                };
+                take(receipt, PoppedMessage::Wanted(response));
+            }
+        }
+        Ok(())
+    }
+}

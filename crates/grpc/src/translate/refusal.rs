@@ -1,0 +1,43 @@
+//! Gives the front end's refusals the codes of gRPC.
+
+use remoting::{CommandRef, ResponseCode};
+
+use crate::proto::{Status, code};
+
+/// `special` has the codes that differ for this request.
+pub fn check(answer: &CommandRef<'_>, special: &[(ResponseCode, i32)]) -> Result<(), Status> {
+    let remark = answer.remark.as_deref().unwrap_or_default();
+    let given = answer.response_code();
+    let found = special.iter().find(|(known, _)| Some(*known) == given);
+    let code = match (given, found) {
+        (Some(ResponseCode::Success), _) => return Ok(()),
+        (_, Some((_, code))) => *code,
+        (Some(ResponseCode::SystemBusy | ResponseCode::PollingFull), _) => code::TOO_MANY_REQUESTS,
+        (Some(ResponseCode::RequestCodeNotSupported), _) => code::NOT_IMPLEMENTED,
+        // The topic or the group is closed for everyone.
+        (Some(ResponseCode::NoPermission), _) if remark.contains(" forbidden") => code::FORBIDDEN,
+        (Some(ResponseCode::NoPermission), _) => code::UNAUTHORIZED,
+        (Some(ResponseCode::TopicNotExist), _) => code::TOPIC_NOT_FOUND,
+        (Some(ResponseCode::SubscriptionGroupNotExist), _) => code::CONSUMER_GROUP_NOT_FOUND,
+        (Some(ResponseCode::SubscriptionParseFailed), _) => code::ILLEGAL_FILTER_EXPRESSION,
+        (Some(ResponseCode::InvalidParameter | ResponseCode::IllegalOperation), _) => {
+            code::BAD_REQUEST
+        }
+        _ => code::INTERNAL_SERVER_ERROR,
+    };
+    Err(Status::new(code, remark))
+}
+
+/// The status of a response with these entries.
+pub fn common<'s>(mut entries: impl Iterator<Item = &'s Status>) -> Option<Status> {
+    let first = entries.next()?;
+    Some(match entries.all(|other| other.code == first.code) {
+        true => first.clone(),
+        false => Status::new(code::MULTIPLE_RESULTS, "the entries have different results"),
+    })
+}
+
+/// An answer of the front end cannot be read.
+pub fn internal(error: impl ToString) -> Status {
+    Status::new(code::INTERNAL_SERVER_ERROR, error.to_string())
+}

@@ -1,0 +1,157 @@
+//! Routes and assignments. Every node serves every queue, so all have the endpoints with which the client has asked.
+//! Only these are known to work from there, through any proxy or mapped port.
+
+use std::net::SocketAddr;
+
+use prost::Message;
+use remoting::body::{GrpcDescription, QueueData};
+
+use crate::proto::{self, Endpoints, MessageQueue, Resource, Status};
+use crate::proto::{address_scheme, code, message_type, permission};
+
+/// Each queue of an answer repeats the endpoints and the topic.
+const ENDPOINTS_BYTES_MAX: usize = 1024;
+const ANSWER_BYTES_MAX: usize = 16 << 20;
+
+/// The permission bits of remoting.
+const READ: i32 = 4;
+const WRITE: i32 = 2;
+
+pub fn endpoints(asked: Option<Endpoints>, dialled: SocketAddr) -> Result<Endpoints, Status> {
+    match asked.filter(|asked| !asked.addresses.is_empty()) {
+        Some(asked)
+            if asked.addresses.len() <= 32 && asked.encoded_len() <= ENDPOINTS_BYTES_MAX =>
+        {
+            Ok(asked)
+        }
+        Some(_) => {
+            let message =
+                format!("the endpoints exceed 32 addresses or {ENDPOINTS_BYTES_MAX} bytes");
+            Err(Status::new(code::ILLEGAL_ACCESS_POINT, message))
+        }
+        None => {
+            let ip = dialled.ip().to_canonical();
+            Ok(Endpoints {
+                scheme: match ip.is_ipv4() {
+                    true => address_scheme::IPV4,
+                    false => address_scheme::IPV6,
+                },
+                addresses: vec![proto::Address {
+                    host: ip.to_string(),
+                    port: dialled.port().into(),
+                }],
+            })
+        }
+    }
+}
+
+pub fn route(
+    topic: &Option<Resource>,
+    endpoints: &Endpoints,
+    description: &GrpcDescription,
+) -> Result<proto::QueryRouteResponse, Status> {
+    use message_type::{DELAY, FIFO, NORMAL, TRANSACTION};
+    let types = match description.message_type.as_deref() {
+        Some("NORMAL") => vec![NORMAL],
+        Some("FIFO") => vec![FIFO],
+        Some("DELAY") => vec![DELAY],
+        Some("TRANSACTION") => vec![TRANSACTION],
+        Some(_) => Vec::new(),
+        None => vec![NORMAL, FIFO, DELAY, TRANSACTION],
+    };
+    check_size(topic, endpoints, description)?;
+    let mut message_queues = Vec::new();
+    for data in &description.queues {
+        let (read, write) = open_queues(data);
+        let ids = 0..read.max(write).max(1);
+        message_queues.extend(ids.map(|id| MessageQueue {
+            accept_message_types: types.clone(),
+            ..queue(topic, endpoints, data, id)
+        }));
+    }
+    Ok(proto::QueryRouteResponse {
+        status: Some(Status::ok()),
+        message_queues,
+    })
+}
+
+/// Every member gets all queues. An ordered consumer receives once per queue at a time, others once per broker.
+pub fn assignment(
+    topic: &Option<Resource>,
+    endpoints: &Endpoints,
+    description: &GrpcDescription,
+) -> Result<proto::QueryAssignmentResponse, Status> {
+    check_size(topic, endpoints, description)?;
+    let mut assignments = Vec::new();
+    for data in &description.queues {
+        let ids = match open_queues(data) {
+            (0, _) => continue,
+            (read, _) if description.group.consume_message_orderly => 0..read,
+            _ => -1..0,
+        };
+        assignments.extend(ids.map(|id| proto::Assignment {
+            message_queue: Some(queue(topic, endpoints, data, id)),
+        }));
+    }
+    if assignments.is_empty() {
+        return Err(Status::new(
+            code::FORBIDDEN,
+            "the topic has no readable queue",
+        ));
+    }
+    Ok(proto::QueryAssignmentResponse {
+        status: Some(Status::ok()),
+        assignments,
+    })
+}
+
+fn check_size(
+    topic: &Option<Resource>,
+    endpoints: &Endpoints,
+    description: &GrpcDescription,
+) -> Result<(), Status> {
+    let counts = description.queues.iter().map(open_queues);
+    let count: usize = counts
+        .map(|(read, write)| read.max(write).max(1) as usize)
+        .sum();
+    let each = topic.as_ref().map_or(0, Message::encoded_len) + endpoints.encoded_len();
+    if count.saturating_mul(each) > ANSWER_BYTES_MAX {
+        let message = format!("the route of {count} queues would exceed {ANSWER_BYTES_MAX} bytes");
+        return Err(Status::new(code::PAYLOAD_TOO_LARGE, message));
+    }
+    Ok(())
+}
+
+/// How many queues can be read, and how many written.
+fn open_queues(data: &QueueData) -> (i32, i32) {
+    let open = |bit: i32, count: i32| if data.perm & bit == 0 { 0 } else { count };
+    (
+        open(READ, data.read_queue_nums),
+        open(WRITE, data.write_queue_nums),
+    )
+}
+
+fn queue(
+    topic: &Option<Resource>,
+    endpoints: &Endpoints,
+    data: &QueueData,
+    id: i32,
+) -> MessageQueue {
+    let (read, write) = open_queues(data);
+    MessageQueue {
+        topic: topic.clone(),
+        id,
+        permission: match (id.max(0) < read, id.max(0) < write) {
+            (true, true) => permission::READ_WRITE,
+            (true, false) => permission::READ,
+            (false, true) => permission::WRITE,
+            (false, false) => permission::NONE,
+        },
+        broker: Some(proto::Broker {
+            name: data.broker_name.clone(),
+            id: 0,
+            endpoints: Some(endpoints.clone()),
+        }),
+        accept_message_types: Vec::new(),
+    }
+}

@@ -1,0 +1,321 @@
+#[path = "../../../../fuzz/targets/grpc_requests.rs"]
+mod grpc_requests;
+#[path = "../../../../fuzz/replay.rs"]
+mod replay;
+
+use bytes::Bytes;
+use hyper::HeaderMap;
+use prost::Message as _;
+use remoting::body::{GrpcDescription, QueueData, SubscriptionGroupConfig};
+use remoting::header::pop::PopMessageResponse;
+use remoting::message::RemotingRecord;
+use remoting::{
+    FrameWriter, Opaque, Prefix, RemotingDecoder, ResponseCode, Serialization, Version,
+};
+
+use super::metadata::CallMetadata;
+use super::receipt::PopReceipt;
+use super::receive::{PopPlan, PoppedMessage};
+use super::{decode, message, route, send};
+use crate::proto::*;
+
+fn sent(change: impl FnOnce(&mut Message, &mut SystemProperties)) -> SendMessageRequest {
+    let mut message = Message {
+        topic: Some(Resource::named("orders")),
+        body: "abc".into(),
+        ..Message::default()
+    };
+    let mut system = SystemProperties {
+        message_id: "id".into(),
+        ..SystemProperties::default()
+    };
+    change(&mut message, &mut system);
+    message.system_properties = Some(system);
+    let messages = vec![message];
+    SendMessageRequest { messages }
+}
+
+fn pairs(key: &str, value: &str) -> Vec<UserPropertiesEntry> {
+    let (key, value) = (key.to_owned(), value.to_owned());
+    vec![UserPropertiesEntry { key, value }]
+}
+
+fn record(properties: &str, reconsume_times: i32) -> RemotingRecord<'_> {
+    RemotingRecord {
+        body_crc: 0,
+        queue_id: 3,
+        flag: 0,
+        queue_offset: 5,
+        physical_offset: 4096,
+        sys_flag: 0,
+        born_timestamp: 1500,
+        born_host: ([10, 0, 0, 1], 1).into(),
+        store_timestamp: 2000,
+        store_host: ([10, 0, 0, 2], 2).into(),
+        reconsume_times,
+        prepared_transaction_offset: 0,
+        body: b"abc",
+        topic: "orders",
+        properties,
+    }
+}
+
+#[test]
+fn each_fault_of_a_message_has_its_code() {
+    let text = |text: &str| Some(text.to_owned());
+    for (request, expected) in [
+        (SendMessageRequest::default(), code::MESSAGE_CORRUPTED),
+        (
+            sent(|message, _| message.topic = Some(Resource::named("a b"))),
+            code::ILLEGAL_TOPIC,
+        ),
+        (
+            sent(|message, _| message.body.clear()),
+            code::MESSAGE_BODY_EMPTY,
+        ),
+        (
+            sent(|message, _| message.user_properties = pairs("TRAN_MSG", "true")),
+            code::ILLEGAL_MESSAGE_PROPERTY_KEY,
+        ),
+        (
+            sent(|message, _| message.user_properties = pairs("a", "b\u{2}")),
+            code::ILLEGAL_MESSAGE_PROPERTY_KEY,
+        ),
+        (
+            sent(|_, system| system.keys = vec!["k".repeat(16_385)]),
+            code::MESSAGE_PROPERTIES_TOO_LARGE,
+        ),
+        (
+            sent(|_, system| system.born_host = "h".repeat(40_000)),
+            code::MESSAGE_PROPERTIES_TOO_LARGE,
+        ),
+        (
+            sent(|_, system| system.message_id.clear()),
+            code::ILLEGAL_MESSAGE_ID,
+        ),
+        (
+            sent(|_, system| system.tag = text("a|b")),
+            code::ILLEGAL_MESSAGE_TAG,
+        ),
+        (
+            sent(|_, system| system.keys = vec![" ".into()]),
+            code::ILLEGAL_MESSAGE_KEY,
+        ),
+        (
+            sent(|_, system| system.message_group = text(&"g".repeat(64))),
+            code::ILLEGAL_MESSAGE_GROUP,
+        ),
+        (
+            sent(|_, system| system.priority = Some(0)),
+            code::NOT_IMPLEMENTED,
+        ),
+        (
+            sent(|_, system| system.lite_topic = text("lite")),
+            code::NOT_IMPLEMENTED,
+        ),
+    ] {
+        assert_eq!(
+            send::checked(&request, 0).unwrap_err().code,
+            expected,
+            "{request:?}"
+        );
+    }
+}
+
+#[test]
+fn a_delivered_message_has_what_was_sent() {
+    let request = sent(|message, system| {
+        message.user_properties = pairs("color", "rød");
+        (system.tag, system.keys) = (Some("tag".into()), vec!["one".into(), "two".into()]);
+        (system.born_host, system.trace_context) = ("here".into(), Some("trace".into()));
+        system.delivery_timestamp = Some(Timestamp::of_millis(7001));
+    });
+    let properties = send::checked(&request, 0).unwrap().remove(0).properties;
+    let got = message::delivered(
+        &record(&properties, 2),
+        Resource::named("orders"),
+        "abc".into(),
+    );
+    assert_eq!(got.user_properties[..1], pairs("color", "rød"));
+    let expected = SystemProperties {
+        body_digest: Some(Digest {
+            r#type: digest_type::MD5,
+            checksum: "900150983CD24FB0D6963F7D28E17F72".into(),
+        }),
+        body_encoding: encoding::IDENTITY,
+        message_type: message_type::DELAY,
+        born_timestamp: Some(Timestamp::of_millis(1500)),
+        store_timestamp: Some(Timestamp::of_millis(2000)),
+        store_host: "10.0.0.2:2".into(),
+        queue_id: 3,
+        queue_offset: Some(5),
+        delivery_attempt: Some(3),
+        ..request.messages[0].system_properties.clone().unwrap()
+    };
+    assert_eq!(got.system_properties, Some(expected));
+}
+
+#[test]
+fn a_request_is_refused_before_it_decodes_to_much_more() {
+    let refusal = |bytes: Vec<u8>| decode::send(bytes.into()).unwrap_err().code;
+    assert_eq!(refusal([10, 0].repeat(1025)), code::PAYLOAD_TOO_LARGE);
+    let keys = sent(|_, system| system.keys = vec![String::new(); 600_000]);
+    assert_eq!(
+        refusal(keys.encode_to_vec()),
+        code::MESSAGE_PROPERTIES_TOO_LARGE
+    );
+    assert_eq!(refusal(vec![10, 0xff, 0xff, 0x7f]), code::BAD_REQUEST);
+    let large = sent(|message, _| message.body = vec![0; 2 << 20].into());
+    assert_eq!(decode::send(large.encode_to_vec().into()), Ok(large));
+    let settings = decode::telemetry([18, 0].repeat(200_000).into());
+    assert_eq!(settings.unwrap_err().code, code::PAYLOAD_TOO_LARGE);
+}
+
+#[test]
+fn popped_messages_are_delivered_skipped_or_given_up() {
+    let request = ReceiveMessageRequest {
+        filter_expression: Some(FilterExpression {
+            r#type: filter_type::TAG,
+            expression: "Aa || c".into(),
+        }),
+        batch_size: 99,
+        invisible_duration: Some(Duration::of_millis(10_000)),
+        ..ReceiveMessageRequest::default()
+    };
+    let group = SubscriptionGroupConfig::default();
+    let plan = PopPlan::new(request, Resource::named("orders"), 1, &group, Some(3000)).unwrap();
+    let header = plan.header("readers");
+    assert_eq!((header.max_msg_nums, header.poll_time), (32, 2500));
+
+    let (mut body, mut frame) = (Vec::new(), Vec::new());
+    // "BB" has the hash of "Aa".
+    for (properties, retries) in [("TAGS\u{1}Aa", 16), ("TAGS\u{1}BB", 0), ("TAGS\u{1}c", 17)] {
+        record(properties, retries).encode(&mut body).unwrap();
+    }
+    let prefix = Prefix::response_to(
+        ResponseCode::Success,
+        Opaque(1),
+        Serialization::Binary,
+        Version::V5_3_3,
+    );
+    let header = PopMessageResponse {
+        pop_time: 5000,
+        invisible_time: 10_000,
+        ..PopMessageResponse::default()
+    };
+    FrameWriter::begin(&mut frame, prefix)
+        .header(&header)
+        .finish_with(&body)
+        .unwrap();
+    let frame = Bytes::from(frame);
+    let (_, answer) = RemotingDecoder::default().feed(&frame).unwrap().unwrap();
+    let mut seen = Vec::new();
+    let see = |_, popped| {
+        seen.push(match popped {
+            PoppedMessage::Wanted(it) => it
+                .message
+                .unwrap()
+                .system_properties
+                .unwrap()
+                .receipt_handle
+                .unwrap(),
+            PoppedMessage::OtherTag => "other".into(),
+            PoppedMessage::Exhausted => "exhausted".into(),
+        });
+    };
+    plan.sort(&answer, &frame, see).unwrap();
+    assert_eq!(seen, ["5 5000 10000 0 0 1 3 5 4096", "other", "exhausted"]);
+
+    assert!(PopReceipt::parse(&seen[0], 14_999).is_ok());
+    for (handle, now) in [
+        (&*seen[0], 15_000),
+        ("", 0),
+        ("5 5000 10000 0 0 1 3 5", 0),
+        ("5 1 1 0 0 256 3 5 0", 0),
+    ] {
+        assert_eq!(
+            PopReceipt::parse(handle, now).unwrap_err().code,
+            code::INVALID_RECEIPT_HANDLE
+        );
+    }
+}
+
+#[test]
+fn routes_show_what_each_queue_allows() {
+    let queues = |name: &str, perm, read_queue_nums, write_queue_nums| QueueData {
+        broker_name: name.into(),
+        perm,
+        read_queue_nums,
+        topic_sys_flag: 0,
+        write_queue_nums,
+    };
+    let mut description = GrpcDescription {
+        message_type: Some("FIFO".into()),
+        queues: vec![
+            queues("a", 6, 2, 1),
+            queues("b", 2, 4, 1),
+            queues("c", 0, 4, 4),
+        ],
+        ..GrpcDescription::default()
+    };
+    let endpoints = route::endpoints(None, ([10, 0, 0, 1], 8081).into()).unwrap();
+    let routed = route::route(&None, &endpoints, &description)
+        .unwrap()
+        .message_queues;
+    use permission::{NONE, READ, READ_WRITE, WRITE};
+    let shown = Vec::from_iter(routed.iter().map(|queue| (queue.id, queue.permission)));
+    assert_eq!(shown, [(0, READ_WRITE), (1, READ), (0, WRITE), (0, NONE)]);
+    assert_eq!(routed[0].accept_message_types, [message_type::FIFO]);
+    for (is_ordered, expected) in [(false, &[-1][..]), (true, &[0, 1])] {
+        description.group.consume_message_orderly = is_ordered;
+        let assigned = route::assignment(&None, &endpoints, &description)
+            .unwrap()
+            .assignments;
+        assert_eq!(
+            Vec::from_iter(assigned.into_iter().map(|it| it.message_queue.unwrap().id)),
+            expected
+        );
+    }
+}
+
+#[test]
+fn headers_are_read_or_refused() {
+    let read = |name: &'static str, value: &str| {
+        let mut headers = HeaderMap::new();
+        headers.insert("x-mq-client-id", "id".parse().unwrap());
+        headers.insert("x-mq-date-time", "1".parse().unwrap());
+        headers.insert(name, value.parse().unwrap());
+        CallMetadata::of(&headers)
+            .map(|it| it.timeout_ms)
+            .map_err(|it| it.code)
+    };
+    assert_eq!(read("grpc-timeout", "2999871u"), Ok(Some(2999)));
+    assert_eq!(read("grpc-timeout", "S"), Ok(None));
+    assert_eq!(
+        read("x-mq-client-id", &"x".repeat(513)),
+        Err(code::CLIENT_ID_REQUIRED)
+    );
+    assert_eq!(
+        read("authorization", "MQv2 Credential=a/b/c, Signature=00"),
+        Ok(None)
+    );
+    assert_eq!(
+        read("authorization", "Bearer token"),
+        Err(code::UNAUTHORIZED)
+    );
+}
+
+#[test]
+fn the_fuzz_target_takes_its_corpus_with_any_one_byte_changed() {
+    replay::replay("grpc_requests", |input| {
+        grpc_requests::run(input);
+        for (at, byte) in
+            (0..input.len()).flat_map(|at| [0, 1, 2, b' ', 0x7f, 0xff].map(|byte| (at, byte)))
+        {
+            let mut changed = input.to_vec();
+            changed[at] = byte;
+            grpc_requests::run(&changed);
+            grpc_requests::run(&changed[..=at]);
+        }
+    });
+}
