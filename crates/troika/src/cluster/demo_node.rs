@@ -52,6 +52,8 @@ impl DemoNode {
     /// A node at the usual ports plus `shift`. `None` if one of them is in use.
     pub fn new(number: usize, directory: &Path, address: Ipv4Addr, shift: u16) -> Option<DemoNode> {
         let usual = ListenersConfig::default();
+        let grpc = usual.grpc.number().map(|port| port + shift);
+        let grpc = grpc.filter(|port| TcpListener::bind((address, *port)).is_ok());
         let ports = ListenersConfig {
             amqp: usual.amqp + shift,
             openwire: usual.openwire + shift,
@@ -66,9 +68,8 @@ impl DemoNode {
             }),
             stomp_ws: OptionalPort::Closed,
             web_stomp: OptionalPort::Closed,
-            grpc: usual.grpc.number().map_or(OptionalPort::Closed, |port| {
-                OptionalPort::Chosen(port + shift)
-            }),
+            // Many programs use this port, which is no reason to move all others.
+            grpc: grpc.map_or(OptionalPort::Closed, OptionalPort::Chosen),
             ..usual
         };
         let link_port = CLUSTER_PORT + shift;
@@ -114,6 +115,9 @@ impl DemoNode {
             config += &format!("{listener} = {port}\n");
         }
         config += "stomp_ws = false\nweb_stomp = false\n";
+        if self.ports.grpc == OptionalPort::Closed {
+            config += "grpc = false\n";
+        }
         fs::write(self.file("toml"), config)
     }
 
