@@ -76,6 +76,11 @@ impl<S: Read + Write> GrpcCaller<S> {
             }
         }
         self.write(HEADERS, END_HEADERS, self.last, &block);
+        self.send(bytes);
+    }
+
+    /// Continues the last call.
+    pub fn send(&mut self, bytes: &[u8]) {
         for piece in bytes.chunks(16 << 10) {
             self.write(DATA, 0, self.last, piece);
         }

@@ -12,8 +12,8 @@ use crate::relay::client::dial;
 use crate::reload::configure;
 use crate::server::OperatorServer;
 
-/// Waits for one message.
-fn receive(
+/// Waits for one message. The group `pushed` has push consumers.
+pub fn receive(
     caller: &mut GrpcCaller<TcpStream>,
     topic: &str,
     group: &str,
@@ -31,6 +31,7 @@ fn receive(
             ..Default::default()
         }),
         batch_size: 1,
+        auto_renew: group == "pushed",
         invisible_duration: Some(proto::Duration::of_millis(3_600_000)),
         ..Default::default()
     };

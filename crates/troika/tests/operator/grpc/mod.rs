@@ -2,6 +2,7 @@
 
 mod client;
 mod consume;
+mod tools;
 
 use std::io::{Read, Write};
 use std::net::SocketAddr;
@@ -335,4 +336,18 @@ fn a_client_may_dial_any_node_also_after_an_election() {
         let sent = GrpcCaller::new(socket).try_call::<HeartbeatResponse>("SendMessage", &framed(&order()));
         matches!(sent, Ok(Some(HeartbeatResponse { status: Some(status) })) if status.code == code::OK)
     });
+}
+
+#[test]
+fn an_alarm_refuses_sends_and_nothing_else() {
+    let dir = tempfile::tempdir().unwrap();
+    let (server, at) = start(dir.path(), "");
+    done(dir.path(), "rabbitmqctl set_vm_memory_high_watermark 0");
+    let mut caller = GrpcCaller::new(dial(at));
+    assert_eq!(caller.code("QueryRoute", &route_of("orders")), code::OK);
+    server.says("memory alarm");
+    assert_eq!(
+        caller.code("SendMessage", &order()),
+        code::TOO_MANY_REQUESTS
+    );
 }
