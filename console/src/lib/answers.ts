@@ -517,6 +517,13 @@ export interface ExportedExchange {
   vhost?: string;
 }
 
+export interface ExportedGroup {
+  /** RocketMQ's settings. */
+  config: Record<string, unknown>;
+  name: string;
+  vhost?: string;
+}
+
 /** A policy without its names. */
 export interface ExportedPolicy {
   "apply-to": string;
@@ -533,6 +540,13 @@ export interface ExportedQueue {
   durable: boolean;
   name: string;
   type: string;
+  vhost?: string;
+}
+
+export interface ExportedTopic {
+  /** RocketMQ's settings in each of `broker.groups`; null where a group lacks the topic. */
+  broker_groups: (Record<string, unknown> | null)[];
+  name: string;
   vhost?: string;
 }
 
@@ -1188,6 +1202,7 @@ export interface RabbitDefinitions {
   exchanges: ExportedExchange[];
   explanation: string;
   global_parameters?: RabbitParameter[];
+  groups?: ExportedGroup[];
   limits?: Record<string, number>;
   metadata?: VhostMetadata;
   /** Of the cluster, like the next five fields. */
@@ -1205,6 +1220,8 @@ export interface RabbitDefinitions {
   rabbitmq_definition_format: string;
   rabbitmq_version: string;
   topic_permissions?: RabbitTopicPermission[];
+  /** RocketMQ's topics, if there are any. RabbitMQ ignores them, like the groups. */
+  topics?: ExportedTopic[];
   users?: RabbitUser[];
   vhosts?: ExportedVhost[];
 }
@@ -1470,6 +1487,8 @@ export interface RabbitPeer {
 export interface RabbitPermission {
   configure: string;
   read: string;
+  /** The entries that RocketMQ's tools have set, such as `Custom Topic:orders* Pub,Sub Allow`. */
+  rocketmq_acl?: string[];
   user: string;
   vhost: string;
   write: string;
@@ -1649,6 +1668,8 @@ export interface RabbitTopicPermission {
 }
 
 export interface RabbitUser {
+  /** Only for a user that RocketMQ's tools have disabled. */
+  disabled?: boolean;
   hashing_algorithm: string;
   limits: Record<string, number>;
   name: string;

@@ -20,7 +20,7 @@ use crate::failure::CommandFailure;
 /// Export or import definitions, in RabbitMQ's JSON format
 #[derive(Subcommand)]
 pub enum DefinitionsVerb {
-    /// Print users, virtual hosts, policies, queues, exchanges and bindings
+    /// Print users, virtual hosts, policies, queues, exchanges, bindings, topics and groups
     Export {
         /// Export one virtual host, for import into another
         #[arg(long, value_name = "NAME")]
@@ -28,11 +28,11 @@ pub enum DefinitionsVerb {
         #[command(flatten)]
         server: ServerOptions,
     },
-    /// Create what a file contains; existing queues, exchanges and bindings stay as they are
+    /// Create what a file contains; existing queues, exchanges, bindings and topics stay as they are
     ///
     /// Fails if the server refuses an object, and lists those. The others are created.
     Import {
-        /// A file from Troika or RabbitMQ; - for standard input
+        /// A file from Troika, RabbitMQ or `mqadmin exportMetadata`; - for standard input
         file: PathBuf,
         /// Where to put the objects of a single virtual host
         #[arg(long, value_name = "NAME")]

@@ -1,14 +1,17 @@
 //! Exports and imports definitions for an operator.
 
 use api::json::to_json;
+use gateway::frontend::Protocol;
 use serde_json::{Value, json};
 use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::changes;
 use super::lists::scope;
 use super::page::EmitRow;
+use super::queries::{CountBrokerGroups, FindNamespace};
 use crate::error::ControlError;
 use crate::rabbitmq::definitions::import::Definitions;
+use crate::rabbitmq::definitions::rocketmq::RocketmqPlace;
 use crate::rabbitmq::definitions::{export, preview};
 
 /// Emits the objects as `{CATEGORY: OBJECT}`, because a document can be larger than a line. Returns
@@ -50,6 +53,7 @@ pub(super) fn preview(
         scope(&topology, vhost)?;
     }
     let definitions = Definitions::new(document, vhost).map_err(ControlError::Invalid)?;
+    let definitions = definitions.with_rocketmq(rocketmq_place(handle)?);
     let (changes, report) = preview::preview(&topology, &definitions);
     changes
         .into_iter()
@@ -71,6 +75,7 @@ pub(super) fn import(
         scope(&handle.ask(TakeTopology)?, vhost)?;
     }
     let definitions = Definitions::new(document, vhost).map_err(ControlError::Invalid)?;
+    let definitions = definitions.with_rocketmq(rocketmq_place(handle)?);
     let _alone = handle.lock_rewriting();
     let report = definitions.import(&mut handle)?;
     report.log("a control request");
@@ -81,4 +86,15 @@ pub(super) fn import(
         emit(to_json(note));
     }
     Ok(to_json(&report.totals()))
+}
+
+fn rocketmq_place(handle: &ControlHandle) -> Result<RocketmqPlace, ControlError> {
+    let namespace = handle.ask(FindNamespace(Protocol::Rocketmq))?;
+    Ok(RocketmqPlace {
+        vhost: handle
+            .ask(TakeTopology)?
+            .namespace_name(namespace)
+            .to_owned(),
+        broker_groups: handle.ask(CountBrokerGroups)?.max(1),
+    })
 }

@@ -7,6 +7,7 @@ use api::answer::{PermittedKeys, RightsRow, VhostAdmission};
 use api::json::to_json;
 use broker::topology::{Action, Address, NamespaceAccess, TopologyScope};
 use gateway::access::{DEFAULT_EXCHANGE, shown_topic_pattern};
+use gateway::rocketmq::ruled_topic;
 use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::kinds::{is_built_in, queue_kind};
@@ -38,7 +39,12 @@ impl<'t> UserRights<'t> {
 
     pub fn row(&self, resource: &NamedResource<'_>) -> RightsRow {
         let NamedResource { kind, name } = *resource;
-        let may = |action| self.access.permits(action, name);
+        let may = |action| {
+            let ruled = (kind == "topic").then(|| ruled_topic(self.scope, self.user, action, name));
+            ruled
+                .flatten()
+                .unwrap_or_else(|| self.access.permits(action, name))
+        };
         let keys = self.scope.topic_permission(self.user, name);
         let keys = keys.map(|permission| {
             let [write, read] = [&permission.spec.write, &permission.spec.read]

@@ -348,6 +348,7 @@ pub(super) fn user(user: &UserSpec) -> UserRow {
         max_connections: limits::effective(user.connections_max),
         max_channels: limits::effective(user.channels_max),
         unlimited: unlimited.map(|(name, _)| name).collect(),
+        disabled: user.is_disabled.then_some(true),
     }
 }
 

@@ -5,10 +5,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use broker::id::{NamespaceId, SessionId};
-use broker::topology::TopologyScope;
 pub use broker::topology::{Action, NamespaceAccess};
+use broker::topology::{TopologyFact, TopologyScope};
 
 use crate::frontend::{Context, Peer};
+use crate::rocketmq::denies_topic;
 
 /// The name under which RabbitMQ's permissions apply to the default exchange.
 pub const DEFAULT_EXCHANGE: &str = "amq.default";
@@ -76,6 +77,17 @@ pub fn shown_topic_pattern(stored: &str) -> String {
     stored.replace(core, ours)
 }
 
+/// The user whose connections end with this fact, and what it is from then on.
+pub fn locked_out(fact: &TopologyFact) -> Option<(&str, &'static str)> {
+    if let TopologyFact::UserSet(user) = fact {
+        return user.is_disabled.then_some((&user.name, "disabled"));
+    }
+    let TopologyFact::UserRemoved { name } = fact else {
+        return None;
+    };
+    Some((name, "deleted"))
+}
+
 /// The credentials are wrong, or the user may not log in from this address. The log says which; the
 /// peer is not told.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -124,6 +136,8 @@ struct RecentDecisions {
     /// They are valid for this user in this namespace, and for this version of all permissions.
     basis: Option<(Arc<str>, NamespaceId, u64)>,
     has_full_access: bool,
+    is_refused: bool,
+    has_rules: bool,
     has_topic_permissions: bool,
     permitted: VecDeque<(Action, Box<str>)>,
 }
@@ -137,9 +151,37 @@ impl PermissionCache {
         resource: Resource<'_>,
         cx: &Context<'_>,
     ) -> bool {
+        let ruled = || match resource {
+            Resource::Address(name) => {
+                denies_topic(cx.names, &user.name, action, name).then_some(false)
+            }
+            Resource::Queue(_) | Resource::Group(_) => None,
+        };
+        self.permits_unless(ruled, user, action, resource, cx)
+    }
+
+    /// Whether the user may work in the namespace of the connection at all.
+    pub fn admits(&self, user: &User, cx: &Context<'_>) -> bool {
+        !self.recent(user, cx).is_refused
+    }
+
+    /// What the patterns permit, unless the user has access rules and `ruled` returns their decision.
+    pub fn permits_unless(
+        &self,
+        ruled: impl FnOnce() -> Option<bool>,
+        user: &User,
+        action: Action,
+        resource: Resource<'_>,
+        cx: &Context<'_>,
+    ) -> bool {
         let mut recent = self.recent(user, cx);
         if recent.has_full_access {
             return true;
+        }
+        if recent.has_rules
+            && let Some(is_allowed) = ruled()
+        {
+            return is_allowed;
         }
         let name = resource.name();
         let mut permitted = recent.permitted.iter();
@@ -185,6 +227,8 @@ impl PermissionCache {
             *recent = RecentDecisions {
                 basis: Some((Arc::clone(&user.name), namespace, version)),
                 has_full_access: matches!(access, NamespaceAccess::Full),
+                is_refused: matches!(access, NamespaceAccess::Refused),
+                has_rules: !access.rules().is_empty(),
                 has_topic_permissions: cx.names.has_topic_permissions(&user.name),
                 permitted: VecDeque::new(),
             };

@@ -23,6 +23,10 @@ pub enum ChangeKind {
     SetGroup,
     DeleteGroup,
     ResetGroup,
+    SetUser,
+    DeleteUser,
+    SetPermission,
+    DeletePermission,
 }
 
 impl ChangeKind {
@@ -40,6 +44,10 @@ impl ChangeKind {
             ChangeKind::SetGroup => "set group",
             ChangeKind::DeleteGroup => "delete group",
             ChangeKind::ResetGroup => "reset group",
+            ChangeKind::SetUser => "set user",
+            ChangeKind::DeleteUser => "delete user",
+            ChangeKind::SetPermission => "set permission",
+            ChangeKind::DeletePermission => "delete permission",
         }
     }
 }

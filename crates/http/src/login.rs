@@ -15,7 +15,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::id::Millis;
 use broker::topology::{NamespaceAccess, Topology, UserSpec};
-use server::access::verify_password;
+use server::access::{DISABLED, verify_password};
 use server::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
 use server::password_checker::PasswordChecker;
 use server::remote_logins::RemoteLogins;
@@ -248,6 +248,10 @@ impl Logins {
         verified: Result<&Arc<UserSpec>, &str>,
         peer: &HttpPeer,
     ) -> Result<ApiUser, ApiError> {
+        let verified = verified.and_then(|user| match user.is_disabled {
+            true => Err(DISABLED),
+            false => Ok(user),
+        });
         let user = verified.map_err(|reason| {
             self.log_refused(peer.remote, name, reason);
             ApiError::wrong_credentials()

@@ -11,13 +11,14 @@ use api::request::{ChangeRequest, ListRequest};
 use api::schema::RowList;
 use broker::topology::Action;
 use control::error::ControlError;
+use gateway::access::Resource;
 
 use super::body::JsonBody;
 use super::list;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 use super::statistics::RequestedSamples;
-use super::troika::require;
+use super::troika::require_on;
 
 pub(super) fn topics(request: &ApiRequest) -> ApiResult<RowList<TopicRow>> {
     list::reply_rows(request, topic_rows(request)?)
@@ -86,7 +87,7 @@ pub(super) fn topic(request: &ApiRequest) -> ApiResult<RatedTopic> {
 
 pub(super) fn put_topic(request: &ApiRequest, body: JsonBody<TopicFields>) -> ApiResult {
     let name = request.path("name");
-    require(request, Action::Configure, name)?;
+    require_on(request, Action::Configure, Resource::Address(name))?;
     let fields = body.read(request)?;
     let is_new = request
         .scope()
@@ -101,7 +102,11 @@ pub(super) fn put_topic(request: &ApiRequest, body: JsonBody<TopicFields>) -> Ap
 }
 
 pub(super) fn delete_topic(request: &ApiRequest) -> ApiResult {
-    require(request, Action::Configure, request.path("name"))?;
+    require_on(
+        request,
+        Action::Configure,
+        Resource::Address(request.path("name")),
+    )?;
     let deletion = question::change(ChangeRequest::DeleteTopic {
         vhost: request.path("vhost").to_owned(),
         name: request.path("name").to_owned(),
@@ -119,7 +124,7 @@ pub(super) fn delete_topic(request: &ApiRequest) -> ApiResult {
 
 pub(super) fn put_group(request: &ApiRequest, body: JsonBody<GroupFields>) -> ApiResult {
     let name = request.path("name");
-    require(request, Action::Configure, name)?;
+    require_on(request, Action::Configure, Resource::Group(name))?;
     let GroupFields { retries } = body.read(request)?;
     let is_new = request
         .scope()
@@ -134,7 +139,11 @@ pub(super) fn put_group(request: &ApiRequest, body: JsonBody<GroupFields>) -> Ap
 }
 
 pub(super) fn delete_group(request: &ApiRequest) -> ApiResult {
-    require(request, Action::Configure, request.path("name"))?;
+    require_on(
+        request,
+        Action::Configure,
+        Resource::Group(request.path("name")),
+    )?;
     request.change(ChangeRequest::DeleteGroup {
         vhost: request.path("vhost").to_owned(),
         name: request.path("name").to_owned(),
@@ -155,8 +164,8 @@ pub(super) fn reset_group(
             (field!(GroupReset, group), "name"),
         ],
     )?;
-    require(request, Action::Read, &reset.group)?;
-    require(request, Action::Read, &reset.topic)?;
+    require_on(request, Action::Read, Resource::Group(&reset.group))?;
+    require_on(request, Action::Read, Resource::Address(&reset.topic))?;
     Ok(ApiReply::json(
         &request.change(ChangeRequest::ResetGroup(reset))?,
     ))

@@ -21,7 +21,8 @@ use api::schema::{AnswerLines, RowList};
 use api::{field, fields};
 use broker::topology::Action;
 use control::service::ErrorDetail;
-use gateway::access::DEFAULT_EXCHANGE;
+use gateway::access::{DEFAULT_EXCHANGE, Resource};
+use gateway::rocketmq::denies;
 use serde_json::{Map, Value};
 
 use super::body::{JsonBody, read};
@@ -264,7 +265,26 @@ pub(super) fn control(request: &ApiRequest) -> ApiResult<AnswerLines> {
 /// Refuses users who may not do this with a resource of this name.
 pub(super) fn require(request: &ApiRequest, action: Action, name: &str) -> Result<(), ApiError> {
     let scope = request.scope().ok_or_else(ApiError::no_object)?;
-    match scope.access(&request.user.name).permits(action, name) {
+    let resource = match scope
+        .address(name)
+        .is_some_and(|it| it.spec.partitions.is_some())
+    {
+        true => Resource::Address(name),
+        false => Resource::Queue(name),
+    };
+    require_on(request, action, resource)
+}
+
+/// Like [`require`], where the kind is known. An address is a topic of RocketMQ, which need not exist.
+pub(super) fn require_on(
+    request: &ApiRequest,
+    action: Action,
+    resource: Resource<'_>,
+) -> Result<(), ApiError> {
+    let scope = request.scope().ok_or_else(ApiError::no_object)?;
+    let (Resource::Address(name) | Resource::Queue(name) | Resource::Group(name)) = resource;
+    let user = &request.user.name;
+    match scope.access(user).permits(action, name) && !denies(scope, user, action, resource) {
         true => Ok(()),
         false => Err(ApiError::not_authorised(&format!(
             "access to '{name}' refused for user '{}'",

@@ -26,6 +26,8 @@ use crate::throttle::SourceThrottle;
 /// User name of a client without credentials.
 const ANONYMOUS: &str = "anonymous";
 
+pub const DISABLED: &str = "the user is disabled";
+
 /// Characters of a refused user name that are logged.
 const NAME_SHOWN_MAX: usize = 128;
 
@@ -267,6 +269,9 @@ impl Authenticator<'_> {
                 user
             }
         };
+        if user.is_disabled {
+            return Err(DISABLED);
+        }
         if !is_of_activemq(peer) && user.tags.iter().any(|tag| &**tag == ACTIVEMQ_ONLY_TAG) {
             return Err("the user has the tag activemq-only");
         }
@@ -299,7 +304,8 @@ impl Authenticator<'_> {
     /// mistake that the client must see.
     fn ignores(&self, credentials: Credentials<'_>) -> bool {
         match credentials {
-            Credentials::Missing | Credentials::Signature { .. } => true,
+            Credentials::Missing => true,
+            Credentials::Signature { name, .. } => !self.is_disabled(name),
             Credentials::Password { name, .. } => {
                 let is_default = |user: &Arc<UserSpec>| {
                     let has_default_users = self.rules.anonymous.has_default_users;
@@ -309,6 +315,11 @@ impl Authenticator<'_> {
             }
             Credentials::Verified { .. } | Credentials::Unreadable => false,
         }
+    }
+
+    fn is_disabled(&self, name: &str) -> bool {
+        let user = self.topology.user(name);
+        user.is_some_and(|user| user.is_disabled)
     }
 
     /// The answer to these credentials. For `check`, see [`verify_password`]. Logs a denial.
@@ -410,6 +421,7 @@ impl Access for Authenticator<'_> {
         let is_anonymous = &*user.name == ANONYMOUS;
         match is_anonymous && self.topology.user(ANONYMOUS).is_none() {
             true => NamespaceAccess::Full,
+            false if self.is_disabled(&user.name) => NamespaceAccess::Refused,
             false => names.access(&user.name),
         }
     }
@@ -564,6 +576,33 @@ mod tests {
         // Clients from this network need no credentials.
         for (name, secret) in [("ann", "wrong"), ("guest", "guest"), ("nobody", "x")] {
             assert_eq!(signed(name, secret, NEAR).as_deref(), Some("anonymous"));
+        }
+    }
+
+    #[test]
+    fn a_disabled_user_is_refused_even_where_no_credentials_are_needed() {
+        let (mut topology, rules) = (topology(), AccessRules::unconfigured());
+        topology.apply(&TopologyFact::UserSet(UserSpec {
+            is_disabled: true,
+            origin: UserOrigin::Runtime,
+            ..UserSpec::clone(topology.user("ann").unwrap())
+        }));
+        let (name, password) = ("ann", b"sesame");
+        let is_signed_with = &|secret: &str| secret == "signing";
+        for (protocol, credentials) in [
+            (
+                Protocol::Rocketmq,
+                Credentials::Signature {
+                    name,
+                    is_signed_with,
+                },
+            ),
+            (Protocol::Openwire, Credentials::Password { name, password }),
+            (Protocol::Amqp, Credentials::Verified { name }),
+        ] {
+            let access = rules.access(&topology, Millis(0));
+            let user = access.authenticate(&peer(protocol, HERE), credentials);
+            assert_eq!(user, Err(Denied), "{protocol:?}");
         }
     }
 

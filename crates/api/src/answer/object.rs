@@ -170,6 +170,9 @@ pub struct UserRow {
     /// RabbitMQ's names of the limits that its tools have set to -1, which is no limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unlimited: Vec<String>,
+    /// Only for a user that RocketMQ's tools have disabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<bool>,
 }
 
 /// What a user may do with one object.

@@ -53,6 +53,9 @@ pub struct RabbitUser {
     pub hashing_algorithm: String,
     pub tags: Vec<String>,
     pub limits: RabbitLimits,
+    /// Only for a user that RocketMQ's tools have disabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<bool>,
 }
 
 /// Regular expressions for the names of resources.
@@ -64,6 +67,9 @@ pub struct RabbitPermission {
     pub configure: String,
     pub write: String,
     pub read: String,
+    /// The entries that RocketMQ's tools have set, such as `Custom Topic:orders* Pub,Sub Allow`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rocketmq_acl: Option<Vec<String>>,
 }
 
 /// Regular expressions for the routing keys of an exchange.

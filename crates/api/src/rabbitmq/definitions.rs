@@ -24,6 +24,11 @@ pub struct RabbitDefinitions {
     pub queues: Vec<ExportedQueue>,
     pub exchanges: Vec<ExportedExchange>,
     pub bindings: Vec<ExportedBinding>,
+    /// RocketMQ's topics, if there are any. RabbitMQ ignores them, like the groups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topics: Option<Vec<ExportedTopic>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<Vec<ExportedGroup>>,
     /// Of the cluster, like the next five fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub original_cluster_name: Option<String>,
@@ -101,4 +106,24 @@ pub struct ExportedBinding {
     pub destination_type: BindingTargetKind,
     pub routing_key: String,
     pub arguments: FreeFields,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ExportedTopic {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vhost: Option<String>,
+    pub name: String,
+    /// RocketMQ's settings in each of `broker.groups`; null where a group lacks the topic.
+    pub broker_groups: Vec<Option<FreeFields>>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ExportedGroup {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vhost: Option<String>,
+    pub name: String,
+    /// RocketMQ's settings.
+    pub config: FreeFields,
 }

@@ -28,6 +28,7 @@
 //! without bindings, and is not deleted. Deleting an object reads each of its bindings once, and
 //! deletes all auto-delete addresses that it leaves without bindings at once.
 
+mod access_rule;
 mod address;
 mod apply;
 mod bindings;
@@ -87,6 +88,10 @@ use crate::id::{
     AddressId, BindingId, ConsumerGroupId, Durability, NamespaceId, QueueId, SessionId,
 };
 
+pub use access_rule::{
+    ACCESS_RULES_MAX, AccessLayer, AccessRule, RuledKind, RuledOperation, RuledRequest,
+    SourceNetwork,
+};
 pub use address::Address;
 pub use bindings::Binding;
 pub use cache::{CachedRoute, OtherTargets, RouteCache};

@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use super::access_rule::AccessRule;
 use super::deduplication::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 use super::encode::text;
 use super::namespace::NamespaceSpec;
@@ -146,6 +147,7 @@ stored_options! {
         12 => needs_permissions,
         14 => connections_max,
         16 => channels_max,
+        32 => is_disabled,
     }
     PermissionSpec {
         2 => namespace,
@@ -153,6 +155,7 @@ stored_options! {
         6 => write,
         8 => read,
         10 => revoked,
+        26 => rules,
     }
     TopicPermissionSpec {
         2 => namespace,
@@ -311,6 +314,19 @@ impl OptionValue for Vec<Arc<str>> {
 
     fn read(reader: &mut ByteReader<'_>) -> Result<Self, Undecodable> {
         (0..reader.count()?).map(|_| text(reader)).collect()
+    }
+}
+
+impl OptionValue for Vec<AccessRule> {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_number(self.len() as u64);
+        self.iter().for_each(|rule| rule.put(out));
+    }
+
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, Undecodable> {
+        (0..reader.count()?)
+            .map(|_| AccessRule::read(reader))
+            .collect()
     }
 }
 

@@ -10,6 +10,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
+use super::access_rule::{ACCESS_RULES_MAX, AccessRule};
 use super::name_pattern::{NamePattern, with_literal};
 use super::options::UnknownOption;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
@@ -19,6 +20,7 @@ use super::{Topology, TopologyScope};
 use crate::budget::{OutOfSteps, StepBudget};
 use crate::exhaustion::{Exhaustions, MatcherKind};
 use crate::id::NamespaceId;
+use crate::node::MACHINE_VERSION_THIRD;
 use crate::refusal::{Refusal, ResourceKind};
 
 /// What a user wants to do with a resource.
@@ -38,6 +40,8 @@ pub struct PermissionSpec {
     pub configure: Arc<str>,
     pub write: Arc<str>,
     pub read: Arc<str>,
+    /// They are set and replaced together with the patterns.
+    pub rules: Vec<AccessRule>,
     /// The user may not enter the namespace. Only stored for users that need no permissions.
     pub revoked: bool,
     pub unknown_options: Box<[UnknownOption]>,
@@ -52,6 +56,7 @@ impl PermissionSpec {
             configure: Arc::default(),
             write: Arc::default(),
             read: Arc::default(),
+            rules: Vec::new(),
             revoked: false,
             unknown_options: Box::default(),
         }
@@ -103,7 +108,14 @@ pub enum NamespaceAccess<'t> {
     Full,
 }
 
-impl NamespaceAccess<'_> {
+impl<'t> NamespaceAccess<'t> {
+    pub fn rules(self) -> &'t [AccessRule] {
+        match self {
+            NamespaceAccess::Limited(permission) => &permission.spec.rules,
+            NamespaceAccess::Refused | NamespaceAccess::Full => &[],
+        }
+    }
+
     /// Whether the user may do this with a resource of this name.
     pub fn permits(self, action: Action, name: &str) -> bool {
         match self {
@@ -286,6 +298,11 @@ impl TopologyScope<'_> {
         spec: &PermissionSpec,
     ) -> Result<TopologyPlan, Refusal> {
         self.check_grant(&spec.user)?;
+        if let Some(last) = spec.rules.len().checked_sub(1) {
+            check_room("access rules", last, ACCESS_RULES_MAX)?;
+            self.topology
+                .require_version(MACHINE_VERSION_THIRD, "an access rule")?;
+        }
         let names = &self.open_namespace()?.names;
         let known = names.permissions.get(&spec.user);
         if known.is_none() {

@@ -8,6 +8,7 @@ use super::options::UnknownOption;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room};
 use super::spec::TopologyFact;
 use super::text_limits::check_user_texts;
+use crate::node::MACHINE_VERSION_THIRD;
 use crate::refusal::Refusal;
 
 /// The declaration of a user. Credentials are created and checked outside of this crate.
@@ -21,6 +22,8 @@ pub struct UserSpec {
     pub tags: Vec<Arc<str>>,
     /// The user is restricted to loopback connections.
     pub loopback_only: bool,
+    /// The user cannot log in.
+    pub is_disabled: bool,
     pub origin: UserOrigin,
     /// Without a permission, the user may not enter a namespace. Others have all permissions.
     pub needs_permissions: bool,
@@ -74,6 +77,7 @@ impl UserSpec {
             signing_secret: None,
             tags: Vec::new(),
             loopback_only: false,
+            is_disabled: false,
             origin: UserOrigin::Configuration,
             needs_permissions: false,
             connections_max: None,
@@ -99,6 +103,9 @@ impl Topology {
         if known.is_none() {
             self.check_new_name(&spec.name)?;
             check_room("users", self.user_count(), self.limits().users)?;
+        }
+        if spec.is_disabled {
+            self.require_version(MACHINE_VERSION_THIRD, "a disabled user")?;
         }
         check_user_texts(spec, known.map(|known| &**known))?;
         let answer = TopologyAnswer::UserSet {

@@ -16,7 +16,39 @@ const NO_USERS: &str = r#"
 anonymous_networks = ["10.77.0.0/24"]
 "#;
 
+/// An administrator for RocketMQ's tools. Every client needs credentials.
+pub const OPERATOR: &str = r#"
+[[users]]
+name = "operator"
+secret_key = "operator-secret"
+tags = ["administrator"]
+"#;
+
+/// RocketMQ's tools manage users and their permissions, and export topics and groups.
+fn rocketmq_tools(cases: &mut Vec<Case>) {
+    for (program, set, settings, is_long) in [
+        ("rocketmq.PlainAcl", "rocketmq-4.9", OPERATOR, false),
+        ("rocketmq.Acl", "rocketmq-5.3", OPERATOR, false),
+        ("rocketmq.Acl", "rocketmq-5.5", OPERATOR, true),
+        ("rocketmq.Metadata", "rocketmq-4.9", "", true),
+        ("rocketmq.Metadata", "rocketmq-5.5", "", false),
+    ] {
+        let programs = vec![Program {
+            language: ProgramLanguage::Java,
+            program,
+            set,
+            arguments: Vec::new(),
+        }];
+        cases.push(Case {
+            settings,
+            is_long,
+            ..Case::new(format!("{program} {set}"), CaseKind::Program(programs))
+        });
+    }
+}
+
 pub fn access(cases: &mut Vec<Case>) {
+    rocketmq_tools(cases);
     for (keys, configuration) in [("needed", ANN), ("ignored", NO_USERS)] {
         // The set of jars, or the name of another client.
         for (client, language, program) in [

@@ -2,6 +2,7 @@
 //!
 //! Each prints `ok STEP`, or `ok STEP => OUTCOME` for what it has seen without judging it.
 
+use super::access::OPERATOR;
 use crate::case::ProgramLanguage::{self, Java};
 
 /// Programs that share one new broker, in this order.
@@ -48,6 +49,12 @@ pub fn label((_, name, set, _): &RocketmqProgram) -> String {
     format!("{name} {set}").trim_end().into()
 }
 
+const ACL_2: &str = r#"authenticationEnabled=true
+authorizationEnabled=true
+authenticationMetadataProvider=org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider
+authorizationMetadataProvider=org.apache.rocketmq.auth.authorization.provider.LocalAuthorizationMetadataProvider
+initAuthenticationUser={"username":"operator","password":"operator-secret"}"#;
+
 pub const GROUPS: &[RocketmqGroup] = &[
     // One group for each subject, because a program may change the broker's settings.
     RocketmqGroup {
@@ -63,6 +70,26 @@ pub const GROUPS: &[RocketmqGroup] = &[
     RocketmqGroup {
         name: "remoting",
         programs: &[(Java, "rocketmq.TagFilter", "rocketmq-5.3", &[])],
+        ..RocketmqGroup::PLAIN
+    },
+    RocketmqGroup {
+        name: "acl 1.0",
+        apache: "4.9.7",
+        apache_settings: "aclEnable=true",
+        apache_files: &[(
+            "conf/plain_acl.yml",
+            "accounts:\n- accessKey: operator\n  secretKey: operator-secret\n  admin: true\n",
+        )],
+        troika_settings: OPERATOR,
+        programs: &[(Java, "rocketmq.PlainAcl", "rocketmq-4.9", &[])],
+        ..RocketmqGroup::PLAIN
+    },
+    RocketmqGroup {
+        name: "acl 2.0",
+        apache: "5.3.3",
+        apache_settings: ACL_2,
+        troika_settings: OPERATOR,
+        programs: &[(Java, "rocketmq.Acl", "rocketmq-5.3", &[])],
         ..RocketmqGroup::PLAIN
     },
 ];

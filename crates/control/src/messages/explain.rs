@@ -25,6 +25,7 @@ use broker::topology::{
 };
 use gateway::access::DEFAULT_EXCHANGE;
 use gateway::report::SubscriptionReport;
+use gateway::rocketmq::denies_topic;
 use gateway::selector;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
@@ -157,6 +158,11 @@ fn refusals(
                 "user \"{user}\" may not write to \"{resource}\": its write permission is \"{}\"",
                 permission.spec.write
             );
+            add("write_refused", text);
+        }
+        NamespaceAccess::Limited(_) if denies_topic(scope, user, Action::Write, name) => {
+            let text =
+                format!("user \"{user}\" may not write to \"{name}\": an ACL entry denies it");
             add("write_refused", text);
         }
         NamespaceAccess::Limited(_) | NamespaceAccess::Full => {}

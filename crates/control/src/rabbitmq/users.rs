@@ -8,6 +8,7 @@ use broker::topology::{
 };
 use config::password;
 use gateway::access::shown_topic_pattern;
+use gateway::rocketmq::entry_line;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use server::users::{origin_after_change, secret_after_change};
@@ -29,6 +30,7 @@ pub(super) struct UserDefinition {
     tags: Tags,
     #[serde(default)]
     limits: Map<String, Value>,
+    disabled: Option<bool>,
 }
 
 /// Some clients, and RabbitMQ 3.8, separate them by commas.
@@ -86,6 +88,9 @@ impl UserDefinition {
             channels_max: self.limit("max-channels")?,
             signing_secret: known.and_then(|known| secret_after_change(known, &hash)),
             origin: known.map_or(UserOrigin::Runtime, origin_after_change),
+            is_disabled: self
+                .disabled
+                .unwrap_or(known.is_some_and(|known| known.is_disabled)),
             password_hash: hash.into(),
             ..UserSpec::created(&self.name)
         };
@@ -142,6 +147,7 @@ pub fn definition(user: &UserSpec) -> RabbitUser {
         hashing_algorithm: hashing_algorithm.to_owned(),
         tags: user.tags.iter().map(|tag| tag.to_string()).collect(),
         limits: limits(user),
+        disabled: user.is_disabled.then_some(true),
     }
 }
 
@@ -155,12 +161,14 @@ pub fn permission(scope: TopologyScope<'_>, user: &UserSpec) -> Option<RabbitPer
         }
         NamespaceAccess::Full => (".*", ".*", ".*"),
     };
+    let rules = scope.access(&user.name).rules();
     Some(RabbitPermission {
         vhost: scope.topology().namespace_name(scope.namespace()).into(),
         user: user.name.to_string(),
         configure: configure.to_owned(),
         write: write.to_owned(),
         read: read.to_owned(),
+        rocketmq_acl: (!rules.is_empty()).then(|| rules.iter().map(entry_line).collect()),
     })
 }
 

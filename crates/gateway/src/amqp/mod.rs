@@ -315,10 +315,10 @@ impl Frontend for AmqpFrontend {
                 (connection.namespace == *id).then(|| format!("vhost '{vhost}' is deleted"))
             });
         }
-        if let TopologyFact::UserRemoved { name } = fact {
+        if let Some((name, state)) = crate::access::locked_out(fact) {
             self.disconnect_all(cx, |connection| {
                 let user = connection.client.user_name();
-                (user == &**name).then(|| format!("user '{user}' is deleted"))
+                (user == name).then(|| format!("user '{user}' is {state}"))
             });
         }
     }

@@ -355,9 +355,11 @@ impl Frontend for OpenwireFrontend {
                 self.shared.enqueue_times.forget(*id);
                 self.scoped(cx, |scope| scope.advise_queue_removed(*id));
             }
-            TopologyFact::UserRemoved { name } => {
-                for session in self.connections.of_user(name) {
-                    self.disconnect(session, &format!("user '{name}' is deleted"), cx);
+            TopologyFact::UserSet(_) | TopologyFact::UserRemoved { .. } => {
+                if let Some((name, state)) = crate::access::locked_out(fact) {
+                    for session in self.connections.of_user(name) {
+                        self.disconnect(session, &format!("user '{name}' is {state}"), cx);
+                    }
                 }
             }
             TopologyFact::AddressSet { .. }
@@ -366,7 +368,6 @@ impl Frontend for OpenwireFrontend {
             | TopologyFact::Unbound { .. }
             | TopologyFact::GroupSet { .. }
             | TopologyFact::GroupRemoved { .. }
-            | TopologyFact::UserSet(_)
             | TopologyFact::NamespaceSet { .. }
             | TopologyFact::NamespaceClosed { .. }
             | TopologyFact::NamespaceRemoved { .. }

@@ -201,7 +201,10 @@ impl RocketmqConnection {
         Ok(())
     }
 
-    fn require_administrator(&self, scope: &RocketmqScope<'_, '_>) -> Result<(), RocketmqError> {
+    pub fn require_administrator(
+        &self,
+        scope: &RocketmqScope<'_, '_>,
+    ) -> Result<(), RocketmqError> {
         if self.identity.is_administrator(scope.cx) {
             return Ok(());
         }

@@ -7,6 +7,7 @@ use broker::command_batch::Destination;
 use broker::id::{MessageRef, Millis, PartitionId, Position, SessionId, Token};
 use broker::topology::RouteCache;
 
+use super::acl::AclChanges;
 use super::broker_groups::BrokerGroups;
 use super::client_calls::ClientCalls;
 use super::clients::RocketmqClients;
@@ -40,6 +41,7 @@ pub(super) struct RocketmqCoordinator {
     /// Searches of the log, by key or by id.
     pub lookups: RequestShares,
     pub changes: PendingChanges,
+    pub acl: AclChanges,
     pub clients: RocketmqClients,
     pub calls: ClientCalls,
     pub resets: OffsetResets,
@@ -84,6 +86,7 @@ impl RocketmqCoordinator {
             held_pulls: RequestShares::default(),
             lookups: RequestShares::default(),
             changes: PendingChanges::default(),
+            acl: AclChanges::default(),
             clients: RocketmqClients::default(),
             calls: ClientCalls::default(),
             resets: OffsetResets::default(),

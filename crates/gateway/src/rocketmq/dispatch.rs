@@ -7,7 +7,7 @@ use super::creation::RequestError;
 use super::deferred::{DeferredPayload, DeferredRequest};
 use super::error::RocketmqError;
 use super::responder::Responder;
-use super::{refused_change, topic};
+use super::{acl, refused_change};
 use crate::access::{Action, Denied, Resource};
 use crate::frontend::EntryRefusal;
 
@@ -154,31 +154,23 @@ impl RocketmqConnection {
             scope.shared.connections.set_user(self.session, &user.name);
             self.has_entered = true;
         }
+        if self.identity.has_refused_signer(scope.cx) {
+            return Err(entry_error(EntryRefusal::NoPermission));
+        }
         Ok(())
     }
 
-    /// Checks a permission of the current request's user. As in Apache, the topics for retries and
-    /// dead letters belong to their group, and every client may send traces.
+    /// Checks a permission of the current request's user.
     pub fn authorize(
         &self,
         action: Action,
         resource: Resource<'_>,
         scope: &RocketmqScope<'_, '_>,
     ) -> Result<(), RocketmqError> {
-        let (action, resource) = match resource {
-            Resource::Address(topic::TRACE) if action == Action::Write => return Ok(()),
-            Resource::Address(name) => match (topic::group_of(name), action) {
-                (None, _) => (action, resource),
-                (Some(group), Action::Configure) => (action, Resource::Group(group)),
-                (Some(group), Action::Write | Action::Read) => {
-                    (Action::Read, Resource::Group(group))
-                }
-            },
-            Resource::Queue(_) | Resource::Group(_) => (action, resource),
-        };
         if self.identity.may(action, resource, scope.cx) {
             return Ok(());
         }
+        let (_, resource) = acl::by_patterns(action, resource);
         let name = match resource {
             Resource::Address(name) | Resource::Queue(name) | Resource::Group(name) => name,
         };
@@ -247,6 +239,22 @@ impl RocketmqConnection {
             Code::LockBatchMq => self.lock_queues(request, scope),
             Code::UnlockBatchMq => self.unlock_queues(request, scope),
 
+            Code::UpdateAndCreateAclConfig
+            | Code::DeleteAclConfig
+            | Code::GetBrokerClusterAclInfo
+            | Code::UpdateGlobalWhiteAddrsConfig
+            | Code::GetBrokerClusterAclConfig
+            | Code::AuthCreateUser
+            | Code::AuthUpdateUser
+            | Code::AuthDeleteUser
+            | Code::AuthGetUser
+            | Code::AuthListUser
+            | Code::AuthCreateAcl
+            | Code::AuthUpdateAcl
+            | Code::AuthDeleteAcl
+            | Code::AuthGetAcl
+            | Code::AuthListAcl => self.access_control(request, scope),
+
             Code::GetRouteInfoByTopic => self.route_of(request, scope),
             Code::GetBrokerClusterInfo => self.cluster_info(request, scope),
             Code::GetAllTopicListFromNameServer | Code::GetTopicsByCluster => {
@@ -287,11 +295,6 @@ impl RocketmqConnection {
             | Code::NotifyConsumerIdsChanged
             | Code::GetAllConsumerOffset
             | Code::GetAllDelayOffset
-            | Code::UpdateAndCreateAclConfig
-            | Code::DeleteAclConfig
-            | Code::GetBrokerClusterAclInfo
-            | Code::UpdateGlobalWhiteAddrsConfig
-            | Code::GetBrokerClusterAclConfig
             | Code::GetTimerCheckPoint
             | Code::GetTimerMetrics
             | Code::PutKvConfig
@@ -345,17 +348,7 @@ impl RocketmqConnection {
             | Code::UpdateColdDataFlowCtrConfig
             | Code::RemoveColdDataFlowCtrConfig
             | Code::GetColdDataFlowCtrInfo
-            | Code::SetCommitLogReadMode
-            | Code::AuthCreateUser
-            | Code::AuthUpdateUser
-            | Code::AuthDeleteUser
-            | Code::AuthGetUser
-            | Code::AuthListUser
-            | Code::AuthCreateAcl
-            | Code::AuthUpdateAcl
-            | Code::AuthDeleteAcl
-            | Code::AuthGetAcl
-            | Code::AuthListAcl => Err(unsupported(request.command.code).into()),
+            | Code::SetCommitLogReadMode => Err(unsupported(request.command.code).into()),
         }
     }
 }

@@ -6,11 +6,9 @@ use std::sync::Arc;
 use broker::id::SessionId;
 use remoting::{CommandRef, RequestCode};
 
+use super::{acl, topic};
 use crate::access::{Access, Action, Credentials, Denied, PermissionCache, Resource, User};
 use crate::frontend::{Context, Peer};
-
-/// The tag of users who may do everything.
-const ADMINISTRATOR: &str = "administrator";
 
 pub struct ClientIdentity {
     peer: Peer,
@@ -18,6 +16,8 @@ pub struct ClientIdentity {
     anonymous: Option<User>,
     /// The user who signed the current request.
     signer: Option<User>,
+    /// The code of the current request.
+    code: i32,
     permissions: PermissionCache,
     /// At least one request was authenticated.
     is_authenticated: bool,
@@ -35,6 +35,7 @@ impl ClientIdentity {
             is_authenticated: anonymous.is_some(),
             anonymous,
             signer: None,
+            code: 0,
             permissions: PermissionCache::default(),
             is_named: false,
             is_grpc: false,
@@ -82,14 +83,47 @@ impl ClientIdentity {
                 Some(access.authenticate(&self.peer, credentials)?)
             }
         };
+        self.code = command.code;
         self.is_authenticated = true;
         Ok(())
     }
 
+    /// Whether the current request is signed by a user who may not enter the namespace. The connection
+    /// may have entered before that was changed, or as another user.
+    pub fn has_refused_signer(&self, cx: &Context<'_>) -> bool {
+        let signer = self.signer.as_ref();
+        signer.is_some_and(|user| !self.permissions.admits(user, cx))
+    }
+
     /// Whether the user of the current request has a permission.
     pub fn may(&self, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
-        let user = self.user();
-        user.is_some_and(|user| self.permissions.permits(user, action, resource, cx))
+        self.may_in(self.code, action, resource, cx)
+    }
+
+    /// Whether that user may see a message of a topic. The request for it may be an earlier one.
+    pub fn may_view(&self, topic: &str, cx: &Context<'_>) -> bool {
+        let code = RequestCode::ViewMessageById.to_wire();
+        self.may_in(code, Action::Read, Resource::Address(topic), cx)
+    }
+
+    fn may_in(&self, code: i32, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
+        let Some(user) = self.user() else {
+            return false;
+        };
+        let deciding = |rules| {
+            let operations = acl::operations_of(RequestCode::from_wire(code), action);
+            let source = Some(self.peer.remote.ip());
+            acl::decide(rules, &user.name, operations, resource, source, cx.names)
+        };
+        // As in Apache 4, every client may send traces, unless an entry names their topic.
+        if (action, resource) == (Action::Write, Resource::Address(topic::TRACE)) {
+            let rule = deciding(cx.names.access(&user.name).rules());
+            return rule.is_none_or(|rule| rule.allows || rule.is_prefix);
+        }
+        let ruled = || deciding(cx.names.access(&user.name).rules()).map(|rule| rule.allows);
+        let (action, resource) = acl::by_patterns(action, resource);
+        self.permissions
+            .permits_unless(ruled, user, action, resource, cx)
     }
 
     /// Whether the user of the current request may operate the cluster. So may a client without credentials, unless
@@ -97,7 +131,7 @@ impl ClientIdentity {
     pub fn is_administrator(&self, cx: &Context<'_>) -> bool {
         self.user()
             .is_some_and(|user| match cx.topology.user(&user.name) {
-                Some(known) => known.tags.iter().any(|tag| **tag == *ADMINISTRATOR),
+                Some(known) => acl::is_administrator(known),
                 None => self.anonymous.as_ref() == Some(user),
             })
     }

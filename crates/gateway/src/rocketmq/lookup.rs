@@ -17,7 +17,6 @@ use super::error::RocketmqError;
 use super::pending::RequestContinuation;
 use super::responder::Responder;
 use super::topic;
-use crate::access::{Action, Resource};
 use crate::convert::to_rocketmq::RocketmqLocation;
 
 /// A lookup in progress.
@@ -94,10 +93,7 @@ impl RocketmqConnection {
         scope: &RocketmqScope<'_, '_>,
     ) -> Result<(), RocketmqError> {
         let own = scope.cx.names.namespace();
-        let may_read = |name: &str| {
-            let topic = Resource::Address(name);
-            self.authorize(Action::Read, topic, scope).is_ok()
-        };
+        let may_read = |name: &str| self.identity.may_view(name, scope.cx);
         let record = scope.cx.records.record(message);
         let record = record.and_then(|bytes| Record::decode(bytes).ok());
         let was_sent_here = record.is_some_and(|Record { envelope, .. }| {

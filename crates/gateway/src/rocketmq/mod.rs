@@ -31,11 +31,13 @@
 //! - The broker also sends requests to clients ([`client_calls`]): for tools ([`consumer_info`])
 //!   and for replies to a producer ([`reply`]). Tools can also move a group's offsets ([`reset`]).
 //! - The calls of gRPC clients arrive as remoting requests, with a few additions ([`grpc`]).
+//! - Administrators manage users and their permissions with Apache's tools ([`acl`]).
 //! - Traffic is counted ([`traffic`], [`topic_traffic`]) for admin tools ([`runtime`],
 //!   [`broker_stats`]) and reports ([`report`]). Tools can also read settings ([`broker_settings`]).
 //!
 //! Caveats: key-value configuration is not supported; see `docs/protocols/rocketmq.md`.
 
+mod acl;
 mod admin;
 mod answers;
 mod assignment;
@@ -52,6 +54,7 @@ mod controller;
 mod coordinator;
 mod creation;
 mod deferred;
+pub mod definition;
 mod delivery;
 mod dispatch;
 mod error;
@@ -111,6 +114,7 @@ use broker::map::IdMap;
 use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::TopologyFact;
 
+pub use acl::{denies, denies_topic, entry_line, entry_of_line, ruled_topic};
 pub use attributes::reserved_ms;
 pub use group::{declare as declare_group, is_internal_group, retries as group_retries};
 pub use resend::ResentMessage;
@@ -258,6 +262,9 @@ impl Frontend for RocketmqFrontend {
             } if session == SETUP_SESSION => {
                 self.change_answered(result, cx);
             }
+            Event::Done {
+                session, result, ..
+            } if session == acl::ACL_SESSION => self.shared.acl.answered(result.err(), cx),
             Event::Done { token, result, .. } => self.command_done(token, result, cx),
             Event::Stored {
                 token, message, at, ..

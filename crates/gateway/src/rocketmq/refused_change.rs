@@ -1,4 +1,4 @@
-//! Reports refused changes of topics and groups.
+//! Reports refused changes of topics, groups and users.
 
 use remoting::RequestCode;
 use remoting::body::{SetMessageRequestModeBody, SubscriptionGroupConfig, from_slice};
@@ -41,7 +41,10 @@ pub(super) fn report(request: &Request<'_>, error: &RocketmqError, cx: &mut Cont
                 header.map(|header| header.group.into()),
             )
         }
-        _ => return,
+        _ => match super::acl::refused_change(request) {
+            Some(change) => change,
+            None => return,
+        },
     };
     let refused = RefusedChange {
         kind,

@@ -29,7 +29,7 @@ impl AccessControl for HarnessAccess {
 /// The signing secret of every user.
 pub const SIGNING_SECRET: &str = "signing secret";
 
-/// `guest` and `admin` log in with their names as passwords, or with signatures by
+/// `guest`, `admin` and `account` log in with their names as passwords, or with signatures by
 /// [`SIGNING_SECRET`]; loopback clients need no credentials, except for AMQP. Users that are not in the
 /// topology may use everything, except for resources named `forbidden…`.
 impl Access for &HarnessAccess {
@@ -45,7 +45,7 @@ impl Access for &HarnessAccess {
     }
 
     fn authenticate(&self, peer: &Peer, credentials: Credentials<'_>) -> Result<User, Denied> {
-        let is_known = |name| ["guest", "admin"].contains(&name);
+        let is_known = |name| ["guest", "admin", "account"].contains(&name);
         let proven = match credentials {
             Credentials::Missing | Credentials::Unreadable => None,
             Credentials::Password { name, password } => {

@@ -27,6 +27,7 @@ mod openwire_xa;
 mod permissions;
 mod resource_limits;
 mod rocketmq_access;
+mod rocketmq_acl;
 mod rocketmq_admin;
 mod rocketmq_alarms;
 mod rocketmq_and_amqp;

@@ -4,6 +4,7 @@
 //! [`to_vec`]. Reading follows Java: missing and null members get their default, unknown members
 //! are ignored. A set is a list whose order has no meaning.
 
+mod acl;
 mod client;
 mod consume;
 mod group;
@@ -16,6 +17,7 @@ mod stats;
 mod topic;
 
 pub use crate::json::{from_slice, to_standard_vec, to_vec};
+pub use acl::{AclEntryInfo, AclInfo, AclPolicyInfo, AclUserInfo, PlainAccount, PlainAccounts};
 pub use client::{
     CheckClientBody, Connection, ConsumeFromWhere, ConsumeType, ConsumerConnection, ConsumerData,
     ConsumerIdList, ExpressionType, HeartbeatData, LockBatchBody, LockBatchResponse, MessageModel,

@@ -4,6 +4,7 @@ use broker::event::{ReportedAction, ReportedChange};
 use broker::topology::{BindingTargetName, TopologyChange, UserSpec};
 use gateway::predeclared::GENERATED_PREFIX;
 use gateway::refused_change::{ChangeKind, binding_name};
+use gateway::rocketmq::entry_line;
 use serde_json::{Map, Value, json};
 
 use super::AuditedAction;
@@ -56,9 +57,9 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         }
         TopologyChange::SetUser(spec) => AuditedAction {
             value: changed_fields(spec, reported.replaced_user.as_deref()),
-            ..named("set user", &spec.name)
+            ..named(ChangeKind::SetUser.name(), &spec.name)
         },
-        TopologyChange::DeleteUser { name } => named("delete user", name),
+        TopologyChange::DeleteUser { name } => named(ChangeKind::DeleteUser.name(), name),
         TopologyChange::SetNamespace(spec) => named("set virtual host", &spec.name),
         TopologyChange::DeleteNamespace { name } => named("delete virtual host", name),
         TopologyChange::SetPolicy(spec) => {
@@ -77,13 +78,21 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         // Its value may contain a password.
         TopologyChange::SetParameter { name, .. } => named("set parameter", name),
         TopologyChange::DeleteParameter { name } => named("delete parameter", name),
-        TopologyChange::SetPermission(spec) => AuditedAction {
-            value: json!({
+        TopologyChange::SetPermission(spec) => {
+            let mut value = json!({
                 "configure": *spec.configure, "write": *spec.write, "read": *spec.read,
-            }),
-            ..named("set permission", &spec.user)
-        },
-        TopologyChange::DeletePermission { user } => named("delete permission", user),
+            });
+            if !spec.rules.is_empty() {
+                value["rocketmq_acl"] = spec.rules.iter().map(entry_line).collect();
+            }
+            AuditedAction {
+                value,
+                ..named(ChangeKind::SetPermission.name(), &spec.user)
+            }
+        }
+        TopologyChange::DeletePermission { user } => {
+            named(ChangeKind::DeletePermission.name(), user)
+        }
         TopologyChange::SetTopicPermission(spec) => AuditedAction {
             value: json!({
                 "exchange": *spec.address, "write": *spec.write, "read": *spec.read,
@@ -127,6 +136,11 @@ fn changed_fields(user: &UserSpec, before: Option<&UserSpec>) -> Value {
             "loopback_only",
             user.loopback_only != known.loopback_only,
             user.loopback_only.into(),
+        ),
+        (
+            "disabled",
+            user.is_disabled != known.is_disabled,
+            user.is_disabled.into(),
         ),
         (
             "max_connections",

@@ -124,6 +124,7 @@ fn add_objects(
     let bindings = scope.bindings();
     let bindings = bindings.filter_map(|one| binding(topology, one, vhost));
     document.bindings.extend(bindings);
+    super::rocketmq::export(scope, vhost, document);
 }
 
 pub(super) fn queue(queue: &Queue, vhost: Option<&str>) -> ExportedQueue {

@@ -7,6 +7,7 @@ use api::rabbitmq::PolicyRule;
 use serde_json::{Map, Value};
 
 use super::plan::CATEGORIES;
+use super::rocketmq;
 use crate::rabbitmq::parameters::OPERATOR_POLICY_COMPONENT;
 use crate::rabbitmq::without_effect;
 
@@ -23,6 +24,9 @@ fn words(text: &str) -> Vec<&str> {
 pub(super) fn of_document(document: &Map<String, Value>) -> Option<String> {
     let mut known: Vec<&str> = CATEGORIES.iter().map(|category| category.name).collect();
     known.extend(words(DESCRIPTIONS));
+    known.extend(rocketmq::DESCRIPTIONS);
+    let tables = rocketmq::TABLES.iter().chain(&rocketmq::UNUSED_TABLES);
+    known.extend(tables.map(|(table, _)| *table));
     unknown_keys(document.keys(), &known)
 }
 
@@ -74,7 +78,7 @@ impl<'a> EarlierObjects<'a> {
         vhost: Option<&'a str>,
     ) -> Option<String> {
         // These are never replaced.
-        if matches!(category, "exchanges" | "queues" | "bindings") {
+        if matches!(category, "exchanges" | "queues" | "bindings" | "topics") {
             return None;
         }
         let mut identity =

@@ -10,6 +10,7 @@ use server::mailbox::session::WORDS;
 
 use super::ignored::{self, EarlierObjects};
 use super::plan::{self, Plan, PlanContext, PlannedObject};
+use super::rocketmq::{self, RocketmqPlace};
 use crate::rabbitmq::users;
 
 /// Changes that are in progress at the same time.
@@ -20,6 +21,7 @@ pub struct Definitions<'a> {
     categories: &'a Map<String, Value>,
     /// The only virtual host that the import changes.
     vhost: Option<&'a str>,
+    rocketmq: RocketmqPlace,
 }
 
 #[derive(Debug, Default)]
@@ -42,6 +44,14 @@ impl<'a> Definitions<'a> {
                 return Err(format!("\"{name}\" must be an array"));
             }
         }
+        for (table, _) in rocketmq::TABLES {
+            if categories
+                .get(table)
+                .is_some_and(|table| !table.is_object())
+            {
+                return Err(format!("\"{table}\" must be an object"));
+            }
+        }
         let is_orphaned = |name: &str| {
             let objects = categories.get(name).and_then(Value::as_array);
             let mut objects = objects.into_iter().flatten();
@@ -57,13 +67,24 @@ impl<'a> Definitions<'a> {
                  must be imported into one"
             ));
         }
-        Ok(Definitions { categories, vhost })
+        Ok(Definitions {
+            categories,
+            vhost,
+            rocketmq: RocketmqPlace::default(),
+        })
+    }
+
+    /// For a server whose RocketMQ clients work at this place.
+    pub fn with_rocketmq(self, rocketmq: RocketmqPlace) -> Definitions<'a> {
+        Definitions { rocketmq, ..self }
     }
 
     /// Whether there are objects of this category.
     pub fn has(&self, category: &str) -> bool {
         let objects = self.categories.get(category).and_then(Value::as_array);
-        objects.is_some_and(|objects| !objects.is_empty())
+        let has_table =
+            |(table, of): &(&str, &str)| *of == category && self.categories.contains_key(*table);
+        objects.is_some_and(|objects| !objects.is_empty()) || rocketmq::TABLES.iter().any(has_table)
     }
 
     fn takes(&self, category: &str) -> bool {
@@ -93,9 +114,17 @@ impl<'a> Definitions<'a> {
             let difference = (DefinitionOutcome::Approximated, reason);
             report.add("definitions", &Value::Null, Some(difference));
         }
+        for (table, loss) in rocketmq::UNUSED_TABLES {
+            let entries = self.categories.get(table).and_then(Value::as_object);
+            if entries.is_some_and(|entries| !entries.is_empty()) {
+                let difference = (DefinitionOutcome::Approximated, format!("{table}: {loss}"));
+                report.add("definitions", &Value::Null, Some(difference));
+            }
+        }
         for category in &plan::CATEGORIES {
             let objects = self.categories.get(category.name).and_then(Value::as_array);
-            let objects = objects.map_or(&[][..], Vec::as_slice);
+            let of_table = rocketmq::of_table(self.categories, category.name, &self.rocketmq);
+            let objects: Vec<&Value> = objects.into_iter().flatten().chain(&of_table).collect();
             if !objects.is_empty() && !self.takes(category.name) {
                 let reason = format!(
                     "\"{}\" are left out: an import into one virtual host takes only {}",
@@ -114,8 +143,9 @@ impl<'a> Definitions<'a> {
                     topology: &topology,
                     vhost: self.vhost,
                     has_only_default_users: self.has_only_default_users(&topology),
+                    rocketmq: &self.rocketmq,
                 };
-                let planned = slice.iter().map(|object| PlannedObject {
+                let planned = slice.iter().map(|&object| PlannedObject {
                     object,
                     plan: category
                         .plan(&context, object)

@@ -19,6 +19,7 @@ use sha2::{Digest, Sha256};
 
 use super::import::Definitions;
 use super::preview;
+use super::rocketmq::{RocketmqPlace, TABLES};
 
 /// The hash of the last imported file, in the data directory.
 const HASH_FILE: &str = "definitions.sha256";
@@ -50,6 +51,7 @@ pub fn load(
         return Ok(Vec::new());
     }
     let definitions = Definitions::new(&document, None).map_err(unusable)?;
+    let definitions = definitions.with_rocketmq(RocketmqPlace::of(config));
     let before = target.take_topology()?;
     let report = definitions.import(target)?;
     report.log(&path.display().to_string());
@@ -109,7 +111,9 @@ pub fn read(
     let (document, sha256) = read_document(path, &mut Vec::new()).map_err(unusable)?;
     let definitions = Definitions::new(&document, None).map_err(unusable)?;
     if let Some(topology) = objects {
-        let Ok(_) = definitions.import(topology);
+        let Ok(_) = definitions
+            .with_rocketmq(RocketmqPlace::of(config))
+            .import(topology);
     }
     Ok(Some(DefinitionsFile {
         was_imported: is_stored(&config.data_dir.0.join(HASH_FILE), &sha256),
@@ -162,6 +166,11 @@ fn join(joined: &mut Map<String, Value>, document: Value) {
     for (name, objects) in categories {
         match (joined.get_mut(&name), objects) {
             (Some(Value::Array(known)), Value::Array(objects)) => known.extend(objects),
+            (Some(Value::Object(known)), Value::Object(objects))
+                if TABLES.iter().any(|(table, _)| *table == name) =>
+            {
+                known.extend(objects)
+            }
             (_, objects) => drop(joined.insert(name, objects)),
         }
     }

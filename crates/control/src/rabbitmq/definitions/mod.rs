@@ -1,11 +1,12 @@
 //! Definitions: all users, virtual hosts and declared objects in one JSON document, as RabbitMQ has
 //! it.
 //!
-//! - [`export`]: what this server contains. RocketMQ's topics and groups are no part of it.
+//! - [`export`]: what this server contains.
 //! - [`import`]: creates what a document contains. Existing queues, exchanges and bindings stay as
 //!   they are; users, virtual hosts and policies are changed.
 //! - [`plan`]: the change for each object of a document; [`declared`] has those for exchanges, queues
 //!   and bindings. [`ignored`]: the keys that they do not use.
+//! - [`rocketmq`]: RocketMQ's topics and groups, also from Apache's files.
 //! - [`preview`]: what an import would change.
 //! - [`load`]: imports the file of the configuration when the server starts.
 
@@ -16,6 +17,9 @@ pub mod import;
 pub mod load;
 mod plan;
 pub(crate) mod preview;
+pub mod rocketmq;
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tests_of_rocketmq;

@@ -8,12 +8,14 @@ use broker::topology::{
     TopologyChange, TopologyScope, UserOrigin, UserSpec, compile_pattern,
 };
 use gateway::access::stored_topic_pattern;
+use gateway::rocketmq::entry_of_line;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use super::declared::{binding, exchange, queue};
 use super::ignored;
+use super::rocketmq::{self, RocketmqPlace};
 use crate::rabbitmq::policy::PolicyDefinition;
 use crate::rabbitmq::users::{self, Tags, UserDefinition};
 use crate::rabbitmq::{limits, parameters, policy_keys, without_effect};
@@ -32,14 +34,16 @@ const fn category(name: &'static str, plan: PlanObject, keys: &'static str) -> D
     DefinedCategory { name, plan, keys }
 }
 
-/// In the order in which RabbitMQ imports them.
+/// In the order in which RabbitMQ imports those that it has.
 #[rustfmt::skip]
-pub(super) static CATEGORIES: [DefinedCategory; 10] = [
-    category("users", user, "name password password_hash hashing_algorithm tags limits"),
+pub(super) static CATEGORIES: [DefinedCategory; 12] = [
+    category("users", user, "name password password_hash hashing_algorithm tags limits disabled"),
     category("vhosts", vhost,
         "name limits metadata tracing description tags default_queue_type protected_from_deletion"),
-    category("permissions", permission, "vhost user configure write read"),
+    category("permissions", permission, "vhost user configure write read rocketmq_acl"),
     category("exchanges", exchange, "vhost name type durable auto_delete internal arguments"),
+    category("topics", rocketmq::topic, "vhost name config broker_groups"),
+    category("groups", rocketmq::group, "vhost name config"),
     category("topic_permissions", topic_permission, "vhost user exchange write read"),
     category("global_parameters", global_parameter, "name value"),
     category("policies", policy, "vhost name pattern apply-to definition priority"),
@@ -52,9 +56,16 @@ pub(super) fn is_category(name: &str) -> bool {
     CATEGORIES.iter().any(|category| category.name == name)
 }
 
-/// What RabbitMQ takes when it imports into one virtual host.
-pub(super) const OF_ONE_VHOST: [&str; 5] =
-    ["exchanges", "policies", "parameters", "queues", "bindings"];
+/// What RabbitMQ takes when it imports into one virtual host, and RocketMQ's objects.
+pub(super) const OF_ONE_VHOST: [&str; 7] = [
+    "exchanges",
+    "policies",
+    "parameters",
+    "queues",
+    "bindings",
+    "topics",
+    "groups",
+];
 
 impl DefinedCategory {
     /// A refusal names unknown keys, too: they explain a field that is missing.
@@ -80,6 +91,7 @@ pub(super) struct PlanContext<'a> {
     /// Before and after the import there are only default users. They must not become ordinary ones,
     /// because then clients on this machine need credentials.
     pub has_only_default_users: bool,
+    pub rocketmq: &'a RocketmqPlace,
 }
 
 pub(super) struct PlannedObject<'a> {
@@ -240,18 +252,31 @@ struct PermissionDefinition {
     configure: String,
     write: String,
     read: String,
+    rocketmq_acl: Option<Vec<String>>,
 }
 
 fn permission(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
     let definition: PermissionDefinition = read(object)?;
     let (scope, _) = context.scope(&definition.vhost)?;
+    // A file from RabbitMQ knows nothing of them, and must not end a denial.
+    let known = scope.access(&definition.user).rules();
+    let are_kept = definition.rocketmq_acl.is_none() && !known.is_empty();
+    let kept =
+        are_kept.then(|| "the user's ACL entries stay: the file has no rocketmq_acl".to_owned());
     let change = TopologyChange::SetPermission(PermissionSpec {
+        rules: match &definition.rocketmq_acl {
+            Some(lines) => lines
+                .iter()
+                .map(|line| entry_of_line(line))
+                .collect::<Result<_, _>>()?,
+            None => known.to_vec(),
+        },
         configure: checked(definition.configure)?,
         write: checked(definition.write)?,
         read: checked(definition.read)?,
         ..PermissionSpec::new(definition.user)
     });
-    Ok(Plan::change(scope.namespace(), change))
+    Ok(Plan::change(scope.namespace(), change).losing(kept))
 }
 
 #[derive(Deserialize)]

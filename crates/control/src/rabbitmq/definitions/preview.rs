@@ -109,6 +109,10 @@ fn objects(topology: &Topology) -> Vec<DefinedObject> {
         let category = field!(RabbitDefinitions, global_parameters);
         add(category, None, &one.name, "", to_json(one));
     }
+    for one in all.groups.iter().flatten() {
+        let category = field!(RabbitDefinitions, groups);
+        add(category, one.vhost.as_deref(), &one.name, "", to_json(one));
+    }
     for one in &all.parameters {
         let (category, vhost) = (field!(RabbitDefinitions, parameters), one.vhost.as_deref());
         add(category, vhost, &one.name, one.component, to_json(one));
@@ -134,6 +138,10 @@ fn objects(topology: &Topology) -> Vec<DefinedObject> {
             &one.exchange,
             to_json(one),
         );
+    }
+    for one in all.topics.iter().flatten() {
+        let category = field!(RabbitDefinitions, topics);
+        add(category, one.vhost.as_deref(), &one.name, "", to_json(one));
     }
     for one in all.users.iter().flatten() {
         let category = field!(RabbitDefinitions, users);

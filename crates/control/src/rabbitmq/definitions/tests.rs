@@ -14,7 +14,7 @@ use super::import::{Definitions, ImportReport};
 use super::preview::preview;
 
 /// A new server without any configuration.
-fn started() -> Topology {
+pub(super) fn started() -> Topology {
     let node = node_config();
     let mut topology = Topology::new(&node.addresses, node.implicit_binding, node.limits);
     let vhosts = vhosts::changes(&topology, &Default::default());
