@@ -176,7 +176,7 @@ fn ordered_messages_block_their_queue() {
         (repeated.bodies(), repeated.field("orderCountInfo")),
         (vec!["m0", "m1"], "0 0 0")
     );
-    assert_eq!([test.ack(&first, "0"), test.ack(&repeated, "0")], [13, 0]);
+    assert_eq!([test.ack(&first, "1"), test.ack(&repeated, "0")], [0, 0]);
     test.world.advance_time(10_000);
     let again = test.pop(&ordered("c"));
     assert_eq!(

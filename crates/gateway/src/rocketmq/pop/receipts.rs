@@ -31,7 +31,7 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 /// What is needed to answer a request with a handle.
 #[derive(Clone, Copy, Debug)]
 pub enum ReceiptRequest {
-    Ack { is_ordered: bool },
+    Ack,
     BatchAck { messages: u32 },
     Change { until: Millis, revive_queue: i32 },
 }
@@ -119,8 +119,7 @@ impl RocketmqConnection {
             return Ok(());
         };
         let receipt = handle.receipt(group, partition, header.offset);
-        let is_ordered = handle.revive_queue == ORDERED_REVIVE_QUEUE;
-        let asked = continuation(ReceiptRequest::Ack { is_ordered });
+        let asked = continuation(ReceiptRequest::Ack);
         scope.ask_broker(request.responder, asked, |token| {
             let token = Some(token);
             LeaseCommand::Acknowledge { token, receipt }.into()
@@ -250,11 +249,8 @@ impl RocketmqConnection {
                 let remark = format!("offset is illegal, store:{first}~{next}");
                 RocketmqError::new(ResponseCode::NoMessage, remark)
             }
-            (ReceiptRequest::Ack { is_ordered: true }, Replaced) => {
-                RocketmqError::new(ResponseCode::MessageIllegal, dead_handle().remark)
-            }
-            (ReceiptRequest::Ack { .. }, Replaced) if self.identity.is_grpc => dead_handle(),
-            (ReceiptRequest::Ack { .. }, Valid(_) | Replaced | NotLeased) => {
+            (ReceiptRequest::Ack, Replaced) if self.identity.is_grpc => dead_handle(),
+            (ReceiptRequest::Ack, Valid(_) | Replaced | NotLeased) => {
                 self.count_receipts(0, matches!(outcome, Valid(_)).into(), scope);
                 return responder.done(scope.cx);
             }

@@ -166,9 +166,7 @@ fn answer_of(code: RequestCode, answer: &CommandRef<'_>) -> Option<SimLeaseAnswe
         (RequestCode::ChangeMessageInvisibleTime, 0) => {
             SimLeaseAnswer::Receipt(Some(Millis(number("popTime")?)))
         }
-        (RequestCode::AckMessage | RequestCode::ChangeMessageInvisibleTime, 13 | 208) => {
-            SimLeaseAnswer::Receipt(None)
-        }
+        (RequestCode::ChangeMessageInvisibleTime, 208) => SimLeaseAnswer::Receipt(None),
         _ => return None,
     })
 }
