@@ -48,6 +48,8 @@ pub fn run(data: &[u8]) {
         35 => {
             let _ = inflate_register(bytes, Version::V5_3_3);
         }
+        50 => read::<BatchAckBody>(bytes),
+        51 => read::<MessageRequestModes>(bytes),
         _ => {
             let _ = JsonValue::parse(bytes, JsonLimits::default());
         }

@@ -141,3 +141,55 @@ impl ScriptWorld {
         format!("{line}:{result}")
     }
 }
+
+/// Performs the verbs, and returns their results.
+fn results(world: &mut ScriptWorld, verbs: &[&str]) -> String {
+    let perform = |verb: &&str| {
+        world.perform(verb);
+        world.take_lines()
+    };
+    verbs.iter().map(perform).collect()
+}
+
+#[test]
+fn thousands_of_messages_with_long_back_offs_do_not_stop_a_group() {
+    let world = &mut ScriptWorld::new();
+    results(world, &["topic T partitions=1", "group g", "fill T/0 8001"]);
+    results(world, &["take g T/0 max=4000"; 2]);
+    world.perform("one-batch");
+    for number in (0..8000).step_by(2) {
+        world.perform(&format!("extend g f{number} for=2h"));
+        world.perform(&format!("ack g f{}", number + 1));
+    }
+    results(world, &["end-batch", "checkpoint", "crash", "tick 1h"]);
+    assert_eq!(
+        results(
+            world,
+            &[
+                "take g T/0 for=2h",
+                "progress g T/0",
+                "tick 1h",
+                "take g T/0 max=2"
+            ]
+        ),
+        "take g T/0 for=2h: f8000 rest=0\n\
+         progress g T/0: 0..8001 lag=4001\n\
+         take g T/0 max=2: f0*1 f2*1 rest=0\n"
+    );
+    world.world.compare_with_replay();
+}
+
+#[test]
+fn takes_pause_while_many_bytes_wait_for_a_sync() {
+    let world = &mut ScriptWorld::new();
+    let large = format!("append T/0 m padding={}", "x".repeat(1 << 20));
+    results(world, &["topic T partitions=1", "group g"]);
+    results(world, &[large.as_str(); 40]);
+    results(world, &["hold-sync"]);
+    results(world, &["take g T/0 max=1"; 40]);
+    assert_eq!(
+        results(world, &["progress g T/0"]),
+        "progress g T/0: 0..32 lag=0\n"
+    );
+    assert_eq!(results(world, &["auto-sync"]).lines().count(), 40);
+}
