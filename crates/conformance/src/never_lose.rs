@@ -1,5 +1,5 @@
 //! Kill rounds: load from clients, SIGKILL at a random time, restart; at the end all records are
-//! checked. There is a load from all three front ends, one for the options of AMQP queues, one of STOMP and one of XA.
+//! checked. There is a load from all three front ends, and there are others: see [`BrokerLoad`].
 //!
 //! The load programs run through every kill and reconnect by themselves. After the last round they
 //! stop, drains read the remaining messages, and [`delivery_check`] checks the records.
@@ -33,6 +33,8 @@ pub enum BrokerLoad {
     Stomp,
     /// XA transactions that send, acknowledge, or do both, and are mostly prepared.
     Xa,
+    /// RocketMQ's POP with and without order; some messages expire.
+    Pop,
 }
 
 /// Runs the rounds and returns a summary.
@@ -96,12 +98,13 @@ impl BrokerLoad {
             BrokerLoad::QueueOptions => &[("neverlose.QueueOptions", "amqp-5")],
             BrokerLoad::Stomp => &[("stomp_load", "")],
             BrokerLoad::Xa => &[("neverlose.Xa", "openwire-5.18")],
+            BrokerLoad::Pop => &[("rocketmq5.PopLoad", "rocketmq-grpc")],
         }
     }
 
     fn language(self) -> ProgramLanguage {
         match self {
-            BrokerLoad::Protocols | BrokerLoad::QueueOptions | BrokerLoad::Xa => {
+            BrokerLoad::Protocols | BrokerLoad::QueueOptions | BrokerLoad::Xa | BrokerLoad::Pop => {
                 ProgramLanguage::Java
             }
             BrokerLoad::Stomp => ProgramLanguage::Python,
@@ -141,6 +144,7 @@ impl BrokerLoad {
             ),
             BrokerLoad::Stomp => (&["stomp.published", "stomptx.published"], None),
             BrokerLoad::Xa => (&["xa.published"], None),
+            BrokerLoad::Pop => (&["pop.published", "popfifo.published"], None),
         };
         let dir = dir.join("records");
         fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
@@ -234,6 +238,10 @@ impl BrokerLoad {
             BrokerLoad::Stomp => vec![
                 queue("stomp", DeliveryOrder::AsSent)?,
                 transactions("stomptx")?,
+            ],
+            BrokerLoad::Pop => vec![
+                queue("pop", DeliveryOrder::Any)?,
+                queue("popfifo", DeliveryOrder::FirstAsSent)?,
             ],
             BrokerLoad::Xa => {
                 let (sent, consumed) = (read("xa", "published")?, read("xa", "consumed")?);

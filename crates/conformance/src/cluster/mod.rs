@@ -25,6 +25,7 @@ mod machine;
 mod member_changes;
 mod nodes;
 mod operations;
+mod pop;
 mod proxy;
 mod rabbitmq_recipe;
 mod recalls;
@@ -81,6 +82,7 @@ pub fn scenarios() -> impl Iterator<Item = &'static ClusterCase> {
         rabbitmq_recipe::SCENARIOS,
         recalls::SCENARIOS,
         xa::SCENARIOS,
+        pop::SCENARIOS,
     ];
     all.into_iter().flatten()
 }

@@ -58,6 +58,11 @@ initAuthenticationUser={"username":"operator","password":"operator-secret"}"#;
 pub const GROUPS: &[RocketmqGroup] = &[
     // One group for each subject, because a program may change the broker's settings.
     RocketmqGroup {
+        name: "pop",
+        programs: &[(Java, "rocketmq5.Pop", "rocketmq-5.5", &[])],
+        ..RocketmqGroup::PLAIN
+    },
+    RocketmqGroup {
         name: "recall",
         apache: "5.3.3",
         apache_settings: "recallMessageEnable=true",

@@ -292,6 +292,7 @@ fn by_subject() -> Vec<Case> {
         ..with_argument(java("openwire.Scheduler", "openwire-5.18"), "cron=yes")
     });
     cases.push(java("filters.Sql92", "rocketmq-5.3"));
+    cases.push(java("rocketmq5.Pop", "rocketmq-grpc"));
     for &class in OPENWIRE_OLD {
         cases.push(java(class, "openwire-5.9"));
     }
@@ -457,6 +458,12 @@ fn by_subject() -> Vec<Case> {
         (
             "never_lose XA forgetful",
             CaseKind::NeverLose(BrokerLoad::Xa),
+            ServerSetup::Forgetful,
+            &[],
+        ),
+        (
+            "never_lose POP forgetful",
+            CaseKind::NeverLose(BrokerLoad::Pop),
             ServerSetup::Forgetful,
             &[],
         ),

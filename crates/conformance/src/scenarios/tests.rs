@@ -30,6 +30,7 @@ fn every_program_on_disk_is_run() {
         "RecalledMessages".into(),
         "XaRole".into(),
         "neverlose.Xa".into(),
+        "rocketmq5.PopClient".into(),
         "openwire.Jms".into(),
         "rocketmq.Rocket".into(),
         "matrix.Texts".into(),

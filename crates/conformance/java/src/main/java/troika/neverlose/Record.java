@@ -12,9 +12,9 @@ import troika.Lines;
 import troika.Scenario;
 
 /** A file of what was promised or seen, one line each, written at once; and the roles that write such files. */
-final class Record implements Lines {
+public final class Record implements Lines {
   /** One attempt of a role: connect, work until it fails or {@link #stopped}; it is begun again after a failure. */
-  interface Role {
+  public interface Role {
     void run(Record record) throws Exception;
   }
 
@@ -38,11 +38,11 @@ final class Record implements Lines {
     out.write((line + "\n").getBytes(StandardCharsets.UTF_8));
   }
 
-  static boolean stopped() {
+  public static boolean stopped() {
     return STOPPED.get();
   }
 
-  static boolean drains(Scenario s) {
+  public static boolean drains(Scenario s) {
     return s.arg("mode").equals("drain");
   }
 
@@ -61,7 +61,7 @@ final class Record implements Lines {
   }
 
   /** Starts the roles that the mode names, and waits for the end of the run. */
-  static void roles(Scenario s, Map<String, Role> publishers, Map<String, Role> consumers) throws Exception {
+  public static void roles(Scenario s, Map<String, Role> publishers, Map<String, Role> consumers) throws Exception {
     List<Thread> roles = new ArrayList<>();
     Map<String, Role> chosen = new TreeMap<>();
     if (publishes(s)) chosen.putAll(publishers);
