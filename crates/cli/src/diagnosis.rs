@@ -114,6 +114,6 @@ fn advice(finding: &Finding) -> Option<String> {
         | FindingCode::MemberAbsent
         | FindingCode::MemberLags
         | FindingCode::MemberAlarm => "troika cluster status".to_owned(),
-        FindingCode::Other => return None,
+        FindingCode::NameServerFault | FindingCode::Other => return None,
     })
 }

@@ -73,7 +73,7 @@ pub enum ScarceResource {
 pub enum ServerSetup {
     Ordinary,
     /// The programs use the operator's commands of `troika`. The argument `troikactl` is the path of
-    /// its `rabbitmqctl`.
+    /// its `rabbitmqctl`, and `troika` that of the program itself.
     Asked,
     /// The server has a certificate, and its clients have some.
     Encrypted,

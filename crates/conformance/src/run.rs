@@ -352,6 +352,9 @@ fn program(run: &str, server: &mut ServerUnderTest, dir: &Path, case: &Case) -> 
         | ServerSetup::IgnoresSyncs => None,
     };
     let mut shared = Vec::from_iter(rabbitmqctl);
+    if case.setup == ServerSetup::Asked {
+        shared.push(format!("troika={}", server.binary()?.display()));
+    }
     shared.extend(case.is_through_follower.then(|| "follower=true".to_owned()));
     for (name, need) in [
         ("prometheus", ScenarioNeed::Prometheus),

@@ -189,12 +189,20 @@ impl ServerUnderTest {
         troika.operate(words)
     }
 
+    /// The absolute path of the program `troika`.
+    pub fn binary(&self) -> Result<PathBuf, String> {
+        let ServerUnderTest::Troika(troika) = self else {
+            return Err("only a single Troika server has a known program".into());
+        };
+        std::path::absolute(&troika.binary).map_err(|error| error.to_string())
+    }
+
     /// Writes an executable file that runs `troika rabbitmqctl` for this server.
     pub fn rabbitmqctl(&self) -> Result<PathBuf, String> {
         let ServerUnderTest::Troika(troika) = self else {
             return Err("only a single Troika server has a rabbitmqctl".into());
         };
-        let binary = std::path::absolute(&troika.binary).map_err(|error| error.to_string())?;
+        let binary = self.binary()?;
         // The other tools are beside it.
         for tool in [
             "rabbitmqctl",

@@ -3,6 +3,7 @@
 //! The most harmful findings are the first, and among them those with the most messages. At most
 //! [`FINDINGS_MAX`] queues and groups are named.
 
+mod name_servers;
 pub(crate) mod pauses;
 mod queues;
 
@@ -117,6 +118,7 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     sort(&mut found);
     let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
     found.truncate(FINDINGS_MAX);
+    found.extend(name_servers::faults(handle)?);
     found.extend(queues::dead_ends(&topology));
     found.extend(queues::volatile_targets(&topology));
     let users = logins.default_passwords(&topology).into_iter();

@@ -17,6 +17,7 @@ use broker::topology::{Namespace, Topology, TopologyChange, TopologyFact, Topolo
 use crate::access::{Access, Denied, NamespaceAccess, User};
 use crate::operated::OperatedFrontend;
 use crate::refused_change::RefusedChange;
+use crate::rocketmq::registry::{RegistrarOrder, RegistrarReport};
 use crate::serving::ServingNodes;
 
 /// The protocol of a session.
@@ -411,6 +412,18 @@ pub trait Frontend: OperatedFrontend {
     fn take_wanted_leader(&mut self, _now: Millis) -> Option<String> {
         None
     }
+
+    /// Whether the server must run a registrar, which speaks to foreign name servers.
+    fn has_name_servers(&self) -> bool {
+        false
+    }
+
+    /// What is new for the registrar. Called once per turn while one runs.
+    fn take_registrar_orders(&mut self, _cx: &mut Context<'_>) -> Vec<RegistrarOrder> {
+        Vec::new()
+    }
+
+    fn registrar_reported(&mut self, _report: RegistrarReport, _cx: &mut Context<'_>) {}
 
     /// The latest disk measurement. The disk is measured only while there is work.
     fn disk_measured(&mut self, _disk: DiskUsage) {}

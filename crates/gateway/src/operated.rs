@@ -11,6 +11,7 @@ use crate::report::{
     ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport,
     TrafficReport,
 };
+use crate::rocketmq::registry::NameServerFault;
 
 /// From where a consumer group reads a topic on.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,6 +33,11 @@ pub trait OperatedFrontend {
     /// The number of broker groups over which a new topic spreads.
     fn broker_group_count(&self) -> usize {
         1
+    }
+
+    /// What is wrong with the registrations at foreign name servers.
+    fn name_server_faults(&self) -> Vec<NameServerFault> {
+        Vec::new()
     }
 
     /// Whether the messages of a namespace are traced.

@@ -27,6 +27,7 @@ pub enum ChangeKind {
     DeleteUser,
     SetPermission,
     DeletePermission,
+    RegisterBroker,
 }
 
 impl ChangeKind {
@@ -48,6 +49,7 @@ impl ChangeKind {
             ChangeKind::DeleteUser => "delete user",
             ChangeKind::SetPermission => "set permission",
             ChangeKind::DeletePermission => "delete permission",
+            ChangeKind::RegisterBroker => "register broker",
         }
     }
 }

@@ -14,8 +14,9 @@ const ADDRESSES_MAX: usize = 8;
 
 type ResolvedName = Result<Vec<SocketAddr>, LinkError>;
 
+/// Paces the attempts of one connection. It opens no socket, so it also serves connections outside a cluster.
 #[derive(Default)]
-pub(crate) struct LaneDialler {
+pub struct LaneDialler {
     /// When the current attempt began. It tries each address once.
     began_at: Duration,
     /// From the start of one attempt to that of the next: T/8, doubling up to T.

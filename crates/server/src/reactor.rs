@@ -34,6 +34,7 @@ mod openings;
 mod operated;
 mod ports;
 mod proxied;
+mod registering;
 mod relayed;
 mod routing;
 mod serving_nodes;
@@ -120,6 +121,7 @@ pub(crate) struct Reactor {
     has_port_request: bool,
     routing: ClientRouting,
     own_addresses: serving_nodes::OwnAddresses,
+    registering: registering::Registering,
     lead: LeadSettings,
     phase: LeadPhase,
     /// This lead is being ended, so that the next one has other front ends.
@@ -191,6 +193,7 @@ impl Reactor {
             events: Events::with_capacity(EVENTS_MAX),
             listeners: Vec::new(),
             own_addresses: serving_nodes::OwnAddresses::new(config, &ports),
+            registering: registering::Registering::new(&ports),
             closed_ports: ports.into_iter().map(ClosedPort::from).collect(),
             closures: PortClosures {
                 is_without_lead: true,
@@ -269,6 +272,7 @@ impl Reactor {
         self.keep_shared_settings()?;
         self.keep_serving_nodes();
         self.open_or_close_ports()?;
+        self.keep_registered();
         self.route_clients();
         self.mailbox.reply();
         self.add_local_clients();

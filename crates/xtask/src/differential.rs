@@ -7,6 +7,7 @@
 mod outcomes;
 mod rocketmq;
 mod same_xml;
+mod several_brokers;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -18,12 +19,13 @@ use crate::root;
 pub const USAGE: &str =
     "       cargo xtask differential amqp|http|activemq [--record] [--only TEXT] [--troika FILE]
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
-       cargo xtask differential activemq-xml|rocketmq [--only TEXT] [--troika FILE]";
+       cargo xtask differential activemq-xml|rocketmq|several-brokers [--only TEXT] [--troika FILE]";
 
 pub const HELP: &str =
     "differential  compares Troika's answers with those of the real RabbitMQ, as root, ActiveMQ or RocketMQ
         activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
         rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
+        several-brokers  kills two Troikas and Apache's broker in turn, while they serve one topic
         --record     writes their answers to the scripts
         --only X     only the sections, or the programs and files, whose name contains X
         --random N   N random sequences of commands instead of the scripts, from seed S (1)
@@ -40,6 +42,8 @@ enum ComparedApi {
     ActivemqXml,
     /// Remoting and gRPC.
     Rocketmq,
+    /// Registrations at name servers.
+    SeveralBrokers,
 }
 
 /// The arguments of the Python program, and the binary to test.
@@ -58,6 +62,7 @@ impl DifferentialPlan {
             Some((&"activemq", rest)) => (ComparedApi::Activemq, rest),
             Some((&"activemq-xml", rest)) => (ComparedApi::ActivemqXml, rest),
             Some((&"rocketmq", rest)) => (ComparedApi::Rocketmq, rest),
+            Some((&"several-brokers", rest)) => (ComparedApi::SeveralBrokers, rest),
             _ => return Err(USAGE.into()),
         };
         let mut plan = DifferentialPlan {
@@ -68,7 +73,10 @@ impl DifferentialPlan {
         while let Some((&word, more)) = rest.split_first() {
             rest = more;
             if word == "--record"
-                && !matches!(api, ComparedApi::ActivemqXml | ComparedApi::Rocketmq)
+                && !matches!(
+                    api,
+                    ComparedApi::ActivemqXml | ComparedApi::Rocketmq | ComparedApi::SeveralBrokers
+                )
             {
                 plan.arguments.push("record=true".into());
                 continue;
@@ -100,6 +108,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
     let original = match plan.api {
         ComparedApi::ActivemqXml => return same_xml::run(only, troika),
         ComparedApi::Rocketmq => return rocketmq::run(only, troika),
+        ComparedApi::SeveralBrokers => return several_brokers::run(only, troika),
         ComparedApi::Amqp | ComparedApi::Http => {
             install::rabbitmq()?;
             ComparedBroker::RabbitMqWithPlugins
@@ -127,7 +136,9 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             .arg(format!("rabbitmq={}", original.ports.management()))
             .arg(format!("rabbitmq_amqp={}", original.ports.amqp()))
             .arg(format!("management={}", troika.ports.management())),
-        ComparedApi::ActivemqXml | ComparedApi::Rocketmq => unreachable!("it has its own programs"),
+        ComparedApi::ActivemqXml | ComparedApi::Rocketmq | ComparedApi::SeveralBrokers => {
+            unreachable!("it has its own programs")
+        }
         ComparedApi::Activemq => compare
             .arg(folder.join("compare_activemq.py"))
             .arg(format!("activemq={}", original.ports.activemq_api()))

@@ -103,6 +103,7 @@ pub enum FindingCode {
     MemberAbsent,
     MemberLags,
     MemberAlarm,
+    NameServerFault,
     /// A code of a newer server.
     #[default]
     #[serde(other)]

@@ -389,6 +389,10 @@ fn by_subject() -> Vec<Case> {
         });
     }
     cases.push(Case {
+        setup: ServerSetup::Asked,
+        ..java("rocketmq.SeveralBrokers", "rocketmq-5.3")
+    });
+    cases.push(Case {
         needs: &[ScenarioNeed::Tool(system::AMQP_TOOLS)],
         ..plain(ProgramLanguage::Python, "amqp_tools")
     });

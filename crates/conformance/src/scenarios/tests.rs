@@ -32,6 +32,7 @@ fn every_program_on_disk_is_run() {
         "neverlose.Xa".into(),
         "rocketmq5.PopClient".into(),
         "openwire.Jms".into(),
+        "rocketmq.BrokerProcess".into(),
         "rocketmq.Rocket".into(),
         "matrix.Texts".into(),
         "filters.Words".into(),

@@ -84,15 +84,15 @@ impl RocketmqConnection {
     }
 }
 
-/// The queues of a topic in all broker groups, sorted as clients sort them: a client asks only one broker.
+/// The queues of a topic on all brokers, sorted as clients sort them: a client asks only one broker.
 fn readable_queues<'s>(
     name: &str,
     scope: &'s RocketmqScope<'_, '_>,
 ) -> Option<Vec<(&'s str, u32)>> {
+    let mut queues = scope.shared.foreign_queues(name)?;
     let TopicLookup::Topic(address, _) = topic::find(scope.cx.names, name) else {
-        return None;
+        return Some(queues).filter(|queues| !queues.is_empty());
     };
-    let mut queues = Vec::new();
     for group in scope.shared.groups.all() {
         let broker = scope.shared.settings.broker_name(group);
         let count = address

@@ -21,6 +21,7 @@ use crate::serving::{NodeAddresses, ServingNode, ServingNodes};
 /// The broker id of a master.
 pub const MASTER: i64 = 0;
 
+#[derive(Clone)]
 pub struct BrokerGroups {
     pub serving: ServingNodes,
     /// The number of groups in effect.
@@ -69,6 +70,12 @@ impl BrokerGroups {
             .find(|group| settings.broker_name(*group) == name)
     }
 
+    /// The topic with the name of a broker leads to that broker alone.
+    pub fn only_group_of(&self, topic: &str, settings: &RocketmqSettings) -> Option<BrokerGroup> {
+        let named = self.named(topic, settings);
+        named.filter(|_| *topic != *settings.cluster)
+    }
+
     /// The group whose port the client has dialled, which may not be in effect. Other ports belong to the first.
     pub fn dialled(&self, peer: &Peer) -> BrokerGroup {
         let node = self.serving.like_dialled(peer);
@@ -110,6 +117,9 @@ impl BrokerGroups {
 
     /// The groups that have an address, as this client must see them.
     pub fn routed(&self, peer: &Peer, settings: &RocketmqSettings) -> Vec<RoutedGroup> {
+        if settings.name_server_only {
+            return Vec::new();
+        }
         let routed = self.all().zip(self.masters(peer)).map(|(group, master)| {
             let addresses = match master {
                 Some(master) => self.with_slaves(group, master, peer),

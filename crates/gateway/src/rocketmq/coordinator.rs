@@ -20,6 +20,7 @@ use super::locks::QueueLocks;
 use super::open_connections::OpenConnections;
 use super::pending::{PendingRequest, PendingRequests, RequestContinuation, RocketmqContinuation};
 use super::query::QueryReaders;
+use super::registry::BrokerRegistry;
 use super::request_shares::RequestShares;
 use super::reset::OffsetResets;
 use super::settings::RocketmqSettings;
@@ -34,6 +35,7 @@ const LOG_LINES_MAX: usize = 100;
 pub(super) struct RocketmqCoordinator {
     pub settings: Arc<RocketmqSettings>,
     pub groups: BrokerGroups,
+    pub registry: BrokerRegistry,
     pub wanted_leader: Option<WantedLeader>,
     pub connections: OpenConnections,
     pub pending: PendingRequests,
@@ -79,6 +81,7 @@ impl RocketmqCoordinator {
         RocketmqCoordinator {
             connections: OpenConnections::new(&settings),
             groups: BrokerGroups::new(&settings),
+            registry: BrokerRegistry::default(),
             wanted_leader: None,
             traffic: GroupTraffic::new(settings.broker_names().count()),
             settings: Arc::new(settings),
@@ -140,6 +143,8 @@ impl RocketmqCoordinator {
     /// Removes the state of a closed connection.
     pub fn close(&mut self, session: SessionId, cx: &mut Context<'_>) {
         self.connections.close(session);
+        let dropped = self.registry.brokers.close(session);
+        self.log_dropped(dropped, "its connection is closed");
         self.clients.remove(session);
         self.fail_calls_to(session, cx);
         self.pending.close(session);
@@ -150,6 +155,7 @@ impl RocketmqCoordinator {
 
     /// Removes what clients have not renewed.
     pub fn expire(&mut self, cx: &mut Context<'_>) {
+        self.expire_registry(cx.now);
         self.clients.expire(cx.now);
         self.locks.expire(cx.now);
         self.traffic.expire(cx.now);

@@ -47,6 +47,11 @@ impl RocketmqConnection {
         }
         let responder = Responder::new(self.session, command, scope.shared.settings.version);
         self.select_broker_group(responder);
+        if scope.shared.settings.has_foreign_peers()
+            && self.take_for_registry(responder, frame, command, scope)
+        {
+            return;
+        }
         if let Err(refused) = self.authenticate(command, scope) {
             match command.request_code() {
                 Some(RequestCode::GetRouteInfoByTopic) => {
@@ -84,7 +89,7 @@ impl RocketmqConnection {
         }
     }
 
-    fn execute(
+    pub fn execute(
         &mut self,
         responder: Responder,
         frame: &[u8],
@@ -124,7 +129,7 @@ impl RocketmqConnection {
     }
 
     /// Checks the credentials of a request.
-    fn authenticate(
+    pub fn authenticate(
         &mut self,
         command: &CommandRef<'_>,
         scope: &mut RocketmqScope<'_, '_>,
@@ -263,6 +268,11 @@ impl RocketmqConnection {
             Code::GetSystemTopicListFromNameServer | Code::GetSystemTopicListFromBroker => {
                 self.system_topics(request, scope)
             }
+            // Those of allowed brokers do not get here.
+            Code::RegisterBroker
+            | Code::UnregisterBroker
+            | Code::QueryDataVersion
+            | Code::BrokerHeartbeat => Err(self.stranger(request.command, scope).into()),
             Code::GetKvConfig | Code::GetKvListByNamespace => self.kv_config(request),
             // Routes contain no deleted topics, so there is nothing to do.
             Code::DeleteTopicInNameServer | Code::DeleteKvConfig => {
@@ -298,8 +308,6 @@ impl RocketmqConnection {
             | Code::GetTimerCheckPoint
             | Code::GetTimerMetrics
             | Code::PutKvConfig
-            | Code::RegisterBroker
-            | Code::UnregisterBroker
             | Code::WipeWritePermOfBroker
             | Code::RegisterTopicInNameServer
             | Code::ResetConsumerClientOffset
@@ -317,7 +325,6 @@ impl RocketmqConnection {
             | Code::UpdateNameServerConfig
             | Code::GetNameServerConfig
             | Code::QueryConsumeQueue
-            | Code::QueryDataVersion
             | Code::ResumeCheckHalfMessage
             | Code::PushReplyMessageToClient
             | Code::AddWritePermOfBroker
@@ -331,7 +338,6 @@ impl RocketmqConnection {
             | Code::GetBrokerMemberGroup
             | Code::AddBroker
             | Code::RemoveBroker
-            | Code::BrokerHeartbeat
             | Code::NotifyMinBrokerIdChange
             | Code::ExchangeBrokerHaInfo
             | Code::ResetMasterFlushOffset

@@ -61,6 +61,11 @@ impl ClientIdentity {
         self.is_authenticated
     }
 
+    /// The connection counts as authenticated, without a user.
+    pub fn admit(&mut self) {
+        self.is_authenticated = true;
+    }
+
     /// Authenticates a request.
     pub fn authenticate(
         &mut self,

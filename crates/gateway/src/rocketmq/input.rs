@@ -87,7 +87,10 @@ impl RocketmqConnection {
                     used += size;
                 }
                 // The protocol has no error response for an unreadable frame.
-                Err(error) => self.close(&error.to_string(), scope),
+                Err(error) => {
+                    self.refuse_large_registration(rest, scope);
+                    self.close(&error.to_string(), scope);
+                }
             }
         }
         bytes.len()

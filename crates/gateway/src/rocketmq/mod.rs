@@ -15,6 +15,7 @@
 //! - A connection belongs to the **broker group** of its port ([`broker_groups`]), and sees only that group's
 //!   queues of a topic ([`topic_change`]). Clients and consumer groups are common to all. Administrators see
 //!   and move the leader of a cluster ([`controller`]).
+//! - Foreign brokers register here, and this broker registers with foreign name servers ([`registry`]).
 //! - A sent message ([`send`], [`batch`]) is stored ([`storing`]) in the format that a pull returns
 //!   ([`message`]), with the broker's own fields empty; [`delivery`] fills them while copying. The
 //!   physical offset in the protocol is the internal message reference.
@@ -79,6 +80,7 @@ mod query;
 mod recall;
 mod recent_totals;
 mod refused_change;
+pub mod registry;
 mod reply;
 mod report;
 mod request_shares;
@@ -129,6 +131,7 @@ use connection::{RocketmqConnection, RocketmqScope};
 use coordinator::RocketmqCoordinator;
 use creation::{ChangeWaiter, SETUP_SESSION};
 use pending::RocketmqContinuation;
+use registry::{RegistrarOrder, RegistrarReport};
 use transaction::TRANSACTION_SESSION;
 
 /// Interval between checks for silent clients.
@@ -240,7 +243,8 @@ impl Frontend for RocketmqFrontend {
         let host = groups
             .host_for(group, &peer, settings)
             .unwrap_or(peer.local);
-        let connection = RocketmqConnection::new(session, peer, group, host, cx);
+        let mut connection = RocketmqConnection::new(session, peer, group, host, cx);
+        connection.admit_to_name_server(settings, cx.now);
         if connection.identity.is_authenticated() {
             cx.connections.set_authenticated(session);
         }
@@ -377,6 +381,7 @@ impl Frontend for RocketmqFrontend {
                 });
             }
         }
+        self.continue_assignments(cx);
         self.shared.expire_calls(cx);
         self.shared.check_transactions(cx);
     }
@@ -384,7 +389,9 @@ impl Frontend for RocketmqFrontend {
     fn deadline(&self) -> Option<Millis> {
         let is_quiet = self.connections.is_empty() && self.shared.is_quiet();
         let sweep = (!is_quiet).then_some(self.next_sweep);
-        sweep.into_iter().chain(self.shared.deadline()).min()
+        let assignments = self.shared.registry.routes.deadline();
+        let own = sweep.into_iter().chain(assignments);
+        own.chain(self.shared.deadline()).min()
     }
 
     fn time_skipped(&mut self, ms: u64, _cx: &mut Context<'_>) {
@@ -393,6 +400,7 @@ impl Frontend for RocketmqFrontend {
         }
         self.shared.clients.time_skipped(ms);
         self.shared.locks.time_skipped(ms);
+        self.shared.registry.brokers.time_skipped(ms);
         self.shared.calls.time_skipped(ms);
     }
 
@@ -413,6 +421,18 @@ impl Frontend for RocketmqFrontend {
             .wanted_leader
             .take_if(|wanted| wanted.due <= now);
         wanted.map(|wanted| wanted.name)
+    }
+
+    fn has_name_servers(&self) -> bool {
+        !self.shared.settings.name_servers.is_empty()
+    }
+
+    fn take_registrar_orders(&mut self, cx: &mut Context<'_>) -> Vec<RegistrarOrder> {
+        self.shared.take_registrar_orders(cx)
+    }
+
+    fn registrar_reported(&mut self, report: RegistrarReport, cx: &mut Context<'_>) {
+        self.take_report(report, cx);
     }
 
     fn disk_measured(&mut self, disk: DiskUsage) {

@@ -8,6 +8,7 @@ use remoting::header::offset::ResetClientOffset;
 
 use super::RocketmqFrontend;
 use super::connection::RocketmqConnection;
+use super::registry::NameServerFault;
 use crate::frontend::Context;
 use crate::operated::{MovedOffsets, OperatedFrontend};
 use crate::report::{ConnectionReport, GroupReport, TrafficReport};
@@ -19,6 +20,10 @@ impl OperatedFrontend for RocketmqFrontend {
 
     fn broker_group_count(&self) -> usize {
         self.shared.groups.count().into()
+    }
+
+    fn name_server_faults(&self) -> Vec<NameServerFault> {
+        self.shared.registry.faults.clone()
     }
 
     fn counters(&self) -> ClientCounters {

@@ -28,22 +28,24 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = RouteInfo::parse(&request.command.ext)?;
-        let address = match topic::find(scope.cx.names, &header.topic) {
-            TopicLookup::Topic(address, _) => address,
-            TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
-            TopicLookup::Absent => return Err(no_route(&header.topic).into()),
-        };
-        // The topic with the name of a broker leads to that broker alone.
+        let found = topic::find(scope.cx.names, &header.topic);
         let settings = &scope.shared.settings;
-        let only = scope.shared.groups.named(&header.topic, settings);
-        let only = only.filter(|_| *header.topic != *settings.cluster);
-        let route = self.route(scope.shared, |group| {
+        let only = scope.shared.groups.only_group_of(&header.topic, settings);
+        let mut route = self.route(scope.shared, |group| {
+            let TopicLookup::Topic(address, _) = found else {
+                return None;
+            };
             let stored = address.spec.partitions_in(group);
             let stored = stored.filter(|_| only.is_none_or(|only| only == group))?;
             settings.routed_partitions(&header.topic, stored)
         });
+        let foreign = &scope.shared.registry.brokers;
+        foreign.add_to_route(&header.topic, &mut route);
         if route.broker_datas.is_empty() {
-            return Err(no_route(&header.topic).into());
+            return Err(match found {
+                TopicLookup::Taken => scope.shared.name_taken(&header.topic).into(),
+                TopicLookup::Topic(..) | TopicLookup::Absent => no_route(&header.topic).into(),
+            });
         }
         send_route(request.responder, request.command, &route, scope.cx);
         Ok(())
@@ -107,6 +109,8 @@ impl RocketmqConnection {
             info.broker_addr_table
                 .insert(data.broker_name.clone(), data);
         }
+        let foreign = &shared.registry.brokers;
+        foreign.add_to_clusters(&mut info);
         request.responder.body(&to_vec(&info), scope.cx);
         Ok(())
     }
@@ -117,16 +121,19 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        let is_ours = match request.code {
-            RequestCode::GetTopicsByCluster => {
-                *Cluster::parse(&request.command.ext)?.cluster == *scope.shared.settings.cluster
-            }
-            _ => true,
+        let cluster = match request.code {
+            RequestCode::GetTopicsByCluster => Some(Cluster::parse(&request.command.ext)?.cluster),
+            _ => None,
         };
+        let (cluster, settings) = (cluster.as_deref(), &scope.shared.settings);
+        let is_ours =
+            !settings.name_server_only && cluster.is_none_or(|it| *it == *settings.cluster);
         let topics = topic::all(scope.cx.names).filter(|_| is_ours);
-        let topic_list = topics
+        let mut topic_list = topics
             .map(|(address, _)| address.spec.name.to_string())
             .collect();
+        let foreign = &scope.shared.registry.brokers;
+        foreign.add_topics(cluster, &mut topic_list);
         request.responder.body(
             &to_vec(&TopicList {
                 broker_addr: None,
@@ -148,11 +155,19 @@ impl RocketmqConnection {
             .filter(|(_, partitions)| of_broker && partitions.system)
             .map(|(address, _)| address.spec.name.to_string())
             .collect();
-        if !of_broker {
+        let has_broker = !scope.shared.settings.name_server_only;
+        if !of_broker && has_broker {
             topic_list.push(scope.shared.settings.cluster.to_string());
             topic_list.extend(scope.shared.settings.broker_names().map(str::to_owned));
         }
-        let broker_addr = (!of_broker).then(|| self.host.to_string());
+        let foreign = &scope.shared.registry.brokers;
+        if !of_broker {
+            foreign.add_names(&mut topic_list);
+        }
+        let broker_addr = match has_broker {
+            true => (!of_broker).then(|| self.host.to_string()),
+            false => foreign.any_address(),
+        };
         request.responder.body(
             &to_vec(&TopicList {
                 broker_addr,

@@ -336,6 +336,20 @@ impl GatewayHarness {
         self.run();
     }
 
+    pub fn take_registrar_orders(&mut self) -> Vec<gateway::rocketmq::registry::RegistrarOrder> {
+        let session = Protocol::Rocketmq.session(0);
+        self.event_loop
+            .with_frontend(session, |frontend, cx| frontend.take_registrar_orders(cx))
+    }
+
+    pub fn registrar_reported(&mut self, report: gateway::rocketmq::registry::RegistrarReport) {
+        self.event_loop
+            .with_frontend(Protocol::Rocketmq.session(0), |frontend, cx| {
+                frontend.registrar_reported(report, cx)
+            });
+        self.run();
+    }
+
     pub fn take_wanted_leader(&mut self) -> Option<String> {
         let now = self.now();
         self.event_loop

@@ -37,7 +37,9 @@ pub use offset::{
     ConsumerOffsets, ConsumerStatusBody, CorrectionOffsets, DelayOffsets, ResetOffsetBody,
     ResetOffsetBodyForC, ResetOffsetOfQueue,
 };
-pub use register::{RegisterBody, RegisterError, deflate_register, inflate_register};
+pub use register::{
+    RegisterBody, RegisterError, deflate_register, inflate_register, register_checksum,
+};
 pub use replicas::{
     BrokerReplicasInfo, ElectMasterBody, HaClientInfo, HaConnectionInfo, HaRuntimeInfo,
     ReplicaIdentity, ReplicasInfo,

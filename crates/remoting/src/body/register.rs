@@ -17,10 +17,10 @@ use crate::json::{JsonError, body, from_slice, to_vec};
 use crate::message::{self, CompressionError};
 
 /// Maximum number of topics in a registration.
-pub const TOPICS_MAX: usize = 500_000;
+pub const TOPICS_MAX: usize = 200_000;
 
 /// Maximum size of an inflated registration.
-pub const REGISTER_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub const REGISTER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 body! {
     /// 103 REGISTER_BROKER.
@@ -60,6 +60,11 @@ impl From<JsonError> for RegisterError {
     fn from(error: JsonError) -> Self {
         Self::Json(error)
     }
+}
+
+/// The field `bodyCrc32` for a body as it is sent.
+pub fn register_checksum(body: &[u8]) -> i32 {
+    (crc32fast::hash(body) & 0x7fff_ffff) as i32
 }
 
 /// Reads the deflated form. `version` is the sender's version.

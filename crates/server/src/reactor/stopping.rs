@@ -22,6 +22,7 @@ const STOP_REASON: &str = "broker forced connection closure with reason 'shutdow
 
 impl Reactor {
     pub fn shut_down(mut self) -> Result<(), ServerError> {
+        let _unregistering = self.registering.stop();
         self.listeners.clear();
         self.stop_relaying(STOP_REASON)?;
         match &self.cluster {

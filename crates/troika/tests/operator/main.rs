@@ -35,6 +35,7 @@ mod member_list;
 mod memory;
 mod messages;
 mod metrics;
+mod name_servers;
 mod password;
 mod ports;
 mod process;

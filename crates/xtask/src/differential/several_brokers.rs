@@ -1,0 +1,72 @@
+//! `cargo xtask differential several-brokers`: two Troikas and a broker of Apache's serve one topic, and each is
+//! killed in turn. The program starts the servers itself.
+
+use std::fs;
+use std::path::Path;
+
+use conformance::case::ProgramLanguage;
+use conformance::program::{ProgramEvent, ProgramLaunch};
+use conformance::server::ServerPorts;
+use conformance::{paths, toolchain};
+
+use crate::peers::brokers::troika_binary;
+
+const SET: &str = "rocketmq-5.3";
+
+/// Apache's version, whose name server it is, and whether Apache's broker compresses its registration.
+const ROUNDS: [(&str, &str, bool); 4] = [
+    ("5.5.0", "apache", false),
+    ("5.5.0", "troika", true),
+    ("4.9.7", "apache", false),
+    ("4.9.7", "troika", false),
+];
+
+/// `only` chooses the rounds that have it in their name.
+pub fn run(only: &str, troika: Option<&Path>) -> Result<(), String> {
+    let troika = std::path::absolute(troika_binary(troika)?).map_err(|error| error.to_string())?;
+    for need in ProgramLanguage::Java.prerequisites(SET) {
+        need.installed()?;
+    }
+    let pom = paths::crate_dir().join("rocketmq/pom.xml");
+    for (version, names, is_compressed) in ROUNDS {
+        let name = format!("RocketMQ {version}, name server of {names}");
+        if !name.contains(only) {
+            continue;
+        }
+        println!("{name}");
+        let jars = toolchain::jars(&pom, &format!("apache-{version}"))?;
+        let dir = std::env::temp_dir().join(format!("troika-brokers-{}", std::process::id()));
+        fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+        let result = play(ProgramLaunch {
+            language: ProgramLanguage::Java,
+            program: "rocketmq.SeveralBrokers",
+            set: SET,
+            arguments: vec![
+                format!("troika={}", troika.display()),
+                format!("apache={}", jars.display()),
+                format!("names={names}"),
+                format!("compressed={is_compressed}"),
+            ],
+            ports: ServerPorts::free(),
+            standby: None,
+            network: None,
+            run: "",
+            dir: &dir,
+        });
+        let removed = fs::remove_dir_all(&dir);
+        result.and(removed.map_err(|error| format!("{}: {error}", dir.display())))?;
+    }
+    Ok(())
+}
+
+fn play(launch: ProgramLaunch<'_>) -> Result<(), String> {
+    let mut running = launch.start()?;
+    loop {
+        match running.next_event() {
+            ProgramEvent::Line(line) if line.starts_with("ok ") => println!("  {line}"),
+            ProgramEvent::Line(_) => {}
+            ProgramEvent::Ended { passed: true } => return Ok(()),
+            ProgramEvent::Ended { passed: false } => return Err(running.tail()),
+        }
+    }
+}
