@@ -145,6 +145,8 @@ impl RocketmqConnection {
                 };
                 RocketmqError::new(ResponseCode::NoPermission, remark)
             })?;
+        self.identity
+            .log_unnamed_client(self.session, command, scope.cx);
         if !was_known {
             scope.cx.connections.set_authenticated(self.session);
         }

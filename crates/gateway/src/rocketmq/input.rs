@@ -80,8 +80,6 @@ impl RocketmqConnection {
                     return used;
                 }
                 Ok(Some((size, command))) => {
-                    self.identity
-                        .log_unnamed_client(self.session, &command, scope.cx);
                     let frame = rest.get(..size).unwrap_or_default();
                     self.handle_command(frame, &command, scope);
                     used += size;

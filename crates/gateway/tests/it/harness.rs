@@ -260,7 +260,7 @@ impl GatewayHarness {
         connection.is_some_and(|connection| connection.read_paused)
     }
 
-    fn connection(&self, session: SessionId) -> Option<&HarnessConnection> {
+    pub fn connection(&self, session: SessionId) -> Option<&HarnessConnection> {
         self.event_loop.connections.0.get(&session)
     }
 

@@ -27,6 +27,8 @@ pub struct HarnessConnection {
     pub is_stuck: bool,
     pub tls_identity: TlsIdentity,
     pub stomp_dialect: StompDialect,
+    /// The user that the log and the audit log name.
+    pub logged_user: Option<String>,
     pub refused_changes: Vec<RefusedChange>,
 }
 
@@ -41,6 +43,14 @@ impl HarnessConnections {
 }
 
 impl Connections for HarnessConnections {
+    fn set_client(&mut self, session: SessionId, user: &str, _client: &str) {
+        if let Some(connection) = self.of(session) {
+            connection
+                .logged_user
+                .get_or_insert_with(|| user.to_owned());
+        }
+    }
+
     fn change_refused(&mut self, session: SessionId, change: RefusedChange) {
         if let Some(connection) = self.of(session) {
             connection.refused_changes.push(change);

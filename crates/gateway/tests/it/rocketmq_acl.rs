@@ -330,6 +330,18 @@ fn only_a_super_user_manages_users_and_no_secret_is_returned() {
     assert_eq!(again.remark, "The user is existed");
 }
 
+/// A tool connects for one request.
+#[test]
+fn the_first_request_of_a_connection_has_its_signer_in_the_audit_log() {
+    let mut it = AclWorld::new();
+    let local = RocketmqTestClient::new(&mut it.world).signing("guest", SIGNING_SECRET);
+    for mut client in [it.user, local] {
+        client.request(&mut it.world, Code::AuthListUser, &[], &[]);
+        let connection = it.world.connection(client.session).unwrap();
+        assert_eq!(connection.logged_user.as_deref(), Some("guest"));
+    }
+}
+
 #[test]
 fn a_super_user_ends_with_its_tag() {
     let mut it = AclWorld::new();
