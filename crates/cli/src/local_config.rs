@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use api::client::ControlClient;
+use config::foreign::rocketmq::{RocketmqPart, state_folder};
 use config::{ConfigError, ConfigOverride, DataDir, RabbitmqNode, ServerConfig, host_name};
 
 /// Where the packages install the configuration of the server.
@@ -11,7 +12,7 @@ const INSTALLED_CONFIG: &str = "/etc/troika/troika.toml";
 
 /// The configuration of the server that a command is about, if no option names one: that of the working
 /// directory, else that of the installed server. If these name no data directory, the server may be one that
-/// `troika rabbitmq-server` has started.
+/// `troika mqbroker` or `troika rabbitmq-server` has started.
 pub fn server_config(file: Option<&Path>) -> Result<ServerConfig, String> {
     let runs = |data_dir: &Path| ControlClient::connect(data_dir).is_ok();
     let config = match load(None, file, Vec::new()) {
@@ -26,6 +27,11 @@ pub fn server_config(file: Option<&Path>) -> Result<ServerConfig, String> {
             return completed.ok_or(error);
         }
     };
+    let of_broker = RocketmqPart::Broker.data_dir(&state_folder(), config.listeners.remoting);
+    if config.data_dir == DataDir::default() && !config.data_dir.0.exists() && runs(&of_broker) {
+        let data_dir = DataDir(of_broker);
+        return Ok(ServerConfig { data_dir, ..config });
+    }
     let is_meant = |node: &RabbitmqNode| {
         let (usual, named) = (&config.data_dir.0, node.data_dir());
         config.data_dir == DataDir::default()

@@ -35,6 +35,7 @@ impl ServerConfig {
     fn values(&self) -> Value {
         let mut values = serde_json::to_value(self).expect("plain data");
         values["activemq"]["file"] = json!(self.foreign.activemq_file);
+        values["rocketmq"]["file"] = json!(self.foreign.rocketmq_file);
         values["access"]["activemq_anonymous"] = json!(self.access.activemq_anonymous);
         values["access"]["activemq_anonymous_group"] = json!(self.access.activemq_anonymous_group);
         values

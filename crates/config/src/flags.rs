@@ -17,6 +17,8 @@ impl ConfigOverride {
     pub fn option(&self) -> String {
         match self.key.strip_prefix("listeners.") {
             Some("bind") => "--bind".to_owned(),
+            None if self.key == "rocketmq.name_servers" => "-n".to_owned(),
+            None if self.key == "rocketmq.allowed_brokers" => "--allowed-brokers".to_owned(),
             Some(listener) => format!("--{}-port", listener.replace('_', "-")),
             None => format!("--{}", self.key.replace(['.', '_'], "-")),
         }

@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 125] = [
+pub(super) const KEYS: [&str; 126] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -134,6 +134,7 @@ pub(super) const KEYS: [&str; 125] = [
     "rabbitmq.file",
     "rabbitmq.volume",
     "activemq.file",
+    "rocketmq.file",
 ];
 /// These hold tables, like [`TABLE_KEYS`].
 const LISTENER_TABLES: [&str; 2] = ["listeners.bind_of", "listeners.connections_of"];

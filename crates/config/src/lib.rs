@@ -61,6 +61,7 @@ pub use vhost::{DefaultQueueType, VhostConfig};
 use crate::networks::Network;
 use foreign::TranslatedSettings;
 use foreign::activemq::XmlSurroundings;
+use foreign::rocketmq::RocketmqLaunch;
 use keys::{check_keys, plain_value, set};
 use mistake::without_value;
 
@@ -120,6 +121,8 @@ pub struct ForeignSettings {
     pub keys: Vec<foreign::TranslatedKey>,
     /// The key `activemq.file`. Unlike the rest of its table, it belongs to one node.
     pub activemq_file: Option<PathBuf>,
+    /// The same for `rocketmq.file`.
+    pub rocketmq_file: Option<PathBuf>,
     /// Our keys, each with the place of the foreign one.
     places: Vec<(&'static str, String)>,
 }
@@ -309,12 +312,13 @@ impl ServerConfig {
         flags: impl IntoIterator<Item = ConfigOverride>,
     ) -> Result<ServerConfig, ConfigError> {
         let flags: Vec<ConfigOverride> = flags.into_iter().collect();
-        let merged = ServerConfig::merge(None, path, text, environment, &flags);
+        let merged = ServerConfig::merge(None, None, path, text, environment, &flags);
         merged.map_err(|error| error.with_options(&flags))
     }
 
     fn merge(
         node: Option<&RabbitmqNode>,
+        launch: Option<&RocketmqLaunch>,
         path: &Path,
         text: &str,
         environment: impl IntoIterator<Item = (String, String)>,
@@ -323,6 +327,7 @@ impl ServerConfig {
         let mut table = Table::new();
         let foreign_key = match foreign::activemq::is_xml(text.as_bytes()) {
             true => Some("activemq.file"),
+            false if foreign::rocketmq::is_properties(path, text) => Some("rocketmq.file"),
             false => foreign::rabbitmq::is_conf(path, text).then_some("rabbitmq.file"),
         };
         if let Some(key) = foreign_key {
@@ -373,6 +378,8 @@ impl ServerConfig {
         let mut foreign = ForeignSettings::default();
         foreign.apply(translation, &mut table)?;
         foreign.apply_activemq(&mut table, named_user.is_some())?;
+        warnings.extend(foreign.apply_rocketmq(&mut table, launch, named_user.is_some())?);
+        let open = launch.map(|launch| launch.fill(&mut table));
         let is_set = |key| table.get("cluster").is_some_and(|it| it.get(key).is_some());
         let (has_nodes, has_secret_file) = (is_set("nodes"), is_set("secret_file"));
         if let Some(node) = node {
@@ -397,6 +404,9 @@ impl ServerConfig {
         }
         if config.tls.certificate.is_some() {
             config.listeners.open_tls_ports();
+        }
+        if let Some(open) = open {
+            config.listeners.keep_only(&open);
         }
         for port in config.broker.further_ports(config.listeners.remoting) {
             config.listeners.close_default_at(port);
@@ -466,6 +476,7 @@ impl ServerConfig {
         if self.data_dir.0.as_os_str().is_empty() {
             return wrong("data_dir must not be empty".into());
         }
+        foreign::rocketmq::check_data_dir(&self.data_dir.0)?;
         let access = &self.access;
         if let Some(both) = access
             .loopback_users

@@ -81,6 +81,9 @@ pub struct ListenersConfig {
     /// Networks of trusted proxies: a PROXY header can contain any address.
     #[serde(deserialize_with = "one_or_more", serialize_with = "texts")]
     pub proxies: Vec<Network>,
+    /// These stay closed, whatever their ports are.
+    #[serde(skip)]
+    pub closed: Vec<ListenerName>,
 }
 
 impl Default for ListenersConfig {
@@ -116,6 +119,7 @@ impl Default for ListenersConfig {
             remoting_vhost: "/".into(),
             proxy_protocol: Vec::new(),
             proxies: Network::loopback(),
+            closed: Vec::new(),
         }
     }
 }
@@ -142,6 +146,7 @@ impl ListenersConfig {
     /// `None` if the listener is closed.
     pub fn port(&self, name: ListenerName) -> Option<u16> {
         match name {
+            _ if self.closed.contains(&name) => None,
             ListenerName::Amqp => Some(self.amqp),
             ListenerName::Openwire => Some(self.openwire),
             ListenerName::Nameserver => Some(self.nameserver),
@@ -204,6 +209,12 @@ impl ListenersConfig {
         if let Some(port @ 0) = port {
             *port = chosen;
         }
+    }
+
+    /// Closes all other listeners.
+    pub(super) fn keep_only(&mut self, open: &[ListenerName]) {
+        self.closed = ListenerName::ALL.into();
+        self.closed.retain(|name| !open.contains(name));
     }
 
     /// Opens the ports for TLS, because there is a certificate.

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::effective::written_keys;
+use super::foreign::rocketmq::{self, RocketmqLaunch};
 use super::foreign::{activemq, rabbitmq};
 use super::user::USER_VARIABLES;
 use super::{
@@ -13,6 +14,7 @@ use super::{
 #[derive(Clone, PartialEq, Debug)]
 pub struct ConfigSources {
     node: Option<RabbitmqNode>,
+    launch: Option<RocketmqLaunch>,
     file: Option<PathBuf>,
     pub(super) environment: Vec<(String, String)>,
     pub(super) flags: Vec<ConfigOverride>,
@@ -36,9 +38,31 @@ impl ServerConfig {
         environment: impl IntoIterator<Item = (String, String)>,
         flags: impl IntoIterator<Item = ConfigOverride>,
     ) -> Result<ServerConfig, ConfigError> {
+        ServerConfig::load_with(node, None, file, environment, flags)
+    }
+
+    /// Like [`ServerConfig::load`], with the defaults of `launch` below all sources. It does not look for
+    /// `troika.toml`: RocketMQ's two servers start in one directory, and cannot share a file.
+    pub fn load_as_rocketmq(
+        launch: RocketmqLaunch,
+        file: Option<&Path>,
+        environment: impl IntoIterator<Item = (String, String)>,
+        flags: impl IntoIterator<Item = ConfigOverride>,
+    ) -> Result<ServerConfig, ConfigError> {
+        ServerConfig::load_with(None, Some(launch), file, environment, flags)
+    }
+
+    fn load_with(
+        node: Option<RabbitmqNode>,
+        launch: Option<RocketmqLaunch>,
+        file: Option<&Path>,
+        environment: impl IntoIterator<Item = (String, String)>,
+        flags: impl IntoIterator<Item = ConfigOverride>,
+    ) -> Result<ServerConfig, ConfigError> {
         let environment = environment.into_iter();
         let sources = ConfigSources {
             node,
+            launch,
             file: file.map(Path::to_owned),
             environment: environment
                 .filter(|(name, _)| {
@@ -67,12 +91,18 @@ impl ServerConfig {
     fn read(sources: &ConfigSources) -> Result<ServerConfig, ConfigError> {
         let file = sources.file.as_deref();
         let path = file.unwrap_or(Path::new("troika.toml"));
-        // XML has encodings of its own, and is read again.
-        let decode = |bytes: Vec<u8>| match activemq::is_xml(&bytes) {
-            true => Ok("<".to_owned()),
-            false => crate::text_file::decode(&bytes),
+        // XML and properties have encodings of their own, and are read again.
+        let decode = |bytes: Vec<u8>| match rocketmq::decode(&bytes) {
+            Ok(text) if rocketmq::is_properties(path, &text) => Ok(text),
+            _ if activemq::is_xml(&bytes) => Ok("<".to_owned()),
+            _ => crate::text_file::decode(&bytes),
         };
-        let (text, file) = match std::fs::read(path).and_then(decode) {
+        let launch = sources.launch.as_ref();
+        let bytes = match (launch, file) {
+            (Some(_), None) => Err(std::io::ErrorKind::NotFound.into()),
+            _ => std::fs::read(path),
+        };
+        let (text, file) = match bytes.and_then(decode) {
             Ok(text) => (text, Some(path.to_owned())),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound && file.is_none() => {
                 (String::new(), None)
@@ -85,7 +115,7 @@ impl ServerConfig {
             }
         };
         let (node, environment) = (sources.node.as_ref(), sources.environment.clone());
-        let config = ServerConfig::merge(node, path, &text, environment, &sources.flags);
+        let config = ServerConfig::merge(node, launch, path, &text, environment, &sources.flags);
         let config = config.map_err(|error| error.with_options(&sources.flags))?;
         Ok(ServerConfig {
             file,

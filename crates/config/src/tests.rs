@@ -95,6 +95,15 @@ fn every_listed_key_is_read() {
             )),
             "activemq.scheduler" => Value::Boolean(false),
             "activemq.scheduler_time_zone" => Value::String("Asia/Shanghai".into()),
+            "rocketmq.file" => Value::String(format!(
+                "{}/../../fuzz/corpus/broker_conf/every-kind",
+                env!("CARGO_MANIFEST_DIR")
+            )),
+            "rocketmq.auto_create_topics" | "rocketmq.auto_create_groups" => Value::Boolean(false),
+            "rocketmq.delay_levels" => Value::String("1s".into()),
+            "rocketmq.transaction_check_interval_ms" => Value::Integer(100),
+            "rocketmq.name_servers" => Value::String("ns1:9876".into()),
+            "rocketmq.allowed_brokers" => Value::String("10.0.0.0/8".into()),
             "log.level" => Value::String("warn".into()),
             "amqp.auth_mechanisms" => Value::String("PLAIN,ANONYMOUS".into()),
             "broker.groups" => Value::String("broker-a,broker-b".into()),

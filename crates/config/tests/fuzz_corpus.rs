@@ -2,6 +2,8 @@
 
 #[path = "../../../fuzz/targets/activemq_xml.rs"]
 mod activemq_xml;
+#[path = "../../../fuzz/targets/broker_conf.rs"]
+mod broker_conf;
 #[path = "../../../fuzz/targets/rabbitmq_conf.rs"]
 mod rabbitmq_conf;
 #[path = "../../../fuzz/replay.rs"]
@@ -150,4 +152,58 @@ fn a_changed_xml_means_the_same_in_each_encoding_and_never_loses_its_security() 
         );
     }
     assert!(accepted > 10 && refused > 10, "{accepted} {refused}");
+}
+
+const PROPERTIES: &str = include_str!("../../../fuzz/corpus/broker_conf/every-kind");
+
+#[test]
+fn broker_conf_corpus() {
+    replay::replay("broker_conf", broker_conf::run);
+    let translation = broker_conf::translate(PROPERTIES.as_bytes());
+    translation.unwrap().check().unwrap();
+}
+
+#[test]
+fn changed_properties_mean_the_same_as_windows_saves_them_and_never_lose_their_security() {
+    let known: Vec<&str> = PROPERTIES.lines().collect();
+    let (mut accepted, mut refused) = (0, 0);
+    for seed in 0..SEEDS / 2 {
+        let mut choices = SeededChoices(seed);
+        let mut text = String::new();
+        for _ in 0..=choices.below(6) {
+            let (line, piece) = (choices.one_of(&known), choices.one_of(&PIECES));
+            let (key, _) = line.split_once('=').unwrap();
+            let (start, end) = line.split_at(choices.below(line.len() + 1));
+            text += &match choices.below(4) {
+                0 => format!("{key}= {piece}\n"),
+                1 => format!("{start}{piece}{end}\n"),
+                _ => format!("{line}\n"),
+            };
+        }
+        text += "\n# 注释\nauthenticationEnabled = true\n";
+        eprintln!("seed {seed}");
+        let translation = broker_conf::translate(text.as_bytes());
+        let of_windows = text.replace('\n', "\r\n").replace("true\r", "true \r");
+        let (before, after) = of_windows.split_once("注释").unwrap();
+        let in_gbk = [before.as_bytes(), b"\xd7\xa2\xca\xcd", after.as_bytes()].concat();
+        let marked = format!("\u{feff}{of_windows}");
+        let in_utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+        for bytes in [&in_gbk, marked.as_bytes(), &in_utf16] {
+            assert_eq!(broker_conf::translate(bytes), translation, "{text}");
+        }
+        let Some(translation) = translation else {
+            continue;
+        };
+        let mut reports = translation.keys.iter().map(ToString::to_string);
+        assert!(reports.all(|report| !report.contains(PASSWORD)), "{text}");
+        assert!(
+            translation.to_toml().contains("anonymous_networks = []"),
+            "{text}"
+        );
+        match translation.check() {
+            Ok(()) => accepted += 1,
+            Err(_) => refused += 1,
+        }
+    }
+    assert!(accepted > 100 && refused > 100, "{accepted} {refused}");
 }

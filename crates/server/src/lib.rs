@@ -84,7 +84,7 @@ pub use cluster_node::join_settings;
 pub use engine_settings::engine_settings;
 pub use error::ServerError;
 pub use parts::ServerParts;
-pub use serve::serve;
+pub use serve::{AnnounceReady, serve, serve_and_announce};
 pub use server_log::ServerLog;
 pub use start::{Server, ServerHandle};
 pub use tls::issue::{Authority, IssueError, NewCertificates, find_authority};

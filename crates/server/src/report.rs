@@ -19,8 +19,14 @@ pub(crate) fn starting(config: &ServerConfig) {
     tracing::info!(
         "Troika {version} is starting as process {process}; Ctrl-C or `kill {process}` stops it"
     );
-    match &config.file {
+    match config
+        .file
+        .as_ref()
+        .or(config.foreign.rocketmq_file.as_ref())
+    {
         Some(file) => tracing::info!("configuration file: {}", absolute_path(file)),
+        // RocketMQ's scripts look for no file.
+        None if !config.listeners.closed.is_empty() => {}
         None => tracing::info!(
             "configuration file: none, {} does not exist",
             absolute_path("troika.toml")
@@ -29,8 +35,11 @@ pub(crate) fn starting(config: &ServerConfig) {
     for key in &config.foreign.keys {
         match key.outcome {
             KeyOutcome::Taken(_) => tracing::info!("{key}"),
-            // The file that ActiveMQ ships has a dozen of these, which would hide the warnings.
-            KeyOutcome::WithoutEffect(_) if config.foreign.activemq_file.is_some() => {
+            // The usual files of ActiveMQ and RocketMQ have a dozen of these, which would hide the warnings.
+            KeyOutcome::WithoutEffect(_)
+                if config.foreign.activemq_file.is_some()
+                    || config.foreign.rocketmq_file.is_some() =>
+            {
                 tracing::info!("{key}")
             }
             KeyOutcome::Changed(_)

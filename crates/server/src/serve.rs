@@ -40,6 +40,20 @@ pub fn serve(
     parts: ServerParts,
     log: Arc<ServerLog>,
 ) -> Result<(), ServerError> {
+    serve_and_announce(disk, config, parts, log, &|_| {})
+}
+
+/// Called once after the ready line, with the addresses of each listener.
+pub type AnnounceReady<'a> = &'a dyn Fn(&[(ListenerName, SocketAddr)]);
+
+/// Like [`serve`], for a command that prints lines of its own.
+pub fn serve_and_announce(
+    disk: Arc<dyn Disk>,
+    config: &ServerConfig,
+    parts: ServerParts,
+    log: Arc<ServerLog>,
+    announce: AnnounceReady<'_>,
+) -> Result<(), ServerError> {
     let mut process = ServingProcess {
         config: config.clone(),
         parts,
@@ -69,7 +83,7 @@ pub fn serve(
             return Ok(());
         };
         let locked = Arc::clone(&lock.disk);
-        match process.run(lock, damage.take()).map_err(within)? {
+        match process.run(lock, damage.take(), announce).map_err(within)? {
             None => return Ok(()),
             Some(Reopening::JoinAnew(why)) => damage = Some(why),
             Some(Reopening::Differs(why)) => {
@@ -94,6 +108,7 @@ impl ServingProcess {
         &mut self,
         lock: StartupLock,
         damage: Option<String>,
+        announce: AnnounceReady<'_>,
     ) -> Result<Option<Reopening>, ServerError> {
         let signals = &self.signals;
         let requests = Arc::new(ReactorRequests {
@@ -111,6 +126,7 @@ impl ServingProcess {
             .map_err(ServerError::Signals)?;
         if !std::mem::replace(&mut self.has_been_ready, true) {
             output::tell(&server.ready_line());
+            announce(&Vec::from_iter(server.addresses()));
             service_manager::notify("READY=1\nSTATUS=ready");
         }
         let outcome = server.reactor.run();

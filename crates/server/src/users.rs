@@ -103,6 +103,8 @@ pub(crate) fn admit_others(config: &ServerConfig) -> bool {
     let has_default_users = config.users.is_empty() && access.default_users;
     config.users.iter().any(is_remote)
         || access.activemq_anonymous
+        // Routes need no credentials.
+        || config.rocketmq.name_server_only
         || (has_default_users && access.remote_users.iter().any(is_released))
         || networks.into_iter().any(|network| !network.is_loopback())
 }

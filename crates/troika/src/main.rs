@@ -17,6 +17,7 @@ mod memory;
 mod rabbitmq_server;
 #[cfg(test)]
 mod reference;
+mod rocketmq;
 mod serve;
 
 use std::process::ExitCode;
@@ -105,6 +106,9 @@ enum Verb {
     Completion(completion::CompletionOptions),
     Inspect(inspect::InspectOptions),
     Activemq(activemq::ActivemqOptions),
+    Mqnamesrv(rocketmq::MqnamesrvOptions),
+    Mqbroker(rocketmq::MqbrokerOptions),
+    Mqshutdown(rocketmq::MqshutdownOptions),
     RabbitmqServer(rabbitmq_server::RabbitmqServerOptions),
     /// Run a command of RabbitMQ's tool: `troika rabbitmqctl list_queues`
     #[command(disable_help_flag = true)]
@@ -143,6 +147,7 @@ fn main() -> ExitCode {
         return rabbitmqctl::run(tool, &words.collect::<Vec<_>>());
     }
     let words = rabbitmq_server::with_usual_words(std::env::args_os().collect());
+    let words = rocketmq::with_usual_words(words);
     let words = serve::with_implied_command(words);
     let words = cli::with_options_last(words);
     match run(Cli::parse_from(words)) {
@@ -169,6 +174,9 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         None => cli::diagnose(&cli.server)?,
         Some(Verb::Serve(flags)) => serve::serve(&flags)?,
         Some(Verb::Activemq(options)) => return Ok(activemq::run(&options)?),
+        Some(Verb::Mqnamesrv(options)) => rocketmq::name_server(&options)?,
+        Some(Verb::Mqbroker(options)) => rocketmq::broker(&options)?,
+        Some(Verb::Mqshutdown(options)) => return Ok(rocketmq::shut_down(&options)?),
         Some(Verb::RabbitmqServer(options)) => rabbitmq_server::run(&options)?,
         Some(Verb::HashPassword) => cli::password::hash_password()?,
         Some(Verb::Certificates(options)) => certificates::certificates(&options)?,

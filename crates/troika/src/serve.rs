@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use clap::{Args, Command};
 use config::{ConfigOverride, ServerConfig};
-use server::ServerLog;
+use server::{AnnounceReady, ServerLog};
 use store::FileDisk;
 use toml::Value;
 use tracing_subscriber::filter::LevelFilter;
@@ -21,7 +21,7 @@ use crate::memory;
 /// A flag overrides its environment variable (TROIKA__SECTION__KEY), which overrides the file.
 #[derive(Args, Default)]
 pub struct ServeOptions {
-    /// Configuration file, or a rabbitmq.conf or activemq.xml [default: troika.toml, if it exists]
+    /// Configuration file, or a rabbitmq.conf, activemq.xml or broker.conf [default: troika.toml, if it exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// Data directory; created if it does not exist [default: troika-data]
@@ -219,6 +219,13 @@ pub fn serve(flags: &ServeOptions) -> Result<(), String> {
 }
 
 pub fn serve_configured(config: &ServerConfig) -> Result<(), String> {
+    serve_and_announce(config, &|_| {})
+}
+
+pub fn serve_and_announce(
+    config: &ServerConfig,
+    announce: AnnounceReady<'_>,
+) -> Result<(), String> {
     memory::limit();
     let level = log_level(&config.log.level);
     let (filter, level_handle) = reload::Layer::new(level);
@@ -237,7 +244,8 @@ pub fn serve_configured(config: &ServerConfig) -> Result<(), String> {
         let _ = level_handle.reload(log_level(level));
     });
     let disk = Arc::new(FileDisk::new(config.data_dir.0.as_path()));
-    server::serve(disk, config, troika::server_parts(), log).map_err(|error| error.to_string())
+    server::serve_and_announce(disk, config, troika::server_parts(), log, announce)
+        .map_err(|error| error.to_string())
 }
 
 fn log_level(name: &str) -> LevelFilter {

@@ -7,7 +7,10 @@
 //! less available without it than its operator believes.
 
 pub mod activemq;
+mod properties;
 pub(crate) mod rabbitmq;
+mod regular_file;
+pub mod rocketmq;
 
 use std::fmt::{self, Write};
 use std::path::Path;
@@ -29,6 +32,8 @@ pub struct TranslatedSettings {
     /// Entries of `[[vhosts]]`.
     pub(crate) vhosts: Vec<Table>,
     pub keys: Vec<TranslatedKey>,
+    /// What the operator should know about them.
+    pub warnings: Vec<String>,
 }
 
 /// What has become of one foreign key. It has no value, which could be a password.
@@ -70,6 +75,9 @@ impl fmt::Display for TranslatedKey {
 impl TranslatedSettings {
     /// Translates a file of another broker, or a folder of them.
     pub fn of_file(path: &Path) -> Result<TranslatedSettings, ConfigError> {
+        if !path.is_dir() && !rocketmq::find(path).is_empty() {
+            return rocketmq::translate(path, None, rocketmq::SettingsAboveConf::default());
+        }
         match activemq::find(path) {
             Some(file) => activemq::translate(&file, activemq::XmlSurroundings::REAL),
             None => rabbitmq::translate(Some(path), &[], false),
@@ -111,8 +119,10 @@ impl TranslatedSettings {
         // A list of one may be written without brackets.
         let as_list = |value: &Value| value.as_array().cloned().unwrap_or(vec![value.clone()]);
         for (ours, value, _) in &self.settings {
-            let (section, name) = ours.split_once('.').expect("all are in a section");
-            let own = table.get(section).and_then(|section| section.get(name));
+            let own = match ours.split_once('.') {
+                Some((section, name)) => table.get(section).and_then(|section| section.get(name)),
+                None => table.get(*ours),
+            };
             let Some(own) = own.filter(|own| as_list(own) != as_list(value)) else {
                 continue;
             };
@@ -146,7 +156,10 @@ impl TranslatedSettings {
     /// Adds to a configuration what it does not set itself.
     pub(crate) fn fill(&self, table: &mut Table) {
         for (key, value, _) in &self.settings {
-            let (section, name) = key.split_once('.').expect("all are in a section");
+            let Some((section, name)) = key.split_once('.') else {
+                table.entry(*key).or_insert(value.clone());
+                continue;
+            };
             if let Value::Table(section) = table.entry(section).or_insert(Table::new().into()) {
                 section.entry(name).or_insert(value.clone());
             }
@@ -167,6 +180,10 @@ impl TranslatedSettings {
         let mut table = Table::new();
         self.fill(&mut table);
         let mut text = String::new();
+        // The only key outside a section.
+        if let Some(data_dir) = table.remove("data_dir") {
+            let _ = writeln!(text, "data_dir = {}\n", inline(&data_dir));
+        }
         for (section, value) in &table {
             let (head, entries) = match value {
                 Value::Array(entries) => (format!("[[{section}]]"), entries.as_slice()),

@@ -2,6 +2,7 @@
 
 mod access;
 mod activemq_xml;
+mod broker_conf;
 pub mod compared;
 pub mod compared_rocketmq;
 mod cross_protocol;
@@ -38,6 +39,7 @@ const GUIDES: &[&str] = &[
     "docs/http-api.md",
     "docs/activemq-api.md",
     "docs/activemq-xml.md",
+    "docs/broker-conf.md",
     "docs/operations.md",
     "docs/configuration.md",
 ];
@@ -418,6 +420,7 @@ fn by_subject() -> Vec<Case> {
     cases.extend(encrypted());
     access::access(&mut cases);
     activemq_xml::activemq_xml(&mut cases);
+    cases.push(broker_conf::case());
     cases.extend(stomp::cases());
     cross_protocol::declared_queues(&mut cases);
     cross_protocol::matrix(&mut cases);

@@ -39,6 +39,8 @@ pub fn package(
     for (file, place) in FILES {
         copy(&sources.join(file), &stage.join(place), 0o644)?;
     }
+    // Not on the PATH, where they would hide those of an installed RocketMQ.
+    super::rocketmq_scripts(&stage.join("usr/share/troika/bin"))?;
     run(Command::new("gzip")
         .arg("-n9")
         .arg(stage.join("usr/share/man/man1/troika.1")))?;

@@ -79,6 +79,7 @@ pub fn context(binary: &Path, processor: &Processor, name: &str) -> Result<PathB
     for tool in TOOLS {
         link("troika", &files.join("usr/bin").join(tool))?;
     }
+    super::rocketmq_scripts(&files.join("usr/bin"))?;
     add_shell(processor, &files)?;
     folder(&files.join("etc/rabbitmq/conf.d"))?;
     // The mount point of the volume.

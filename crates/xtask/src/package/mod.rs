@@ -137,6 +137,13 @@ fn documents(to: &Path) -> Result<(), String> {
     written(&to.join("THIRD-PARTY"), &licences::texts()?, 0o644)
 }
 
+/// The scripts that have the names of RocketMQ's.
+fn rocketmq_scripts(to: &Path) -> Result<(), String> {
+    let script = root().join("deploy/rocketmq/script.sh");
+    let mut names = ["mqbroker", "mqnamesrv", "mqshutdown"].into_iter();
+    names.try_for_each(|name| copy(&script, &to.join(name), 0o755))
+}
+
 /// `sha256sum --check SHA256SUMS` verifies the files.
 fn checksums(out: &Path) -> Result<(), String> {
     let names = files::names(out)?;

@@ -6,7 +6,7 @@ use encoding_rs::{Encoding, UTF_8};
 use roxmltree::{Document, Error, Node, ParsingOptions};
 
 use super::element::{XmlAttribute, XmlElement};
-use super::files::{FILE_BYTES_MAX, too_large};
+use crate::foreign::regular_file::{FILE_BYTES_MAX, too_large};
 use crate::text_file;
 
 const DEPTH_MAX: usize = 32;

@@ -1,11 +1,9 @@
 //! The files and variables around an `activemq.xml`.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
-/// Of each file.
-pub(super) const FILE_BYTES_MAX: usize = 1 << 20;
+use crate::foreign::regular_file::read_regular;
 
 /// All that a translation reads. Tests have their own.
 #[derive(Clone, Copy)]
@@ -20,23 +18,6 @@ impl XmlSurroundings<'static> {
         read: &read_regular,
         variable: &|name| std::env::var(name).ok(),
     };
-}
-
-/// A pipe or a device could block the start, or never end.
-fn read_regular(path: &Path) -> io::Result<Vec<u8>> {
-    if !fs::metadata(path)?.is_file() {
-        return Err(io::Error::other("it is not a regular file"));
-    }
-    let mut bytes = Vec::new();
-    let mut file = File::open(path)?.take(FILE_BYTES_MAX as u64 + 1);
-    match file.read_to_end(&mut bytes)? > FILE_BYTES_MAX {
-        true => Err(io::Error::other(too_large())),
-        false => Ok(bytes),
-    }
-}
-
-pub(super) fn too_large() -> String {
-    format!("it has more than {FILE_BYTES_MAX} bytes")
 }
 
 /// The folders that ActiveMQ's start script defines.

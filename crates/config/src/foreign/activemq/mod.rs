@@ -24,7 +24,6 @@ mod jaas;
 mod placeholders;
 mod plugins;
 mod policies;
-mod properties;
 mod security;
 #[cfg(test)]
 mod tests;
@@ -33,7 +32,7 @@ mod usage;
 
 use std::path::{Path, PathBuf};
 
-use super::{KeyOutcome, TranslatedSettings};
+use super::{KeyOutcome, TranslatedSettings, properties};
 use crate::{ConfigError, text_file};
 pub use files::XmlSurroundings;
 use translator::XmlTranslator;

@@ -42,6 +42,8 @@ dpkg --install /troika.deb
 grep changed /etc/troika/troika.toml
 troika queue peek orders | grep "before the backup"
 
+sh /usr/share/troika/bin/mqbroker -p | grep "^listenPort=10911$"
+
 # 0 is the best, 10 the worst; a service without restrictions has 9.6.
 systemd-analyze security --threshold=20 --no-pager troika.service
 

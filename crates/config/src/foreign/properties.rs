@@ -15,11 +15,25 @@ pub(super) fn decode(bytes: &[u8]) -> Result<String, String> {
     })
 }
 
-/// Of equal keys, the last counts. The error does not quote the line.
+/// A key with its value.
+pub(super) struct PropertyLine {
+    /// Of the line where it begins.
+    pub number: usize,
+    pub key: String,
+    pub value: String,
+}
+
+/// Of equal keys, the last counts.
 pub(super) fn parse(text: &str) -> Result<BTreeMap<String, String>, String> {
+    let lines = lines(text)?.into_iter();
+    Ok(lines.map(|line| (line.key, line.value)).collect())
+}
+
+/// The error does not quote the line.
+pub(super) fn lines(text: &str) -> Result<Vec<PropertyLine>, String> {
     let text = text.replace("\r\n", "\n");
     let mut lines = (1..).zip(text.split(['\n', '\r']));
-    let mut properties = BTreeMap::new();
+    let mut properties = Vec::new();
     while let Some((number, line)) = lines.next() {
         let mut part = line.trim_start_matches(BLANKS);
         if part.is_empty() || part.starts_with(['#', '!']) {
@@ -35,7 +49,7 @@ pub(super) fn parse(text: &str) -> Result<BTreeMap<String, String>, String> {
         let (key, value) = split(&line);
         let pair = unescape(key).zip(unescape(value));
         let (key, value) = pair.ok_or(format!("line {number} has a malformed \\uXXXX"))?;
-        properties.insert(key, value);
+        properties.push(PropertyLine { number, key, value });
     }
     Ok(properties)
 }

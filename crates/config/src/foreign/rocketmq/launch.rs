@@ -1,0 +1,99 @@
+//! The defaults of `troika mqbroker` and `troika mqnamesrv`. Every other source of settings overrides them.
+
+use std::path::{Path, PathBuf};
+
+use toml::{Table, Value};
+
+use super::RocketmqPart;
+use crate::foreign::TranslatedSettings;
+use crate::networks::Network;
+use crate::rocketmq::is_host_and_port;
+use crate::{ListenerName, ListenersConfig};
+
+/// One of RocketMQ's two servers, as its command line and environment describe it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RocketmqLaunch {
+    pub part: RocketmqPart,
+    /// The option `-c`.
+    pub file: Option<PathBuf>,
+    /// `NAMESRV_ADDR`.
+    pub name_servers: Vec<String>,
+    /// The option `--enable-proxy`.
+    pub has_proxy: bool,
+    /// Has a data directory for each part and port.
+    pub state_folder: PathBuf,
+}
+
+/// For [`RocketmqLaunch::state_folder`].
+pub fn state_folder() -> PathBuf {
+    let home = std::env::var_os("HOME").unwrap_or_default();
+    Path::new(&home).join(".local/state/troika")
+}
+
+/// Splits RocketMQ's list of name servers.
+pub fn name_servers(list: &str) -> Result<Vec<String>, String> {
+    let entries = list.split(';').map(str::trim).filter(|it| !it.is_empty());
+    match entries.clone().all(is_host_and_port) {
+        true => Ok(entries.map(String::from).collect()),
+        false => Err("it must be HOST:PORT, or several with ; between them".into()),
+    }
+}
+
+impl RocketmqPart {
+    /// The name of RocketMQ's script.
+    pub fn command(self) -> &'static str {
+        match self {
+            RocketmqPart::Broker => "mqbroker",
+            RocketmqPart::NameServer => "mqnamesrv",
+        }
+    }
+
+    /// Unless one is configured.
+    pub fn data_dir(self, state_folder: &Path, port: u16) -> PathBuf {
+        state_folder.join(format!("{}-{port}", self.command()))
+    }
+}
+
+impl RocketmqLaunch {
+    /// Adds to a configuration what it does not set itself. Returns the listeners to open: those of this part, and
+    /// those to which the configuration gives a port. So several processes can run on one machine.
+    pub(crate) fn fill(&self, table: &mut Table) -> Vec<ListenerName> {
+        let ports = table.get("listeners");
+        let port = |name: &str| ports?.get(name)?.as_integer();
+        let usual = ListenersConfig::default();
+        let mut defaults = TranslatedSettings::default();
+        let (mut open, own_port) = match self.part {
+            RocketmqPart::Broker => {
+                defaults.set(
+                    "rocketmq.name_servers",
+                    self.name_servers.clone().into(),
+                    "",
+                );
+                let mut open = vec![ListenerName::Remoting, ListenerName::RemotingVip];
+                // A port that is set must be free, unlike a default.
+                if let Some(grpc) = usual.grpc.number().filter(|_| self.has_proxy) {
+                    defaults.set("listeners.grpc", i64::from(grpc).into(), "");
+                    open.push(ListenerName::Grpc);
+                }
+                let own_port = port("remoting").map_or(usual.remoting, |it| it as u16);
+                (open, own_port)
+            }
+            RocketmqPart::NameServer => {
+                let local = Vec::from_iter(Network::loopback().iter().map(Network::to_string));
+                defaults.set("rocketmq.allowed_brokers", local.into(), "");
+                defaults.set("rocketmq.name_server_only", true.into(), "");
+                let own_port = port("nameserver").map_or(usual.nameserver, |it| it as u16);
+                (vec![ListenerName::Nameserver], own_port)
+            }
+        };
+        open.extend(
+            ListenerName::ALL
+                .into_iter()
+                .filter(|name| port(name.as_str()).is_some()),
+        );
+        let data_dir = self.part.data_dir(&self.state_folder, own_port);
+        defaults.set("data_dir", Value::from(&*data_dir.to_string_lossy()), "");
+        defaults.fill(table);
+        open
+    }
+}

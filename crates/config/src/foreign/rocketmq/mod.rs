@@ -1,0 +1,125 @@
+//! RocketMQ's `broker.conf`, `broker-a.properties` and `namesrv.conf`, which are Java properties.
+//!
+//! - `file`: recognises and reads a file.
+//! - `translator`: our setting for each key. `promises`: the keys for security and replication. `ignored`: the keys
+//!   that have no setting, and those that RocketMQ does not have.
+//! - `cluster`: the nodes of one cluster for the files of masters and slaves.
+//! - `launch`: the defaults of `troika mqbroker` and `troika mqnamesrv`. `printed`: their option `-p`.
+//! - `store`: keeps our data apart from RocketMQ's.
+//!
+//! RocketMQ uses the default for a value that it cannot parse, also for one with a trailing blank. Here blanks are
+//! removed, and any other such value is refused.
+
+mod cluster;
+mod file;
+mod ignored;
+mod launch;
+mod printed;
+mod promises;
+mod store;
+#[cfg(test)]
+mod tests;
+mod translator;
+
+use std::path::{Path, PathBuf};
+
+use toml::{Table, Value};
+
+use super::TranslatedSettings;
+use crate::{ConfigError, ForeignSettings};
+use file::BrokerConfFile;
+
+pub use cluster::ImportedCluster;
+pub use file::find;
+pub(crate) use file::{decode, is_properties};
+pub use launch::{RocketmqLaunch, name_servers, state_folder};
+pub use printed::properties;
+pub(crate) use store::check_data_dir;
+
+/// Which of RocketMQ's two servers a file or a process is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RocketmqPart {
+    Broker,
+    NameServer,
+}
+
+/// What Troika's own settings have decided. A file means less with each of these.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SettingsAboveConf {
+    /// `cluster.nodes` has three or more.
+    is_replicated: bool,
+    has_users: bool,
+    /// Whether `access.anonymous_networks` has any. `None`: it is not set.
+    has_anonymous: Option<bool>,
+    has_bind: bool,
+}
+
+impl SettingsAboveConf {
+    /// `has_user`: the environment names one.
+    fn of(table: &Table, has_user: bool) -> SettingsAboveConf {
+        let get = |section: &str, key: &str| table.get(section)?.get(key);
+        let length = |value: &Value| match value {
+            Value::String(text) => text.split(',').filter(|it| !it.trim().is_empty()).count(),
+            list => list.as_array().map_or(0, Vec::len),
+        };
+        SettingsAboveConf {
+            is_replicated: get("cluster", "nodes").is_some_and(|nodes| length(nodes) >= 3),
+            has_users: has_user || table.contains_key("users"),
+            has_anonymous: get("access", "anonymous_networks").map(|it| length(it) > 0),
+            has_bind: get("listeners", "bind")
+                .or(get("listeners", "bind_of"))
+                .is_some(),
+        }
+    }
+}
+
+impl ForeignSettings {
+    /// Replaces `rocketmq.file` by what the file says, and returns the warnings. `has_user`: the environment names
+    /// one.
+    pub(crate) fn apply_rocketmq(
+        &mut self,
+        table: &mut Table,
+        launch: Option<&RocketmqLaunch>,
+        has_user: bool,
+    ) -> Result<Vec<String>, ConfigError> {
+        let section = table.get_mut("rocketmq").and_then(Value::as_table_mut);
+        let named = section.and_then(|section| section.remove("file"));
+        let named = named.as_ref().and_then(Value::as_str).map(PathBuf::from);
+        let Some(file) = launch.and_then(|it| it.file.clone()).or(named) else {
+            return Ok(Vec::new());
+        };
+        let above = SettingsAboveConf::of(table, has_user);
+        let mut found = translate(&file, launch.map(|it| it.part), above)?;
+        found.check()?;
+        let store = found.settings.iter().find(|(key, ..)| *key == "data_dir");
+        if let Some((_, Value::String(data_dir), place)) = store
+            && !table.contains_key("data_dir")
+        {
+            store::check_store(Path::new(data_dir), place)?;
+        }
+        let warnings = std::mem::take(&mut found.warnings);
+        self.rocketmq_file = Some(file);
+        self.apply(found, table)?;
+        Ok(warnings)
+    }
+}
+
+/// Without `part`, the file's name and keys decide.
+pub(crate) fn translate(
+    path: &Path,
+    part: Option<RocketmqPart>,
+    above: SettingsAboveConf,
+) -> Result<TranslatedSettings, ConfigError> {
+    let file = BrokerConfFile::read(path)?;
+    let part = part.unwrap_or_else(|| file.part());
+    Ok(translator::translate(&file, part, above))
+}
+
+/// Translates the content of a broker's file. It reads no file.
+pub fn translate_bytes(path: &Path, bytes: &[u8]) -> Result<TranslatedSettings, ConfigError> {
+    let (file, above) = (
+        BrokerConfFile::parse(path, bytes)?,
+        SettingsAboveConf::default(),
+    );
+    Ok(translator::translate(&file, RocketmqPart::Broker, above))
+}

@@ -1,0 +1,60 @@
+//! The settings in use under RocketMQ's names, for the option `-p` of its scripts.
+
+use std::fmt::Display;
+
+use super::{RocketmqPart, store};
+use crate::{ListenHost, ListenerName, ServerConfig};
+
+/// One `key=value` on each line, for the keys that have an effect.
+pub fn properties(config: &ServerConfig, part: RocketmqPart) -> String {
+    let (table, listeners) = (&config.rocketmq, &config.listeners);
+    let mut text = String::new();
+    let mut add = |key: &str, value: &dyn Display| text += &format!("{key}={value}\n");
+    let listener = match part {
+        RocketmqPart::Broker => ListenerName::Remoting,
+        RocketmqPart::NameServer => ListenerName::Nameserver,
+    };
+    if let [ListenHost::Address(ip)] = listeners.hosts(listener) {
+        add("bindAddress", ip);
+    }
+    add("listenPort", &listeners.port(listener).unwrap_or(0));
+    if part == RocketmqPart::NameServer {
+        add("orderMessageEnable", &table.order_messages);
+        return text;
+    }
+    add("brokerClusterName", &config.broker.cluster);
+    add("brokerName", &config.broker.name);
+    add("brokerId", &0);
+    let advertised = config.broker.advertised_host.map(|ip| ip.to_string());
+    add("brokerIP1", &advertised.unwrap_or_default());
+    add("namesrvAddr", &table.name_servers.join(";"));
+    let data_dir = &config.data_dir.0;
+    if let Some(root) = data_dir
+        .parent()
+        .filter(|_| data_dir.ends_with(store::OWN_FOLDER))
+    {
+        add("storePathRootDir", &root.display());
+    }
+    add("flushDiskType", &"SYNC_FLUSH");
+    if config.retention.hours > 0 {
+        add("fileReservedTime", &config.retention.hours);
+    }
+    let anonymous = config.access.anonymous_networks.as_ref();
+    add(
+        "aclEnable",
+        &anonymous.map_or(!config.users.is_empty(), Vec::is_empty),
+    );
+    add("autoCreateTopicEnable", &table.auto_create_topics);
+    add("autoCreateSubscriptionGroup", &table.auto_create_groups);
+    add("defaultTopicQueueNums", &table.default_queues);
+    add("maxMessageSize", &table.max_message_size);
+    add("messageDelayLevel", &table.delay_levels);
+    add("timerMaxDelaySec", &(table.timer_max_delay_ms / 1000));
+    add("transactionTimeOut", &table.transaction_timeout_ms);
+    add(
+        "transactionCheckInterval",
+        &table.transaction_check_interval_ms,
+    );
+    add("transactionCheckMax", &table.transaction_check_max);
+    text
+}

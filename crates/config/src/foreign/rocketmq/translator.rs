@@ -1,0 +1,335 @@
+//! Our setting for each key of a file.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::ops::RangeInclusive;
+
+use toml::{Table, Value};
+
+use super::file::BrokerConfFile;
+use super::promises::{ConfPromise, promise};
+use super::{RocketmqPart, SettingsAboveConf, ignored, launch, store};
+use crate::foreign::KeyOutcome::{self, Changed, Omitted, Refused, Taken, WithoutEffect};
+use crate::foreign::properties::PropertyLine;
+use crate::foreign::{TranslatedKey, TranslatedSettings, USER_ENTRY};
+use crate::rocketmq::{
+    CHECK_INTERVAL_MS_MIN, CHECKS_MAX, DEFAULT_QUEUES_MAX, DURATION_MS_MAX, MESSAGE_SIZE_MAX,
+};
+use crate::{DelayLevels, ListenerName};
+
+pub(super) const ANONYMOUS: &str = "access.anonymous_networks";
+pub(super) const BIND: &str = "listeners.bind_of";
+/// A report shows this much of an unknown key.
+const SHOWN_CHARS_MAX: usize = 64;
+
+const UNREPLICATED: &str = "a single node has no second copy. `troika import` with the files of all masters and \
+    slaves prints the configuration of a cluster; a broker without copies has brokerRole=ASYNC_MASTER and brokerId=0";
+const OPEN: &str = "RocketMQ clients on other machines need no credentials, because the file has no aclEnable=true; \
+    [[users]] or access.anonymous_networks end that";
+
+struct BrokerConfTranslator<'a> {
+    file: &'a BrokerConfFile,
+    part: RocketmqPart,
+    above: SettingsAboveConf,
+    found: TranslatedSettings,
+    /// Of the current line.
+    place: String,
+}
+
+pub(super) fn translate(
+    file: &BrokerConfFile,
+    part: RocketmqPart,
+    above: SettingsAboveConf,
+) -> TranslatedSettings {
+    let mut translator = BrokerConfTranslator {
+        file,
+        part,
+        above,
+        found: TranslatedSettings::default(),
+        place: String::new(),
+    };
+    for (at, line) in file.lines.iter().enumerate() {
+        translator.place = format!("{}:{}", file.path.display(), line.number);
+        let outcome = match file.lines[at + 1..].iter().rfind(|it| it.key == line.key) {
+            Some(later) => WithoutEffect(format!("line {} sets it again", later.number)),
+            None => translator
+                .outcome(line)
+                .unwrap_or_else(|why| refusal(why, &line.value)),
+        };
+        let key = line.key.chars().take(SHOWN_CHARS_MAX);
+        translator.found.keys.push(TranslatedKey {
+            place: translator.place.clone(),
+            key: key.map(|c| if c.is_control() { '?' } else { c }).collect(),
+            outcome,
+        });
+    }
+    let mut found = translator.found;
+    if part == RocketmqPart::Broker && !above.has_users && above.has_anonymous.is_none() {
+        admit_network(&mut found);
+    }
+    found
+}
+
+/// As in RocketMQ, all clients that reach the ports may use a broker without access control.
+pub(super) fn admit_network(found: &mut TranslatedSettings) {
+    let bind = found.settings.iter().find(|(key, ..)| *key == BIND);
+    let Some((_, hosts, place)) = bind.cloned().filter(|_| found.get(ANONYMOUS).is_none()) else {
+        return;
+    };
+    let host = hosts.get("remoting").and_then(Value::as_str);
+    if !host.is_some_and(|host| address(host).is_some_and(|ip| ip.is_loopback())) {
+        found.set(ANONYMOUS, vec!["0.0.0.0/0", "::/0"].into(), &place);
+        found.warnings.push(format!("{place}: {OPEN}"));
+    }
+}
+
+/// The value of [`BIND`]. The ports of other protocols stay where they are.
+pub(super) fn bind_table(ip: IpAddr) -> Value {
+    let names = [
+        ListenerName::Nameserver,
+        ListenerName::Remoting,
+        ListenerName::RemotingVip,
+        ListenerName::Grpc,
+    ]
+    .into_iter();
+    let entries = names.map(|name| (name.as_str().to_owned(), Value::from(ip.to_string())));
+    Value::Table(entries.collect())
+}
+
+fn refusal(why: String, value: &str) -> KeyOutcome {
+    match value.contains('#') {
+        true => Refused(format!("{why}; a comment needs a line of its own")),
+        false => Refused(why),
+    }
+}
+
+pub(super) fn choice(value: &str) -> Result<bool, String> {
+    let parsed = value.to_ascii_lowercase().parse();
+    parsed.map_err(|_| "it must be true or false".into())
+}
+
+pub(super) fn number(value: &str, range: RangeInclusive<i64>) -> Result<i64, String> {
+    let (min, max) = (*range.start(), *range.end());
+    let parsed = value.parse().ok().filter(|number| range.contains(number));
+    parsed.ok_or_else(|| match (min, max) {
+        (i64::MIN, _) => "it must be a whole number".into(),
+        (_, i64::MAX) => format!("it must be a whole number, at least {min}"),
+        _ => format!("it must be a whole number from {min} to {max}"),
+    })
+}
+
+/// Other names are not resolved.
+pub(super) fn address(value: &str) -> Option<IpAddr> {
+    match value {
+        "localhost" => Some(Ipv4Addr::LOCALHOST.into()),
+        _ => value.trim_matches(['[', ']']).parse().ok(),
+    }
+}
+
+impl BrokerConfTranslator<'_> {
+    /// The error says what is wrong with the value, without quoting it.
+    fn outcome(&mut self, line: &PropertyLine) -> Result<KeyOutcome, String> {
+        let (key, value) = (line.key.as_str(), line.value.as_str());
+        if let Some(promise) = promise(key, value) {
+            return Ok(self.keep(promise?));
+        }
+        if !ignored::is_known(key) {
+            return Ok(unknown(key, value));
+        }
+        if value.is_empty() {
+            return Ok(WithoutEffect("it is empty".into()));
+        }
+        match (key, self.part) {
+            ("bindAddress", _) => {
+                let ip = address(value).ok_or("it must be an IP address")?;
+                Ok(self.bind(ip))
+            }
+            ("orderMessageEnable", _) => Ok(self.take("rocketmq.order_messages", choice(value)?)),
+            ("listenPort", RocketmqPart::NameServer) => {
+                Ok(self.take("listeners.nameserver", number(value, 0..=65_535)?))
+            }
+            (_, RocketmqPart::NameServer) => {
+                Ok(WithoutEffect("a name server has no such setting".into()))
+            }
+            (_, RocketmqPart::Broker) => self.of_broker(key, value),
+        }
+    }
+
+    fn of_broker(&mut self, key: &str, value: &str) -> Result<KeyOutcome, String> {
+        let within = |min: u64, max: u64| number(value, min as i64..=max as i64);
+        let name = || match value.contains(char::is_whitespace) {
+            true => Err("it must be one name, without blanks"),
+            false => Ok(value),
+        };
+        Ok(match key {
+            "brokerName" => self.take("broker.name", name()?),
+            "brokerClusterName" => self.take("broker.cluster", name()?),
+            "brokerIP1" => self.advertise(name()?)?,
+            "listenPort" => self.take("listeners.remoting", within(0, 65_535)?),
+            "namesrvAddr" => self.take("rocketmq.name_servers", launch::name_servers(value)?),
+            "storePathRootDir" => self.take("data_dir", store::data_dir(value)?),
+            "autoCreateTopicEnable" => self.take("rocketmq.auto_create_topics", choice(value)?),
+            "autoCreateSubscriptionGroup" => {
+                self.take("rocketmq.auto_create_groups", choice(value)?)
+            }
+            "defaultTopicQueueNums" => {
+                self.take("rocketmq.default_queues", within(1, DEFAULT_QUEUES_MAX)?)
+            }
+            "transactionTimeOut" => self.take(
+                "rocketmq.transaction_timeout_ms",
+                within(0, DURATION_MS_MAX)?,
+            ),
+            "transactionCheckMax" => {
+                self.take("rocketmq.transaction_check_max", within(1, CHECKS_MAX)?)
+            }
+            "transactionCheckInterval" => {
+                let ms = within(CHECK_INTERVAL_MS_MIN, DURATION_MS_MAX)?;
+                self.take("rocketmq.transaction_check_interval_ms", ms)
+            }
+            "messageDelayLevel" => {
+                let levels = value.parse::<DelayLevels>().map_err(|_| {
+                    "it must have 1 to 1024 delays such as 30s, 5m, 2h or 1d, with blanks between them"
+                })?;
+                self.take("rocketmq.delay_levels", levels.to_string())
+            }
+            "maxMessageSize" => {
+                let bytes = number(value, 1..=i64::MAX)?;
+                self.take_nearest(
+                    "rocketmq.max_message_size",
+                    bytes,
+                    1..=MESSAGE_SIZE_MAX as i64,
+                )
+            }
+            "timerMaxDelaySec" => {
+                let ms = number(value, 0..=i64::MAX)?.saturating_mul(1000);
+                self.take_nearest(
+                    "rocketmq.timer_max_delay_ms",
+                    ms,
+                    0..=DURATION_MS_MAX as i64,
+                )
+            }
+            // Our 0 is for ever.
+            "fileReservedTime" => {
+                self.take_nearest("retention.hours", within(0, i32::MAX as u64)?, 1..=i64::MAX)
+            }
+            "initAuthenticationUser" => self.first_user(value)?,
+            _ => ignored::outcome(key, value),
+        })
+    }
+
+    fn take(&mut self, ours: &'static str, value: impl Into<Value>) -> KeyOutcome {
+        self.found.set(ours, value.into(), &self.place);
+        Taken(ours.into())
+    }
+
+    fn take_nearest(
+        &mut self,
+        ours: &'static str,
+        number: i64,
+        range: RangeInclusive<i64>,
+    ) -> KeyOutcome {
+        let nearest = number.clamp(*range.start(), *range.end());
+        let taken = self.take(ours, nearest);
+        match nearest == number {
+            true => taken,
+            false => Changed(format!("{ours} is {nearest}, the nearest possible value")),
+        }
+    }
+
+    fn bind(&mut self, ip: IpAddr) -> KeyOutcome {
+        match self.above.has_bind {
+            true => WithoutEffect(
+                "Troika's own listeners.bind or listeners.bind_of overrides it".into(),
+            ),
+            false => self.take(BIND, bind_table(ip)),
+        }
+    }
+
+    /// An address for other machines also opens the ports to them. It need not be one of this machine.
+    fn advertise(&mut self, host: &str) -> Result<KeyOutcome, String> {
+        let ip = address(host);
+        if ip.is_some_and(|ip| ip.is_multicast()) {
+            return Err("it must be an address that clients can connect to".into());
+        }
+        if self.file.value("bindAddress").is_none() {
+            match ip {
+                Some(IpAddr::V4(Ipv4Addr::LOCALHOST) | IpAddr::V6(Ipv6Addr::LOCALHOST)) => {}
+                Some(ip) if ip.is_loopback() => drop(self.bind(ip)),
+                Some(IpAddr::V6(_)) => drop(self.bind(Ipv6Addr::UNSPECIFIED.into())),
+                Some(IpAddr::V4(_)) | None => drop(self.bind(Ipv4Addr::UNSPECIFIED.into())),
+            }
+        }
+        Ok(match ip.filter(|ip| !ip.is_unspecified()) {
+            Some(ip) => self.take("broker.advertised_host", ip.to_string()),
+            None => Changed(
+                "routes contain the address at which this machine is reached; behind NAT, write its public IP address"
+                    .into(),
+            ),
+        })
+    }
+
+    fn keep(&mut self, promise: ConfPromise) -> KeyOutcome {
+        match promise {
+            ConfPromise::Nothing => WithoutEffect("it asks for nothing beyond the default".into()),
+            ConfPromise::Replication if self.above.is_replicated => WithoutEffect(
+                "the cluster confirms a message when a majority of its nodes has it".into(),
+            ),
+            ConfPromise::Replication => Refused(UNREPLICATED.into()),
+            ConfPromise::Impossible(remedy) => Refused(remedy.into()),
+            ConfPromise::Credentials => self.require_credentials(),
+        }
+    }
+
+    fn require_credentials(&mut self) -> KeyOutcome {
+        self.take(ANONYMOUS, Value::Array(Vec::new()));
+        self.take("access.default_users", false);
+        Changed(match self.above.has_anonymous {
+            Some(true) => format!("clients in Troika's own {ANONYMOUS} need no credentials"),
+            Some(false) | None => {
+                "every client needs credentials, but RocketMQ's accounts and rules are not read; \
+                [[users]], `troika user add` and `troika permission set` define them"
+                    .into()
+            }
+        })
+    }
+
+    fn first_user(&mut self, json: &str) -> Result<KeyOutcome, String> {
+        let switch = self.file.value("authenticationEnabled");
+        if switch.is_none_or(|switch| choice(switch) != Ok(true)) {
+            return Ok(WithoutEffect("authenticationEnabled is not true".into()));
+        }
+        let user: serde_json::Value = serde_json::from_str(json).unwrap_or_default();
+        let text = |field: &str| {
+            let text = user[field].as_str().filter(|text| !text.is_empty());
+            text.ok_or("it must be a JSON object with username and password")
+        };
+        let entry = [
+            ("name", Value::from(text("username")?)),
+            ("secret_key", Value::from(text("password")?)),
+            ("tags", Value::from(vec!["administrator"])),
+        ];
+        let entry = entry.map(|(key, value)| (key.to_owned(), value));
+        self.found.users.push(Table::from_iter(entry));
+        Ok(Taken(USER_ENTRY.into()))
+    }
+}
+
+/// RocketMQ ignores such a key. It is refused if the operator most likely relies on it for a promise.
+fn unknown(key: &str, value: &str) -> KeyOutcome {
+    // A Chinese keyboard has other signs for `=` and `:`.
+    let (name, value) = match key.split_once(['＝', '：']) {
+        Some((name, rest)) if !rest.is_empty() => (name, rest),
+        Some((name, _)) => (name, value),
+        None => (key, value),
+    };
+    let Some(meant) = ignored::suggestion(name) else {
+        return Omitted("RocketMQ has no such key".into());
+    };
+    let why = match meant == name {
+        true => format!("write {meant}= with the sign of ASCII"),
+        false => format!("RocketMQ has no such key; did you mean {meant}?"),
+    };
+    match promise(meant, value) {
+        Some(Ok(promise)) if promise != ConfPromise::Nothing => Refused(why),
+        Some(_) | None => Omitted(why),
+    }
+}

@@ -1,0 +1,300 @@
+//! `troika mqnamesrv`, `mqbroker` and `mqshutdown`: RocketMQ's scripts.
+//!
+//! The first two are `serve` with the defaults of [`RocketmqLaunch`]. `running` lets the third find them.
+
+mod running;
+
+use std::ffi::OsString;
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::SystemTime;
+
+use clap::{Args, ValueEnum};
+use config::foreign::rocketmq::{self, RocketmqLaunch, RocketmqPart};
+use config::{ConfigOverride, ListenerName, ServerConfig};
+use rustix::process::{Signal, kill_process};
+use terminal::say::{print, say};
+
+use crate::serve::{self, ServeOptions};
+use running::RunningMark;
+
+const COMMANDS: [&str; 3] = ["mqbroker", "mqnamesrv", "mqshutdown"];
+/// Below the home directory. Start scripts wait for the boot line in these files.
+const LOG_FOLDER: &str = "logs/rocketmqlogs";
+
+/// Start a broker as RocketMQ's script does: it registers with name servers
+///
+/// Only RocketMQ's ports are open, and those that an option or a setting names. Unless a data directory is
+/// configured, it has one for its port in ~/.local/state/troika. troika.toml is read only with --config.
+#[derive(Args)]
+pub struct MqbrokerOptions {
+    /// Name servers, separated by semicolons [default: namesrvAddr of the file, else NAMESRV_ADDR]
+    #[arg(short = 'n', long = "namesrvAddr", value_name = "HOST:PORT")]
+    name_servers: Option<String>,
+    /// Also serve gRPC clients, at port 8081
+    #[arg(long)]
+    enable_proxy: bool,
+    /// Written -pc. It is refused
+    #[arg(long = "proxyConfigPath", hide = true)]
+    proxy_file: Option<PathBuf>,
+    /// Without effect, as in RocketMQ, although many guides have them
+    #[arg(hide = true)]
+    assignments: Vec<String>,
+    #[command(flatten)]
+    script: MqScriptOptions,
+}
+
+/// Start a name server as RocketMQ's script does: it lists the brokers that register with it
+///
+/// Only its own port is open, and those that an option or a setting names. Unless a data directory is configured,
+/// it has one for its port in ~/.local/state/troika. troika.toml is read only with --config.
+#[derive(Args)]
+pub struct MqnamesrvOptions {
+    /// Networks from which brokers may register, separated by commas [default: this machine]
+    #[arg(long, value_name = "NETWORKS")]
+    allowed_brokers: Option<String>,
+    /// Without effect, as in RocketMQ, although many guides have it
+    #[arg(short = 'n', long = "namesrvAddr", hide = true)]
+    name_servers: Option<String>,
+    #[command(flatten)]
+    script: MqScriptOptions,
+}
+
+#[derive(Args)]
+struct MqScriptOptions {
+    /// RocketMQ's configuration file
+    #[arg(short = 'c', long = "configFile", value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Print the settings under RocketMQ's names, and start nothing; also written -m
+    #[arg(
+        short = 'p',
+        long = "printConfigItem",
+        short_alias = 'm',
+        alias = "printImportantConfig"
+    )]
+    prints: bool,
+    #[command(flatten)]
+    serve: ServeOptions,
+}
+
+/// Stop all brokers or name servers that this user has started with mqbroker or mqnamesrv
+///
+/// It returns when they have ended. The exit code is 1 if none runs.
+#[derive(Args)]
+pub struct MqshutdownOptions {
+    part: MqshutdownTarget,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum MqshutdownTarget {
+    Broker,
+    Namesrv,
+}
+
+/// Adds the command if the program has its name, and spells `-pc` as an option.
+pub fn with_usual_words(mut words: Vec<OsString>) -> Vec<OsString> {
+    let program = words.first().and_then(|word| Path::new(word).file_name());
+    if let Some(name) = COMMANDS
+        .into_iter()
+        .find(|name| program.is_some_and(|it| it == *name))
+    {
+        words.splice(..1, ["troika".into(), name.into()]);
+    }
+    if words.get(1).is_some_and(|word| word == "mqbroker") {
+        let flags = words.iter_mut().filter(|word| *word == "-pc");
+        flags.for_each(|flag| *flag = "--proxyConfigPath".into());
+    }
+    words
+}
+
+pub fn broker(options: &MqbrokerOptions) -> Result<(), String> {
+    if options.proxy_file.is_some() {
+        return Err(
+            "-pc is refused: the proxy's file is not read; --grpc-port sets its port".into(),
+        );
+    }
+    if let Some(word) = options.assignments.iter().find(|it| !it.contains('=')) {
+        return Err(format!(
+            "unexpected argument {word:?}; a file is named with -c"
+        ));
+    }
+    let split = |source: &str, list: &str| {
+        rocketmq::name_servers(list).map_err(|why| format!("{source}: {why}"))
+    };
+    let flag = options
+        .name_servers
+        .as_deref()
+        .map(|list| split("-n", list));
+    let flag = flag.transpose()?.map(|list| ConfigOverride {
+        key: "rocketmq.name_servers",
+        value: list.into(),
+    });
+    let variable = std::env::var("NAMESRV_ADDR")
+        .ok()
+        .filter(|_| flag.is_none());
+    let launch = RocketmqLaunch {
+        name_servers: split("NAMESRV_ADDR", &variable.unwrap_or_default())?,
+        has_proxy: options.enable_proxy,
+        ..options.script.launch(RocketmqPart::Broker)
+    };
+    let mut config = options.script.load(launch, flag)?;
+    for assignment in &options.assignments {
+        let key = assignment.split('=').next().unwrap_or_default();
+        config.warnings.push(format!(
+            "{key} on the command line is without effect, as in RocketMQ; write it into the file of -c"
+        ));
+    }
+    if config.rocketmq.name_servers.is_empty() {
+        config.warnings.push(
+            "no name server is named by -n, namesrvAddr or NAMESRV_ADDR; clients can use the broker's port as one"
+                .into(),
+        );
+    }
+    options.script.run(RocketmqPart::Broker, config)
+}
+
+pub fn name_server(options: &MqnamesrvOptions) -> Result<(), String> {
+    let flag = options
+        .allowed_brokers
+        .as_deref()
+        .map(|networks| ConfigOverride {
+            key: "rocketmq.allowed_brokers",
+            value: networks.into(),
+        });
+    let launch = options.script.launch(RocketmqPart::NameServer);
+    let mut config = options.script.load(launch, flag)?;
+    if options.name_servers.is_some() {
+        let text =
+            "-n is without effect, as in RocketMQ; --bind and --nameserver-port set the address";
+        config.warnings.push(text.into());
+    }
+    options.script.run(RocketmqPart::NameServer, config)
+}
+
+impl MqScriptOptions {
+    fn launch(&self, part: RocketmqPart) -> RocketmqLaunch {
+        RocketmqLaunch {
+            part,
+            file: self.file.clone(),
+            name_servers: Vec::new(),
+            has_proxy: false,
+            state_folder: rocketmq::state_folder(),
+        }
+    }
+
+    fn load(
+        &self,
+        launch: RocketmqLaunch,
+        flag: Option<ConfigOverride>,
+    ) -> Result<ServerConfig, String> {
+        let flags = self.serve.overrides()?.into_iter().chain(flag);
+        let (file, environment) = (
+            self.serve.config.as_deref(),
+            cli::local_config::environment(),
+        );
+        ServerConfig::load_as_rocketmq(launch, file, environment, flags)
+            .map_err(|error| error.to_string())
+    }
+
+    fn run(&self, part: RocketmqPart, mut config: ServerConfig) -> Result<(), String> {
+        if self.prints {
+            print(format_args!("{}", rocketmq::properties(&config, part)));
+            return Ok(());
+        }
+        let _mark = RunningMark::set(part).inspect_err(|error| {
+            let text = format!("mqshutdown will not find this process: {error}");
+            config.warnings.push(text);
+        });
+        serve::serve_and_announce(&config, &|addresses| announce(part, &config, addresses))
+    }
+}
+
+/// Prints the lines that scripts wait for, and appends them to RocketMQ's logs.
+fn announce(part: RocketmqPart, config: &ServerConfig, addresses: &[(ListenerName, SocketAddr)]) {
+    let find = |name| {
+        addresses
+            .iter()
+            .find(|(it, _)| *it == name)
+            .map(|(_, at)| *at)
+    };
+    let mut lines = Vec::new();
+    match part {
+        RocketmqPart::NameServer => lines.extend(find(ListenerName::Nameserver).map(|at| {
+            let line = format!("The Name Server boot success. serializeType=JSON, address {at}");
+            ("namesrv.log", line)
+        })),
+        RocketmqPart::Broker => {
+            let boot = find(ListenerName::Remoting).map(|at| broker_line(config, at));
+            lines.extend(boot.clone().map(|line| ("broker.log", line)));
+            if find(ListenerName::Grpc).is_some() {
+                lines.extend(boot.map(|line| ("proxy.log", line)));
+                lines.push(("proxy.log", "rocketmq-proxy startup successfully".into()));
+            }
+        }
+    }
+    for (file, line) in &lines {
+        if let Err(error) = append(file, line) {
+            tracing::warn!("cannot write the boot line to ~/{LOG_FOLDER}/{file}: {error}");
+        }
+    }
+    lines.dedup_by(|later, earlier| later.1 == earlier.1);
+    for (_, line) in lines {
+        terminal::output::tell(&line);
+    }
+}
+
+fn broker_line(config: &ServerConfig, mut at: SocketAddr) -> String {
+    match config.broker.advertised_host {
+        Some(ip) => at.set_ip(ip),
+        None if at.ip().is_unspecified() => at.set_ip(Ipv4Addr::LOCALHOST.into()),
+        None => {}
+    }
+    let line = format!(
+        "The broker[{}, {at}] boot success. serializeType=JSON",
+        config.broker.name
+    );
+    match config.rocketmq.name_servers.as_slice() {
+        [] => line,
+        all => format!("{line} and name server is {}", all.join(";")),
+    }
+}
+
+fn append(file: &str, line: &str) -> io::Result<()> {
+    let folder = Path::new(&std::env::var_os("HOME").unwrap_or_default()).join(LOG_FOLDER);
+    fs::create_dir_all(&folder)?;
+    let mut log = OpenOptions::new()
+        .append(true)
+        .create(true)
+        .open(folder.join(file))?;
+    let time = humantime::format_rfc3339_seconds(SystemTime::now());
+    log.write_all(format!("{time} {line}\n").as_bytes())
+}
+
+pub fn shut_down(options: &MqshutdownOptions) -> Result<ExitCode, String> {
+    let part = match options.part {
+        MqshutdownTarget::Broker => RocketmqPart::Broker,
+        MqshutdownTarget::Namesrv => RocketmqPart::NameServer,
+    };
+    let name = part.command();
+    let processes =
+        running::processes(part).map_err(|error| format!("cannot look for {name}: {error}"))?;
+    if processes.is_empty() {
+        say!("No {name} running.");
+        return Ok(ExitCode::FAILURE);
+    }
+    for process in &processes {
+        let id = process.as_raw_pid();
+        say!("The {name}({id}) is running...");
+        match kill_process(*process, Signal::TERM) {
+            Ok(()) | Err(rustix::io::Errno::SRCH) => {
+                say!("Send shutdown request to {name}({id}) OK")
+            }
+            Err(error) => return Err(format!("process {id} cannot be stopped: {error}")),
+        }
+    }
+    processes.into_iter().for_each(rabbitmqctl::wait_for_end);
+    Ok(ExitCode::SUCCESS)
+}

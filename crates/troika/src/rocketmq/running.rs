@@ -1,0 +1,73 @@
+//! Finds the processes of `mqbroker` and `mqnamesrv`.
+//!
+//! Each one locks a file of its own, and the kernel tells who holds a lock. A process id in a file could belong to
+//! another program after a crash, or to another container.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+
+use config::foreign::rocketmq::{RocketmqPart, state_folder};
+use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::process::{Flock, FlockType, Pid, fcntl_getlk};
+
+const LOCKED: &str = "lock";
+
+/// Marks this process as running, until it is dropped.
+pub struct RunningMark {
+    path: PathBuf,
+    _file: File,
+}
+
+fn folder(part: RocketmqPart) -> PathBuf {
+    state_folder().join("running").join(part.command())
+}
+
+impl RunningMark {
+    pub fn set(part: RocketmqPart) -> io::Result<RunningMark> {
+        let folder = folder(part);
+        DirBuilder::new()
+            .mode(0o700)
+            .recursive(true)
+            .create(&folder)?;
+        // Removes the files of killed processes.
+        processes(part)?;
+        let name = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
+        let new = folder.join(format!("{name:016x}"));
+        let file = File::create_new(&new)?;
+        fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)?;
+        // Only a locked file gets the name by which others would remove it.
+        let path = new.with_extension(LOCKED);
+        fs::rename(new, &path)?;
+        Ok(RunningMark { path, _file: file })
+    }
+}
+
+impl Drop for RunningMark {
+    fn drop(&mut self) {
+        // The next start removes it otherwise.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+/// Those of other containers are left out. A marked process must not call this: closing its file ends its lock.
+pub fn processes(part: RocketmqPart) -> io::Result<Vec<Pid>> {
+    let entries = match fs::read_dir(folder(part)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let paths = entries.flatten().map(|entry| entry.path());
+    let mut found = Vec::new();
+    for path in paths.filter(|path| path.extension().is_some_and(|it| it == LOCKED)) {
+        let file = match File::open(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            file => file?,
+        };
+        match fcntl_getlk(&file, &Flock::from(FlockType::WriteLock))? {
+            Some(lock) => found.extend(lock.pid),
+            None => drop(fs::remove_file(&path)),
+        }
+    }
+    Ok(found)
+}

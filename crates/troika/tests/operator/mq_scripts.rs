@@ -1,0 +1,227 @@
+//! `mqnamesrv`, `mqbroker` and `mqshutdown`, side by side on one machine.
+
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::os::unix::fs::symlink;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use remoting::client::RemotingClient;
+use remoting::{RequestCode, Version};
+use tempfile::TempDir;
+
+use crate::server::{DEADLINE, OperatorServer, refusal};
+
+/// A loopback address of its own for each number below 8, so the usual ports are free.
+pub fn own_address(number: u8) -> Ipv4Addr {
+    let [_, a, b, c] = std::process::id().to_be_bytes();
+    Ipv4Addr::new(127, 234 + 8 * (a % 2) + number, b, c)
+}
+
+/// The code and the body of the answer. `None` if there is none.
+pub fn ask(
+    at: SocketAddr,
+    code: RequestCode,
+    fields: &[(&str, &str)],
+    body: &[u8],
+) -> Option<(i32, String)> {
+    let (mut client, mut out) = (RemotingClient::new(Version::V5_3_3), Vec::new());
+    client.request_fields(code, fields, body, &mut out);
+    let mut stream = TcpStream::connect(at).ok()?;
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    stream.write_all(&out).ok()?;
+    let (mut answer, mut buffer) = (None, [0; 4096]);
+    while answer.is_none() {
+        let count = stream.read(&mut buffer).ok().filter(|count| *count > 0)?;
+        let read = client.receive(&buffer[..count], |command| {
+            answer = Some((
+                command.code,
+                String::from_utf8_lossy(command.body).into_owned(),
+            ));
+            Ok::<_, String>(())
+        });
+        read.unwrap();
+    }
+    answer
+}
+
+/// Sends a message to the topic `T`, and returns the code of the answer.
+pub fn send(at: SocketAddr) -> Option<i32> {
+    let fields = [
+        ("a", "PG"),
+        ("b", "T"),
+        ("c", "TBW102"),
+        ("d", "4"),
+        ("e", "0"),
+        ("f", "0"),
+        ("g", "1"),
+        ("h", "0"),
+    ];
+    Some(ask(at, RequestCode::SendMessageV2, &fields, b"m")?.0)
+}
+
+pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let limit = Instant::now() + DEADLINE;
+    while !holds() {
+        assert!(Instant::now() < limit, "never: {what}");
+        thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// A user's home, with a link for each script.
+struct ScriptHome(TempDir);
+
+impl ScriptHome {
+    fn new() -> ScriptHome {
+        let home = tempfile::tempdir().unwrap();
+        for name in ["troika", "mqnamesrv", "mqbroker", "mqshutdown"] {
+            symlink(env!("CARGO_BIN_EXE_troika"), home.path().join(name)).unwrap();
+        }
+        ScriptHome(home)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.0.path().join(name), text).unwrap();
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let (home, mut words) = (self.0.path(), line.split(' '));
+        let mut command = Command::new(home.join(words.next().unwrap()));
+        command
+            .args(words)
+            .current_dir(home)
+            .env("HOME", home)
+            .env_remove("NAMESRV_ADDR");
+        command
+    }
+
+    /// Returns the boot line, too.
+    fn start(&self, command: Command, log: &str) -> (OperatorServer, String) {
+        let mut server = OperatorServer::of(command, self.0.path().join(log));
+        assert!(
+            server.line().starts_with("troika ready "),
+            "{}",
+            server.log()
+        );
+        let boot = server.line();
+        (server, boot)
+    }
+
+    /// The exit code and standard output.
+    fn run(&self, line: &str) -> (i32, String) {
+        let output = self.command(line).output().unwrap();
+        (
+            output.status.code().unwrap(),
+            String::from_utf8(output.stdout).unwrap(),
+        )
+    }
+}
+
+#[test]
+fn a_name_server_and_two_brokers_start_in_any_order_and_are_shut_down() {
+    let (home, ip) = (ScriptHome::new(), own_address(0));
+    let at = |port| SocketAddr::from((ip, port));
+    home.write("troika.toml", "not read");
+    home.write("namesrv.conf", &format!("bindAddress={ip}"));
+    home.write("a.conf", &format!("brokerIP1={ip}\nnamesrvAddr={ip}:1"));
+    home.write(
+        "b.conf",
+        &format!("brokerIP1={ip}\nbrokerName=broker-b\nlistenPort=10921"),
+    );
+    let line = format!("mqbroker -n {ip}:9876 -c a.conf autoCreateTopicEnable=false");
+    let (mut first, boot) = home.start(home.command(&line), "a.log");
+    let expected = format!(
+        "The broker[broker-a, {ip}:10911] boot success. serializeType=JSON and name server is {ip}:9876\n"
+    );
+    assert_eq!(boot, expected);
+    first.says("autoCreateTopicEnable on the command line is without effect");
+    let (mut name_server, boot) = home.start(home.command("mqnamesrv -c namesrv.conf"), "ns.log");
+    assert_eq!(
+        boot,
+        format!("The Name Server boot success. serializeType=JSON, address {ip}:9876\n")
+    );
+    let logged = fs::read_to_string(home.0.path().join("logs/rocketmqlogs/namesrv.log"));
+    assert!(logged.unwrap().ends_with(&boot));
+    let mut command = home.command("troika mqbroker -c b.conf --enable-proxy");
+    command.env("NAMESRV_ADDR", at(9876).to_string());
+    let (mut second, _) = home.start(command, "b.log");
+    assert_eq!(second.line(), "rocketmq-proxy startup successfully\n");
+    TcpStream::connect(at(8081)).unwrap();
+
+    let route = || {
+        ask(
+            at(9876),
+            RequestCode::GetRouteInfoByTopic,
+            &[("topic", "T")],
+            &[],
+        )
+        .unwrap()
+    };
+    for port in [10_911, 10_921] {
+        assert_eq!(send(at(port)), Some(0));
+        until("the route has the broker", || {
+            route().1.contains(&at(port).to_string())
+        });
+    }
+    home.write("troika.toml", "");
+    let (code, topics) = home.run("troika topic list --json");
+    assert!(code == 0 && topics.contains("\"T\""), "{topics}");
+
+    assert_eq!(
+        ScriptHome::new().run("mqshutdown broker"),
+        (1, "No mqbroker running.\n".into())
+    );
+    let (code, said) = home.run("mqshutdown broker");
+    for broker in [&mut first, &mut second] {
+        let line = format!(
+            "Send shutdown request to mqbroker({}) OK",
+            broker.process.id()
+        );
+        assert!(code == 0 && said.contains(&line), "{said}");
+        assert!(broker.process.wait().success());
+    }
+    until("the route has no broker", || route().0 != 0);
+    // The file of a killed process names nobody.
+    name_server.process.kill();
+    assert_eq!(
+        home.run("mqshutdown namesrv"),
+        (1, "No mqnamesrv running.\n".into())
+    );
+    let (mut name_server, _) = home.start(home.command("mqnamesrv -c namesrv.conf"), "ns.log");
+    assert_eq!(home.run("troika mqshutdown namesrv").0, 0);
+    assert!(name_server.process.wait().success());
+}
+
+#[test]
+fn settings_are_printed_and_mistakes_start_nothing() {
+    let home = ScriptHome::new();
+    home.write("broker.conf", "maxMessageSize=65536\nnamesrvAddr=file:9876");
+    for option in ["-p", "-m"] {
+        let (code, said) = home.run(&format!("mqbroker -c broker.conf -n a:1;b:2 {option}"));
+        assert!(
+            code == 0 && said.contains("\nmaxMessageSize=65536\n"),
+            "{said}"
+        );
+        assert!(said.contains("\nnamesrvAddr=a:1;b:2\n"), "{said}");
+    }
+    assert_eq!(
+        home.run("mqnamesrv -p"),
+        (0, "listenPort=9876\norderMessageEnable=false\n".into())
+    );
+    home.write("slave.conf", "brokerRole=SLAVE");
+    for (words, error) in [
+        ("-c slave.conf", "slave.conf:1: brokerRole is refused"),
+        (
+            "-c absent.conf",
+            "cannot read the configuration file absent.conf",
+        ),
+        ("-n localhost", "-n: it must be HOST:PORT"),
+        ("broker.conf", "a file is named with -c"),
+        ("-pc rmq-proxy.json", "-pc is refused"),
+    ] {
+        let said = refusal(home.command(&format!("mqbroker -p {words}")));
+        assert!(said.contains(error), "{said}");
+    }
+    assert!(!home.0.path().join(".local").exists());
+}
