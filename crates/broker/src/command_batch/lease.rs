@@ -128,6 +128,8 @@ pub struct LeaseLimits {
     pub of_node: u64,
     /// A group may have this many even if others have used up `of_node`.
     pub guaranteed: u64,
+    /// The partitions from which groups have taken during this lead, once for each group. Further takes are refused.
+    pub partitions: u64,
 }
 
 impl Default for LeaseLimits {
@@ -136,6 +138,7 @@ impl Default for LeaseLimits {
             of_group: 200_000,
             of_node: 1_000_000,
             guaranteed: 32,
+            partitions: 500_000,
         }
     }
 }

@@ -9,6 +9,8 @@ use crate::dispatch::LeaseContext;
 use crate::event::CommandAnswer;
 use crate::id::{SessionId, ShardId};
 use crate::refusal::Refusal;
+use crate::shard_state::Fact;
+use crate::topology::TopologyFact;
 
 impl Node {
     /// Replaces the default limits until the lead ends.
@@ -71,6 +73,28 @@ impl Node {
         if let Some(token) = token {
             let answer = |outcome| CommandAnswer::Lease(LeaseAnswer::Receipt(outcome));
             context.answer_when_applied(session, token, outcome.map(answer));
+        }
+    }
+
+    /// A group that is deleted with its cursors kept loses its leases, so that they count towards no limit.
+    pub(super) fn void_retired_leases(
+        &mut self,
+        fact: &TopologyFact,
+        context: &mut BatchContext<'_>,
+    ) {
+        let shard = &mut self.shards[ShardId::LOG];
+        if let TopologyFact::GroupSet { id, spec } = fact
+            && spec.is_retired()
+        {
+            let group = *id;
+            for (partition, offset) in shard.dispatch.group_leases.table.cursors_of(group) {
+                shard.set_cursor(group, partition, offset);
+                context.log_draft().fact(Fact::Cursor {
+                    group,
+                    partition,
+                    offset,
+                });
+            }
         }
     }
 

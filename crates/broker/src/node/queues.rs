@@ -27,6 +27,7 @@ impl Node {
         let plan = self.planned.scope(namespace).plan(change)?;
         for fact in plan.facts {
             let trims = self.trims_of_removed_groups(&fact);
+            self.void_retired_leases(&fact, context);
             self.decide(&fact);
             let draft = context.log_draft();
             trims.into_iter().for_each(|trim| draft.fact(trim));

@@ -25,6 +25,7 @@ impl ScriptWorld {
                 of_group: limit("group"),
                 of_node: limit("node"),
                 guaranteed: limit("guaranteed"),
+                partitions: words.number("partitions").unwrap_or(100),
             });
         }
         let token = self.world.token();
@@ -192,4 +193,24 @@ fn takes_pause_while_many_bytes_wait_for_a_sync() {
         "progress g T/0: 0..32 lag=0\n"
     );
     assert_eq!(results(world, &["auto-sync"]).lines().count(), 40);
+}
+
+#[test]
+fn a_message_wakes_no_takes_that_leave_its_partition_out() {
+    let world = &mut ScriptWorld::new();
+    results(world, &["topic T partitions=65", "group g"]);
+    results(world, &["take g T/0 any=64 wait=1m"; 600]);
+    assert_eq!(
+        results(world, &["take g T/0 any=65 wait=1m", "append T/64 m"]),
+        "stored m at=64:0\ntake g T/0 any=65 wait=1m: m rest=0\n"
+    );
+}
+
+#[test]
+fn more_takes_than_one_step_serves_are_all_woken() {
+    let world = &mut ScriptWorld::new();
+    results(world, &["topic T partitions=64", "group g"]);
+    results(world, &["take g T/0 any=64 max=1 wait=1m"; 600]);
+    let woken = results(world, &["fill T/63 600"]);
+    assert_eq!(woken.lines().count(), 600);
 }

@@ -68,7 +68,9 @@ impl PopTest {
         more: PopFields<'_>,
     ) -> ReceivedCommand {
         let (time, revive) = (answer.field("popTime"), answer.field("reviveQid"));
-        let handle = format!("0 {time} 10000 {revive} 0 broker-a 0 0");
+        let offset = more.iter().find(|(name, _)| *name == "offset");
+        let offset = offset.map_or("0", |(_, value)| value);
+        let handle = format!("0 {time} 10000 {revive} 0 broker-a 0 {offset}");
         self.ask(code, &[more, &[("extraInfo", handle.as_str())]].concat())
     }
 
@@ -153,6 +155,28 @@ fn a_changed_invisible_time_replaces_the_handle_unless_it_is_kept() {
     assert_eq!((test.pop(&[]).code, test.progress()), (210, (0, 1)));
     test.ack(&changed, "0");
     assert_eq!(test.progress(), (1, 1));
+}
+
+#[test]
+fn a_handle_settles_no_other_message_of_its_pop() {
+    let mut test = PopTest::with(2);
+    let time = test.pop(&[]).field("popTime").to_owned();
+    for place in ["0 1", "1 0"] {
+        let handle = format!("0 {time} 10000 0 0 broker-a {place}");
+        assert_eq!(
+            test.ask(Code::AckMessage, &[("extraInfo", &handle)]).code,
+            0
+        );
+    }
+    assert_eq!(test.progress(), (0, 2));
+}
+
+#[test]
+fn a_pop_is_in_time_after_the_clock_was_set_back() {
+    let mut test = PopTest::with(1);
+    test.world.set_clock_back(3_600_000);
+    let born = (test.world.now().0 - 3_600_000).to_string();
+    assert_eq!(test.pop(&[("bornTime", &born)]).bodies(), ["m0"]);
 }
 
 #[test]
@@ -326,8 +350,10 @@ fn the_consume_mode_is_durable_and_ends_with_its_topic() {
     test.ask(Code::DeleteTopicInBroker, &[]);
     test.client.send(&mut test.world, "T", 0, "", "new");
     assert_eq!(assigned(&mut test), ["PULL0", "PULL1", "PULL2", "PULL3"]);
-    test.post(Code::SetMessageRequestMode, &set("T", "PULL"));
-    assert_eq!(test.world.topology().parameters().count(), 1);
+    for (mode, parameters) in [("POP", 1), ("PULL", 0)] {
+        test.post(Code::SetMessageRequestMode, &set("T", mode));
+        assert_eq!(test.world.topology().parameters().count(), parameters);
+    }
 }
 
 #[test]

@@ -19,9 +19,10 @@
 mod choice;
 mod table;
 mod take;
+mod turns;
 mod waiters;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use super::Dispatch;
 use crate::command_batch::{LeaseTake, TakeResult};
@@ -31,10 +32,12 @@ use crate::shard_state::{Fact, LeaseKey, ShardState};
 use crate::topology::{Topology, TopologyFact};
 use table::LeaseTable;
 use take::TakeStep;
+use turns::WakeTurns;
 use waiters::WaitingTakes;
 
-/// The work of one step, in partitions and index entries that it looks at.
-const STEP_COST_MAX: u64 = 32_768;
+/// The work of one step, in partitions and index entries that it looks at: this much for takes that have waited, and
+/// as much for the others.
+const STEP_COST_MAX: u64 = 16_384;
 /// Takes pause while the answers that wait for a sync have this many bytes of records.
 const ANSWER_BYTES_MAX: usize = 32 << 20;
 
@@ -47,9 +50,9 @@ pub(crate) struct GroupLeases {
     /// Waiting for a record or a page.
     loading: Vec<PendingTake>,
     /// Partitions with new messages, for which takes may wait.
-    grown: BTreeSet<PartitionId>,
+    grown: WakeTurns<PartitionId>,
     /// Where waiting takes may find something.
-    changed: BTreeSet<LeaseKey>,
+    changed: WakeTurns<LeaseKey>,
     /// The log entries whose answers have records, with the size of these.
     answers: VecDeque<(Index, usize)>,
     answer_bytes: usize,
@@ -104,14 +107,14 @@ impl GroupLeases {
 
     pub fn partition_grown(&mut self, partition: PartitionId) {
         if self.waiting.has_any_at(partition.address) {
-            self.grown.insert(partition);
+            self.grown.push(partition);
         }
     }
 
     /// Lets the takes that wait for this partition look again.
     pub fn wake(&mut self, key: LeaseKey) {
         if self.waiting.has_any_at(key.0.address) {
-            self.changed.insert(key);
+            self.changed.push(key);
         }
     }
 
@@ -130,6 +133,10 @@ impl GroupLeases {
             self.partition_grown(*partition);
         } else if let Fact::Topology(TopologyFact::GroupRemoved { id }) = fact {
             self.table.remove_all(|(_, group)| group == *id);
+            self.ready.extend(self.waiting.remove_group(*id));
+        } else if let Fact::Topology(TopologyFact::GroupSet { id, spec }) = fact
+            && spec.is_retired()
+        {
             self.ready.extend(self.waiting.remove_group(*id));
         } else if let Fact::Topology(TopologyFact::AddressRemoved { id, .. }) = fact {
             self.table.remove_address(*id);
@@ -172,6 +179,17 @@ impl GroupLeases {
         }
     }
 
+    /// Wakes the groups that wait for one of the partitions with new messages. `false`: there is none.
+    fn wake_next_grown(&mut self) -> bool {
+        let Some(partition) = self.grown.pop() else {
+            return false;
+        };
+        for group in self.waiting.groups_at(partition.address) {
+            self.changed.push((partition, group));
+        }
+        true
+    }
+
     /// Collects the takes and partitions that need a look.
     fn collect_due(&mut self, now: Millis) {
         for _ in 0..STEP_COST_MAX {
@@ -182,10 +200,6 @@ impl GroupLeases {
             } else {
                 break;
             }
-        }
-        while let Some(partition) = self.grown.pop_first() {
-            let groups = self.waiting.groups_at(partition.address);
-            self.changed.extend(groups.map(|group| (partition, group)));
         }
         // Their records may be gone after this step.
         for take in self.loading.drain(..).rev() {
@@ -204,36 +218,19 @@ impl Dispatch {
         self.pending_loads.advance(context.now);
         self.group_leases.collect_due(context.now);
         let mut step = TakeStep::new(context, effects);
-        let may_continue = |leases: &GroupLeases, step: &TakeStep<'_, '_>| {
-            step.cost < STEP_COST_MAX && leases.has_room_for_answers()
-        };
-        // Takes that have waited come first, and get at most half of the step.
-        while may_continue(&self.group_leases, &step)
-            && step.cost < STEP_COST_MAX / 2
-            && let Some(key) = self.group_leases.changed.pop_first()
-        {
+        self.group_leases.wake_next_grown();
+        while self.may_take(&step) {
+            let leases = &mut self.group_leases;
             step.cost += 1;
-            for is_strict in [false, true] {
-                while self
-                    .group_leases
-                    .table
-                    .is_available(key, is_strict, context)
-                {
-                    if !may_continue(&self.group_leases, &step) {
-                        self.group_leases.changed.insert(key);
-                        break;
-                    }
-                    let Some(mut take) = self.group_leases.waiting.pop(key, is_strict) else {
-                        break;
-                    };
-                    take.turn = key.0.within_group();
-                    self.run_take(take, &mut step);
-                }
+            if let Some(key) = leases.changed.pop() {
+                self.serve_waiting(key, context, &mut step);
+            } else if !leases.wake_next_grown() {
+                break;
             }
-            self.let_wait(&mut step);
         }
+        step.cost = 0;
         for _ in 0..self.group_leases.ready.len() {
-            if may_continue(&self.group_leases, &step)
+            if self.may_take(&step)
                 && let Some(take) = self.group_leases.ready.pop_front()
             {
                 self.run_take(take, &mut step);
@@ -243,5 +240,37 @@ impl Dispatch {
         }
         self.let_wait(&mut step);
         step.granted
+    }
+
+    fn may_take(&self, step: &TakeStep<'_, '_>) -> bool {
+        step.cost < STEP_COST_MAX && self.group_leases.has_room_for_answers()
+    }
+
+    /// Wakes the takes that wait for a partition, until it has nothing for one of them.
+    fn serve_waiting(
+        &mut self,
+        key: LeaseKey,
+        context: LeaseContext<'_>,
+        step: &mut TakeStep<'_, '_>,
+    ) {
+        for is_strict in [false, true] {
+            while step.unserved.is_empty()
+                && self
+                    .group_leases
+                    .table
+                    .is_available(key, is_strict, context)
+            {
+                if !self.may_take(step) {
+                    self.group_leases.changed.push(key);
+                    break;
+                }
+                let Some(mut take) = self.group_leases.waiting.pop(key, is_strict) else {
+                    break;
+                };
+                take.turn = key.0.within_group();
+                self.run_take(take, step);
+            }
+            self.let_wait(step);
+        }
     }
 }

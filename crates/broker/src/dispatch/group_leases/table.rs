@@ -7,6 +7,7 @@ use crate::command_batch::{LeaseLimits, LeaseReceipt, LeaseStart, ReceiptOutcome
 use crate::dispatch::Dispatch;
 use crate::id::{AddressId, ConsumerGroupId, Millis, PartitionId, Position};
 use crate::map::IdMap;
+use crate::refusal::Refusal;
 use crate::shard_state::{
     Fact, LeaseChange, LeaseKey, LeaseTerms, PartitionLeases, ShardState, lease_keys_of,
 };
@@ -69,6 +70,29 @@ impl LeaseTable {
                 self.of_groups.remove(&group);
             }
         }
+    }
+
+    /// Whether these keys can all have an entry.
+    pub(super) fn check_room_for(
+        &self,
+        keys: impl ExactSizeIterator<Item = LeaseKey>,
+    ) -> Result<(), Refusal> {
+        let (limit, max) = ("partitions in use by groups", self.limits.partitions);
+        let room = (max as usize).saturating_sub(self.entries.len());
+        match keys.len() <= room
+            || keys.filter(|key| !self.entries.contains_key(key)).count() <= room
+        {
+            true => Ok(()),
+            false => Err(Refusal::LimitReached { limit, max }),
+        }
+    }
+
+    /// The partitions in which a group has an entry, with its cursors.
+    pub fn cursors_of(&self, group: ConsumerGroupId) -> Vec<(PartitionId, Position)> {
+        let entries = self.entries.iter().filter(|(key, _)| key.1 == group);
+        entries
+            .map(|(key, entry)| (key.0, entry.leases.cursor()))
+            .collect()
     }
 
     /// How many more messages a group may lease.

@@ -23,7 +23,7 @@ pub(super) struct TakeStep<'a, 'e> {
     pub cost: u64,
     pub granted: Vec<GrantedTake>,
     /// Takes that found nothing, and will wait.
-    unserved: Vec<PendingTake>,
+    pub unserved: Vec<PendingTake>,
 }
 
 impl<'a, 'e> TakeStep<'a, 'e> {
@@ -79,11 +79,21 @@ impl LeaseSource {
 impl Dispatch {
     pub(super) fn run_take(&mut self, mut pending: PendingTake, step: &mut TakeStep<'_, '_>) {
         let (context, source) = (step.context, pending.take.source);
-        let count = match source.existing(context.topology) {
+        let has_room = |count| {
+            let keys = (0..count).map(|offset| (source.partition(offset), source.group));
+            match pending.take.mode {
+                TakeMode::Lease { .. } => {
+                    self.group_leases.table.check_room_for(keys).map(|()| count)
+                }
+                TakeMode::Peek | TakeMode::Watch => Ok(count),
+            }
+        };
+        step.cost += 1;
+        let count = match source.existing(context.topology).and_then(has_room) {
             Ok(count) => count,
             Err(refusal) => return step.answer(&pending, Err(refusal)),
         };
-        step.cost += 1 + u64::from(count);
+        step.cost += u64::from(count);
         let (mut taken, load) = self.take_messages(&pending.take, &mut pending.turn, count, step);
         if let Some(load) = load {
             let (loads, now) = (&mut self.pending_loads, context.now);

@@ -21,8 +21,8 @@ struct TakeLine {
     address: AddressId,
     group: ConsumerGroupId,
     number: u32,
-    is_any: bool,
     is_strict: bool,
+    any_of: Option<u32>,
 }
 
 impl TakeLine {
@@ -31,7 +31,7 @@ impl TakeLine {
             address: source.first.address,
             group: source.group,
             number: source.first.number,
-            is_any: source.any_of.is_some(),
+            any_of: source.any_of,
             is_strict,
         }
     }
@@ -115,18 +115,23 @@ impl WaitingTakes {
         (partition, group): LeaseKey,
         is_strict: bool,
     ) -> Option<PendingTake> {
-        let any = PartitionId::new(partition.address, partition.broker_group(), 0);
-        let oldest = |(first, any_of)| {
-            let source = LeaseSource {
-                group,
-                first,
-                any_of,
-            };
-            let line = TakeLine::of(source, is_strict);
-            Some((*self.lines.get(&line)?.first_key_value()?.0, line))
+        let line = |first, any_of| {
+            TakeLine::of(
+                LeaseSource {
+                    group,
+                    first,
+                    any_of,
+                },
+                is_strict,
+            )
         };
-        let sources = [(partition, None), (any, Some(0))];
-        let (serial, line) = sources.into_iter().filter_map(oldest).min()?;
+        let first = PartitionId::new(partition.address, partition.broker_group(), 0);
+        let covering =
+            line(first, Some(partition.within_group() + 1))..=line(first, Some(u32::MAX));
+        let own = self.lines.get_key_value(&line(partition, None));
+        let lines = self.lines.range(covering).chain(own);
+        let oldest = lines.filter_map(|(line, takes)| Some((*takes.first_key_value()?.0, *line)));
+        let (serial, line) = oldest.min()?;
         self.remove(line, serial)
     }
 

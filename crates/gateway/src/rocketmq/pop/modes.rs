@@ -136,7 +136,11 @@ impl RocketmqConnection {
         }
         let name = parameter_name(address.id, group.id).into();
         let value = format!("{} {}", mode.name(), body.pop_share_queue_num).into();
-        change(TopologyChange::SetParameter { name, value }, responder);
+        let wanted = match mode {
+            AssignmentMode::Pop => TopologyChange::SetParameter { name, value },
+            AssignmentMode::Pull => TopologyChange::DeleteParameter { name },
+        };
+        change(wanted, responder);
         Ok(())
     }
 

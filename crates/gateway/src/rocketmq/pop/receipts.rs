@@ -36,10 +36,11 @@ pub enum ReceiptRequest {
     Change { until: Millis, revive_queue: i32 },
 }
 
-/// The parts of a handle that the header does not repeat.
 struct PopHandle {
     pop_time: Millis,
     revive_queue: i32,
+    queue: u32,
+    offset: Option<i64>,
 }
 
 impl PopHandle {
@@ -47,24 +48,32 @@ impl PopHandle {
     fn parse(text: &str) -> Result<PopHandle, RocketmqError> {
         let mut parts = text.split(' ');
         let mut read = || {
-            let handle = PopHandle {
+            Some(PopHandle {
                 pop_time: Millis(parts.nth(1)?.parse().ok()?),
                 revive_queue: parts.nth(1)?.parse().ok()?,
-            };
-            parts.nth(1).map(|_| handle)
+                queue: parts.nth(2)?.parse().ok()?,
+                offset: parts.next().map(str::parse).transpose().ok()?,
+            })
         };
         let remark = "extraInfo is not a receipt handle";
         read().ok_or_else(|| RocketmqError::new(ResponseCode::SystemError, remark))
     }
 
-    /// A negative offset names no message.
+    /// A negative offset names no message. For another message than its own, the handle gives a stamp that no
+    /// lease has.
     fn receipt(&self, group: ConsumerGroupId, partition: PartitionId, offset: i64) -> LeaseReceipt {
         let position = Position(u64::try_from(offset).unwrap_or(u64::MAX - 1));
+        let is_own =
+            self.queue == partition.within_group() && self.offset.is_none_or(|own| own == offset);
         LeaseReceipt {
             group,
             partition,
             positions: position..position.next(),
-            stamp: self.pop_time,
+            stamp: if is_own {
+                self.pop_time
+            } else {
+                Millis(u64::MAX)
+            },
         }
     }
 }

@@ -81,8 +81,9 @@ impl RocketmqConnection {
         let duration_ms = invisible_ms(header.invisible_time, responder)?;
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
         let (source, topic) = self.pop_source(responder, named, scope)?;
-        let end = header.born_time.saturating_add(header.poll_time);
-        if header.born_time != 0 && end.saturating_add(LATE_MS) < now.0 as i64 {
+        let born_time = broker_time(header.born_time, scope);
+        let end = born_time.saturating_add(header.poll_time);
+        if born_time != 0 && end.saturating_add(LATE_MS) < now.0 as i64 {
             let remark =
                 "pop message is timeout too much: bornTime plus pollTime is in the broker's past";
             return Err(RocketmqError::new(ResponseCode::PollingTimeout, remark).into());
@@ -105,7 +106,7 @@ impl RocketmqConnection {
             messages_max,
             tags,
             filter,
-            wait_until: poll_end(header.born_time, header.poll_time, now),
+            wait_until: poll_end(born_time, header.poll_time, now),
             ..peek_of(source)
         };
         let pop = PopRequest::new(&take, topic);
@@ -140,7 +141,11 @@ impl RocketmqConnection {
         let take = LeaseTake {
             mode: TakeMode::Watch,
             order: order(header.order, header.attempt_id.as_deref()),
-            wait_until: poll_end(header.born_time, header.poll_time, scope.cx.now),
+            wait_until: poll_end(
+                broker_time(header.born_time, scope),
+                header.poll_time,
+                scope.cx.now,
+            ),
             ..peek_of(source)
         };
         Ok(self.start_take(
@@ -222,6 +227,14 @@ fn messages_max(asked: i32, responder: Responder) -> Result<u32, RocketmqError> 
         let remark = format!("maxMsgNums must be from 1 to {MESSAGES_MAX}");
         RocketmqError::invalid(responder.version, remark)
     })
+}
+
+/// A client's `bornTime` on the broker's clock. 0 stands for none.
+fn broker_time(born_time: i64, scope: &RocketmqScope<'_, '_>) -> i64 {
+    match born_time {
+        0 => 0,
+        time => time.saturating_add_unsigned(scope.cx.ahead_ms),
+    }
 }
 
 /// The poll time counts from `born_time`, if the client gives one that is not in the future.
