@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crate::command_batch::{KeySearch, LeaseAnswer, MessageHead};
 use crate::id::{
-    ConsumerId, Index, MessageRef, Millis, NamespaceId, PartitionId, Position, QueueId, SessionId,
-    ShardId, Token,
+    ConsumerGroupId, ConsumerId, Index, MessageRef, Millis, NamespaceId, PartitionId, Position,
+    QueueId, SessionId, ShardId, Token,
 };
 use crate::index_entry::IndexEntry;
 use crate::message_group::InMessageGroup;
@@ -141,6 +141,9 @@ pub enum CommandAnswer {
     Bounds(PartitionBounds),
     Offset(Option<Position>),
     Lease(LeaseAnswer),
+    Cursors(Vec<(PartitionId, ConsumerGroupId, Position)>),
+    /// When the oldest message of all partitions was stored.
+    OldestTime(Option<Millis>),
     Message(MessageRef),
     /// Oldest first.
     Found(Vec<FoundMessage>),

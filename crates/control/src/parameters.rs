@@ -5,7 +5,7 @@ use api::rabbitmq::RabbitParameter;
 use api::request::ListRequest;
 use broker::event::CommandAnswer;
 use broker::id::NamespaceId;
-use broker::topology::{TopologyAnswer, TopologyChange};
+use broker::topology::{Topology, TopologyAnswer, TopologyChange};
 use serde_json::Value;
 use server::mailbox::{ControlHandle, TakeTopology};
 
@@ -24,13 +24,17 @@ pub(super) fn delete(
     defaults: &DefaultParameters,
     name: &str,
 ) -> Result<(), ControlError> {
+    let missing = || ControlError::missing(ObjectKind::Parameter, "parameter", name);
+    if Topology::is_reserved_parameter(name) {
+        return Err(missing());
+    }
     let change = TopologyChange::DeleteParameter { name: name.into() };
     let answer = change_in(handle, NamespaceId::DEFAULT, change)?;
     let was_default = defaults.delete(name);
     match answer {
-        CommandAnswer::Topology(TopologyAnswer::Deleted { existed: false }) if !was_default => Err(
-            ControlError::missing(ObjectKind::Parameter, "parameter", name),
-        ),
+        CommandAnswer::Topology(TopologyAnswer::Deleted { existed: false }) if !was_default => {
+            Err(missing())
+        }
         _ => Ok(()),
     }
 }

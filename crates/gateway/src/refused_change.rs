@@ -28,6 +28,8 @@ pub enum ChangeKind {
     SetPermission,
     DeletePermission,
     RegisterBroker,
+    SetParameter,
+    DeleteParameter,
 }
 
 impl ChangeKind {
@@ -50,6 +52,8 @@ impl ChangeKind {
             ChangeKind::SetPermission => "set permission",
             ChangeKind::DeletePermission => "delete permission",
             ChangeKind::RegisterBroker => "register broker",
+            ChangeKind::SetParameter => "set parameter",
+            ChangeKind::DeleteParameter => "delete parameter",
         }
     }
 }

@@ -163,6 +163,16 @@ pub enum Command {
         partition: PartitionId,
         offset: Position,
     },
+    /// Lists some of all cursors, in the order of partition and group. Answered with
+    /// [`CommandAnswer::Cursors`](crate::event::CommandAnswer::Cursors), which is empty at the end.
+    ListCursors {
+        token: Token,
+        after: Option<(PartitionId, ConsumerGroupId)>,
+    },
+    /// Answered with [`CommandAnswer::OldestTime`](crate::event::CommandAnswer::OldestTime).
+    OldestTime {
+        token: Token,
+    },
     /// Finds one stored message by its id. Answered with `Message`, or refused with `NoMessage`.
     Find {
         token: Token,

@@ -346,6 +346,15 @@ impl Node {
                 context.answer(session, token, Ok(CommandAnswer::Offset(cursor)));
             }
             Command::Lease(command) => self.execute_lease(session, *command, context),
+            Command::ListCursors { token, after } => {
+                let cursors = self.shards[ShardId::LOG].list_cursors(after);
+                context.answer(session, token, Ok(CommandAnswer::Cursors(cursors)));
+            }
+            Command::OldestTime { token } => {
+                let partitions = self.shards[ShardId::LOG].state.partitions_after(None);
+                let times = partitions.filter_map(|(_, pages)| pages.first_time());
+                context.answer(session, token, Ok(CommandAnswer::OldestTime(times.min())));
+            }
             Command::CountDrop(reason) => self.count_drops(reason, 1),
             Command::SetCursor {
                 group,

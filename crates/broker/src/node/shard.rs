@@ -1,6 +1,7 @@
 //! One shard: its state, its dispatch, and the log entries that are decided but not applied.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -209,6 +210,24 @@ impl Shard {
             .get(&(partition, group))
             .map(|(offset, _)| *offset)
             .or_else(|| self.state.cursor(group, partition))
+    }
+
+    /// The next cursors after this one, decided or applied.
+    pub fn list_cursors(
+        &self,
+        after: Option<(PartitionId, ConsumerGroupId)>,
+    ) -> Vec<(PartitionId, ConsumerGroupId, Position)> {
+        const LISTED_MAX: usize = 4096;
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let decided = self.cursors.range((from, Bound::Unbounded));
+        let decided = decided.map(|(key, _)| *key).take(LISTED_MAX);
+        let applied = self.state.cursors_after(after).take(LISTED_MAX);
+        let mut keys: Vec<_> = applied.map(|it| (it.partition, it.group)).collect();
+        keys.extend(decided);
+        keys.sort();
+        keys.dedup();
+        let row = |(partition, group)| Some((partition, group, self.cursor(group, partition)?));
+        keys.into_iter().take(LISTED_MAX).filter_map(row).collect()
     }
 
     pub fn begin_lead(&mut self) {

@@ -1,14 +1,42 @@
 //! Parameters: named values of operators and front ends, for all namespaces. The core stores them and
 //! does not interpret them, nor the shared settings of a cluster.
+//!
+//! Names of the form `rocketmq/FOLDER/…` are *reserved* for that front end: operators neither see nor set them.
 
+use std::ops::Bound;
 use std::sync::Arc;
 
 use super::Topology;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room};
 use super::spec::TopologyFact;
+use crate::node::MACHINE_VERSION_THIRD;
 use crate::refusal::Refusal;
 
+const RESERVED_PREFIX: &str = "rocketmq/";
+/// Reserved parameters in one folder. They do not count as those of operators.
+const FOLDER_SIZE_MAX: usize = 10_000;
+
+/// `rocketmq/FOLDER/`, if the name is reserved.
+fn reserved_folder(name: &str) -> Option<&str> {
+    let length = name.strip_prefix(RESERVED_PREFIX)?.find('/');
+    Some(&name[..RESERVED_PREFIX.len() + length.map_or(0, |length| length + 1)])
+}
+
 impl Topology {
+    pub fn is_reserved_parameter(name: &str) -> bool {
+        name.starts_with(RESERVED_PREFIX)
+    }
+
+    /// The parameters whose names begin with `prefix`, sorted by name.
+    pub fn parameters_under<'t>(
+        &'t self,
+        prefix: &'t str,
+    ) -> impl Iterator<Item = (&'t Arc<str>, &'t Arc<str>)> {
+        let from = (Bound::Included(Arc::from(prefix)), Bound::Unbounded);
+        let following = self.parameters.range::<Arc<str>, _>(from);
+        following.take_while(move |(name, _)| name.starts_with(prefix))
+    }
+
     pub fn parameter(&self, name: &str) -> Option<&Arc<str>> {
         self.parameters.get(name)
     }
@@ -34,11 +62,7 @@ impl Topology {
         let known = self.parameter(name);
         if known.is_none() {
             self.check_new_name(name)?;
-            check_room(
-                "parameters",
-                self.parameters.size(),
-                self.limits().parameters,
-            )?;
+            self.check_parameter_room(name)?;
         }
         let created = known.is_none();
         let answer = TopologyAnswer::ParameterSet { created };
@@ -50,6 +74,21 @@ impl Topology {
             value: Arc::clone(value),
         };
         Ok(TopologyPlan::one(fact, answer))
+    }
+
+    fn check_parameter_room(&self, name: &str) -> Result<(), Refusal> {
+        let size = self.parameters.size();
+        let folder = reserved_folder(name);
+        let max = folder.map_or(self.limits().parameters, |_| FOLDER_SIZE_MAX);
+        if folder.is_some() {
+            self.require_version(MACHINE_VERSION_THIRD, "a setting of RocketMQ's tools")?;
+        }
+        let count = match folder {
+            _ if size < max => return Ok(()),
+            Some(folder) => self.parameters_under(folder).count(),
+            None => size - self.parameters_under(RESERVED_PREFIX).count(),
+        };
+        check_room("parameters", count, max)
     }
 
     pub(super) fn plan_set_shared_settings(&self, text: &Arc<str>) -> TopologyPlan {
@@ -68,5 +107,28 @@ impl Topology {
         }
         let name = Arc::clone(name);
         TopologyPlan::one(TopologyFact::ParameterRemoved { name }, answer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topology::TopologyLimits;
+
+    #[test]
+    fn operators_and_each_folder_have_their_own_room() {
+        let limits = TopologyLimits {
+            parameters: 1,
+            ..TopologyLimits::default()
+        };
+        let mut topology = Topology::new(&[], |_| None, limits);
+        let mut set = |name: &str| {
+            let plan = topology.plan_set_parameter(&name.into(), &"".into());
+            let applied = |plan: TopologyPlan| plan.facts.iter().for_each(|it| topology.apply(it));
+            plan.map(applied).is_ok()
+        };
+        assert!((0..FOLDER_SIZE_MAX).all(|number| set(&format!("rocketmq/a/{number}"))));
+        let names = ["rocketmq/a/x", "rocketmq/b/x", "first", "second"];
+        assert_eq!(names.map(set), [false, true, true, false]);
     }
 }

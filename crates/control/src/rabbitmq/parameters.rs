@@ -26,6 +26,9 @@ const CLUSTER_NAME_BYTES_MAX: usize = 1024;
 
 /// The change that creates or replaces a parameter.
 pub fn set(name: &str, value: &Value) -> Result<TopologyChange, String> {
+    if Topology::is_reserved_parameter(name) {
+        return Err(format!("the name \"{name}\" is reserved for the broker"));
+    }
     let text = value.to_string();
     let bytes_max = match name {
         CLUSTER_NAME => CLUSTER_NAME_BYTES_MAX,
@@ -106,9 +109,11 @@ impl DefaultParameters {
     }
 }
 
-/// The name and value of each stored parameter, sorted by name.
+/// The name and value of each parameter of operators, sorted by name.
 pub(crate) fn rows(topology: &Topology) -> impl Iterator<Item = RabbitParameter> + '_ {
-    topology.parameters().map(|(name, value)| RabbitParameter {
+    let stored = topology.parameters();
+    let visible = stored.filter(|(name, _)| !Topology::is_reserved_parameter(name));
+    visible.map(|(name, value)| RabbitParameter {
         name: name.to_string(),
         value: serde_json::from_str(value).unwrap_or_default(),
     })

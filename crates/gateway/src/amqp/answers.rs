@@ -276,6 +276,8 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Bounds(_)
         | CommandAnswer::Offset(_)
         | CommandAnswer::Lease(_)
+        | CommandAnswer::Cursors(_)
+        | CommandAnswer::OldestTime(_)
         | CommandAnswer::Message(_)
         | CommandAnswer::Found(_)
         | CommandAnswer::Occurred(_)

@@ -151,6 +151,11 @@ pub(super) fn of(
                 .with("exchange", &**address);
             vec![("topic.permission.deleted", headers)]
         }
+        TopologyFact::ParameterSet { name, .. } | TopologyFact::ParameterRemoved { name }
+            if Topology::is_reserved_parameter(name) =>
+        {
+            Vec::new()
+        }
         TopologyFact::ParameterSet { name, value } => {
             let headers = global_parameter(name).with("value", parameter::field(value));
             vec![("parameter.set", headers)]

@@ -1,14 +1,11 @@
-//! Requests of admin tools that create, change, list and delete topics (17, 21, 215, 351) and
-//! consumer groups (200, 201, 207, 352).
+//! Requests of admin tools that create, change, show and delete a topic (17, 215, 351) and
+//! a consumer group (200, 207, 352).
 
 use broker::topology::{ConsumerGroupSpec, PartitionsSpec, TopologyChange};
-use remoting::body::{
-    DataVersion, SubscriptionGroupConfig, SubscriptionGroupWrapper, TopicConfigAndMapping,
-    TopicFilterType, from_slice, to_vec,
-};
+use remoting::body::{SubscriptionGroupConfig, TopicFilterType, from_slice, to_vec};
 use remoting::header::Header;
-use remoting::header::client::{AllSubscriptionGroupsResponse, DeleteSubscriptionGroup, Group};
-use remoting::header::topic::{AllTopicConfigResponse, CreateTopic, Topic};
+use remoting::header::client::{DeleteSubscriptionGroup, Group};
+use remoting::header::topic::{CreateTopic, Topic};
 use remoting::{ResponseCode, Version};
 
 use super::attributes::{RESERVE_TIME, altered};
@@ -18,10 +15,10 @@ use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::group;
 use super::heartbeat::unreadable;
+use super::responder::Responder;
 use super::topic::{self, QUEUES_MAX, TopicExtras, TopicLookup};
 use super::topic_change::{TopicEdit, WantedChange};
 use crate::access::{Action, Resource};
-use crate::frontend::Context;
 
 /// All valid permission bits of a topic.
 const PERMISSIONS: i32 = 15;
@@ -34,7 +31,18 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = CreateTopic::parse(&request.command.ext)?;
-        let responder = request.responder;
+        let wanted = self.wanted_topic(&header, request.responder, scope)?;
+        scope.request_change(wanted, request.responder);
+        Ok(())
+    }
+
+    /// Checks the configuration of a topic, and returns the change that sets it.
+    pub fn wanted_topic(
+        &self,
+        header: &CreateTopic<'_>,
+        responder: Responder,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<Prerequisite, RequestError> {
         if let Some(fault) = topic::name_error(&header.topic) {
             return Err(RocketmqError::invalid(responder.version, fault).into());
         }
@@ -83,8 +91,7 @@ impl RocketmqConnection {
         };
         let change = self.topic_change(&header.topic, TopicEdit::Set(partitions));
         let key = format!("update {}", header.topic).into();
-        scope.request_change(Prerequisite { key, change }, responder);
-        Ok(())
+        Ok(Prerequisite { key, change })
     }
 
     fn topic_change(&self, name: &str, edit: TopicEdit) -> WantedChange {
@@ -126,46 +133,6 @@ impl RocketmqConnection {
         }
     }
 
-    fn data_version(cx: &Context<'_>) -> DataVersion {
-        let counter = i64::try_from(cx.topology.version()).unwrap_or(i64::MAX);
-        DataVersion {
-            counter,
-            ..DataVersion::default()
-        }
-    }
-
-    /// Request 21: all topic configurations.
-    pub fn all_topics(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let table: std::collections::BTreeMap<_, _> =
-            topic::all_in(scope.cx.names, self.broker_group)
-                .map(|(address, partitions)| {
-                    let name = address.spec.name.to_string();
-                    let config = topic::config(&name, partitions);
-                    (name, config)
-                })
-                .collect();
-        let total = i32::try_from(table.len()).ok();
-        let body = to_vec(&TopicConfigAndMapping {
-            data_version: Self::data_version(scope.cx),
-            mapping_data_version: Some(Self::data_version(scope.cx)),
-            topic_config_table: table,
-            ..TopicConfigAndMapping::default()
-        });
-        let header = AllTopicConfigResponse {
-            total_topic_num: total,
-        };
-        request
-            .responder
-            .fields_and_body(None, &header, scope.cx, |out, _| {
-                out.extend_from_slice(&body)
-            });
-        Ok(())
-    }
-
     /// Request 351: the configuration of a topic.
     pub fn topic_config(
         &mut self,
@@ -195,6 +162,18 @@ impl RocketmqConnection {
         let responder = request.responder;
         let config: SubscriptionGroupConfig =
             from_slice(request.command.body).map_err(unreadable)?;
+        let wanted = self.wanted_group(config, responder, scope)?;
+        scope.request_change(wanted, responder);
+        Ok(())
+    }
+
+    /// Checks the configuration of a group, and returns the change that sets it.
+    pub fn wanted_group(
+        &self,
+        config: SubscriptionGroupConfig,
+        responder: Responder,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<Prerequisite, RequestError> {
         if !group::is_legal(&config.group_name) {
             let remark = "the specified group is blank, too long or contains illegal characters, \
                           allowing only ^[%|a-zA-Z0-9_-]+$";
@@ -214,8 +193,7 @@ impl RocketmqConnection {
         let spec = ConsumerGroupSpec::new(name, to_vec(&config));
         let key = format!("update group {name}").into();
         let change = TopologyChange::SetGroup(spec).into();
-        scope.request_change(Prerequisite { key, change }, responder);
-        Ok(())
+        Ok(Prerequisite { key, change })
     }
 
     /// Request 207: delete a consumer group. Its offsets are kept unless `cleanOffset` is set, which the tools
@@ -244,40 +222,6 @@ impl RocketmqConnection {
         }
         .into();
         scope.request_change(Prerequisite { key, change }, responder);
-        Ok(())
-    }
-
-    /// Request 201: all group configurations.
-    pub fn all_groups(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let table: std::collections::BTreeMap<_, _> = scope
-            .cx
-            .names
-            .groups()
-            .map(|group| {
-                (
-                    group.spec.name.to_string(),
-                    (*scope.shared.configs.of(group)).clone(),
-                )
-            })
-            .collect();
-        let total = i32::try_from(table.len()).ok();
-        let body = to_vec(&SubscriptionGroupWrapper {
-            data_version: Self::data_version(scope.cx),
-            forbidden_table: Some(std::collections::BTreeMap::new()),
-            subscription_group_table: table,
-        });
-        let header = AllSubscriptionGroupsResponse {
-            total_group_num: total,
-        };
-        request
-            .responder
-            .fields_and_body(None, &header, scope.cx, |out, _| {
-                out.extend_from_slice(&body)
-            });
         Ok(())
     }
 

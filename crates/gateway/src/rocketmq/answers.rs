@@ -42,6 +42,7 @@ impl RocketmqConnection {
             | RequestContinuation::Direct(_)
             | RequestContinuation::SendBack(_)
             | RequestContinuation::Recall(_)
+            | RequestContinuation::Tool(_)
             | RequestContinuation::View(_)
             | RequestContinuation::Query(_) => {}
         }
@@ -82,6 +83,7 @@ impl RocketmqConnection {
             RequestContinuation::View(view) => {
                 self.lookup_answered(responder, *view, result, scope)
             }
+            RequestContinuation::Tool(tool) => self.tool_answered(responder, *tool, result, scope),
             RequestContinuation::Query(query) => self.queried(responder, *query, result, scope),
         }
     }
@@ -96,6 +98,7 @@ impl RocketmqConnection {
         match continuation {
             RequestContinuation::Pull(pull) => self.pulled(responder, *pull, result, scope),
             RequestContinuation::Stats(stats) => self.stats_answered(responder, *stats, scope),
+            RequestContinuation::Tool(tool) => self.tool_read(responder, *tool, result, scope),
             // The others do not read.
             RequestContinuation::Send(_)
             | RequestContinuation::Batch(_)

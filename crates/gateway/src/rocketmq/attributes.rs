@@ -74,7 +74,17 @@ impl TopicAttribute {
         match self.values {
             AttributeValues::OneOf(values) if values.contains(&value) => Ok(()),
             AttributeValues::OneOf(values) => {
-                Err(format!("value is not in set: [{}]", values.join(", ")))
+                let missing = match value {
+                    "COMPACTION" => ": Troika has no compaction topics",
+                    "BatchCQ" => ": Troika has no batch queues",
+                    "LITE" => ": Troika has no lite topics",
+                    "PRIORITY" => ": Troika has no priority topics",
+                    _ => "",
+                };
+                Err(format!(
+                    "value is not in set: [{}]{missing}",
+                    values.join(", ")
+                ))
             }
             AttributeValues::From(least) => match value.parse::<i64>() {
                 Ok(number) if number >= least => Ok(()),

@@ -1,8 +1,7 @@
 //! Reports the settings of the broker, with the names that Apache's broker has for them (request 26).
-//! Dashboards and `mqadmin getBrokerConfig` show them; tools cannot change them.
+//! Dashboards and `mqadmin getBrokerConfig` show them; [`tools`] changes some of them.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
 use remoting::body::{DataVersion, to_vec};
 use remoting::header::admin::BrokerConfigResponse;
@@ -12,9 +11,8 @@ use super::connection::{RocketmqConnection, RocketmqScope};
 use super::coordinator::RocketmqCoordinator;
 use super::creation::RequestError;
 use super::dispatch::Request;
-use super::settings::RocketmqSettings;
 use super::storing::REGION;
-use super::topic;
+use super::{tools, topic};
 
 impl RocketmqConnection {
     /// Request 26: the settings as Java properties, sorted by name.
@@ -23,13 +21,7 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        let mut properties = properties(&scope.shared.settings, self.host);
-        properties.extend(self.role_properties(scope.shared));
-        let lines = properties.into_iter();
-        let text: String = lines
-            .map(|(name, value)| format!("{name}={value}\n"))
-            .collect();
-        // They never change while the broker runs.
+        let text = tools::properties_text(&self.broker_properties(scope.shared));
         let version = to_vec(&DataVersion::default());
         let header = BrokerConfigResponse {
             version: Some(String::from_utf8_lossy(&version)),
@@ -40,6 +32,44 @@ impl RocketmqConnection {
                 out.extend_from_slice(text.as_bytes())
             });
         Ok(())
+    }
+
+    /// All settings, as this client sees them.
+    pub fn broker_properties(
+        &self,
+        shared: &RocketmqCoordinator,
+    ) -> BTreeMap<&'static str, String> {
+        let settings = &shared.settings;
+        // Tools fail without this key. Apache's broker has no value for "forever".
+        let hours = settings.retention_hours.unwrap_or(i32::MAX as u64);
+        let mut properties = BTreeMap::from([
+            ("brokerClusterName", settings.cluster.to_string()),
+            ("brokerIP1", self.host.ip().to_string()),
+            (
+                tools::PERMISSION,
+                shared.tools.permission(self.broker_group).to_string(),
+            ),
+            ("enablePropertyFilter", "true".to_owned()),
+            ("fileReservedTime", hours.to_string()),
+            ("filterServerNums", "0".to_owned()),
+            ("flushDiskType", "SYNC_FLUSH".to_owned()),
+            ("listenPort", self.host.port().to_string()),
+            ("msgTraceTopicName", topic::TRACE.to_owned()),
+            ("namesrvAddr", settings.name_servers.join(";")),
+            ("regionId", REGION.to_owned()),
+            ("slaveReadEnable", "false".to_owned()),
+            ("traceOn", "true".to_owned()),
+            ("traceTopicEnable", "true".to_owned()),
+            // Of the connections that the broker opens to name servers.
+            ("useTLS", "false".to_owned()),
+        ]);
+        properties.extend(
+            tools::BROKER_KEYS
+                .iter()
+                .map(|key| (key.name, (key.get)(settings))),
+        );
+        properties.extend(self.role_properties(shared));
+        properties
     }
 
     /// What the dialled node is in the routes of this client.
@@ -61,82 +91,5 @@ impl RocketmqConnection {
             ("brokerName", shared.settings.broker_name(group).to_owned()),
             ("brokerRole", role.to_owned()),
         ]
-    }
-}
-
-/// `host` is the address of the broker that the client sees.
-fn properties(settings: &RocketmqSettings, host: SocketAddr) -> BTreeMap<&'static str, String> {
-    let transactions = &settings.transactions;
-    let delays: Vec<String> = settings
-        .delay_levels_ms
-        .iter()
-        .copied()
-        .map(delay)
-        .collect();
-    let mut properties = BTreeMap::from([
-        (
-            "autoCreateSubscriptionGroup",
-            settings.auto_create_groups.to_string(),
-        ),
-        (
-            "autoCreateTopicEnable",
-            settings.auto_create_topics.to_string(),
-        ),
-        ("brokerClusterName", settings.cluster.to_string()),
-        ("brokerIP1", host.ip().to_string()),
-        ("brokerPermission", (topic::READ | topic::WRITE).to_string()),
-        (
-            "defaultTopicQueueNums",
-            settings.template_queues.to_string(),
-        ),
-        ("enablePropertyFilter", "true".to_owned()),
-        ("flushDiskType", "SYNC_FLUSH".to_owned()),
-        ("listenPort", host.port().to_string()),
-        ("maxMessageSize", settings.message_bytes_max.to_string()),
-        ("messageDelayLevel", delays.join(" ")),
-        ("msgTraceTopicName", topic::TRACE.to_owned()),
-        ("namesrvAddr", settings.name_servers.join(";")),
-        ("regionId", REGION.to_owned()),
-        ("slaveReadEnable", "false".to_owned()),
-        (
-            "timerMaxDelaySec",
-            (settings.timer_delay_ms_max / 1000).to_string(),
-        ),
-        ("traceOn", "true".to_owned()),
-        ("traceTopicEnable", "true".to_owned()),
-        (
-            "transactionCheckInterval",
-            transactions.check_interval_ms.to_string(),
-        ),
-        ("transactionCheckMax", transactions.checks_max.to_string()),
-        ("transactionTimeOut", transactions.timeout_ms.to_string()),
-    ]);
-    let hours = settings.retention_hours.map(|hours| hours.to_string());
-    properties.extend(hours.map(|hours| ("fileReservedTime", hours)));
-    properties
-}
-
-/// `30s`, `5m` or `2h`.
-fn delay(ms: u64) -> String {
-    let seconds = ms / 1000;
-    match (seconds % 3600, seconds % 60) {
-        (0, _) => format!("{}h", seconds / 3600),
-        (_, 0) => format!("{}m", seconds / 60),
-        _ => format!("{seconds}s"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn delays_read_as_in_the_settings_of_apache() {
-        let settings = RocketmqSettings::default();
-        let properties = properties(&settings, settings.own_host());
-        assert_eq!(
-            properties["messageDelayLevel"],
-            "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
-        );
     }
 }

@@ -24,6 +24,7 @@ use super::registry::BrokerRegistry;
 use super::request_shares::RequestShares;
 use super::reset::OffsetResets;
 use super::settings::RocketmqSettings;
+use super::tools::ToolState;
 use super::topic;
 use super::traffic::GroupTraffic;
 use crate::frontend::{Alarms, Context, DiskUsage};
@@ -51,6 +52,7 @@ pub(super) struct RocketmqCoordinator {
     pub locks: QueueLocks,
     pub halves: HalfMessages,
     pub queries: QueryReaders,
+    pub tools: ToolState,
     pub routing: RocketmqRouting,
     pub buffers: MessageBuffers,
     /// While an alarm is raised, sends are refused.
@@ -97,6 +99,7 @@ impl RocketmqCoordinator {
             locks: QueueLocks::default(),
             halves: HalfMessages::default(),
             queries: QueryReaders::default(),
+            tools: ToolState::default(),
             routing: RocketmqRouting::default(),
             buffers: MessageBuffers::default(),
             alarms: Alarms::NONE,

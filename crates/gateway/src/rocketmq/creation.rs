@@ -16,6 +16,7 @@ use super::coordinator::RocketmqCoordinator;
 use super::deferred::DeferredRequest;
 use super::error::RocketmqError;
 use super::responder::Responder;
+use super::tools::ListedChange;
 use super::topic;
 use super::topic_change::{TopicEdit, WantedChange};
 use super::user_turns::UserTurns;
@@ -93,6 +94,10 @@ pub enum ChangeWaiter {
     Retry(DeferredRequest),
     /// Answers a request for the change itself.
     Respond(Responder),
+    /// Answers a request for several changes.
+    Listed(ListedChange),
+    /// The front end tidies up its own state.
+    Nobody,
     /// Continues the recovery of transactions.
     Transactions,
 }
@@ -103,7 +108,8 @@ impl ChangeWaiter {
         match self {
             ChangeWaiter::Retry(deferred) => Some(deferred.responder.session),
             ChangeWaiter::Respond(responder) => Some(responder.session),
-            ChangeWaiter::Transactions => None,
+            ChangeWaiter::Listed(part) => Some(part.responder.session),
+            ChangeWaiter::Nobody | ChangeWaiter::Transactions => None,
         }
     }
 }
@@ -165,7 +171,12 @@ impl PendingChanges {
         }
     }
 
-    fn push(
+    pub fn has_room_for(&self, user: &str, count: usize) -> bool {
+        self.changes.has_room_for(user, count, CHANGES_MAX)
+    }
+
+    /// Requests a change without checking the room for it.
+    pub fn push(
         &mut self,
         wanted: Prerequisite,
         user: Arc<str>,

@@ -7,7 +7,7 @@ use super::creation::RequestError;
 use super::deferred::{DeferredPayload, DeferredRequest};
 use super::error::RocketmqError;
 use super::responder::Responder;
-use super::{acl, refused_change};
+use super::{acl, refused_change, tools};
 use crate::access::{Action, Denied, Resource};
 use crate::frontend::EntryRefusal;
 
@@ -275,9 +275,22 @@ impl RocketmqConnection {
             | Code::UnregisterBroker
             | Code::QueryDataVersion
             | Code::BrokerHeartbeat => Err(self.stranger(request.command, scope).into()),
-            Code::GetKvConfig | Code::GetKvListByNamespace => self.kv_config(request),
+            Code::PutKvConfig => self.put_entry(request, scope),
+            Code::DeleteKvConfig => self.delete_entry(request, scope),
+            Code::GetKvConfig => self.entry(request, scope),
+            Code::GetKvListByNamespace => self.entries(request, scope),
+            Code::GetNameServerConfig => self.name_server_settings(request, scope),
+            Code::UpdateNameServerConfig | Code::UpdateBrokerConfig => {
+                self.update_settings(request, scope)
+            }
+            Code::WipeWritePermOfBroker | Code::AddWritePermOfBroker => {
+                self.set_write_permission(request, scope)
+            }
+            Code::GetUnitTopicList
+            | Code::GetHasUnitSubTopicList
+            | Code::GetHasUnitSubUnunitTopicList => self.unit_topics(request, scope),
             // Routes contain no deleted topics, so there is nothing to do.
-            Code::DeleteTopicInNameServer | Code::DeleteKvConfig => {
+            Code::DeleteTopicInNameServer => {
                 request.responder.done(scope.cx);
                 Ok(())
             }
@@ -296,44 +309,36 @@ impl RocketmqConnection {
             Code::ViewBrokerStatsData => self.broker_stats(request, scope),
             Code::GetBrokerConfig => self.broker_settings(request, scope),
 
+            Code::UpdateAndCreateTopicList => self.update_topics(request, scope),
+            Code::UpdateAndCreateSubscriptionGroupList => self.update_groups(request, scope),
+            Code::UpdateAndGetGroupForbidden => self.forbid_topic(request, scope),
+            Code::GetAllConsumerOffset
+            | Code::GetBrokerConsumeStats
+            | Code::QueryTopicsByConsumer
+            | Code::QueryCorrectionOffset
+            | Code::CloneGroupOffset => self.survey_offsets(request, scope),
+            Code::QueryConsumeTimeSpan => self.time_spans(request, scope),
+            Code::QueryConsumeQueue => self.queue_entries(request, scope),
+            Code::QuerySubscriptionByConsumer => self.subscription_of(request, scope),
+            Code::GetAllDelayOffset => self.delay_offsets(request, scope),
+            Code::CleanExpiredConsumeQueue
+            | Code::CleanUnusedTopic
+            | Code::DeleteExpiredCommitLog => self.clean(request, scope),
+            Code::ResumeCheckHalfMessage => self.resume_checks(request, scope),
+
             Code::GetBrokerHaStatus => self.ha_status(request, scope),
             Code::ControllerGetMetadataInfo => self.controller_metadata(request, scope),
             Code::ControllerGetSyncStateData => self.sync_state(request, scope),
             Code::ControllerElectMaster => self.elect_master(request, scope),
 
-            Code::UpdateAndCreateTopicList
-            | Code::UpdateBrokerConfig
-            | Code::CheckTransactionState
+            Code::CheckTransactionState
             | Code::NotifyConsumerIdsChanged
-            | Code::GetAllConsumerOffset
-            | Code::GetAllDelayOffset
             | Code::GetTimerCheckPoint
             | Code::GetTimerMetrics
-            | Code::PutKvConfig
-            | Code::WipeWritePermOfBroker
             | Code::RegisterTopicInNameServer
             | Code::ResetConsumerClientOffset
             | Code::GetConsumerStatusFromClient
-            | Code::UpdateAndCreateSubscriptionGroupList
-            | Code::QueryConsumeTimeSpan
-            | Code::CleanExpiredConsumeQueue
-            | Code::QueryCorrectionOffset
-            | Code::GetUnitTopicList
-            | Code::GetHasUnitSubTopicList
-            | Code::GetHasUnitSubUnunitTopicList
-            | Code::CloneGroupOffset
-            | Code::CleanUnusedTopic
-            | Code::GetBrokerConsumeStats
-            | Code::UpdateNameServerConfig
-            | Code::GetNameServerConfig
-            | Code::QueryConsumeQueue
-            | Code::ResumeCheckHalfMessage
             | Code::PushReplyMessageToClient
-            | Code::AddWritePermOfBroker
-            | Code::DeleteExpiredCommitLog
-            | Code::QueryTopicsByConsumer
-            | Code::QuerySubscriptionByConsumer
-            | Code::UpdateAndGetGroupForbidden
             | Code::CheckRocksdbCqWriteProgress
             | Code::ExportRocksdbConfigToJson
             | Code::UpdateAndCreateStaticTopic
@@ -377,6 +382,7 @@ fn entry_error(refusal: EntryRefusal) -> RocketmqError {
 }
 
 fn unsupported(code: i32) -> RocketmqError {
-    let remark = format!(" request type {code} not supported");
+    let mut remark = format!(" request type {code} not supported");
+    remark.extend(tools::missing_feature(code).map(|feature| format!(": Troika has no {feature}")));
     RocketmqError::new(ResponseCode::RequestCodeNotSupported, remark)
 }

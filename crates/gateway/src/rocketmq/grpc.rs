@@ -133,7 +133,10 @@ fn routed<'t>(
 ) -> impl Iterator<Item = (BrokerGroup, &'t PartitionsSpec, u32)> {
     shared.groups.all().filter_map(move |group| {
         let partitions = address.spec.partitions_in(group)?;
-        Some((group, partitions, partitions.permissions))
+        let permissions = shared
+            .tools
+            .routed_permissions(group, partitions.permissions);
+        Some((group, partitions, permissions))
     })
 }
 

@@ -258,6 +258,11 @@ impl HalfMessages {
         self.next_round = next_round;
     }
 
+    /// Brings the next round forward, for a shorter interval.
+    pub fn check_by(&mut self, latest: Millis) {
+        self.next_round = self.next_round.min(latest);
+    }
+
     /// The partition of half messages was read up to this position.
     pub fn note_read(&mut self, next: Position) {
         self.next = self.next.max(next);

@@ -35,8 +35,9 @@
 //! - Administrators manage users and their permissions with Apache's tools ([`acl`]).
 //! - Traffic is counted ([`traffic`], [`topic_traffic`]) for admin tools ([`runtime`],
 //!   [`broker_stats`]) and reports ([`report`]). Tools can also read settings ([`broker_settings`]).
+//! - [`tools`] has the other requests of `mqadmin`, and what they store.
 //!
-//! Caveats: key-value configuration is not supported; see `docs/protocols/rocketmq.md`.
+//! Caveats: static, lite and compaction topics are refused; see `docs/protocols/rocketmq.md`.
 
 mod acl;
 mod admin;
@@ -98,6 +99,7 @@ mod settings;
 mod stats;
 mod storing;
 mod token_map;
+mod tools;
 mod topic;
 mod topic_change;
 mod topic_traffic;
@@ -222,6 +224,8 @@ impl RocketmqFrontend {
                     None => responder.done(cx),
                     Some(refused) => responder.refuse(refused, cx),
                 },
+                ChangeWaiter::Listed(part) => part.answered(refused.as_ref(), cx),
+                ChangeWaiter::Nobody => {}
                 ChangeWaiter::Transactions => match &refused {
                     None => self.shared.recover_transactions(cx),
                     Some(_) => self.shared.retry_later(cx.now),
@@ -238,6 +242,7 @@ impl Frontend for RocketmqFrontend {
 
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
         self.shared.traffic.begin(cx.now);
+        self.shared.load_tool_state(cx);
         let (groups, settings) = (&self.shared.groups, &self.shared.settings);
         let group = groups.dialled(&peer);
         let host = groups
@@ -332,7 +337,8 @@ impl Frontend for RocketmqFrontend {
         }
     }
 
-    fn topology_changed(&mut self, fact: &TopologyFact, _cx: &mut Context<'_>) {
+    fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+        self.shared.update_tool_state(fact, cx);
         match fact {
             TopologyFact::GroupSet { id, .. } | TopologyFact::GroupRemoved { id } => {
                 self.shared.configs.forget(*id);
@@ -369,6 +375,7 @@ impl Frontend for RocketmqFrontend {
 
     fn tick(&mut self, cx: &mut Context<'_>) {
         self.shared.traffic.begin(cx.now);
+        self.shared.load_tool_state(cx);
         if self.next_sweep <= cx.now {
             self.next_sweep = cx.now.plus(SWEEP_MS);
             self.shared.expire(cx);

@@ -11,6 +11,7 @@ use super::error::RocketmqError;
 use super::pop::PopContinuation;
 use super::responder::Responder;
 use super::token_map::{self, TokenMap};
+use super::tools::ToolRequest;
 use super::transaction::{TRANSACTION_SESSION, TransactionTask};
 use super::{batch, consumer_info, lookup, offset, pull, query, reset, retry, send, stats};
 
@@ -50,6 +51,7 @@ pub enum RequestContinuation {
     Recall(Box<str>),
     View(Box<lookup::MessageLookup>),
     Query(Box<query::MessageQuery>),
+    Tool(Box<ToolRequest>),
 }
 
 /// Continues without the connection of the request.
@@ -114,6 +116,9 @@ impl RocketmqContinuation {
             }
             RocketmqContinuation::Request(RequestContinuation::Reset(reset)) => {
                 reset.is_complete_with(part, result)
+            }
+            RocketmqContinuation::Request(RequestContinuation::Tool(tool)) => {
+                tool.is_complete_with(part, result)
             }
             RocketmqContinuation::Shared(SharedContinuation::Client(CallPurpose::Reply(reply))) => {
                 reply.is_complete_unstored()
@@ -220,6 +225,9 @@ impl PendingRequests {
         self.take_if(token, |continuation| match continuation {
             RocketmqContinuation::Request(RequestContinuation::Stats(stats)) => {
                 stats.is_complete_with_time(token_map::part(token), time())
+            }
+            RocketmqContinuation::Request(RequestContinuation::Tool(tool)) => {
+                tool.is_complete_with_time(token_map::part(token), time())
             }
             RocketmqContinuation::Request(_) | RocketmqContinuation::Shared(_) => true,
         })

@@ -101,6 +101,8 @@ impl RocketmqConnection {
             group_name,
             scope.shared.settings.auto_create_groups,
         )?;
+        let tools = &scope.shared.tools;
+        tools.check_readable(self.broker_group, group.id, &header.topic)?;
         let config = scope.shared.configs.of(group);
         if !config.consume_enable {
             let remark = format!("subscription group no permission, {group_name}");

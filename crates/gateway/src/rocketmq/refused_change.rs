@@ -41,7 +41,9 @@ pub(super) fn report(request: &Request<'_>, error: &RocketmqError, cx: &mut Cont
                 header.map(|header| header.group.into()),
             )
         }
-        _ => match super::acl::refused_change(request) {
+        _ => match super::acl::refused_change(request).or_else(|| {
+            super::tools::attempted_change(request).map(|(kind, name)| (kind, Some(name)))
+        }) {
             Some(change) => change,
             None => return,
         },

@@ -1,5 +1,4 @@
-//! Handles NameServer requests: routes and topic lists (105, 106, 206, 224, 304, 305), and the
-//! key-value tables, which are empty.
+//! Handles NameServer requests: routes and topic lists (105, 106, 206, 224, 304, 305).
 
 use std::borrow::Cow;
 
@@ -17,6 +16,7 @@ use super::creation::RequestError;
 use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::responder::Responder;
+use super::tools;
 use super::topic::{self, TopicExtras, TopicLookup};
 use crate::frontend::Context;
 
@@ -47,6 +47,8 @@ impl RocketmqConnection {
                 TopicLookup::Topic(..) | TopicLookup::Absent => no_route(&header.topic).into(),
             });
         }
+        route.order_topic_conf =
+            tools::order_of(&scope.shared.settings, scope.cx.topology, &header.topic);
         send_route(request.responder, request.command, &route, scope.cx);
         Ok(())
     }
@@ -84,7 +86,9 @@ impl RocketmqConnection {
             };
             route.queue_datas.push(QueueData {
                 broker_name: data.broker_name.clone(),
-                perm: partitions.permissions as i32,
+                perm: shared
+                    .tools
+                    .routed_permissions(group, partitions.permissions) as i32,
                 read_queue_nums: partitions.read as i32,
                 topic_sys_flag: TopicExtras::of(&partitions).sys_flag,
                 write_queue_nums: partitions.write as i32,
@@ -176,23 +180,6 @@ impl RocketmqConnection {
             scope.cx,
         );
         Ok(())
-    }
-
-    /// Requests 101 and 219: key-value tables. Always empty, since writing to them is not
-    /// supported.
-    pub fn kv_config(&mut self, request: &Request<'_>) -> Result<(), RequestError> {
-        let text = |key: &str| request.command.ext.get(key).unwrap_or_default();
-        let remark = match request.code {
-            RequestCode::GetKvConfig => {
-                format!(
-                    "No config item, Namespace: {} Key: {}",
-                    text("namespace"),
-                    text("key")
-                )
-            }
-            _ => format!("No config item, Namespace: {}", text("namespace")),
-        };
-        Err(RocketmqError::new(ResponseCode::QueryNotFound, remark).into())
     }
 }
 

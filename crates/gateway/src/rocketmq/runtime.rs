@@ -1,12 +1,12 @@
 //! Reports the broker's runtime statistics (request 28). Tools look entries up by name and parse
 //! many of them, so the table has every name that a tool of 4.x or 5.x reads.
 //!
-//! Caveats: the duration of puts and the time of the oldest message are not measured (−1, as Apache
-//! reports for an empty broker). There are no thread pools: their queues are reported as empty,
+//! Caveats: the duration of puts is not measured. There are no thread pools: their queues are reported as empty,
 //! with the maximum number of pending requests per connection as capacity.
 
 use std::collections::BTreeMap;
 
+use broker::command_batch::Command;
 use broker::id::{BrokerGroup, MessageRef, Millis};
 use remoting::body::{KvTable, to_vec};
 
@@ -15,6 +15,8 @@ use super::coordinator::RocketmqCoordinator;
 use super::creation::RequestError;
 use super::dispatch::Request;
 use super::pending::IN_FLIGHT_MAX;
+use super::responder::Responder;
+use super::tools::ToolRequest;
 use super::traffic::TrafficCounts;
 
 /// Duration classes of puts; their counts are always 0.
@@ -41,16 +43,23 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        scope
-            .shared
-            .traffic
-            .of_mut(self.broker_group)
-            .advance(scope.cx.now);
-        let body = to_vec(&KvTable {
-            table: scope.shared.runtime_table(self.broker_group, scope.cx.now),
-        });
-        request.responder.body(&body, scope.cx);
-        Ok(())
+        let question = |token| Command::OldestTime { token };
+        Ok(scope.ask_broker(request.responder, ToolRequest::Runtime.into(), question)?)
+    }
+
+    /// Answers request 28. `oldest` is when the oldest message was stored.
+    pub fn send_runtime_info(
+        &self,
+        responder: Responder,
+        oldest: Option<Millis>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        let (group, now) = (self.broker_group, scope.cx.now);
+        scope.shared.traffic.of_mut(group).advance(now);
+        let mut table = scope.shared.runtime_table(group, now);
+        let oldest = oldest.map_or(-1, |time| time.0 as i64);
+        table.insert("earliestMessageTimeStamp".to_owned(), oldest.to_string());
+        responder.body(&to_vec(&KvTable { table }), scope.cx);
     }
 }
 
@@ -121,7 +130,6 @@ impl RocketmqCoordinator {
         for name in ["timerEnqueueTps", "timerDequeueTps"] {
             set(name, "0.0".to_owned());
         }
-        set("earliestMessageTimeStamp", "-1".to_owned());
         set("remainHowManyDataToFlush", "0 B".to_owned());
         let newest = self.traffic.newest().map_or(0, MessageRef::as_u64);
         set("commitLogMaxOffset", newest.to_string());

@@ -183,7 +183,7 @@ impl RocketmqConnection {
 
     /// Stores a half message in an internal topic until it is decided. Its record already has the
     /// form for delivery.
-    fn send_half(
+    pub fn send_half(
         &mut self,
         draft: &MessageDraft<'_>,
         scope: &mut RocketmqScope<'_, '_>,

@@ -49,6 +49,9 @@ impl RocketmqCoordinator {
             );
             return Err(RocketmqError::invalid(request.responder.version, remark).into());
         }
+        if partitions.ordered {
+            self.tools.check_ordered_send(broker_group)?;
+        }
         let target = SendTarget {
             address,
             broker_group,

@@ -6,12 +6,14 @@ use broker::topology::{
     PartitionsEdit, PartitionsSpec, TopologyChange, TopologyScope, UnusedCondition,
 };
 
+use super::tools::SettingsEdit;
 use super::topic::{self, TopicLookup};
 
 /// What waits for its turn.
 #[derive(Clone, PartialEq, Debug)]
 pub enum WantedChange {
     Fixed(Box<TopologyChange>),
+    Settings(SettingsEdit),
     Topic {
         name: Box<str>,
         group: BrokerGroup,
@@ -41,6 +43,7 @@ impl WantedChange {
     pub fn resolve(&self, names: TopologyScope<'_>) -> TopologyChange {
         let (name, group, edit) = match self {
             WantedChange::Fixed(change) => return (**change).clone(),
+            WantedChange::Settings(edit) => return edit.resolve(names.topology()),
             WantedChange::Topic { name, group, edit } => (&**name, *group, edit),
         };
         let at = group.index();

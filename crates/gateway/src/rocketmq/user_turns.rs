@@ -25,7 +25,11 @@ impl<T> Default for UserTurns<T> {
 
 impl<T> UserTurns<T> {
     pub fn has_room(&self, user: &str, share_max: usize) -> bool {
-        self.shares.has_room(user, 1, share_max)
+        self.has_room_for(user, 1, share_max)
+    }
+
+    pub fn has_room_for(&self, user: &str, jobs: usize, share_max: usize) -> bool {
+        self.shares.has_room(user, jobs, share_max)
     }
 
     /// Returns whether the job is the first.

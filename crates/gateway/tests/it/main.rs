@@ -47,6 +47,8 @@ mod rocketmq_retention;
 mod rocketmq_sending;
 mod rocketmq_settings;
 mod rocketmq_shares;
+mod rocketmq_tool_settings;
+mod rocketmq_tools;
 mod rocketmq_transactions;
 mod serving_nodes;
 mod stomp_limits;

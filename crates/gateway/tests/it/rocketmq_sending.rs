@@ -170,7 +170,10 @@ fn refusals_have_the_codes_of_apache() {
     let unserved = new.request(&mut world, Code::AddBroker, &[], &[]);
     assert_eq!(
         (unserved.code, unserved.remark.as_str()),
-        (3, " request type 902 not supported")
+        (
+            3,
+            " request type 902 not supported: Troika has no broker containers"
+        )
     );
 }
 
@@ -231,6 +234,7 @@ fn a_batch_is_many_messages_with_an_id_each() {
 fn runtime_info_has_the_expected_keys() {
     let mut world = harness();
     let mut client = RocketmqTestClient::new(&mut world);
+    let sent_at = world.now().0.to_string();
     for _ in 0..20 {
         client.send(&mut world, "T", 0, "", "x");
     }
@@ -262,7 +266,7 @@ fn runtime_info_has_the_expected_keys() {
         ("sendThreadPoolQueueSize", "0"),
         ("timerReadBehind", "0"),
         ("timerEnqueueTps", "0.0"),
-        ("earliestMessageTimeStamp", "-1"),
+        ("earliestMessageTimeStamp", sent_at.as_str()),
     ] {
         assert_eq!(
             answer.table.get(name).map(String::as_str),

@@ -203,6 +203,21 @@ fn undecided_messages_are_moved_after_the_last_check() {
     }
     assert_eq!(visible(&mut world, &mut reader), [""; 0]);
     assert_eq!(world.dropped(DropReason::TransactionUndecided), 1);
+
+    // An operator has it checked again. No other message can become a half message.
+    let mut resume = |world: &mut GatewayHarness, offset: i64| {
+        let id = format!("7F00000100002A9F{offset:016X}");
+        reader.request(world, Code::ResumeCheckHalfMessage, &[("msgId", &id)], &[])
+    };
+    let resumed = resume(&mut world, record.physical_offset);
+    assert_eq!(resumed.code, 0, "{}", resumed.remark);
+    let mut producer = RocketmqTestClient::new(&mut world);
+    decide(&mut world, &mut producer, &resumed, "8");
+    assert_eq!(visible(&mut world, &mut producer), ["lost"]);
+    let committed = producer.pull(&mut world, "T", 0, "*").records()[0].physical_offset;
+    for offset in [committed, 0, -1, i64::MAX] {
+        assert_eq!(resume(&mut world, offset).code, 1);
+    }
 }
 
 /// A received message that its consumer sends again in a transaction still contains its first

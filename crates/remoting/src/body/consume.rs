@@ -110,7 +110,7 @@ body! {
     /// The answer to 345.
     pub struct QuerySubscriptionResponse {
         "group" group: String,
-        "subscriptionData" subscription_data: Vec<SubscriptionData>,
+        "subscriptionData" subscription_data: Option<SubscriptionData>,
         "topic" topic: String,
     }
 }

@@ -80,3 +80,12 @@ body! {
         "groupList" group_list: Vec<String>,
     }
 }
+
+body! {
+    /// The answer to 353.
+    pub struct GroupReadability {
+        "group" group: String,
+        "readable" readable: bool,
+        "topic" topic: String,
+    }
+}

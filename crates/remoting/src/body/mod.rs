@@ -29,7 +29,7 @@ pub use consume::{
     QuerySubscriptionResponse, SetMessageRequestModeBody,
 };
 pub use group::{
-    CustomizedRetryPolicy, ExponentialRetryPolicy, GroupList, GroupRetryPolicy,
+    CustomizedRetryPolicy, ExponentialRetryPolicy, GroupList, GroupReadability, GroupRetryPolicy,
     GroupRetryPolicyType, SubscriptionGroupConfig, SubscriptionGroupList, SubscriptionGroupWrapper,
 };
 pub use grpc::{GrpcDescription, GrpcRunningInfo};

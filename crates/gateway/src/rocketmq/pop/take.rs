@@ -58,6 +58,8 @@ impl RocketmqConnection {
             return Err(RocketmqError::invalid(responder.version, remark).into());
         }
         let group = group::find(names, group_name, scope.shared.settings.auto_create_groups)?;
+        let tools = &scope.shared.tools;
+        tools.check_readable(self.broker_group, group.id, topic_name)?;
         if !scope.shared.configs.of(group).consume_enable {
             let remark = format!("subscription group no permission, {group_name}");
             return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());

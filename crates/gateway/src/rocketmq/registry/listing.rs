@@ -28,6 +28,8 @@ pub struct BrokerListing {
     namespace: NamespaceId,
     settings: Arc<RocketmqSettings>,
     groups: BrokerGroups,
+    /// The bits that `brokerPermission` leaves to topics, by broker group.
+    permissions: Vec<u32>,
 }
 
 /// What the last listing was made from.
@@ -80,7 +82,9 @@ impl ListedState {
 
 impl BrokerListing {
     pub(super) fn of(shared: &RocketmqCoordinator, cx: &Context<'_>) -> BrokerListing {
+        let permitted = |group| shared.tools.registered_permissions(group, u32::MAX);
         BrokerListing {
+            permissions: shared.groups.all().map(permitted).collect(),
             topology: cx.topology.clone(),
             namespace: cx.names.namespace(),
             settings: Arc::clone(&shared.settings),
@@ -109,6 +113,7 @@ impl BrokerListing {
             let partitions = self.settings.routed_partitions(name, stored)?;
             let config = TopicConfig {
                 attributes: BTreeMap::new(),
+                perm: (partitions.permissions & self.permissions[group.index()]) as i32,
                 ..topic::config(name, &partitions)
             };
             let is_routed = only.is_none_or(|only| only == group);

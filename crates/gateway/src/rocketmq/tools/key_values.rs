@@ -1,0 +1,180 @@
+//! The name server's key-value entries (100, 101, 102, 219), and its lists of unit topics (311 to 313).
+
+use broker::topology::{Topology, TopologyChange};
+use remoting::body::{KvTable, TopicList, to_vec};
+use remoting::header::Header;
+use remoting::header::directory::{KvKey, KvNamespace, KvValue, PutKvConfig};
+use remoting::{RequestCode, ResponseCode};
+
+use crate::access::{Action, Resource};
+use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
+use crate::rocketmq::creation::{Prerequisite, RequestError};
+use crate::rocketmq::dispatch::Request;
+use crate::rocketmq::error::RocketmqError;
+use crate::rocketmq::settings::RocketmqSettings;
+use crate::rocketmq::topic::{self, QUEUES_MAX, TopicExtras};
+
+/// The namespace whose keys are topics, and whose values are `BROKER:QUEUES;…`.
+const ORDER_NAMESPACE: &str = "ORDER_TOPIC_CONFIG";
+/// Of namespace and key together.
+const NAME_BYTES_MAX: usize = 240;
+/// All values that a namespace can have fit one frame.
+const VALUE_BYTES_MAX: usize = 1024;
+
+/// The bits of a topic's system flag.
+const UNIT: i32 = 1;
+const HAS_UNIT_SUBSCRIBER: i32 = 2;
+
+pub fn parameter_name(namespace: &str, key: &str) -> String {
+    let namespace = namespace.replace('%', "%25").replace('/', "%2F");
+    format!("rocketmq/kv/{namespace}/{key}")
+}
+
+/// `orderTopicConf` of a route.
+pub fn order_of(settings: &RocketmqSettings, topology: &Topology, topic: &str) -> Option<String> {
+    let name = settings
+        .order_messages
+        .then(|| parameter_name(ORDER_NAMESPACE, topic))?;
+    topology.parameter(&name).map(|value| value.to_string())
+}
+
+/// Producers fail on any other text, and allocate each queue that it names.
+fn is_order(value: &str) -> bool {
+    value.split_terminator(';').all(|part| {
+        let count = part
+            .split_once(':')
+            .and_then(|(_, count)| count.parse().ok());
+        count.is_some_and(|count: i32| (0..=QUEUES_MAX).contains(&count))
+    })
+}
+
+fn no_entry(remark: String) -> RequestError {
+    RocketmqError::new(ResponseCode::QueryNotFound, remark).into()
+}
+
+impl RocketmqConnection {
+    /// The order of a topic belongs to its configuration: `updateTopic` sets it, and `deleteTopic` deletes it.
+    fn authorize_entry(
+        &self,
+        namespace: &str,
+        key: &str,
+        scope: &RocketmqScope<'_, '_>,
+    ) -> Result<(), RocketmqError> {
+        match namespace {
+            ORDER_NAMESPACE => self.authorize(Action::Configure, Resource::Address(key), scope),
+            _ => self.require_administrator(scope),
+        }
+    }
+
+    /// Request 100.
+    pub fn put_entry(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let PutKvConfig {
+            namespace,
+            key,
+            value,
+        } = PutKvConfig::parse(&request.command.ext)?;
+        self.authorize_entry(&namespace, &key, scope)?;
+        let invalid =
+            |remark: String| Err(RocketmqError::invalid(request.responder.version, remark).into());
+        if namespace.len() + key.len() > NAME_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
+            return invalid(format!(
+                "namespace and key have at most {NAME_BYTES_MAX} bytes together, and a value has {VALUE_BYTES_MAX}"
+            ));
+        }
+        if namespace == ORDER_NAMESPACE && !is_order(&value) {
+            return invalid(format!(
+                "the order of a topic is BROKER:QUEUES;…, with 0 to {QUEUES_MAX} queues"
+            ));
+        }
+        let name = parameter_name(&namespace, &key);
+        let (key, name, value) = (name.as_str().into(), name.into(), (*value).into());
+        let change = TopologyChange::SetParameter { name, value }.into();
+        scope.request_change(Prerequisite { key, change }, request.responder);
+        Ok(())
+    }
+
+    /// Request 102.
+    pub fn delete_entry(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let header = KvKey::parse(&request.command.ext)?;
+        let name = parameter_name(&header.namespace, &header.key);
+        if scope.cx.topology.parameter(&name).is_none() {
+            request.responder.done(scope.cx);
+            return Ok(());
+        }
+        self.authorize_entry(&header.namespace, &header.key, scope)?;
+        let (key, name) = (name.as_str().into(), name.into());
+        let change = TopologyChange::DeleteParameter { name }.into();
+        scope.request_change(Prerequisite { key, change }, request.responder);
+        Ok(())
+    }
+
+    /// Request 101.
+    pub fn entry(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let KvKey { namespace, key } = KvKey::parse(&request.command.ext)?;
+        let value = scope
+            .cx
+            .topology
+            .parameter(&parameter_name(&namespace, &key));
+        let value = value.ok_or_else(|| {
+            no_entry(format!("No config item, Namespace: {namespace} Key: {key}"))
+        })?;
+        let value = Some((**value).into());
+        request.responder.fields(&KvValue { value }, scope.cx);
+        Ok(())
+    }
+
+    /// Request 219.
+    pub fn entries(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let KvNamespace { namespace } = KvNamespace::parse(&request.command.ext)?;
+        let prefix = parameter_name(&namespace, "");
+        let found = scope.cx.topology.parameters_under(&prefix);
+        let found = found.map(|(name, value)| (name[prefix.len()..].to_owned(), value.to_string()));
+        let body = KvTable {
+            table: found.collect(),
+        };
+        if body.table.is_empty() {
+            return Err(no_entry(format!("No config item, Namespace: {namespace}")));
+        }
+        request.responder.body(&to_vec(&body), scope.cx);
+        Ok(())
+    }
+
+    /// Requests 311, 312 and 313: the topics with some bits in their system flag.
+    pub fn unit_topics(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let (mask, bits) = match request.code {
+            RequestCode::GetUnitTopicList => (UNIT, UNIT),
+            RequestCode::GetHasUnitSubTopicList => (HAS_UNIT_SUBSCRIBER, HAS_UNIT_SUBSCRIBER),
+            _ => (UNIT | HAS_UNIT_SUBSCRIBER, HAS_UNIT_SUBSCRIBER),
+        };
+        let topic_list = topic::all(scope.cx.names)
+            .filter(|(_, partitions)| TopicExtras::of(partitions).sys_flag & mask == bits)
+            .map(|(address, _)| address.spec.name.to_string())
+            .collect();
+        let body = to_vec(&TopicList {
+            broker_addr: None,
+            topic_list,
+        });
+        request.responder.body(&body, scope.cx);
+        Ok(())
+    }
+}
