@@ -178,6 +178,12 @@ pub struct BenchOptions {
     #[arg(long, value_name = "MILLIS", conflicts_with = "churn")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=DELAY_MS_MAX))]
     pub delay: Option<u64>,
+    /// RocketMQ: consume with POP; a message counts when its acknowledgement is answered
+    #[arg(long, conflicts_with_all = ["ack_every", "churn"])]
+    pub pop: bool,
+    /// RocketMQ: send and pop over gRPC without TLS, at this port of --host
+    #[arg(long, value_name = "PORT", conflicts_with_all = ["pop", "churn"])]
+    pub grpc: Option<u16>,
     /// Messages per second of all producers, even if the broker is slower
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=RATE_MAX))]
     pub rate: Option<u64>,
@@ -224,6 +230,7 @@ const EXAMPLES: &str = "Examples:
   troika bench openwire --xa --window 1 --producers 8 --consumers 8
   troika bench stomp --delay 1000
   troika bench rocketmq --producers 64 --window 1 --consumers 0
+  troika bench rocketmq --grpc 8081 --producers 64 --window 1 --consumers 8
   troika bench amqp --fill 1000000 --drain
   troika bench amqp --argument x-max-priority=9 --priorities 10
   troika bench amqp --fanout --queues 100 --consumers 4
@@ -277,6 +284,12 @@ impl BenchOptions {
         if self.xa && (self.protocol != BenchProtocol::OpenWire || self.window != 1) {
             return Err("--xa is for openwire only, with --window 1".into());
         }
+        if self.pops() && self.protocol != BenchProtocol::RocketMq {
+            return Err("--pop and --grpc are for rocketmq only".into());
+        }
+        if self.grpc.is_some() && self.window == 0 {
+            return Err("--grpc needs a --window: every call is answered".into());
+        }
         self.check_delay()?;
         if self.ack_every == 0 || self.threads == 0 || self.queues == 0 {
             return Err("--ack-every, --threads and --queues must not be 0".into());
@@ -327,6 +340,10 @@ impl BenchOptions {
             (None, None, true) => BenchMode::Drain,
             (None, None, false) => BenchMode::Flow,
         }
+    }
+
+    pub fn pops(&self) -> bool {
+        self.pop || self.grpc.is_some()
     }
 
     /// Whether messages of other runs count, too.
@@ -444,6 +461,10 @@ mod tests {
             "openwire --xa",
             "stomp --xa --window 1",
             "openwire --xa --window 1 --ack-every 2",
+            "amqp --pop",
+            "stomp --grpc 8081",
+            "rocketmq --pop --ack-every 2",
+            "rocketmq --grpc 8081 --window 0",
             "amqp --delay 5",
             "stomp --delay 0",
             "openwire --delay 60000",

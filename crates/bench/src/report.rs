@@ -60,6 +60,8 @@ struct ReportedOptions {
     threads: usize,
     pause_us: u32,
     xa: bool,
+    pop: bool,
+    grpc: bool,
     /// 0 if messages are not scheduled.
     delay_ms: u64,
 }
@@ -210,6 +212,8 @@ impl Report {
                 threads: options.threads,
                 pause_us: options.pause,
                 xa: options.xa,
+                pop: options.pops(),
+                grpc: options.grpc.is_some(),
                 delay_ms: options.delay.unwrap_or(0),
             },
             elapsed_s,

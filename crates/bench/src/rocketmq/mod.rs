@@ -6,7 +6,12 @@
 //! connection and pulls its part of the message queues. Consumers start at the end that the topic
 //! had when the run was prepared, so they see no older messages; `--drain` alone starts at the
 //! committed offset of its group.
+//!
+//! With `--pop` or `--grpc`, the broker keeps the position: consumers continue where the group is,
+//! and only a new group starts as above.
 
+mod grpc;
+mod popping;
 mod pulling;
 mod sending;
 mod setup;
@@ -18,13 +23,16 @@ use std::time::{Duration, Instant};
 
 use ::remoting::body::{TopicRouteData, from_slice};
 use ::remoting::header::directory::{DeleteTopic, RouteInfo};
-use ::remoting::header::offset::{MaxOffset, QueryConsumerOffset, QueueOfTopic};
+use ::remoting::header::offset::{
+    MaxOffset, QueryConsumerOffset, QueueOfTopic, UpdateConsumerOffset,
+};
 use ::remoting::header::topic::{CreateTopic, Topic};
 use ::remoting::{RequestCode, ResponseCode};
 
+use self::popping::BenchPopConsumer;
 use self::pulling::{BenchRocketmqConsumer, PullPosition};
 use self::sending::BenchRocketmqProducer;
-use self::setup::BenchRocketmqSetup;
+use self::setup::{BenchRocketmqSetup, EmptyHeader};
 use super::options::{BenchMode, BenchOptions, Churn, resolve, share};
 use super::payload::RunId;
 use super::send_pacer::SendPacer;
@@ -50,6 +58,7 @@ const ROUTE_RETRY: Duration = Duration::from_millis(100);
 struct BenchTopic {
     topic: String,
     broker: SocketAddr,
+    broker_name: String,
     write_queues: i32,
     /// The start offset of consumers, one per readable message queue.
     starts: Vec<i64>,
@@ -103,6 +112,7 @@ impl BenchRocketmq {
         Ok(Some(BenchTopic {
             topic: topic.to_owned(),
             broker: resolve(host, port)?,
+            broker_name: queues.broker_name.clone(),
             write_queues: queues.write_queue_nums.max(1),
             starts: vec![0; queues.read_queue_nums.max(1) as usize],
             is_ours: false,
@@ -200,6 +210,9 @@ impl BenchProtocolClient for BenchRocketmq {
                 None => self.create_topic(&mut names, &topic)?,
             };
             place.starts = self.starts(&place)?;
+            if self.options.pops() {
+                prepare_group(&place)?;
+            }
             self.topics.push(place);
         }
         names.close();
@@ -214,9 +227,6 @@ impl BenchProtocolClient for BenchRocketmq {
     }
 
     fn producers(&self, numbers: Range<usize>) -> Result<Vec<BenchConnection>, String> {
-        let id = format!("127.0.0.1@bench-{:x}-p{}", self.run.0, numbers.start);
-        let mut talk = BenchRocketmqSetup::connect(self.topics[0].broker)?;
-        talk.heartbeat_as_producer(&id)?;
         let mut topics: Vec<usize> = Vec::new();
         for number in numbers.clone() {
             topics.extend(share(number, self.options.producers, self.options.queues));
@@ -227,9 +237,18 @@ impl BenchProtocolClient for BenchRocketmq {
             let place = &self.topics[topic];
             (0..place.write_queues).map(|queue_id| (place.topic.clone(), queue_id))
         });
-        let source = SendPacer::new(&self.options, numbers, setup::FIRST_MESSAGE_OPAQUE);
-        let sender =
-            BenchRocketmqProducer::new(id, targets.collect(), self.options.size, self.run, source);
+        let targets: Vec<_> = targets.collect();
+        let source = SendPacer::new(&self.options, numbers.clone(), setup::FIRST_MESSAGE_OPAQUE);
+        if let Some(port) = self.options.grpc {
+            let (target, size) = (resolve(&self.options.host, port)?, self.options.size);
+            let client = (self.run, numbers.start);
+            return grpc::sending::producer(target, client, &targets, size, source)
+                .map(|it| vec![it]);
+        }
+        let id = format!("127.0.0.1@bench-{:x}-p{}", self.run.0, numbers.start);
+        let mut talk = BenchRocketmqSetup::connect(self.topics[0].broker)?;
+        talk.heartbeat_as_producer(&id)?;
+        let sender = BenchRocketmqProducer::new(id, targets, self.options.size, self.run, source);
         Ok(vec![BenchConnection {
             socket: BenchSocket::new(talk.into_socket())?,
             session: Box::new(sender),
@@ -238,8 +257,23 @@ impl BenchProtocolClient for BenchRocketmq {
 
     fn consumer(&self, number: usize) -> Result<BenchConnection, String> {
         let id = format!("127.0.0.1@bench-{:x}-c{number}", self.run.0);
-        let mut talk = BenchRocketmqSetup::connect(self.topics[0].broker)?;
         let topics = self.options.queue_names(number, self.options.consumers);
+        let broker_name = &self.topics[0].broker_name;
+        if let Some(port) = self.options.grpc {
+            let target = resolve(&self.options.host, port)?;
+            return grpc::receiving::consumer(target, id, broker_name, &topics, &self.options);
+        }
+        let mut talk = BenchRocketmqSetup::connect(self.topics[0].broker)?;
+        if self.options.pop {
+            let batch = self.options.prefetch().into();
+            let mut popper = BenchPopConsumer::new(broker_name.clone(), topics, batch);
+            let mut dialogue = talk.into_socket();
+            popper.poll(&mut dialogue.out)?;
+            return Ok(BenchConnection {
+                socket: BenchSocket::new(dialogue)?,
+                session: Box::new(popper),
+            });
+        }
         talk.heartbeat_as_consumer(&id, &topics)?;
         let puller = BenchRocketmqConsumer::new(
             id,
@@ -328,6 +362,36 @@ fn delete(
     };
     let answer = names.request(RequestCode::DeleteTopicInNameServer, &header, &[])?;
     answer.or_refused("deleting a route").map(drop)
+}
+
+/// Creates the group, and gives it the start offsets where it has none.
+fn prepare_group(place: &BenchTopic) -> Result<(), String> {
+    let mut broker = BenchRocketmqSetup::connect(place.broker)?;
+    let group = format!(r#"{{"groupName":"{CONSUMERS}"}}"#);
+    let code = RequestCode::UpdateAndCreateSubscriptionGroup;
+    let answer = broker.request(code, &EmptyHeader, group.as_bytes())?;
+    answer.or_refused("making the group")?;
+    for (queue_id, &start) in (0..).zip(&place.starts) {
+        let header = QueryConsumerOffset {
+            consumer_group: CONSUMERS.into(),
+            topic: place.topic.as_str().into(),
+            queue_id,
+            set_zero_if_not_found: Some(false),
+        };
+        let committed = broker.request(RequestCode::QueryConsumerOffset, &header, &[])?;
+        if !committed.is_success() {
+            let header = UpdateConsumerOffset {
+                consumer_group: CONSUMERS.into(),
+                topic: place.topic.as_str().into(),
+                queue_id,
+                commit_offset: start,
+            };
+            let answer = broker.request(RequestCode::UpdateConsumerOffset, &header, &[])?;
+            answer.or_refused("the start of the group")?;
+        }
+    }
+    broker.close();
+    Ok(())
 }
 
 /// The committed offset of the group, or the start of the queue.

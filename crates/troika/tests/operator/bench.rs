@@ -26,7 +26,7 @@ impl BenchTestServer {
             .args(["serve", "--data-dir"])
             .arg(dir.join("data"));
         ports::choose(&mut command, free_address().port());
-        command.args(["--stomp-port", "0"]);
+        command.args(["--stomp-port", "0", "--grpc-port", "0"]);
         let spawned = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
         let mut running = BenchTestServer {
             child: spawned.unwrap(),
@@ -51,7 +51,11 @@ impl BenchTestServer {
     fn bench(&self, dir: &Path, listener: &str, line: &str) -> Value {
         let json = dir.join("result.json");
         let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
-        command.arg("bench").args(line.split_whitespace());
+        let words = line.split_whitespace().map(|word| match word {
+            "GRPC" => self.port("grpc"),
+            _ => word,
+        });
+        command.arg("bench").args(words);
         command.args(["--quiet", "--port", self.port(listener), "--json"]);
         let output = command.arg(&json).output().unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
@@ -127,6 +131,22 @@ fn xa_counts_agree() {
 fn scheduled_counts_agree() {
     check("openwire", "openwire --messages 2000 --delay 50");
     check("stomp", "stomp --messages 2000 --delay 50");
+}
+
+#[test]
+fn pop_counts_agree() {
+    check(
+        "nameserver",
+        "rocketmq --pop --messages 2000 --consumers 3 --queues 2",
+    );
+}
+
+#[test]
+fn grpc_counts_agree() {
+    check(
+        "nameserver",
+        "rocketmq --grpc GRPC --messages 2000 --consumers 3 --queues 2 --ack-every 7",
+    );
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::load::{self, BenchLoad, LoadProtocol, LoadShape};
 use super::report::{self, shown};
-use super::scenarios::{BenchScenario, BrokerComparison, ScenarioLoad};
+use super::scenarios::{BenchScenario, ScenarioLoad};
 use super::{BenchAmount, BenchPlan, BenchSubject, ReportTarget, compare};
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::install;
@@ -85,7 +85,11 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
     let compared = compare::measure(BenchSubject::ActivemqFeatures, plan, &troika)?;
     let mut text = String::new();
     if !compared.is_empty() {
-        text += &format!("{}\n{}", report::tables(&compared, plan), ratios(&compared));
+        text += &format!(
+            "{}\n{}",
+            report::tables(&compared, plan),
+            report::ratios(&compared, "ActiveMQ")
+        );
         // A failure of the next step must not lose these results.
         println!("{text}");
     }
@@ -98,33 +102,6 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         ReportTarget::Documents => report::replace(BenchSubject::ActivemqFeatures.name(), &text),
         ReportTarget::Printed => Ok(()),
     }
-}
-
-fn ratios(compared: &[BrokerComparison]) -> String {
-    let mut table = String::from(
-        "| Troika against ActiveMQ | throughput | CPU per message | peak memory |\n|---|---:|---:|---:|\n",
-    );
-    for one in compared {
-        let (peer, troika) = (&one.peer, &one.troika);
-        let throughput = match peer.undelivered > 0.0 {
-            true => "–".to_owned(),
-            false => format!("{:.1} ×", troika.per_second / peer.per_second),
-        };
-        table += &format!(
-            "| {} | {throughput} | 1/{:.1} | 1/{:.1} |\n",
-            one.scenario.title,
-            peer.cpu_us / troika.cpu_us,
-            peer.peak_mb / troika.peak_mb,
-        );
-    }
-    for one in compared.iter().filter(|one| one.peer.undelivered > 0.0) {
-        table += &format!(
-            "\n{}: ActiveMQ had not delivered {} confirmed messages 10 s after its last delivery.\n",
-            one.scenario.title,
-            shown(one.peer.undelivered)
-        );
-    }
-    table
 }
 
 /// Of Troika alone: ActiveMQ would take many minutes to accept the messages.

@@ -17,7 +17,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
             install::perftest()?;
         }
         BenchSubject::Openwire | BenchSubject::ActivemqFeatures => install::activemq()?,
-        BenchSubject::Rocketmq => install::rocketmq()?,
+        BenchSubject::Rocketmq | BenchSubject::RocketmqFeatures => install::rocketmq()?,
         BenchSubject::Cluster
         | BenchSubject::Memory
         | BenchSubject::Routing

@@ -5,6 +5,8 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::thread;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -17,8 +19,11 @@ use crate::peers::usage::UsageDelta;
 const GRACE_S: u64 = 60;
 /// A broker that builds or drains a backlog more slowly is given up.
 const BACKLOG_PER_SECOND_MIN: u64 = 4000;
+const POPS_PER_SECOND_MIN: u64 = 500;
 /// The lowest rate at which a broker is expected to declare queues and delete them again.
 const QUEUES_PER_SECOND_MIN: u64 = 20;
+/// By then, the long polls of a generator that has ended are over, and take no message.
+const POLLS_END: Duration = Duration::from_secs(6);
 /// The topic for Apache's classes and for `troika bench`.
 pub const TOPIC: &str = "BenchT8";
 
@@ -40,6 +45,8 @@ pub enum BenchLoad {
     Paced { shape: LoadShape, rate: f64 },
     /// `troika bench`: this many messages are sent, then received.
     Backlog { shape: LoadShape, messages: u64 },
+    /// `troika bench` pops a backlog of this many messages. Sending them is not measured.
+    Popped { shape: LoadShape, messages: u64 },
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,6 +55,13 @@ pub enum LoadProtocol {
     Openwire,
     Stomp,
     Rocketmq,
+    Grpc,
+}
+
+impl LoadProtocol {
+    fn has_topics(self) -> bool {
+        matches!(self, LoadProtocol::Rocketmq | LoadProtocol::Grpc)
+    }
 }
 
 /// Connections of `troika bench`.
@@ -139,7 +153,8 @@ impl BenchLoad {
             | BenchLoad::Jms { .. }
             | BenchLoad::Apache { .. }
             | BenchLoad::Ours { .. }
-            | BenchLoad::Backlog { .. } => None,
+            | BenchLoad::Backlog { .. }
+            | BenchLoad::Popped { .. } => None,
         }
     }
 
@@ -164,11 +179,16 @@ impl BenchLoad {
             BenchLoad::Paced { shape, rate } => {
                 ours(running, &shape, GeneratorPace::Rate(rate), plan, troika)
             }
+            BenchLoad::Popped { shape, messages } => {
+                running.create_topic(TOPIC)?;
+                let messages = backlog_of(plan, messages);
+                // Warms a Java VM up.
+                popped(running, &shape, messages / 2, troika)?;
+                thread::sleep(POLLS_END);
+                popped(running, &shape, messages, troika)
+            }
             BenchLoad::Backlog { shape, messages } => {
-                let messages = match plan.amount {
-                    BenchAmount::Quick => messages / 50,
-                    BenchAmount::Million | BenchAmount::Long => messages,
-                };
+                let messages = backlog_of(plan, messages);
                 ours(
                     running,
                     &shape,
@@ -179,6 +199,42 @@ impl BenchLoad {
             }
         }
     }
+}
+
+fn backlog_of(plan: &BenchPlan, messages: u64) -> u64 {
+    match plan.amount {
+        BenchAmount::Quick => messages / 50,
+        BenchAmount::Million | BenchAmount::Long => messages,
+    }
+}
+
+fn popped(
+    running: &RunningBroker,
+    shape: &LoadShape,
+    messages: u64,
+    troika: &Path,
+) -> Result<Measurement, String> {
+    let senders = LoadShape {
+        protocol: LoadProtocol::Rocketmq,
+        producers: 64,
+        consumers: 0,
+        window: 2,
+        // With it, the group starts before these messages.
+        options: &["--pop"],
+        ..*shape
+    };
+    let filled = generate(running, &senders, GeneratorPace::Fill(messages), 0, troika)?;
+    let backlog = GeneratorPace::Drain(filled["confirmed"].as_u64().unwrap_or(messages));
+    running.tree.reset_peak();
+    let before = running.tree.usage();
+    let told = generate(running, shape, backlog, 0, troika)?;
+    let spent = before.until(&running.tree.usage());
+    let number = |path| (told.pointer(path).and_then(Value::as_f64)).unwrap_or(f64::NAN);
+    let (rate, peak) = (number("/rates/received"), running.tree.peak_bytes());
+    Ok(Measurement {
+        generator_us: number("/generator/cpu_us_per_message"),
+        ..Measurement::new(&spent, rate, number("/received"), peak)
+    })
 }
 
 /// Leaves this many messages in a queue of their own.
@@ -214,6 +270,8 @@ enum GeneratorPace {
     Backlog(u64),
     /// Sends this many messages, and receives none.
     Fill(u64),
+    /// Receives this many messages, and sends none.
+    Drain(u64),
 }
 
 fn ours(
@@ -223,13 +281,16 @@ fn ours(
     plan: &BenchPlan,
     troika: &Path,
 ) -> Result<Measurement, String> {
-    if shape.protocol == LoadProtocol::Rocketmq {
+    if shape.protocol.has_topics() {
         running.create_topic(TOPIC)?;
     }
     // Warm up first: a Java VM compiles hot code in its first seconds.
     let warmup = match pace {
         GeneratorPace::Backlog(messages) => GeneratorPace::Backlog(messages / 50),
-        GeneratorPace::FullSpeed | GeneratorPace::Rate(_) | GeneratorPace::Fill(_) => pace,
+        GeneratorPace::FullSpeed
+        | GeneratorPace::Rate(_)
+        | GeneratorPace::Fill(_)
+        | GeneratorPace::Drain(_) => pace,
     };
     generate(running, shape, warmup, plan.warmup_s, troika)?;
     running.tree.reset_peak();
@@ -279,13 +340,16 @@ fn generate(
         LoadProtocol::Amqp => ("amqp", running.ports.amqp(), "guest", "guest"),
         LoadProtocol::Openwire => ("openwire", running.ports.openwire(), "admin", "admin"),
         LoadProtocol::Stomp => ("stomp", running.ports.stomp(), "admin", "admin"),
-        LoadProtocol::Rocketmq => ("rocketmq", running.ports.nameserver(), "", ""),
+        LoadProtocol::Rocketmq | LoadProtocol::Grpc => {
+            ("rocketmq", running.ports.nameserver(), "", "")
+        }
     };
     let backlog_s = match pace {
         GeneratorPace::FullSpeed | GeneratorPace::Rate(_) => 0,
         GeneratorPace::Backlog(messages) | GeneratorPace::Fill(messages) => {
             messages / BACKLOG_PER_SECOND_MIN
         }
+        GeneratorPace::Drain(messages) => messages / POPS_PER_SECOND_MIN,
     };
     let grace_s = GRACE_S + backlog_s + u64::from(shape.queues) / QUEUES_PER_SECOND_MIN;
     // The original broker may block on a slow disk; `timeout` ends the generator in any case.
@@ -300,7 +364,10 @@ fn generate(
         .args(["--window", &shape.window.to_string()])
         .arg("--json")
         .arg(&file);
-    if shape.protocol == LoadProtocol::Rocketmq {
+    if shape.protocol == LoadProtocol::Grpc {
+        command.args(["--grpc", &running.ports.grpc().to_string()]);
+    }
+    if shape.protocol.has_topics() {
         command.args(["--queue", TOPIC]);
     } else {
         command.args(["--queues", &shape.queues.to_string(), "--prefetch", "1000"]);
@@ -319,7 +386,9 @@ fn generate(
         GeneratorPace::Backlog(messages) => {
             command.args(["--fill", &messages.to_string(), "--drain"])
         }
-        GeneratorPace::Fill(messages) => command.args(["--messages", &messages.to_string()]),
+        GeneratorPace::Fill(messages) | GeneratorPace::Drain(messages) => {
+            command.args(["--messages", &messages.to_string()])
+        }
     };
     let output = command
         .output()
@@ -342,7 +411,14 @@ fn generate(
     let is_strict = running.broker == ComparedBroker::Troika
         || running.broker == ComparedBroker::ActiveMqWithFeatures && !lacks_only_deliveries;
     let is_fatal = is_strict && (errors > 0.0 || !output.status.success());
-    if is_fatal || confirmed == 0.0 {
+    let has_worked = match pace {
+        GeneratorPace::Drain(messages) => told["received"].as_u64() >= Some(messages),
+        GeneratorPace::FullSpeed
+        | GeneratorPace::Rate(_)
+        | GeneratorPace::Backlog(_)
+        | GeneratorPace::Fill(_) => confirmed > 0.0,
+    };
+    if is_fatal || !has_worked {
         let error = told
             .pointer("/error")
             .and_then(Value::as_str)

@@ -29,6 +29,7 @@ mod operator;
 mod operator_jobs;
 mod picture;
 mod report;
+mod rocketmq_features;
 mod routing;
 mod scenarios;
 
@@ -38,8 +39,8 @@ pub use instructions::line as instructions_line;
 
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
-                         [memory] [routing] [operator] [instructions] [--seconds N] [--warmup N] [--rounds N]
-                         [--only TEXT] [--quick] [--long] [--troika FILE]";
+                         [rocketmq-features] [memory] [routing] [operator] [instructions] [--seconds N]
+                         [--warmup N] [--rounds N] [--only TEXT] [--quick] [--long] [--troika FILE]";
 
 pub const HELP: &str =
     "bench   beside the real brokers, as a cluster, memory, the operator's jobs: all of these if none is named;
@@ -60,6 +61,8 @@ pub enum BenchSubject {
     /// STOMP, XA and scheduled messages.
     ActivemqFeatures,
     Rocketmq,
+    /// gRPC and POP.
+    RocketmqFeatures,
     Cluster,
     Memory,
     Routing,
@@ -68,12 +71,13 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 10] = [
+    const ALL: [BenchSubject; 11] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Openwire,
         BenchSubject::ActivemqFeatures,
         BenchSubject::Rocketmq,
+        BenchSubject::RocketmqFeatures,
         BenchSubject::Cluster,
         BenchSubject::Memory,
         BenchSubject::Routing,
@@ -96,6 +100,7 @@ impl BenchSubject {
             BenchSubject::Openwire => "openwire",
             BenchSubject::ActivemqFeatures => "activemq-features",
             BenchSubject::Rocketmq => "rocketmq",
+            BenchSubject::RocketmqFeatures => "rocketmq-features",
             BenchSubject::Cluster => "cluster",
             BenchSubject::Memory => "memory",
             BenchSubject::Routing => "routing",
@@ -207,6 +212,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             | BenchSubject::Openwire
             | BenchSubject::Rocketmq => compare::run(subject, &plan)?,
             BenchSubject::ActivemqFeatures => activemq_features::run(&plan)?,
+            BenchSubject::RocketmqFeatures => rocketmq_features::run(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
             BenchSubject::Memory => memory::run(&plan)?,
             BenchSubject::Routing => routing::run()?,
@@ -242,6 +248,7 @@ mod tests {
                 "openwire",
                 "activemq-features",
                 "rocketmq",
+                "rocketmq-features",
                 "cluster",
                 "memory",
                 "operator"

@@ -47,6 +47,34 @@ pub fn tables(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
     format!("{}\n{table}\n{loads}", conditions(plan))
 }
 
+/// A table of Troika's figures relative to those of `original`.
+pub fn ratios(compared: &[BrokerComparison], original: &str) -> String {
+    let mut table = format!(
+        "| Troika against {original} | throughput | CPU per message | peak memory |\n|---|---:|---:|---:|\n",
+    );
+    for one in compared {
+        let (peer, troika) = (&one.peer, &one.troika);
+        let throughput = match peer.undelivered > 0.0 {
+            true => "–".to_owned(),
+            false => format!("{:.1} ×", troika.per_second / peer.per_second),
+        };
+        table += &format!(
+            "| {} | {throughput} | 1/{:.1} | 1/{:.1} |\n",
+            one.scenario.title,
+            peer.cpu_us / troika.cpu_us,
+            peer.peak_mb / troika.peak_mb,
+        );
+    }
+    for one in compared.iter().filter(|one| one.peer.undelivered > 0.0) {
+        table += &format!(
+            "\n{}: {original} had not delivered {} confirmed messages 10 s after its last delivery.\n",
+            one.scenario.title,
+            shown(one.peer.undelivered)
+        );
+    }
+    table
+}
+
 /// The section of one peer, with the chart of the first load.
 pub fn comparison(compared: &[BrokerComparison], plan: &BenchPlan) -> String {
     let chart = compared.first().map_or(String::new(), |first| {

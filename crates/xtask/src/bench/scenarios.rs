@@ -1,7 +1,7 @@
 //! The compared scenarios.
 
 use super::load::{BenchLoad, LoadProtocol, LoadShape, Measurement};
-use super::{BenchSubject, activemq_features};
+use super::{BenchSubject, activemq_features, rocketmq_features};
 use crate::peers::brokers::ComparedBroker;
 
 /// One comparison: the same load on two brokers.
@@ -41,7 +41,9 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         BenchSubject::Openwire | BenchSubject::ActivemqFeatures => {
             (LoadProtocol::Openwire, ComparedBroker::ActiveMq)
         }
-        BenchSubject::Rocketmq => (LoadProtocol::Rocketmq, ComparedBroker::RocketMq),
+        BenchSubject::Rocketmq | BenchSubject::RocketmqFeatures => {
+            (LoadProtocol::Rocketmq, ComparedBroker::RocketMq)
+        }
         BenchSubject::Cluster
         | BenchSubject::Memory
         | BenchSubject::Routing
@@ -220,6 +222,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             },
         ],
         BenchSubject::ActivemqFeatures => activemq_features::scenarios(),
+        BenchSubject::RocketmqFeatures => rocketmq_features::scenarios(),
         BenchSubject::Rocketmq => vec![
             BenchScenario {
                 name: "rocketmq-apache-64",

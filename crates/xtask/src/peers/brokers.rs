@@ -41,6 +41,8 @@ pub enum ComparedBroker {
     /// With its HTTP API.
     ActiveMqDistribution,
     RocketMq,
+    /// The broker runs inside the proxy, which serves gRPC.
+    RocketMqWithProxy,
     /// A `SYNC_MASTER` and its slave.
     RocketMqPair,
 }
@@ -60,7 +62,9 @@ impl ComparedBroker {
             ComparedBroker::ActiveMqDistribution => {
                 format!("ActiveMQ {}", install::ACTIVEMQ_DISTRIBUTION)
             }
-            ComparedBroker::RocketMq | ComparedBroker::RocketMqPair => "RocketMQ 5.5.0".into(),
+            ComparedBroker::RocketMq
+            | ComparedBroker::RocketMqWithProxy
+            | ComparedBroker::RocketMqPair => "RocketMQ 5.5.0".into(),
         }
     }
 }
@@ -72,14 +76,14 @@ pub struct BrokerPorts {
 }
 
 impl BrokerPorts {
-    /// Ten consecutive free ports, below the range for outgoing connections.
+    /// Eleven consecutive free ports, below the range for outgoing connections.
     fn free() -> BrokerPorts {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let start = 24_000 + (std::process::id() % 400) as u16 * 10;
         loop {
-            let base = start + NEXT.fetch_add(10, Ordering::Relaxed) % 4_000;
+            let base = start + NEXT.fetch_add(11, Ordering::Relaxed) % 4_000;
             let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-            if (base..base + 10).all(is_free) {
+            if (base..base + 11).all(is_free) {
                 return BrokerPorts { base };
             }
         }
@@ -125,6 +129,11 @@ impl BrokerPorts {
     /// Of Troika and ActiveMQ.
     pub fn stomp(self) -> u16 {
         self.base + 9
+    }
+
+    /// Of Troika and RocketMQ's proxy.
+    pub fn grpc(self) -> u16 {
+        self.base + 10
     }
 
     /// Where the other nodes of a cluster of Troika connect.
@@ -175,7 +184,9 @@ impl RunningBroker {
             }
             ComparedBroker::ActiveMqShipped => running.activemq(&["shipped"])?,
             ComparedBroker::ActiveMqDistribution => running.activemq_distribution()?,
-            ComparedBroker::RocketMq => running.rocketmq("ASYNC_MASTER")?,
+            ComparedBroker::RocketMq | ComparedBroker::RocketMqWithProxy => {
+                running.rocketmq("ASYNC_MASTER")?
+            }
             ComparedBroker::RocketMqPair => running.rocketmq_pair()?,
         }
         let roots = running.children.iter().map(Child::id).collect();
@@ -196,6 +207,7 @@ impl RunningBroker {
             | ComparedBroker::ActiveMqShipped
             | ComparedBroker::ActiveMqDistribution
             | ComparedBroker::RocketMq
+            | ComparedBroker::RocketMqWithProxy
             | ComparedBroker::RocketMqPair => paths::runs().join("run"),
         };
         let dir = runs.join(format!("{}-{}", std::process::id(), ports.base));
@@ -223,6 +235,7 @@ impl RunningBroker {
             ("--nameserver-port", self.ports.nameserver()),
             ("--remoting-port", self.ports.remoting()),
             ("--remoting-vip-port", self.ports.remoting_vip()),
+            ("--grpc-port", self.ports.grpc()),
             ("--management-port", self.ports.management()),
             ("--metrics-port", self.ports.metrics()),
             ("--activemq-api-port", self.ports.activemq_api()),

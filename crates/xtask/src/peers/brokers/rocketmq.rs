@@ -6,19 +6,25 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{BrokerPorts, READY_SECONDS_MAX, RunningBroker, guarded};
+use super::{BrokerPorts, ComparedBroker, READY_SECONDS_MAX, RunningBroker, guarded};
 use crate::peers::{install, paths};
 
-const NAME_SERVER: [&str; 3] = [
+const NAME_SERVER: [&str; 4] = [
     "-Xms128m",
     "-Xmx256m",
     "org.apache.rocketmq.namesrv.NamesrvStartup",
+    "-c",
 ];
-const BROKER: [&str; 4] = [
-    "-Xms512m",
-    "-Xmx1g",
-    "-XX:MaxDirectMemorySize=1g",
-    "org.apache.rocketmq.broker.BrokerStartup",
+const BROKER_MEMORY: [&str; 3] = ["-Xms512m", "-Xmx1g", "-XX:MaxDirectMemorySize=1g"];
+const BROKER: [&str; 2] = ["org.apache.rocketmq.broker.BrokerStartup", "-c"];
+/// The path of its own settings is relative to the broker's directory.
+const PROXY: [&str; 6] = [
+    "org.apache.rocketmq.proxy.ProxyStartup",
+    "-pm",
+    "local",
+    "-pc",
+    "conf/proxy.json",
+    "-bc",
 ];
 
 impl RunningBroker {
@@ -59,10 +65,24 @@ impl RunningBroker {
             self.dir.join(format!("store-{id}")).display(),
         );
         let name = format!("broker-{id}");
-        self.rocketmq_process(&name, &BROKER, &settings, ports.remoting())
+        if self.broker != ComparedBroker::RocketMqWithProxy {
+            let words = [&BROKER_MEMORY[..], &BROKER].concat();
+            return self.rocketmq_process(&name, &words, &settings, ports.remoting());
+        }
+        // Its own port for remoting is not used.
+        let proxy = format!(
+            r#"{{"rocketMQClusterName": "DefaultCluster", "namesrvAddr": "127.0.0.1:{}",
+                "grpcServerPort": {}, "remotingListenPort": {}}}"#,
+            ports.nameserver(),
+            ports.grpc(),
+            ports.stomp()
+        );
+        fs::write(self.dir.join("conf/proxy.json"), proxy).map_err(|error| error.to_string())?;
+        let words = [&BROKER_MEMORY[..], &PROXY].concat();
+        self.rocketmq_process(&name, &words, &settings, ports.grpc())
     }
 
-    /// `words` are options of the Java VM, and the main class.
+    /// `words` are options of the Java VM, the main class, and its options up to that for the settings.
     fn rocketmq_process(
         &mut self,
         name: &str,
@@ -76,7 +96,7 @@ impl RunningBroker {
             .and_then(|()| fs::write(&file, settings))
             .map_err(|error| format!("{}: {error}", file.display()))?;
         let mut command = self.rocketmq_java();
-        command.args(words).arg("-c").arg(file);
+        command.args(words).arg(file);
         self.spawn(command, name)?;
         self.wait_for(&[port])
     }
