@@ -39,6 +39,10 @@ pub fn command(class: &str, set: &'static str, dir: &Path) -> Result<Command, St
             list(set, dir).display()
         ));
     }
+    if set == "rocketmq-4.4" {
+        // Its Netty is older than Java's modules.
+        java.arg("--add-opens=java.base/java.nio=ALL-UNNAMED");
+    }
     // The RocketMQ client writes its log and broadcast offsets to the home directory.
     java.arg(format!("-Duser.home={}", dir.display()));
     // The class path must begin like that of the archive.

@@ -97,4 +97,28 @@ pub const GROUPS: &[RocketmqGroup] = &[
         programs: &[(Java, "rocketmq.Acl", "rocketmq-5.3", &[])],
         ..RocketmqGroup::PLAIN
     },
+    // The proxy 5.5 refuses a consumer whose group does not exist.
+    RocketmqGroup {
+        name: "grpc",
+        apache: "5.3.3",
+        has_proxy: true,
+        apache_settings: "transactionTimeOut=3000\ntransactionCheckInterval=2000",
+        troika_settings: super::rocketmq_clients::QUICK_CHECKS,
+        programs: &[(Java, "rocketmq5.GrpcClient", "rocketmq-grpc", &[])],
+        ..RocketmqGroup::PLAIN
+    },
+    RocketmqGroup {
+        name: "grpc signatures",
+        apache: "5.3.3",
+        has_proxy: true,
+        apache_settings: r#"authenticationEnabled=true
+authenticationMetadataProvider=org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider
+initAuthenticationUser={"username":"ann","password":"signing secret"}
+innerClientAuthenticationCredentials={"accessKey":"ann","secretKey":"signing secret"}"#,
+        proxy_settings: r#""authenticationEnabled": true,
+"authenticationMetadataProvider": "org.apache.rocketmq.proxy.auth.ProxyAuthenticationMetadataProvider","#,
+        troika_settings: super::rocketmq_clients::KEYS_NEEDED,
+        programs: &[(Java, "rocketmq5.GrpcAccess", "rocketmq-grpc", &[])],
+        ..RocketmqGroup::PLAIN
+    },
 ];

@@ -7,6 +7,7 @@ pub mod compared;
 pub mod compared_rocketmq;
 mod cross_protocol;
 pub mod follower;
+mod rocketmq_clients;
 mod stomp;
 #[cfg(test)]
 mod tests;
@@ -422,6 +423,7 @@ fn by_subject() -> Vec<Case> {
     activemq_xml::activemq_xml(&mut cases);
     cases.push(broker_conf::case());
     cases.extend(stomp::cases());
+    cases.extend(rocketmq_clients::cases());
     cross_protocol::declared_queues(&mut cases);
     cross_protocol::matrix(&mut cases);
     cross_protocol::counters(&mut cases);

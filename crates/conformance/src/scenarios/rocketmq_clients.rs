@@ -1,0 +1,80 @@
+//! RocketMQ's clients besides the current Java clients for remoting.
+
+use crate::case::{Case, ClientLocation, ProgramLanguage, java, plain};
+
+/// A check of a transaction comes after seconds, and does not give up on a busy machine.
+pub const QUICK_CHECKS: &str = "
+[rocketmq]
+transaction_timeout_ms = 3000
+transaction_check_interval_ms = 2000
+transaction_check_max = 100
+";
+
+pub const KEYS_NEEDED: &str = r#"
+[access]
+anonymous_networks = []
+
+[[users]]
+name = "ann"
+password = "sesame"
+secret_key = "signing secret"
+"#;
+
+/// For clients on another machine, with quick checks.
+const OPEN_NETWORK: &str = r#"
+[access]
+anonymous_networks = ["10.77.0.0/24"]
+
+[[users]]
+name = "guest"
+password = "guest"
+
+[rocketmq]
+transaction_timeout_ms = 3000
+transaction_check_interval_ms = 2000
+transaction_check_max = 100
+"#;
+
+/// What the client 4.4 can do, and whether only `--long` runs it.
+const OLD_JAVA: [(&str, bool); 6] = [
+    ("rocketmq.Sending", false),
+    ("rocketmq.Ordered", false),
+    ("rocketmq.Transactions", false),
+    ("rocketmq.Retry", true),
+    ("rocketmq.Delay", true),
+    ("rocketmq.Broadcasting", true),
+];
+
+pub fn cases() -> Vec<Case> {
+    let old = OLD_JAVA.map(|(class, is_long)| Case {
+        is_long,
+        ..java(class, "rocketmq-4.4")
+    });
+    let others = [
+        plain(ProgramLanguage::Go, "rocketmq_go"),
+        java("starter.RocketmqSpring", "rocketmq-spring"),
+    ];
+    let others = others.map(|case| Case {
+        settings: QUICK_CHECKS,
+        ..case
+    });
+    old.into_iter().chain(others).chain(grpc()).collect()
+}
+
+fn grpc() -> [Case; 3] {
+    [
+        Case {
+            settings: QUICK_CHECKS,
+            ..java("rocketmq5.GrpcClient", "rocketmq-grpc")
+        },
+        Case {
+            client_location: ClientLocation::Remote(KEYS_NEEDED),
+            ..java("rocketmq5.GrpcAccess", "rocketmq-grpc")
+        },
+        // In a network of its own: the client connects a UDP socket to a public address to find its own.
+        Case {
+            client_location: ClientLocation::Remote(OPEN_NETWORK),
+            ..plain(ProgramLanguage::Python, "rocketmq_grpc")
+        },
+    ]
+}
