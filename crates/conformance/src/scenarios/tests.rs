@@ -34,6 +34,8 @@ fn every_program_on_disk_is_run() {
         "openwire.Jms".into(),
         "rocketmq.BrokerProcess".into(),
         "rocketmq.Rocket".into(),
+        "rocketmq.SigningClient".into(),
+        "rocketmq.SigningTool".into(),
         "rocketmq5.Grpc".into(),
         "rocketmq5.GrpcConsuming".into(),
         "rocketmq5.GrpcRefusals".into(),
