@@ -579,7 +579,14 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "other";
+
+/** Sums over the groups of a RocketMQ topic, or over the topics of a group. */
+export interface FlowRates {
+  delivered_details: RateDetails;
+  lag_details: RateDetails;
+  published_details: RateDetails;
+}
 
 /** The answer to a search, for the HTTP API. */
 export interface FoundMessages {
@@ -594,6 +601,22 @@ export type FoundState = "ready" | "settled" | "delivered" | "returning" | "wait
 
 export interface GroupFields {
   retries?: number | null;
+}
+
+/** How far a group has read one queue of a topic. */
+export interface GroupQueueRow {
+  broker: string;
+  /** The offset that the next message gets. */
+  broker_offset: number;
+  /** Unknown, like the lag, until the group commits one. */
+  consumer_offset: number | null;
+  /** The part of the lag that POP consumers have taken and not acknowledged. */
+  in_flight: number;
+  lag: number | null;
+  /** The client id of the connected member that has last pulled the queue. */
+  member: string | null;
+  queue: number;
+  topic: string;
 }
 
 export interface GroupReset {
@@ -825,6 +848,8 @@ export interface MessageRow {
   queues?: string[];
   received_ms: number;
   redelivered?: boolean;
+  /** Only of a message that a RocketMQ client has sent, or that is in a RocketMQ topic. */
+  rocketmq?: RocketmqFields;
   routing_key: string;
   /** Of a message that ActiveMQ's scheduler holds. */
   schedule?: ScheduleRow;
@@ -913,12 +938,16 @@ export interface ObjectTotals {
 
 /** A queue of a RocketMQ topic. */
 export interface PartitionRow {
+  /** The broker group, and the number within it. */
+  broker: string;
   first_offset: number;
   messages: number;
   next_offset: number;
+  /** Unique among all broker groups. */
   number: number;
   published: number;
   published_bytes: number;
+  queue: number;
 }
 
 export type PassageEvent = "stored" | "delivered";
@@ -1748,15 +1777,27 @@ export interface RateSample {
   timestamp: number;
 }
 
-/** A topic in the HTTP API. Only one of JMS has rates. */
+/** A consumer group in the HTTP API. */
+export interface RatedGroup {
+  consumers: ConsumerRow[];
+  flow?: FlowRates;
+  group: GroupRow;
+  offsets: GroupQueueRow[];
+  topics: NamedLag[];
+}
+
+/** A topic in the HTTP API. One of RocketMQ has its rates in `flow`, one of JMS in the other fields. */
 export interface RatedTopic {
   bindings: BindingRow[];
+  flow?: FlowRates;
   groups: NamedLag[];
   message_stats?: MessageStats;
   partitions: PartitionRow[];
   published_details?: RateDetails;
   /** Sums over the queues of its subscribers. */
   queue_totals?: QueueTotals;
+  /** The topic's own retention, from its attribute `reserve.time`. */
+  retention_hours?: number;
   /** Of a JMS topic. */
   subscribers: SubscriberRow[];
   topic: TopicRow;
@@ -1777,6 +1818,22 @@ export interface RightsRow {
   name: string;
   read: boolean;
   write: boolean;
+}
+
+/** A message in the words of RocketMQ. One of another protocol has only its tag and its place. */
+export interface RocketmqFields {
+  /** When the producer created it. */
+  born_ms: number | null;
+  keys: string[];
+  message_group: string | null;
+  message_id: string | null;
+  /** Those of the producer. */
+  properties: Record<string, string>;
+  /** Its place, if it is in a topic. */
+  queue_id: number | null;
+  queue_offset: number | null;
+  reconsume_times: number;
+  tag: string | null;
 }
 
 /** For how many seconds samples are kept. */
@@ -1878,12 +1935,6 @@ export interface SettingRow {
 }
 
 export type SettingSource = "default" | "file" | "environment" | "flag" | "command";
-
-export interface ShownGroup {
-  consumers: ConsumerRow[];
-  group: GroupRow;
-  topics: NamedLag[];
-}
 
 /** Why messages were not moved. */
 export interface StayingMessages {

@@ -30,6 +30,7 @@ const PROBLEMS = [
   'no_dead_letter_target',
   'no_dead_letter_binding',
   'group_without_members',
+  'group_falls_behind',
   'certificate_broken',
   'certificate_expires',
   ...OF_CLUSTER,

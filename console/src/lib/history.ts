@@ -38,6 +38,11 @@ export function rates(sampled: Sampled | undefined): (number | null)[] {
   });
 }
 
+/** The values at these times. All samples end now, but some begin earlier or later than others. */
+export function aligned(times: number[], values: (number | null)[]): (number | null)[] {
+  return times.map((_, at) => values[values.length - times.length + at] ?? null);
+}
+
 interface Measured extends QueueTotals {
   message_stats?: MessageStats | undefined;
 }

@@ -6,12 +6,15 @@ import type {
   Explanation,
   FoundMessages as SearchResult,
   MessageRow,
+  RocketmqFields,
   StayingMessages as Staying,
   TransferOutcome as Transferred,
 } from './answers';
 import { get, path, request, RequestError } from './api';
 import { PREVIEW_BYTES_MAX } from './body';
+import { exactTime } from './format';
 import type { Arguments } from './objects';
+import { t } from './words.svelte';
 
 export type { DeadLetterCount, Explanation, Reason, Staying, Transferred };
 
@@ -133,4 +136,19 @@ export const explain = ({ vhost, ...message }: Unsent): Promise<Explanation> =>
 export function jmsDestination({ exchange, routing_key }: StoredMessage): string | undefined {
   if (exchange === '') return `queue://${routing_key}`;
   return exchange === 'amq.topic' ? `topic://${routing_key}` : undefined;
+}
+
+/** The fields that a message has, by their labels. */
+export function rocketmqValues(fields: RocketmqFields): Record<string, string> {
+  const all = [
+    [t('rocketmq.id'), fields.message_id],
+    [t('rocketmq.tag'), fields.tag],
+    [t('rocketmq.keys'), fields.keys.join(' ') || null],
+    [t('partition'), fields.queue_id],
+    [t('rocketmq.offset'), fields.queue_offset],
+    [t('rocketmq.group'), fields.message_group],
+    [t('rocketmq.born'), fields.born_ms && exactTime(fields.born_ms)],
+    [t('rocketmq.retries'), fields.reconsume_times || null],
+  ];
+  return Object.fromEntries(all.flatMap(([label, value]) => (value == null ? [] : [[label, String(value)]])));
 }

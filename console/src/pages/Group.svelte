@@ -1,14 +1,17 @@
-<!-- One consumer group of RocketMQ: its lag in each topic, and its members. -->
+<!-- One consumer group of RocketMQ: its rates, its offset in each queue, and its members. -->
 <script lang="ts">
-  import type { ShownGroup as GroupDetails } from '../lib/answers';
+  import type { RatedGroup } from '../lib/answers';
   import { get, path, request } from '../lib/api';
-  import { count } from '../lib/format';
+  import { count, rate } from '../lib/format';
+  import { range } from '../lib/history';
   import { live } from '../lib/live.svelte';
   import { go, to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
   import ChangeGroup from '../parts/ChangeGroup.svelte';
   import Confirm from '../parts/Confirm.svelte';
   import Failure from '../parts/Failure.svelte';
+  import FlowCharts from '../parts/FlowCharts.svelte';
+  import GroupQueues from '../parts/GroupQueues.svelte';
   import KindMark from '../parts/KindMark.svelte';
   import ResetGroup from '../parts/ResetGroup.svelte';
   import Title from '../parts/Title.svelte';
@@ -18,7 +21,7 @@
   const url = `/troika/groups${path(vhost, name)}`;
   let dialog = $state<'change' | 'reset' | 'delete' | undefined>();
   const close = () => (dialog = undefined);
-  const group = live((signal) => get<GroupDetails>(url, signal));
+  const group = live((signal) => get<RatedGroup>(`${url}?${range(600, 5)}`, signal));
 </script>
 
 <Title title={name} parent={{ label: t('page.destinations'), href: to(['queues'], { kind: 'group' }) }}>
@@ -35,12 +38,20 @@
 
 <Failure error={group.error} />
 {#if group.data}
-  {const { group: data, topics, consumers } = $derived(group.data)}
+  {const { group: data, offsets = [], consumers, flow } = $derived(group.data)}
   <Trouble {vhost} kind="group" {name} />
   <dl class="figures">
     <div>
       <dt>{t('lag')}</dt>
       <dd>{count(data.lag)}</dd>
+    </div>
+    <div>
+      <dt>{t('rate.in')}</dt>
+      <dd>{rate(flow?.published_details.rate)}</dd>
+    </div>
+    <div>
+      <dt>{t('rate.out')}</dt>
+      <dd>{rate(flow?.delivered_details.rate)}</dd>
     </div>
     <div>
       <dt>{t('members')}</dt>
@@ -51,21 +62,11 @@
       <dd>{count(data.retries)}</dd>
     </div>
   </dl>
+  {#if flow}<FlowCharts {flow} />{/if}
   <section>
-    <h2>{t('kinds.topic')}</h2>
-    {#if topics.length === 0}<p class="none">{t('group.topics.none')}</p>{:else}
-      <div class="scroll narrow">
-        <table>
-          <tbody>
-            {#each topics as topic (topic.name)}
-              <tr>
-                <th scope="row"><a class="name" href={to(['topics', vhost, topic.name])}>{topic.name}</a></th>
-                <td class="number">{t('lag.of', { count: topic.lag })}</td>
-              </tr>
-            {/each}
-          </tbody>
-        </table>
-      </div>
+    <h2>{t('group.offsets')}</h2>
+    {#if offsets.length === 0}<p class="none">{t('group.topics.none')}</p>{:else}
+      <GroupQueues {vhost} queues={offsets} />
     {/if}
   </section>
   <section>

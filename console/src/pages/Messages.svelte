@@ -1,5 +1,7 @@
 <!-- Where is my message? Where would it go? -->
 <script lang="ts">
+  import { untrack } from 'svelte';
+
   import { Action } from '../lib/action.svelte';
   import { get } from '../lib/api';
   import type { Page } from '../lib/listing';
@@ -30,7 +32,7 @@
 
   const vhosts = live((signal) => get<Vhost[]>('/vhosts?columns=name', signal));
   const given = (name: string) => route.query.get(name) ?? '';
-  const asked = $state({
+  const ofAddress = () => ({
     vhost: given('vhost') || '/',
     queue: given('queue'),
     text: given('text'),
@@ -40,6 +42,12 @@
     since: given('since'),
     until: given('until'),
   });
+  let asked = $state(ofAddress());
+  /** The search in the address when this page last read or wrote it. */
+  let followed: string | undefined;
+  /** Counts the searches, so that a late answer does not replace a newer one. */
+  let searches = 0;
+  const addressed = () => JSON.stringify([ofAddress(), given('searched')]);
   let suggested = $state.raw<string[]>([]);
   /** The queue or topic whose messages are shown, if they are from one. */
   let source = $state.raw<Source | undefined>();
@@ -59,6 +67,8 @@
 
   async function search() {
     change({ ...asked, searched: 'true' });
+    followed = addressed();
+    const own = ++searches;
     const { vhost, queue, text, id, key, selector, since, until } = asked;
     const selection: Selection = {
       text: text || undefined,
@@ -69,19 +79,22 @@
       until_ms: until ? Date.parse(until) : undefined,
     };
     await searching.run(async () => {
-      found =
+      const result =
         queue === ''
           ? await findMessages(selection, LIMIT)
           : await peekMessages({ vhost, queue, selection }, LIMIT);
+      if (own !== searches) return;
+      found = result;
       source = queue === '' ? undefined : { vhost, queue, selection };
     });
   }
 
   async function more({ vhost, queue, selection }: Source, shown: StoredMessage[]) {
+    const own = searches;
     await searching.run(async () => {
       const after = { ...selection, after: shown.at(-1)?.id };
       const { messages, isComplete } = await peekMessages({ vhost, queue, selection: after }, LIMIT);
-      found = { messages: [...shown, ...messages], isComplete };
+      if (own === searches) found = { messages: [...shown, ...messages], isComplete };
     });
   }
 
@@ -90,8 +103,19 @@
     return search();
   }
 
-  const { vhost: _, ...conditions } = asked;
-  if (isFinding && (given('searched') || Object.values(conditions).some(Boolean))) search();
+  /** A link, or the browser's button "back", has put another search into the address. */
+  function follow() {
+    followed = addressed();
+    searches++;
+    asked = ofAddress();
+    found = source = searching.error = undefined;
+    const { vhost: _, ...conditions } = asked;
+    if (given('searched') || Object.values(conditions).some(Boolean)) search();
+  }
+
+  $effect(() => {
+    if (isFinding && addressed() !== followed) untrack(follow);
+  });
 </script>
 
 <Title title={t('page.messages')} />

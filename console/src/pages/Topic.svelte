@@ -2,7 +2,7 @@
 <script lang="ts">
   import type { RatedTopic } from '../lib/answers';
   import { get, path, request } from '../lib/api';
-  import { bytes, count } from '../lib/format';
+  import { bytes, count, duration, rate } from '../lib/format';
   import { range } from '../lib/history';
   import { live } from '../lib/live.svelte';
   import { kindOfQueue } from '../lib/objects';
@@ -11,6 +11,7 @@
   import ChangeTopic from '../parts/ChangeTopic.svelte';
   import Confirm from '../parts/Confirm.svelte';
   import Failure from '../parts/Failure.svelte';
+  import FlowCharts from '../parts/FlowCharts.svelte';
   import JmsTopic from '../parts/JmsTopic.svelte';
   import KindMark from '../parts/KindMark.svelte';
   import Publish from '../parts/Publish.svelte';
@@ -41,7 +42,8 @@
 
 <Failure error={topic.error} />
 {#if topic.data}
-  {const { topic: data, partitions, groups, bindings } = $derived(topic.data)}
+  {const { topic: data, partitions, groups, bindings, flow, retention_hours } = $derived(topic.data)}
+  {const hasBrokers = $derived(partitions.some(({ broker }) => broker !== partitions[0]?.broker))}
   {#if isRocketmq}
     <dl class="figures">
       <div>
@@ -49,14 +51,29 @@
         <dd>{count(data.messages)}</dd>
       </div>
       <div>
-        <dt>{t('published')}</dt>
+        <dt>{t('published.total')}</dt>
         <dd>{count(data.published)}</dd>
       </div>
       <div>
         <dt>{t('published.bytes')}</dt>
         <dd>{bytes(data.published_bytes)}</dd>
       </div>
+      <div>
+        <dt>{t('rate.in')}</dt>
+        <dd>{rate(flow?.published_details.rate)}</dd>
+      </div>
+      <div>
+        <dt>{t('rate.out')}</dt>
+        <dd>{rate(flow?.delivered_details.rate)}</dd>
+      </div>
+      {#if retention_hours}
+        <div>
+          <dt>{t('topic.retention')}</dt>
+          <dd>{duration(retention_hours * 3_600_000)}</dd>
+        </div>
+      {/if}
     </dl>
+    {#if flow}<FlowCharts {flow} />{/if}
 
     <div class="halves">
       <section>
@@ -85,6 +102,7 @@
             <thead>
               <tr>
                 <th scope="col">{t('partition')}</th>
+                {#if hasBrokers}<th scope="col">{t('broker.name')}</th>{/if}
                 <th scope="col" class="number">{t('offset.first')}</th>
                 <th scope="col" class="number">{t('offset.next')}</th>
                 <th scope="col" class="number">{t('messages')}</th>
@@ -93,7 +111,8 @@
             <tbody>
               {#each partitions as partition (partition.number)}
                 <tr>
-                  <th scope="row">{partition.number}</th>
+                  <th scope="row">{partition.queue}</th>
+                  {#if hasBrokers}<td class="name">{partition.broker}</td>{/if}
                   <td class="number">{count(partition.first_offset)}</td>
                   <td class="number">{count(partition.next_offset)}</td>
                   <td class="number">{count(partition.messages)}</td>

@@ -1,8 +1,8 @@
 <!-- A JMS topic stores nothing: what flows through it, and the subscribers that hold its messages. -->
 <script lang="ts">
-  import type { RatedTopic, RateDetails, SubscriberRow } from '../lib/answers';
+  import type { RatedTopic, SubscriberRow } from '../lib/answers';
   import { count, rate, short } from '../lib/format';
-  import { levels, type Line, rates, timesOf } from '../lib/history';
+  import { aligned, levels, type Line, rates, timesOf } from '../lib/history';
   import { kindOfQueue } from '../lib/objects';
   import { to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
@@ -17,28 +17,23 @@
   const { queue_totals: totals, message_stats: stats } = $derived(shown);
 
   const times = $derived(timesOf(shown.published_details));
-  /** All samples end now, but those of the subscribers can begin earlier or later. */
-  function aligned(read: typeof rates, sampled: RateDetails | undefined): (number | null)[] {
-    const values = read(sampled);
-    return times.map((_, at) => values[values.length - times.length + at] ?? null);
-  }
   const backlog = $derived<Line[]>([
     {
       label: t('ready'),
       colour: 'wait',
-      values: aligned(levels, totals?.messages_ready_details),
+      values: aligned(times, levels(totals?.messages_ready_details)),
       isFilled: true,
     },
     {
       label: t('unacknowledged'),
       colour: 'ack',
-      values: aligned(levels, totals?.messages_unacknowledged_details),
+      values: aligned(times, levels(totals?.messages_unacknowledged_details)),
     },
   ]);
   const flow = $derived<Line[]>([
     { label: t('rate.in'), colour: 'in', values: rates(shown.published_details) },
-    { label: t('rate.out'), colour: 'out', values: aligned(rates, stats?.deliver_get_details) },
-    { label: t('rate.ack'), colour: 'ack', values: aligned(rates, stats?.ack_details) },
+    { label: t('rate.out'), colour: 'out', values: aligned(times, rates(stats?.deliver_get_details)) },
+    { label: t('rate.ack'), colour: 'ack', values: aligned(times, rates(stats?.ack_details)) },
   ]);
   const figures = $derived([
     [t('topic.subscribers'), count(subscribers.length)],

@@ -4,7 +4,7 @@
   import { path, request } from '../lib/api';
   import { type BodyForm, bytesOf, formsOf, likelyForm, shownAs } from '../lib/body';
   import { bytes, count, exactTime } from '../lib/format';
-  import { jmsDestination, type StoredMessage } from '../lib/messages';
+  import { jmsDestination, rocketmqValues, type StoredMessage } from '../lib/messages';
   import { notify } from '../lib/notices.svelte';
   import { exchangeName } from '../lib/objects';
   import { to } from '../lib/route.svelte';
@@ -33,6 +33,8 @@
     return others;
   });
   const jms = $derived(message.jms);
+  const rocketmq = $derived(message.rocketmq);
+  const isOfRocketmq = $derived(message.protocol === 'RocketMQ');
   const jmsHeaders = $derived(
     Object.fromEntries(
       (jms?.headers ?? []).map(({ name, type, value }) => [
@@ -76,11 +78,15 @@
       <ol class="plain">
         <li>
           <Time at={message.received_ms} />
-          {t(jmsPlace ? 'message.received.jms' : 'message.received', {
-            exchange: exchangeName(message.exchange),
-            key: jmsPlace ?? message.routing_key,
-            protocol: message.protocol ?? '',
-          })}
+          {#if isOfRocketmq}
+            {t('message.received.rocketmq', { topic: message.exchange })}
+          {:else}
+            {t(jmsPlace ? 'message.received.jms' : 'message.received', {
+              exchange: exchangeName(message.exchange),
+              key: jmsPlace ?? message.routing_key,
+              protocol: message.protocol ?? '',
+            })}
+          {/if}
         </li>
         {#each message.dead_lettered.toReversed() as death, at (at)}
           <li>
@@ -104,7 +110,18 @@
         {#if message.redelivered}<li>{t('message.redelivered')}</li>{/if}
       </ol>
     </section>
-    {#if jms}
+    {#if rocketmq}
+      <section>
+        <h3 aria-level="2">RocketMQ</h3>
+        <Values values={rocketmqValues(rocketmq)} />
+      </section>
+    {/if}
+    {#if rocketmq && isOfRocketmq}
+      <section>
+        <h3 aria-level="2">{t('properties')}</h3>
+        <Values values={rocketmq.properties} none={t('properties.none')} />
+      </section>
+    {:else if jms}
       <section>
         <h3 aria-level="2">{t('jms.headers')}</h3>
         <Values values={jmsHeaders} />

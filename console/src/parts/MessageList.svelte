@@ -1,6 +1,6 @@
 <!-- Stored messages with the beginning of their bodies. One at a time is shown whole. -->
 <script lang="ts">
-  import { bytes } from '../lib/format';
+  import { bytes, count } from '../lib/format';
   import { asDeadLetter, type Source, type StoredMessage } from '../lib/messages';
   import { to } from '../lib/route.svelte';
   import { t } from '../lib/words.svelte';
@@ -21,6 +21,8 @@
   }
   const { messages, vhost, queue, onretry, hasPlaces = false }: Props = $props();
   const BEGINNING = 160;
+  /** Then the columns have RocketMQ's words. */
+  const isRocketmq = $derived(messages.length > 0 && messages.every(({ rocketmq }) => rocketmq));
   /** The key of the message that is shown whole. */
   let open = $state<string | undefined>();
 
@@ -50,7 +52,12 @@
         <th scope="col">{t('received.at')}</th>
         {#if hasPlaces}<th scope="col">{t('message.place')}</th>{/if}
         <th scope="col">{t('body')}</th>
-        <th scope="col" class="wide">{t('routing_key')}</th>
+        <th scope="col" class="wide">{t(isRocketmq ? 'rocketmq.tag' : 'routing_key')}</th>
+        {#if isRocketmq}
+          <th scope="col" class="wide">{t('rocketmq.keys')}</th>
+          <th scope="col" class="number wide">{t('partition')}</th>
+          <th scope="col" class="number wide">{t('rocketmq.offset')}</th>
+        {/if}
         <th scope="col" class="number wide">{t('size')}</th>
       </tr>
     </thead>
@@ -75,12 +82,17 @@
           {/if}
           <td class="beginning"><code class="name">{beginning(message)}</code></td>
           <td class="wide key"><span class="name">{message.routing_key}</span></td>
+          {#if isRocketmq}
+            <td class="wide key"><span class="name">{message.rocketmq?.keys.join(' ')}</span></td>
+            <td class="number wide">{count(message.rocketmq?.queue_id)}</td>
+            <td class="number wide">{count(message.rocketmq?.queue_offset)}</td>
+          {/if}
           <td class="number wide">{bytes(message.payload_bytes)}</td>
         </tr>
         {#if open === key}
           {const letter = $derived(asDeadLetter(message, vhost, queue))}
           <tr class="whole">
-            <td colspan={hasPlaces ? 5 : 4}>
+            <td colspan={4 + (hasPlaces ? 1 : 0) + (isRocketmq ? 3 : 0)}>
               <Message {message} vhost={message.vhost ?? vhost} onretry={letter && (() => onretry(letter))} />
             </td>
           </tr>

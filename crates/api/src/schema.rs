@@ -106,7 +106,7 @@ named! {
     answer::{
         AuditRow, CertificateRow, ChangeOutcome, DeadLetterRow, DestinationRow, Diagnosis,
         Explanation, FoundMessages, GroupRow, LogExcerpt, MessageRow, PolicyPreview, RightsRow,
-        SettingRow, ShownGroup, RatedTopic, TopicRow, TransferOutcome,
+        SettingRow, RatedGroup, RatedTopic, TopicRow, TransferOutcome,
     }
     cluster::{
         ClusterStatus,

@@ -196,8 +196,13 @@ pub struct PartitionReport {
 pub struct CursorReport {
     pub partition: PartitionId,
     pub group: ConsumerGroupId,
+    pub offset: Position,
+    /// The offset that the next message of the partition gets.
+    pub end: Position,
     /// The number of stored messages after the cursor, without those that were acknowledged one by one.
     pub lag: u64,
+    /// The part of the lag that members have leased.
+    pub leased: u64,
 }
 
 impl TroublePeriod {

@@ -108,7 +108,9 @@ fn advice(finding: &Finding) -> Option<String> {
         | FindingCode::DeadLettersNotDurable
         | FindingCode::NoDeadLetterBinding
         | FindingCode::NoDeadLetterTarget => format!("troika queue show {queue}{vhost}"),
-        FindingCode::GroupWithoutMembers => format!("troika group show {group}{vhost}"),
+        FindingCode::GroupWithoutMembers | FindingCode::GroupFallsBehind => {
+            format!("troika group show {group}{vhost}")
+        }
         FindingCode::NoLeader
         | FindingCode::ClusterAtRisk
         | FindingCode::MemberAbsent

@@ -198,6 +198,10 @@ pub fn print_message(row: &MessageRow, format: OutputFormat) {
         place.push(format!("exchange {}", shown_text(&row.exchange)));
     }
     place.push(format!("key {}", shown_text(&row.routing_key)));
+    if let Some(fields) = &row.rocketmq {
+        place.extend(fields.queue_id.map(|queue| format!("queue {queue}")));
+        place.extend(fields.queue_offset.map(|offset| format!("offset {offset}")));
+    }
     if row.redelivered == Some(true) {
         place.push("redelivered".to_owned());
     }

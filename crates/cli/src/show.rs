@@ -1,6 +1,8 @@
 //! `troika queue show` and others: one object with everything that belongs to it.
 
-use api::answer::{ShownConnection, ShownExchange, ShownGroup, ShownQueue, ShownTopic};
+use api::answer::{
+    GroupQueueRow, ShownConnection, ShownExchange, ShownGroup, ShownQueue, ShownTopic,
+};
 use api::field;
 use api::request::{ControlRequest, ShownObject};
 use clap::Args;
@@ -12,6 +14,17 @@ use super::output::{OutputFormat, WatchOption, print_json, shown};
 use super::vhost::VhostOption;
 use super::{ServerOptions, list};
 use crate::failure::CommandFailure;
+
+const OFFSET_COLUMNS: [&str; 8] = [
+    field!(GroupQueueRow, topic),
+    field!(GroupQueueRow, broker),
+    field!(GroupQueueRow, queue),
+    field!(GroupQueueRow, broker_offset),
+    field!(GroupQueueRow, consumer_offset),
+    field!(GroupQueueRow, lag),
+    field!(GroupQueueRow, in_flight),
+    field!(GroupQueueRow, member),
+];
 
 #[derive(Args)]
 pub struct ShowOptions {
@@ -100,7 +113,11 @@ fn other_fields(
 
 /// Those of the list with this name. Rows with other fields have all of them.
 fn columns<'a>(name: &str, row: &'a Map<String, Value>) -> Vec<&'a str> {
-    let listed = list::columns(name).iter();
+    let listed = match name {
+        _ if name == field!(ShownGroup, offsets) => &OFFSET_COLUMNS[..],
+        _ => list::columns(name),
+    };
+    let listed = listed.iter();
     let found: Option<Vec<_>> = listed
         .map(|column| Some(row.get_key_value(*column)?.0.as_str()))
         .collect();

@@ -12,6 +12,7 @@ use api::json::to_json;
 use api::missing::ObjectKind;
 use api::question::ListedRow;
 use api::request::{ListRequest, ShownObject};
+use broker::counters::CursorReport;
 use broker::id::{AddressId, ConsumerGroupId};
 use broker::topology::Topology;
 use serde_json::Value;
@@ -21,6 +22,7 @@ use super::lists;
 use super::rows;
 use super::subscribers;
 use crate::error::ControlError;
+use crate::flows::{self, BrokerNames};
 
 /// `name` is the id for a connection.
 pub(super) fn details(
@@ -82,13 +84,21 @@ impl NamedObject<'_> {
                 let ids = lists::partitions(address);
                 let reports = lists::partition_reports(handle, &ids)?;
                 let partitions = ids.iter().zip(reports);
-                let partitions = partitions.map(|(id, report)| rows::partition(*id, &report));
-                let groups = lags(handle, |at, group| (at == address.id).then_some(group))?;
+                let brokers = BrokerNames::ask(handle)?;
+                let partitions =
+                    partitions.map(|(id, report)| rows::partition(*id, brokers.of(*id), &report));
+                let cursors = lists::cursors(handle)?;
+                let groups = lags(&cursors, |at, group| (at == address.id).then_some(group));
                 (partitions.collect(), group_lags(&topology, &groups))
             }
             _ => (Vec::new(), Vec::new()),
         };
+        let spec = scope
+            .address(self.name)
+            .and_then(|it| it.spec.partitions.as_ref());
+        let retention_ms = spec.and_then(gateway::rocketmq::reserved_ms);
         Ok(ShownTopic {
+            retention_hours: retention_ms.map(|ms| ms / 3_600_000),
             topic,
             partitions,
             groups,
@@ -100,10 +110,13 @@ impl NamedObject<'_> {
     fn group(&self) -> Result<ShownGroup, ControlError> {
         let group = self.one(ObjectKind::Group, |row: &GroupRow| &row.name)?;
         let topology = self.handle.ask(TakeTopology)?;
-        let stored = lists::scope(&topology, self.vhost)?.group(self.name);
+        let scope = lists::scope(&topology, self.vhost)?;
+        let (stored, cursors) = (scope.group(self.name), lists::cursors(self.handle)?);
         let id = stored.map(|group| group.id);
-        let topics = lags(self.handle, |at, group| (Some(group) == id).then_some(at))?;
+        let topics = lags(&cursors, |at, group| (Some(group) == id).then_some(at));
+        let offsets = stored.map(|group| flows::group_queues(self.handle, scope, group, &cursors));
         Ok(ShownGroup {
+            offsets: offsets.transpose()?.unwrap_or_default(),
             group,
             topics: topic_lags(&topology, &topics),
             consumers: self.rows(&|row: &ConsumerRow| row.group.as_deref() == Some(self.name))?,
@@ -160,16 +173,16 @@ impl NamedObject<'_> {
 
 /// The number of messages that groups have not consumed, summed by `key`.
 fn lags<K: Ord>(
-    handle: &ControlHandle,
+    cursors: &[CursorReport],
     key: impl Fn(AddressId, ConsumerGroupId) -> Option<K>,
-) -> Result<BTreeMap<K, u64>, ControlError> {
+) -> BTreeMap<K, u64> {
     let mut lags = BTreeMap::new();
-    for cursor in lists::cursors(handle)? {
+    for cursor in cursors {
         if let Some(key) = key(cursor.partition.address, cursor.group) {
             *lags.entry(key).or_default() += cursor.lag;
         }
     }
-    Ok(lags)
+    lags
 }
 
 fn group_lags(topology: &Topology, lags: &BTreeMap<ConsumerGroupId, u64>) -> Vec<NamedLag> {

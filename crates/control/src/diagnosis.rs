@@ -3,6 +3,7 @@
 //! The most harmful findings are the first, and among them those with the most messages. At most
 //! [`FINDINGS_MAX`] queues and groups are named.
 
+pub(crate) mod group_progress;
 mod name_servers;
 pub(crate) mod pauses;
 mod queues;
@@ -22,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use server::mailbox::{ControlHandle, InAnyRole, NodeRole, TakeTopology};
 use server::tls::ServerTls;
 
-use super::queries::{FindNamespace, TakeOverview};
+use super::queries::{FindNamespace, TakeOverview, TakeTime};
 use super::{cluster, lists};
 use crate::error::ControlError;
 use crate::rabbitmq::objects::milliseconds;
@@ -114,7 +115,7 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     let (handle, pauses, logins) = (&state.handle, &*state.pauses, &state.remote_logins);
     let topology = handle.ask(TakeTopology)?;
     let (mut found, unnamed) = queues::find(handle, &topology, pauses)?;
-    found.extend(groups(handle, &topology)?);
+    found.extend(groups(state, &topology)?);
     sort(&mut found);
     let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
     found.truncate(FINDINGS_MAX);
@@ -229,27 +230,43 @@ fn certificates(tls: &ServerTls) -> Vec<RankedFinding> {
     broken.into_iter().chain(expiring).collect()
 }
 
-/// RocketMQ's groups that are behind while no member is connected.
-fn groups(handle: &ControlHandle, topology: &Topology) -> Result<Vec<RankedFinding>, ControlError> {
-    let mut lags: BTreeMap<ConsumerGroupId, u64> = BTreeMap::new();
-    for cursor in lists::cursors(handle)? {
+/// RocketMQ's groups that have a lag and no connected member, or whose members fall behind.
+fn groups(state: &ControlState, topology: &Topology) -> Result<Vec<RankedFinding>, ControlError> {
+    let (handle, mut lags) = (&state.handle, BTreeMap::<ConsumerGroupId, u64>::new());
+    let cursors = lists::cursors(handle)?;
+    for cursor in &cursors {
         *lags.entry(cursor.group).or_default() += cursor.lag;
     }
+    let delays = state.group_progress.delays(&cursors, handle.ask(TakeTime)?);
     let scope = topology.scope(handle.ask(FindNamespace(Protocol::Rocketmq))?);
     let connected = lists::connected_groups(handle, scope.namespace())?;
     let vhost = topology.namespace_by_id(scope.namespace());
     let found = scope.groups().filter_map(|group| {
         let lag = *lags.get(&group.id).filter(|lag| **lag > 0)?;
         let name = &*group.spec.name;
-        let is_connected = connected.iter().any(|one| *one.name == *name);
-        let text = || format!("group {name} has {lag} messages to read and no connected member");
-        (!is_connected).then(|| RankedFinding {
+        let row = if connected.iter().any(|one| *one.name == *name) {
+            let delay = delays.get(&group.id)?;
+            let messages = queues::counted(delay.messages, "message");
+            let queues = queues::counted(delay.queues as u64, "queue");
+            let text = format!("group {name} falls behind: it has {messages} to read in {queues}");
+            Finding {
+                messages: Some(delay.messages),
+                since_ms: Some(Some(delay.since.0)),
+                ..Finding::new(FindingCode::GroupFallsBehind, text)
+            }
+        } else {
+            let text = format!("group {name} has {lag} messages to read and no connected member");
+            Finding {
+                messages: Some(lag),
+                ..Finding::new(FindingCode::GroupWithoutMembers, text)
+            }
+        };
+        Some(RankedFinding {
             harm: Harm::MessagesWait,
             row: Finding {
                 vhost: vhost.map(|vhost| vhost.spec.name.to_string()),
                 group: Some(name.to_owned()),
-                messages: Some(lag),
-                ..Finding::new(FindingCode::GroupWithoutMembers, text())
+                ..row
             },
         })
     });

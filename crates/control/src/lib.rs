@@ -43,6 +43,7 @@ mod details;
 mod diagnosis;
 pub mod error;
 mod execute;
+pub mod flows;
 mod forwarding;
 mod group_offsets;
 mod groups;

@@ -158,9 +158,11 @@ pub(super) fn rocketmq_topic(
     }
 }
 
-pub(super) fn partition(id: PartitionId, report: &PartitionReport) -> PartitionRow {
+pub(super) fn partition(id: PartitionId, broker: String, report: &PartitionReport) -> PartitionRow {
     PartitionRow {
         number: id.number,
+        broker,
+        queue: id.within_group(),
         first_offset: report.first.0,
         next_offset: report.next.0,
         messages: report.next.0 - report.first.0,

@@ -28,6 +28,7 @@ use server::remote_logins::RemoteLogins;
 use server::server_log::ServerLog;
 use server::tls::ServerTls;
 
+use super::diagnosis::group_progress::GroupProgress;
 use super::diagnosis::pauses::SettlementPauses;
 use super::messages::{dead_letters, explain, follow, scheduled, show};
 use super::page::EmitRow;
@@ -77,6 +78,7 @@ pub struct ControlState {
     pub changes: Arc<RecentChanges>,
     /// The HTTP service records them with its statistics.
     pub pauses: Arc<SettlementPauses>,
+    pub group_progress: Arc<GroupProgress>,
     pub default_parameters: Arc<DefaultParameters>,
     pub tls: Arc<ServerTls>,
     pub remote_logins: Arc<RemoteLogins>,
@@ -149,6 +151,7 @@ impl ControlState {
             log: Arc::clone(&context.log),
             changes: Arc::clone(&context.changes),
             pauses: Arc::default(),
+            group_progress: Arc::default(),
             default_parameters: Arc::default(),
             tls: Arc::clone(&context.tls),
             remote_logins: Arc::clone(&context.remote_logins),

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
-use broker::id::{AddressId, NamespaceId, PartitionId, Position, SessionId};
+use broker::id::{AddressId, ConsumerGroupId, NamespaceId, PartitionId, Position, SessionId};
+use broker::topology::ConsumerGroup;
 
 use crate::frontend::{CloseMode, Context};
 use crate::report::{
@@ -38,6 +39,21 @@ pub trait OperatedFrontend {
     /// What is wrong with the registrations at foreign name servers.
     fn name_server_faults(&self) -> Vec<NameServerFault> {
         Vec::new()
+    }
+
+    /// The names of the broker groups.
+    fn broker_names(&self) -> Vec<Box<str>> {
+        Vec::new()
+    }
+
+    /// The messages of an address that the members of a group have received.
+    fn delivered_to(&self, _group: ConsumerGroupId, _address: AddressId) -> u64 {
+        0
+    }
+
+    /// The client id of the connected member that reads a partition for its group, if only one does.
+    fn member_of(&self, _group: &ConsumerGroup, _partition: PartitionId) -> Option<Box<str>> {
+        None
     }
 
     /// Whether the messages of a namespace are traced.

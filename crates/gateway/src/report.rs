@@ -113,6 +113,8 @@ pub struct GroupReport {
     pub name: Box<str>,
     /// Connections and client ids.
     pub members: Vec<(SessionId, Box<str>)>,
+    /// Each member reads all messages, and keeps its own offsets.
+    pub is_broadcasting: bool,
     pub subscriptions: Vec<SubscriptionReport>,
 }
 

@@ -9,7 +9,7 @@ use api::answer::{DestinationRow, GroupRow, TopicRow};
 use api::ignored::unknown_values;
 use api::schema::RowList;
 use broker::event::QueueStatus;
-use broker::topology::{Address, Queue};
+use broker::topology::{Address, Queue, TopologyScope};
 use control::kinds::{is_built_in, is_exchange, queue_kind};
 use control::queries::ReportQueues;
 use gateway::predeclared::is_reserved_name;
@@ -17,6 +17,7 @@ use gateway::predeclared::is_reserved_name;
 use super::list::{self, Listed};
 use super::reply::{ApiError, ApiResult};
 use super::request::ApiRequest;
+use super::statistics::flows::FlowSummary;
 use super::{exchanges, topics};
 
 enum ListedDestination<'t> {
@@ -89,14 +90,20 @@ pub(super) fn list(request: &ApiRequest) -> ApiResult<RowList<DestinationRow>> {
             found.extend(exchanges.map(|exchange| ListedDestination::Exchange { vhost, exchange }));
         }
     }
+    let flows = match kinds.has("topic") || kinds.has("group") {
+        true => request.node.statistics.flows.summary(),
+        false => FlowSummary::default(),
+    };
     if kinds.has("topic") {
         let rows = topics::topic_rows(request)?
             .into_iter()
-            .map(|row| topic_row(request, row));
+            .map(|row| topic_row(request, &flows, row));
         found.extend(rows.map(ListedDestination::Reported));
     }
     if kinds.has("group") {
-        let rows = topics::group_rows(request)?.into_iter().map(group_row);
+        let rows = topics::group_rows(request)?
+            .into_iter()
+            .map(|row| group_row(request, &flows, row));
         found.extend(rows.map(ListedDestination::Reported));
     }
     if request.query("built_in") == Some("false") {
@@ -181,11 +188,16 @@ fn queue_row(
     }
 }
 
-fn topic_row(request: &ApiRequest, topic: TopicRow) -> DestinationRow {
+fn topic_row(request: &ApiRequest, flows: &FlowSummary, topic: TopicRow) -> DestinationRow {
     let jms_vhost = topic.vhost.as_deref().filter(|_| topic.queues.is_none());
     let namespace = jms_vhost.and_then(|vhost| request.topology.namespace(vhost));
+    let jms_rate = namespace.map(|it| request.node.statistics.topic_rate(it.id, &topic.name));
+    let address = scope_of(request, topic.vhost.as_deref()).and_then(|it| it.address(&topic.name));
+    let address = address.filter(|_| topic.queues.is_some());
+    let rates = address.map(|it| flows.topics.get(&it.id).copied().unwrap_or_default());
     DestinationRow {
-        in_rate: namespace.map(|it| request.node.statistics.topic_rate(it.id, &topic.name)),
+        in_rate: jms_rate.or(rates.map(|[published, _]| published)),
+        out_rate: rates.map(|[_, delivered]| delivered),
         protocol: Some(topic.protocol),
         messages: topic.messages,
         partitions: topic.queues,
@@ -193,8 +205,18 @@ fn topic_row(request: &ApiRequest, topic: TopicRow) -> DestinationRow {
     }
 }
 
-fn group_row(group: GroupRow) -> DestinationRow {
+fn scope_of<'r>(request: &'r ApiRequest, vhost: Option<&str>) -> Option<TopologyScope<'r>> {
+    let namespace = request.topology.namespace(vhost?)?;
+    Some(request.topology.scope(namespace.id))
+}
+
+fn group_row(request: &ApiRequest, flows: &FlowSummary, group: GroupRow) -> DestinationRow {
+    let stored = scope_of(request, group.vhost.as_deref()).and_then(|it| it.group(&group.name));
+    let rates = stored.and_then(|it| flows.groups.get(&it.id));
+    let [published, delivered] = rates.copied().unwrap_or_default();
     DestinationRow {
+        in_rate: Some(published),
+        out_rate: Some(delivered),
         consumers: Some(group.members),
         lag: group.lag,
         topics: Some(group.topics),

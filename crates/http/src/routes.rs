@@ -359,7 +359,7 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
     "/troika/groups": get(Vhost, topics::groups, "Consumer groups of RocketMQ");
     "/troika/groups/{vhost}": get(Vhost, topics::groups, "The consumer groups of a virtual host");
     "/troika/groups/{vhost}/{name}":
-        get(Vhost, topics::group, "A consumer group with its members and its lag"),
+        get(Vhost, topics::group, "A consumer group with its members, offsets and rates"),
         put(Vhost, topics::put_group, "Creates a consumer group, or changes its number of retries"),
         delete(Vhost, topics::delete_group, "Deletes a consumer group with its offsets");
     "/troika/groups/{vhost}/{name}/reset":

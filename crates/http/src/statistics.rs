@@ -1,6 +1,6 @@
 //! Rates of counters, and totals of the last hour and the last day.
 //!
-//! Queues, exchanges, JMS topics and totals are sampled every [`INTERVAL`], in the small queries that lists use.
+//! Queues, exchanges, topics, groups and totals are sampled every [`INTERVAL`], in the small queries that lists use.
 //! Connections and channels are sampled when they are shown; the first rate of one is its average
 //! since it was opened. Rates and samples belong to one lead, as the counters do.
 //!
@@ -10,6 +10,7 @@
 
 mod capacity;
 mod counters;
+pub(super) mod flows;
 mod history;
 pub(super) mod rates;
 mod samples;
@@ -42,6 +43,7 @@ use capacity::ConsumerCapacities;
 use counters::{
     CLIENT_COUNTERS, LENGTHS, QUEUE_COUNTERS, RatedCounter, set_rates, set_values, values,
 };
+use flows::FlowStatistics;
 use history::{CounterHistory, ExchangeHistory, QueueHistory, TopicHistory, UnchangedCounters};
 use rates::{ObjectSample, RateTable, rounded};
 pub(super) use samples::RequestedSamples;
@@ -120,6 +122,7 @@ pub(super) struct Statistics {
     exchange_history: Mutex<ExchangeHistory>,
     topics: Mutex<RateTable<u64, 1>>,
     topic_history: Mutex<TopicHistory>,
+    pub flows: FlowStatistics,
     connections: Mutex<RateTable<SessionId, 2>>,
     channels: Mutex<RateTable<(SessionId, u16), CLIENT_COUNTERS>>,
     /// Of the node itself.
@@ -141,6 +144,7 @@ impl Statistics {
         let handle = node.control.handle.within_lead();
         if self.enter_lead(handle.as_ref().ok().and_then(|handle| handle.lead().ok())) {
             node.control.pauses.forget_before(Millis(u64::MAX));
+            node.control.group_progress.forget();
         }
         let handle = handle?;
         let topology = handle.ask(TakeTopology)?;
@@ -185,6 +189,8 @@ impl Statistics {
         }
         locked(&self.exchanges).forget_before(begun);
         self.sample_topics(&handle)?;
+        let flows = control::flows::sample(&handle, &topology, &node.control.group_progress)?;
+        self.flows.record(flows);
         let mut clients = ClientCounters::default();
         let overview = handle.ask(TakeOverview)?;
         overview
@@ -242,6 +248,7 @@ impl Statistics {
         *locked(&self.exchange_history) = ExchangeHistory::default();
         *locked(&self.topics) = RateTable::default();
         *locked(&self.topic_history) = TopicHistory::default();
+        self.flows.reset();
         *locked(&self.connections) = RateTable::default();
         *locked(&self.channels) = RateTable::default();
         *locked(&self.totals) = TotalsHistory::default();

@@ -1,7 +1,7 @@
 //! RocketMQ's and JMS' topics and RocketMQ's consumer groups. RabbitMQ has none, so the fields are
 //! those of `troika list`. Who changes them needs the permissions that RocketMQ clients need.
 
-use api::answer::{ChangeOutcome, GroupRow, RatedTopic, ShownGroup, TopicRow};
+use api::answer::{ChangeOutcome, GroupRow, RatedGroup, RatedTopic, TopicRow};
 use api::bodies::{GroupFields, TopicFields};
 use api::field;
 use api::missing::ObjectKind;
@@ -64,6 +64,7 @@ pub(super) fn topic(request: &ApiRequest) -> ApiResult<RatedTopic> {
         published_details: None,
         queue_totals: None,
         message_stats: None,
+        flow: None,
     };
     if let Some(scope) = request
         .scope()
@@ -81,6 +82,19 @@ pub(super) fn topic(request: &ApiRequest) -> ApiResult<RatedTopic> {
         (rated.queue_totals, rated.message_stats) = (Some(totals), Some(messages));
         rated.published_details =
             statistics.topic_details(scope.namespace(), request.path("name"), &requested);
+    }
+    let address = request
+        .scope()
+        .and_then(|scope| scope.address(request.path("name")));
+    if let Some(address) = address.filter(|_| rated.shown.topic.queues.is_some()) {
+        let requested = RequestedSamples::of(request)?;
+        rated.flow = Some(
+            request
+                .node
+                .statistics
+                .flows
+                .of_topic(address.id, &requested),
+        );
     }
     list::reply_one(request, rated)
 }
@@ -171,10 +185,13 @@ pub(super) fn reset_group(
     ))
 }
 
-pub(super) fn group(request: &ApiRequest) -> ApiResult<ShownGroup> {
+pub(super) fn group(request: &ApiRequest) -> ApiResult<RatedGroup> {
     let (vhost, name) = names(request)?;
-    let shown = request.ask(&question::show_group(vhost, name))?;
-    list::reply_one(request, shown.result)
+    let stored = request.scope().and_then(|scope| scope.group(&name));
+    let requested = RequestedSamples::of(request)?;
+    let flow = stored.map(|group| request.node.statistics.flows.of_group(group.id, &requested));
+    let shown = request.ask(&question::show_group(vhost, name))?.result;
+    list::reply_one(request, RatedGroup { shown, flow })
 }
 
 /// The virtual host in the path, which must exist, and the name of the object.

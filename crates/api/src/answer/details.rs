@@ -29,6 +29,9 @@ pub struct ShownTopic {
     pub partitions: Vec<PartitionRow>,
     pub groups: Vec<NamedLag>,
     pub bindings: Vec<BindingRow>,
+    /// The topic's own retention, from its attribute `reserve.time`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_hours: Option<u64>,
     /// Of a JMS topic.
     #[serde(default)]
     pub subscribers: Vec<SubscriberRow>,
@@ -56,7 +59,7 @@ pub struct SubscriberRow {
     pub unacknowledged: u64,
 }
 
-/// A topic in the HTTP API. Only one of JMS has rates.
+/// A topic in the HTTP API. One of RocketMQ has its rates in `flow`, one of JMS in the other fields.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RatedTopic {
@@ -69,6 +72,8 @@ pub struct RatedTopic {
     pub queue_totals: Option<QueueTotals>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_stats: Option<MessageStats>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub flow: Option<FlowRates>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -77,6 +82,45 @@ pub struct ShownGroup {
     pub group: GroupRow,
     pub topics: Vec<NamedLag>,
     pub consumers: Vec<ConsumerRow>,
+    #[serde(default)]
+    pub offsets: Vec<GroupQueueRow>,
+}
+
+/// A consumer group in the HTTP API.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RatedGroup {
+    #[serde(flatten)]
+    pub shown: ShownGroup,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub flow: Option<FlowRates>,
+}
+
+/// Sums over the groups of a RocketMQ topic, or over the topics of a group.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct FlowRates {
+    pub published_details: RateDetails,
+    pub delivered_details: RateDetails,
+    pub lag_details: RateDetails,
+}
+
+/// How far a group has read one queue of a topic.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct GroupQueueRow {
+    pub topic: String,
+    pub broker: String,
+    pub queue: u32,
+    /// The offset that the next message gets.
+    pub broker_offset: u64,
+    /// Unknown, like the lag, until the group commits one.
+    pub consumer_offset: Option<u64>,
+    pub lag: Option<u64>,
+    /// The part of the lag that POP consumers have taken and not acknowledged.
+    pub in_flight: u64,
+    /// The client id of the connected member that has last pulled the queue.
+    pub member: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -91,7 +135,13 @@ pub struct ShownConnection {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PartitionRow {
+    /// Unique among all broker groups.
     pub number: u32,
+    /// The broker group, and the number within it.
+    #[serde(default)]
+    pub broker: String,
+    #[serde(default)]
+    pub queue: u32,
     pub first_offset: u64,
     pub next_offset: u64,
     pub messages: u64,

@@ -86,6 +86,7 @@ pub enum FindingCode {
     CertificateBroken,
     CertificateExpires,
     GroupWithoutMembers,
+    GroupFallsBehind,
     FullDrops,
     FullRefuses,
     DeadLetters,

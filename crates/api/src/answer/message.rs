@@ -30,6 +30,24 @@ pub struct JmsField {
     pub value: String,
 }
 
+/// A message in the words of RocketMQ. One of another protocol has only its tag and its place.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RocketmqFields {
+    pub message_id: Option<String>,
+    pub tag: Option<String>,
+    pub keys: Vec<String>,
+    /// Its place, if it is in a topic.
+    pub queue_id: Option<u32>,
+    pub queue_offset: Option<u64>,
+    pub message_group: Option<String>,
+    /// When the producer created it.
+    pub born_ms: Option<u64>,
+    pub reconsume_times: i32,
+    /// Those of the producer.
+    pub properties: std::collections::BTreeMap<String, String>,
+}
+
 /// A message of any protocol as an AMQP client sees it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -52,6 +70,9 @@ pub struct MessageRow {
     /// Only of a message that a JMS or STOMP client has sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jms: Option<JmsView>,
+    /// Only of a message that a RocketMQ client has sent, or that is in a RocketMQ topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rocketmq: Option<RocketmqFields>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redelivered: Option<bool>,
     /// Failed attempts to process it.

@@ -221,15 +221,18 @@ impl ShardState {
         let cursors = self.cursors.range((from, Bound::Unbounded));
         cursors.map(|((partition, group), offset)| {
             let state = self.partitions.get(partition);
+            let leases = self.leases.get(&(*partition, *group));
+            let (next, leased) = leases.map_or((*offset, 0), |it| (it.next(), it.messages()));
             let unread = |state: &PartitionState| {
-                let leases = self.leases.get(&(*partition, *group));
-                let (next, leased) = leases.map_or((*offset, 0), |it| (it.next(), it.messages()));
                 state.pages.next().0.saturating_sub(state.first.max(next).0) + leased
             };
             CursorReport {
                 partition: *partition,
                 group: *group,
+                offset: *offset,
+                end: state.map_or(Position(0), |state| state.pages.next()),
                 lag: state.map_or(0, unread),
+                leased,
             }
         })
     }

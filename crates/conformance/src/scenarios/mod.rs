@@ -252,6 +252,7 @@ fn by_subject() -> Vec<Case> {
         name: "rocketmq5.GrpcTypes rocketmq-grpc".into(),
         ..with_argument(java("rocketmq5.GrpcTypes", "rocketmq-grpc"), sources)
     });
+    cases.push(java("rocketmq5.ReserveTime", "rocketmq-grpc"));
     let trimmed = Program {
         language: ProgramLanguage::Java,
         program: "rocketmq.Queries",
@@ -352,7 +353,13 @@ fn by_subject() -> Vec<Case> {
     let guide = |page: &&'static str| Case::new(format!("guide {page}"), CaseKind::Guide(page));
     cases.extend(GUIDES.iter().map(guide));
     // These run in a browser.
-    for program in ["console", "guides", "stomp_browser", "jms_console"] {
+    for program in [
+        "console",
+        "guides",
+        "stomp_browser",
+        "jms_console",
+        "rocketmq_console",
+    ] {
         cases.push(Case {
             needs: &[ScenarioNeed::Tool(system::CHROMIUM)],
             ..plain(ProgramLanguage::Node, program)

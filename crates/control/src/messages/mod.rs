@@ -24,6 +24,7 @@ pub(super) mod follow;
 mod jms;
 pub mod jobs;
 mod resend;
+mod rocketmq;
 pub(super) mod scheduled;
 mod selection;
 pub(super) mod send;

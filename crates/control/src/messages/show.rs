@@ -317,6 +317,7 @@ pub(super) fn row(
         routing_key: envelope.key.to_owned(),
         dead_lettered: envelope.deaths.iter().map(death).collect(),
         jms: super::jms::view(record, body_bytes_max),
+        rocketmq: super::rocketmq::fields(place, record),
         ..MessageRow::default()
     };
     gateway::amqp::with_native(record, |raw, body| {

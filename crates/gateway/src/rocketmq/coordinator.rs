@@ -20,6 +20,7 @@ use super::locks::QueueLocks;
 use super::open_connections::OpenConnections;
 use super::pending::{PendingRequest, PendingRequests, RequestContinuation, RocketmqContinuation};
 use super::query::QueryReaders;
+use super::queue_readers::QueueReaders;
 use super::registry::BrokerRegistry;
 use super::request_shares::RequestShares;
 use super::reset::OffsetResets;
@@ -50,6 +51,7 @@ pub(super) struct RocketmqCoordinator {
     pub resets: OffsetResets,
     pub configs: GroupConfigs,
     pub locks: QueueLocks,
+    pub readers: QueueReaders,
     pub halves: HalfMessages,
     pub queries: QueryReaders,
     pub tools: ToolState,
@@ -97,6 +99,7 @@ impl RocketmqCoordinator {
             resets: OffsetResets::default(),
             configs: GroupConfigs::default(),
             locks: QueueLocks::default(),
+            readers: QueueReaders::default(),
             halves: HalfMessages::default(),
             queries: QueryReaders::default(),
             tools: ToolState::default(),
@@ -161,13 +164,15 @@ impl RocketmqCoordinator {
         self.expire_registry(cx.now);
         self.clients.expire(cx.now);
         self.locks.expire(cx.now);
+        self.readers
+            .keep_open(|session| self.connections.is_open(session));
         self.traffic.expire(cx.now);
         self.forget_resets(cx);
     }
 
     /// Whether [`RocketmqCoordinator::expire`] has nothing to do.
     pub fn is_quiet(&self) -> bool {
-        self.clients.is_empty() && self.locks.is_empty()
+        self.clients.is_empty() && self.locks.is_empty() && self.readers.is_empty()
     }
 
     /// When unanswered calls or undecided transactions are due.

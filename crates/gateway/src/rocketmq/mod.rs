@@ -78,6 +78,7 @@ mod pending;
 mod pop;
 mod pull;
 mod query;
+mod queue_readers;
 mod recall;
 mod recent_totals;
 mod refused_change;

@@ -63,6 +63,10 @@ impl OpenConnections {
         connection.map_or_else(Arc::default, |connection| Arc::clone(&connection.user))
     }
 
+    pub fn is_open(&self, session: SessionId) -> bool {
+        self.connections.contains_key(&session)
+    }
+
     pub fn close(&mut self, session: SessionId) {
         self.connections.remove(&session);
     }

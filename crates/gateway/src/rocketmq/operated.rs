@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use broker::counters::{AddressCounters, ClientCounters};
-use broker::id::{AddressId, SessionId};
+use broker::id::{AddressId, ConsumerGroupId, PartitionId, SessionId};
+use broker::topology::ConsumerGroup;
 use remoting::header::offset::ResetClientOffset;
 
 use super::RocketmqFrontend;
@@ -24,6 +25,24 @@ impl OperatedFrontend for RocketmqFrontend {
 
     fn name_server_faults(&self) -> Vec<NameServerFault> {
         self.shared.registry.faults.clone()
+    }
+
+    fn broker_names(&self) -> Vec<Box<str>> {
+        self.shared.settings.broker_names().map(Box::from).collect()
+    }
+
+    fn delivered_to(&self, group: ConsumerGroupId, address: AddressId) -> u64 {
+        let all = self.shared.groups.all();
+        let pulled = all.map(|broker| &self.shared.traffic.of(broker).topics.pulled);
+        let histories = pulled.filter_map(|pulled| pulled.get(&(address, group)));
+        histories.map(|history| history.messages()).sum()
+    }
+
+    fn member_of(&self, group: &ConsumerGroup, partition: PartitionId) -> Option<Box<str>> {
+        let connected = self.shared.clients.consumer_group(&group.spec.name)?;
+        let reader = self.shared.readers.of(group.id, partition)?;
+        let member = connected.members.get(&reader)?;
+        (!connected.is_broadcasting()).then(|| member.id.clone())
     }
 
     fn counters(&self) -> ClientCounters {

@@ -134,6 +134,10 @@ impl RocketmqConnection {
             &scope.shared.clients,
         )?;
         let partition = PartitionId::new(address.id, self.broker_group, number);
+        scope
+            .shared
+            .readers
+            .pulled(group.id, partition, self.session);
         if header.sys_flag & pull_flag::COMMIT_OFFSET != 0
             && let Ok(offset) = u64::try_from(header.commit_offset)
         {

@@ -41,6 +41,7 @@ fn report(name: &str, group: &ConsumerGroupInfo) -> GroupReport {
         members: members
             .map(|(session, c)| (*session, c.id.clone()))
             .collect(),
+        is_broadcasting: group.is_broadcasting(),
         subscriptions: subscriptions
             .map(|(topic, one)| subscription(topic, one))
             .collect(),

@@ -57,6 +57,10 @@ pub struct TopicTraffic {
 }
 
 impl MessageHistory {
+    pub fn messages(&self) -> u64 {
+        self.total.messages
+    }
+
     fn count(&mut self, messages: usize, bytes: usize, now: Millis) {
         // The other intervals begin together with one of these.
         if self.minute.remember(now, &self.total) {

@@ -80,6 +80,10 @@ impl<K: Copy + Eq + Hash, const N: usize> RateTable<K, N> {
         self.samples.retain(|_, sample| sample.at >= begun);
     }
 
+    pub fn keys(&self) -> impl Iterator<Item = K> + '_ {
+        self.samples.keys().copied()
+    }
+
     pub fn last(&self, key: &K) -> Option<&ObjectSample<N>> {
         self.samples.get(key)
     }

@@ -495,6 +495,15 @@ fn a_group_reads_messages_again() {
         );
         let group = shown(dir, "group show bench-consumers");
         assert_eq!(group["group"]["lag"], lag, "{start}");
+        let queues = group["offsets"].as_array().unwrap().iter();
+        let sum = |field| {
+            queues
+                .clone()
+                .filter_map(|row| row[field].as_u64())
+                .sum::<u64>()
+        };
+        let sums = ["broker_offset", "consumer_offset", "lag"].map(sum);
+        assert_eq!(sums, [20, 20 - lag, lag], "{start}");
     }
     fails(dir, "group reset nobody orders --to first", 1);
     done(dir, "group declare later --retries 3");

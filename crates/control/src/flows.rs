@@ -1,0 +1,190 @@
+//! What flows through RocketMQ's topics to its groups: the counters for rates and charts, and the queues of a group.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::answer::GroupQueueRow;
+use broker::counters::CursorReport;
+use broker::id::{AddressId, ConsumerGroupId, PartitionId};
+use broker::topology::{ConsumerGroup, Topology, TopologyScope};
+use gateway::frontend::Protocol;
+use gateway::report::GroupReport;
+use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
+
+use crate::diagnosis::group_progress::GroupProgress;
+use crate::lists;
+use crate::queries::{FindNamespace, SLICE_MAX, TakeTime};
+
+/// A group in one topic.
+pub type FlowKey = (AddressId, ConsumerGroupId);
+
+/// The counters of one moment. Those of messages begin with each lead.
+#[derive(Default)]
+pub struct FlowSample {
+    /// Messages that were stored.
+    pub published: BTreeMap<AddressId, u64>,
+    /// The lag, and the messages that were delivered.
+    pub consumed: BTreeMap<FlowKey, [u64; 2]>,
+}
+
+/// Takes a sample, and notes in `progress` how far the groups have come.
+pub fn sample(
+    handle: &ControlHandle,
+    topology: &Topology,
+    progress: &GroupProgress,
+) -> Result<FlowSample, LoopEnded> {
+    let scope = topology.scope(handle.ask(FindNamespace(Protocol::Rocketmq))?);
+    let topics = scope.addresses().filter(|address| lists::is_topic(address));
+    let partitions = Vec::from_iter(topics.flat_map(|topic| lists::partitions(topic)));
+    let mut sample = FlowSample::default();
+    if partitions.is_empty() {
+        progress.forget();
+        return Ok(sample);
+    }
+    let reports = lists::partition_reports(handle, &partitions)?;
+    for (id, report) in partitions.iter().zip(reports) {
+        *sample.published.entry(id.address).or_default() += report.stored.messages;
+    }
+    let (mut cursors, connected) = (
+        lists::cursors(handle)?,
+        lists::connected_groups(handle, scope.namespace())?,
+    );
+    cursors.retain(|cursor| topology.group_by_id(cursor.group).is_some());
+    let mut shared = BTreeSet::new();
+    for group in &connected {
+        for key in subscribed(scope, group) {
+            sample.consumed.insert(key, [0; 2]);
+            shared.extend((!group.is_broadcasting).then_some(key));
+        }
+    }
+    let key_of = |cursor: &CursorReport| (cursor.partition.address, cursor.group);
+    for cursor in &cursors {
+        sample.consumed.entry(key_of(cursor)).or_default()[0] += cursor.lag;
+    }
+    let keys = Vec::from_iter(sample.consumed.keys().copied());
+    for slice in keys.chunks(SLICE_MAX) {
+        for (key, delivered) in slice.iter().zip(handle.ask(CountPulled(slice.to_vec()))?) {
+            sample.consumed.entry(*key).or_default()[1] = delivered;
+        }
+    }
+    // The offsets in a topic that the members have left stay behind for ever.
+    cursors.retain(|cursor| shared.contains(&key_of(cursor)));
+    progress.record(&cursors, handle.ask(TakeTime)?);
+    Ok(sample)
+}
+
+fn subscribed(scope: TopologyScope<'_>, connected: &GroupReport) -> Vec<FlowKey> {
+    let group = scope.group(&connected.name);
+    let key = |topic: &str| Some((scope.address(topic)?.id, group?.id));
+    connected.topics().into_iter().filter_map(key).collect()
+}
+
+/// The queues of the topics in which a group has offsets, or to which its members subscribe.
+pub(crate) fn group_queues(
+    handle: &ControlHandle,
+    scope: TopologyScope<'_>,
+    group: &ConsumerGroup,
+    cursors: &[CursorReport],
+) -> Result<Vec<GroupQueueRow>, LoopEnded> {
+    let own = cursors.iter().filter(|cursor| cursor.group == group.id);
+    let cursors = BTreeMap::from_iter(own.map(|cursor| (cursor.partition, cursor)));
+    let mut topics = BTreeSet::from_iter(cursors.keys().map(|partition| partition.address));
+    let connected = lists::connected_groups(handle, scope.namespace())?;
+    if let Some(own) = connected.iter().find(|one| *one.name == *group.spec.name) {
+        topics.extend(subscribed(scope, own).iter().map(|(topic, _)| topic));
+    }
+    let topics = topics.iter();
+    let mut topics = Vec::from_iter(topics.filter_map(|id| scope.topology().address_by_id(*id)));
+    // Retries come last.
+    topics.sort_by_key(|topic| (topic.spec.name.starts_with('%'), topic.spec.name.clone()));
+    let (brokers, mut rows) = (BrokerNames::ask(handle)?, Vec::new());
+    for topic in topics {
+        for slice in lists::partitions(topic).chunks(SLICE_MAX) {
+            let reports = lists::partition_reports(handle, slice)?;
+            let members = handle.ask(FindQueueMembers {
+                group: group.clone(),
+                partitions: slice.to_vec(),
+            })?;
+            for ((id, report), member) in slice.iter().zip(reports).zip(members) {
+                let cursor = cursors.get(id);
+                rows.push(GroupQueueRow {
+                    topic: topic.spec.name.to_string(),
+                    broker: brokers.of(*id),
+                    queue: id.within_group(),
+                    // From the same moment as the lag.
+                    broker_offset: cursor.map_or(report.next, |cursor| cursor.end).0,
+                    consumer_offset: cursor.map(|cursor| cursor.offset.0),
+                    lag: cursor.map(|cursor| cursor.lag),
+                    in_flight: cursor.map_or(0, |cursor| cursor.leased),
+                    member: member.map(String::from),
+                });
+            }
+        }
+    }
+    Ok(rows)
+}
+
+/// The names of the broker groups.
+pub(crate) struct BrokerNames(Vec<Box<str>>);
+
+impl BrokerNames {
+    pub fn ask(handle: &ControlHandle) -> Result<BrokerNames, LoopEnded> {
+        handle.ask(NameBrokers).map(BrokerNames)
+    }
+
+    /// A broker group that is not configured has only its number.
+    pub fn of(&self, partition: PartitionId) -> String {
+        let at = partition.broker_group().index();
+        let name = self.0.get(at);
+        name.map_or_else(|| format!("#{}", at + 1), |name| name.to_string())
+    }
+}
+
+struct NameBrokers;
+
+impl LoopQuery for NameBrokers {
+    type Answer = Vec<Box<str>>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
+        let frontend = view
+            .event_loop
+            .frontends
+            .at(Protocol::Rocketmq)
+            .map(|it| &*it);
+        frontend.map(|it| it.broker_names()).unwrap_or_default()
+    }
+}
+
+struct CountPulled(Vec<FlowKey>);
+
+impl LoopQuery for CountPulled {
+    type Answer = Vec<u64>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
+        let frontend = view
+            .event_loop
+            .frontends
+            .at(Protocol::Rocketmq)
+            .map(|it| &*it);
+        let count = |(topic, group)| frontend.map_or(0, |it| it.delivered_to(group, topic));
+        self.0.into_iter().map(count).collect()
+    }
+}
+
+struct FindQueueMembers {
+    group: ConsumerGroup,
+    partitions: Vec<PartitionId>,
+}
+
+impl LoopQuery for FindQueueMembers {
+    type Answer = Vec<Option<Box<str>>>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
+        let frontend = view
+            .event_loop
+            .frontends
+            .at(Protocol::Rocketmq)
+            .map(|it| &*it);
+        let member = |partition: &PartitionId| frontend?.member_of(&self.group, *partition);
+        self.partitions.iter().map(member).collect()
+    }
+}
