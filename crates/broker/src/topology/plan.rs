@@ -377,9 +377,11 @@ impl TopologyScope<'_> {
         if known.is_none() {
             self.open_namespace()?;
             self.topology.check_new_name(&spec.name)?;
+            // Retired groups have a limit of their own.
+            let retired = self.names().map_or(0, |names| names.retired_groups.size());
             check_room(
                 "groups",
-                self.topology.group_count(),
+                self.topology.group_count() - retired,
                 self.topology.limits().groups,
             )?;
         }

@@ -93,6 +93,23 @@ mod tests {
     }
 
     #[test]
+    fn a_retired_group_leaves_room_for_another() {
+        let limits = TopologyLimits {
+            groups: 1,
+            ..TopologyLimits::default()
+        };
+        let (topology, space) = (
+            &mut Topology::new(&[], |_| None, limits),
+            NamespaceId::DEFAULT,
+        );
+        set(topology, space, "a");
+        run(topology, space, &retire("a"));
+        set(topology, space, "b");
+        let again = TopologyChange::SetGroup(ConsumerGroupSpec::new("a", []));
+        assert!(topology.scope(space).plan(&again).is_err());
+    }
+
+    #[test]
     fn a_retired_group_ends_with_its_namespace() {
         let mut topology = Topology::new(&[], |_| None, TopologyLimits::default());
         let (topology, root) = (&mut topology, NamespaceId::DEFAULT);

@@ -8,7 +8,7 @@ use remoting::header::client::{DeleteSubscriptionGroup, Group};
 use remoting::header::topic::{CreateTopic, Topic};
 use remoting::{ResponseCode, Version};
 
-use super::attributes::{RESERVE_TIME, altered};
+use super::attributes::{RESERVE_TIME, altered, check_version};
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::creation::{Prerequisite, RequestError};
 use super::dispatch::Request;
@@ -74,6 +74,7 @@ impl RocketmqConnection {
             extras.attributes = altered(current, attributes)
                 .map_err(|remark| RocketmqError::new(ResponseCode::SystemError, remark))?;
             extras.has_dormant_reserve &= !attributes.contains(RESERVE_TIME);
+            check_version(attributes, &extras, scope.cx.topology)?;
         }
         let filter = TopicFilterType::from_name(&header.topic_filter_type).ok_or_else(|| {
             let remark = format!("there is no filter type {}", header.topic_filter_type);

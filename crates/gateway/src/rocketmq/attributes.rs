@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::topology::PartitionsSpec;
+use broker::node::MACHINE_VERSION_THIRD;
+use broker::topology::{PartitionsSpec, Topology};
 
+use super::error::RocketmqError;
 use super::topic::TopicExtras;
 
 pub type Attributes = BTreeMap<String, String>;
@@ -13,9 +15,26 @@ pub const RESERVE_TIME: &str = "reserve.time";
 
 /// How long a topic keeps its messages, if it has a retention of its own.
 pub fn reserved_ms(partitions: &PartitionsSpec) -> Option<u64> {
-    let extras = TopicExtras::of(partitions);
+    reserved_hours(&TopicExtras::of(partitions)).map(|hours| hours.saturating_mul(3_600_000))
+}
+
+fn reserved_hours(extras: &TopicExtras) -> Option<u64> {
     let hours: u64 = extras.attributes.get(RESERVE_TIME)?.parse().ok()?;
-    (hours > 0 && !extras.has_dormant_reserve).then(|| hours.saturating_mul(3_600_000))
+    (hours > 0 && !extras.has_dormant_reserve).then_some(hours)
+}
+
+/// Refuses `changes` that give a topic its own retention while an older member could lead, which would ignore it.
+/// `extras` has their result.
+pub fn check_version(
+    changes: &str,
+    extras: &TopicExtras,
+    topology: &Topology,
+) -> Result<(), RocketmqError> {
+    if !changes.contains(RESERVE_TIME) || reserved_hours(extras).is_none() {
+        return Ok(());
+    }
+    let allowed = topology.require_version(MACHINE_VERSION_THIRD, "the retention of a topic");
+    allowed.map_err(|refusal| (&refusal).into())
 }
 
 /// A supported topic attribute.
@@ -204,6 +223,27 @@ mod tests {
             "+message.type=FIFO,+message.type=DELAY",
             "alter duplication key",
         );
+    }
+
+    #[test]
+    fn only_setting_a_retention_needs_the_third_version() {
+        let mut topology = Topology::new(&[], |_| None, Default::default());
+        topology.set_machine_version(2);
+        let current = altered(None, "+reserve.time=5").unwrap();
+        let is_allowed = |changes| {
+            let extras = TopicExtras {
+                attributes: altered(Some(&current), changes).unwrap(),
+                ..TopicExtras::default()
+            };
+            check_version(changes, &extras, &topology).is_ok()
+        };
+        let changes = [
+            "+reserve.time=9",
+            "+reserve.time=-1",
+            "-reserve.time",
+            "+message.type=FIFO",
+        ];
+        assert_eq!(changes.map(is_allowed), [false, true, true, true]);
     }
 
     #[test]
