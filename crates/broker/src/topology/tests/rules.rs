@@ -339,6 +339,7 @@ fn exceeded_limits_are_refused() {
         policies: 1,
         permissions: 1,
         parameters: 1,
+        recall_marks: 1,
         name_bytes: 4,
     };
     let mut topology = Topology::new(
