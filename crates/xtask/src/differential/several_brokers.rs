@@ -14,11 +14,12 @@ use crate::peers::brokers::troika_binary;
 const SET: &str = "rocketmq-5.3";
 
 /// Apache's version, whose name server it is, and whether Apache's broker compresses its registration.
+/// Brokers of 5.x do not say in the header that they compress.
 const ROUNDS: [(&str, &str, bool); 4] = [
-    ("5.5.0", "apache", false),
-    ("5.5.0", "troika", true),
+    ("5.5.0", "troika", false),
     ("4.9.7", "apache", false),
-    ("4.9.7", "troika", false),
+    ("4.9.7", "troika", true),
+    ("5.5.0", "apache", false),
 ];
 
 /// `only` chooses the rounds that have it in their name.
