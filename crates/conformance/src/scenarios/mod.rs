@@ -253,6 +253,9 @@ fn by_subject() -> Vec<Case> {
         ..with_argument(java("rocketmq5.GrpcTypes", "rocketmq-grpc"), sources)
     });
     cases.push(java("rocketmq5.ReserveTime", "rocketmq-grpc"));
+    for set in ["rocketmq-4.4", "rocketmq-4.9", "rocketmq-5.5"] {
+        cases.push(java("rocketmq.Mqadmin", set));
+    }
     let trimmed = Program {
         language: ProgramLanguage::Java,
         program: "rocketmq.Queries",
