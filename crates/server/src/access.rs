@@ -205,7 +205,11 @@ impl Authenticator<'_> {
         };
         let address = peer.remote.ip();
         let mut networks = self.rules.anonymous.networks.iter();
-        has_anonymous_clients && networks.any(|network| network.contains(address))
+        // A foreign web page has this address, which even `0.0.0.0/0` must not admit.
+        let is_foreign_page = peer.protocol == Protocol::Stomp && address.is_unspecified();
+        has_anonymous_clients
+            && !is_foreign_page
+            && networks.any(|network| network.contains(address))
     }
 
     /// Whether a peer whose credentials prove nothing is let in. As in ActiveMQ, a server with users lets in

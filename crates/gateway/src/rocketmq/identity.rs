@@ -141,6 +141,13 @@ impl ClientIdentity {
             })
     }
 
+    /// Whether the current request comes from another machine, and from no known user.
+    pub fn is_remote_stranger(&self, cx: &Context<'_>) -> bool {
+        let is_known = |user: &User| cx.topology.user(&user.name).is_some();
+        !self.peer.remote.ip().to_canonical().is_loopback()
+            && !self.signer.as_ref().is_some_and(is_known)
+    }
+
     /// Logs the client's name once.
     pub fn log_client(&mut self, session: SessionId, client: &str, cx: &mut Context<'_>) {
         if !self.is_named

@@ -10,6 +10,8 @@ use crate::frontend::{CloseMode, UNAUTHENTICATED_UNSENT_BYTES_MAX};
 const UNAUTHENTICATED_FRAME_BYTES_MAX: usize = 4 * 1024;
 /// A connection without input for this time is closed.
 const IDLE_MS: u64 = 120_000;
+/// Of a peer that a name server has admitted without a user.
+const STRANGER_UNSENT_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug)]
 pub struct RocketmqInput {
@@ -70,6 +72,13 @@ impl RocketmqConnection {
                 return used;
             }
             let rest = bytes.get(used..).unwrap_or_default();
+            if self.identity.user().is_none()
+                && !rest.is_empty()
+                && scope.cx.connections.unsent(self.session) > STRANGER_UNSENT_BYTES_MAX
+            {
+                self.close("it asks without reading the answers", scope);
+                break;
+            }
             match self.input.decoder.feed(rest) {
                 Ok(None) => {
                     if !is_authenticated

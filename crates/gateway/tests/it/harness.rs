@@ -126,6 +126,10 @@ impl GatewayHarness {
         self.event_loop.access.users_sign = true;
     }
 
+    pub fn admit_all(&mut self) {
+        self.event_loop.access.admits_all = true;
+    }
+
     /// Lets all logins wait until [`GatewayHarness::finish_logins`].
     pub fn hold_logins(&mut self) {
         self.event_loop.access.held_logins = RefCell::new(Some(Vec::new()));

@@ -14,6 +14,8 @@ use gateway::frontend::{Peer, Protocol};
 #[derive(Default)]
 pub struct HarnessAccess {
     pub users_sign: bool,
+    /// Clients of other machines need no credentials either.
+    pub admits_all: bool,
     /// Logins that wait for their answer; `None` if they are answered at once.
     pub held_logins: RefCell<Option<Vec<HeldLogin>>>,
 }
@@ -69,7 +71,8 @@ impl Access for &HarnessAccess {
     }
 
     fn anonymous(&self, peer: &Peer) -> Option<User> {
-        let is_admitted = peer.is_loopback() && peer.protocol != Protocol::Amqp;
+        let is_admitted =
+            (self.admits_all || peer.is_loopback()) && peer.protocol != Protocol::Amqp;
         is_admitted.then(|| user(""))
     }
 

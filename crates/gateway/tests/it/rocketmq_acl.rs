@@ -330,6 +330,16 @@ fn only_a_super_user_manages_users_and_no_secret_is_returned() {
     assert_eq!(again.remark, "The user is existed");
 }
 
+#[test]
+fn an_anonymous_network_does_not_manage_users() {
+    let mut it = AclWorld::new();
+    it.world.admit_all();
+    let mut stranger = RocketmqTestClient::between(&mut it.world, "192.0.2.8", "10.0.0.1");
+    assert_eq!(stranger.send(&mut it.world, "pay", 0, "", "x").code, 0);
+    let answer = stranger.request(&mut it.world, Code::AuthListUser, &[], &[]);
+    assert_eq!(answer.code, 16, "{}", answer.remark);
+}
+
 /// A tool connects for one request.
 #[test]
 fn the_first_request_of_a_connection_has_its_signer_in_the_audit_log() {

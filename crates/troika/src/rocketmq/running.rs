@@ -65,7 +65,8 @@ pub fn processes(part: RocketmqPart) -> io::Result<Vec<Pid>> {
             file => file?,
         };
         match fcntl_getlk(&file, &Flock::from(FlockType::WriteLock))? {
-            Some(lock) => found.extend(lock.pid),
+            // Another machine's lock can have a negative id, which names a group of processes here.
+            Some(lock) => found.extend(lock.pid.filter(|pid| pid.as_raw_nonzero().get() > 0)),
             None => drop(fs::remove_file(&path)),
         }
     }

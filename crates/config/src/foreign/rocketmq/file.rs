@@ -10,6 +10,14 @@ use crate::{ConfigError, keys, text_file};
 
 /// RocketMQ has about 550.
 const KEYS_MAX: usize = 1024;
+const BROKER_KEYS: [&str; 6] = [
+    "brokerName",
+    "brokerClusterName",
+    "brokerRole",
+    "brokerId",
+    "brokerIP1",
+    "storePathRootDir",
+];
 const NAME_SERVER_KEYS: [&str; 4] = [
     "orderMessageEnable",
     "kvConfigPath",
@@ -60,11 +68,7 @@ impl BrokerConfFile {
         let name = self.path.file_name().unwrap_or_default().to_string_lossy();
         let has = |key: &&str| self.value(key).is_some();
         let is_name_server = name.contains("namesrv") || NAME_SERVER_KEYS.iter().any(has);
-        match is_name_server
-            && !["brokerName", "brokerClusterName", "brokerRole"]
-                .iter()
-                .any(has)
-        {
+        match is_name_server && !BROKER_KEYS.iter().any(has) {
             true => RocketmqPart::NameServer,
             false => RocketmqPart::Broker,
         }

@@ -123,6 +123,16 @@ fn each_kind_of_key_has_its_report() {
             "aclEnabled=true",
             "refused: RocketMQ has no such key; did you mean aclEnable?",
         ),
+        ("aclEnabled=true # on", "refused: RocketMQ has no such key"),
+        (
+            "brokerIP1=127.0.0.1#local",
+            "refused: it must be an address",
+        ),
+        (
+            "brokerIP1=127.0.0.1:10911",
+            "refused: it must be an address",
+        ),
+        ("brokerIP1=127.0.0.", "refused: it must be an address"),
         ("aclEnable＝true", "refused: write aclEnable= with"),
         ("aclEnable=yes", "refused: it must be true or false"),
         (
@@ -189,6 +199,7 @@ fn only_an_address_for_other_machines_opens_ports_and_own_settings_close_them() 
     for (conf, own, is_exposed, networks) in [
         ("brokerName=a", "", false, None),
         ("brokerIP1=127.0.0.1", "", false, None),
+        ("brokerIP1=LOCALHOST", "", false, None),
         ("brokerIP1=127.0.0.2", "", false, None),
         (&format!("{remote}\nbindAddress=localhost"), "", false, None),
         (remote, "", true, Some(2)),

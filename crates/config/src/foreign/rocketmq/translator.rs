@@ -24,7 +24,7 @@ const SHOWN_CHARS_MAX: usize = 64;
 const UNREPLICATED: &str = "a single node has no second copy. `troika import` with the files of all masters and \
     slaves prints the configuration of a cluster; a broker without copies has brokerRole=ASYNC_MASTER and brokerId=0";
 const OPEN: &str = "RocketMQ clients on other machines need no credentials, because the file has no aclEnable=true; \
-    [[users]] or access.anonymous_networks end that";
+    [[users]] end that, unless access.anonymous_networks is set: remove it from an imported troika.toml";
 
 struct BrokerConfTranslator<'a> {
     file: &'a BrokerConfFile,
@@ -119,10 +119,17 @@ pub(super) fn number(value: &str, range: RangeInclusive<i64>) -> Result<i64, Str
 
 /// Other names are not resolved.
 pub(super) fn address(value: &str) -> Option<IpAddr> {
-    match value {
-        "localhost" => Some(Ipv4Addr::LOCALHOST.into()),
-        _ => value.trim_matches(['[', ']']).parse().ok(),
+    match value.eq_ignore_ascii_case("localhost") {
+        true => Some(Ipv4Addr::LOCALHOST.into()),
+        false => value.trim_matches(['[', ']']).parse().ok(),
     }
+}
+
+/// Its last label begins with a letter, so that a mistyped IP address is none.
+fn is_host_name(text: &str) -> bool {
+    let last = text.rsplit('.').next().unwrap_or_default();
+    last.starts_with(|c: char| c.is_ascii_alphabetic())
+        && (text.chars()).all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
 
 impl BrokerConfTranslator<'_> {
@@ -247,7 +254,7 @@ impl BrokerConfTranslator<'_> {
     /// An address for other machines also opens the ports to them. It need not be one of this machine.
     fn advertise(&mut self, host: &str) -> Result<KeyOutcome, String> {
         let ip = address(host);
-        if ip.is_some_and(|ip| ip.is_multicast()) {
+        if ip.map_or(!is_host_name(host), |ip| ip.is_multicast()) {
             return Err("it must be an address that clients can connect to".into());
         }
         if self.file.value("bindAddress").is_none() {
@@ -329,7 +336,7 @@ fn unknown(key: &str, value: &str) -> KeyOutcome {
         false => format!("RocketMQ has no such key; did you mean {meant}?"),
     };
     match promise(meant, value) {
-        Some(Ok(promise)) if promise != ConfPromise::Nothing => Refused(why),
-        Some(_) | None => Omitted(why),
+        Some(Ok(ConfPromise::Nothing)) | None => Omitted(why),
+        Some(_) => Refused(why),
     }
 }

@@ -28,9 +28,14 @@ pub fn operations_of(code: Option<RequestCode>, action: Action) -> &'static [Rul
                 | Code::UpdateAndCreateSubscriptionGroupList,
             ),
         ) => &[Create],
-        (Action::Configure, Some(Code::DeleteTopicInBroker | Code::DeleteSubscriptionGroup)) => {
-            &[Delete]
-        }
+        (
+            Action::Configure,
+            Some(
+                Code::DeleteTopicInBroker
+                | Code::DeleteTopicInNameServer
+                | Code::DeleteSubscriptionGroup,
+            ),
+        ) => &[Delete],
         (Action::Configure, _) => &[Update],
         (
             Action::Read,

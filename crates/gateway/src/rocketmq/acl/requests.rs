@@ -36,6 +36,11 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         self.require_administrator(scope)?;
+        // Users count for all protocols and virtual hosts, which an anonymous network does not open.
+        if self.identity.is_remote_stranger(scope.cx) {
+            let remark = "no permission: from another machine, this request needs the keys of an administrator";
+            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
+        }
         if request.code == RequestCode::GetBrokerClusterAclInfo {
             self.accounts_version(request, scope);
             return Ok(());

@@ -91,6 +91,8 @@ impl RocketmqConnection {
                 self.change_foreign_permissions(code, responder, command, scope)
             }
             Code::DeleteTopicInNameServer => self.delete_foreign_topic(responder, command, scope),
+            // Nobody would get the list.
+            _ if is_list(code) && command.is_oneway() => Ok(()),
             _ if is_public(code, settings) || is_list(code) && is_allowed() => {
                 // A client may have the credentials of a foreign broker.
                 if command.access_key().is_some() && !is_alone {
