@@ -170,6 +170,10 @@ pub struct BenchOptions {
     pub auto_ack: bool,
     #[command(flatten)]
     pub amqp: AmqpWorkload,
+    /// RocketMQ: send up to N messages that are due in one batch
+    #[arg(long, value_name = "N", conflicts_with = "churn")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    pub batch: Option<u16>,
     /// OpenWire: send and acknowledge each message in an XA transaction with two phases; needs
     /// --window 1
     #[arg(long, conflicts_with_all = ["ack_every", "churn"])]
@@ -289,6 +293,9 @@ impl BenchOptions {
         }
         if self.grpc.is_some() && self.window == 0 {
             return Err("--grpc needs a --window: every call is answered".into());
+        }
+        if self.batch.is_some() && self.protocol != BenchProtocol::RocketMq {
+            return Err("--batch is for rocketmq only".into());
         }
         self.check_delay()?;
         if self.ack_every == 0 || self.threads == 0 || self.queues == 0 {

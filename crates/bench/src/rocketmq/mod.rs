@@ -248,7 +248,14 @@ impl BenchProtocolClient for BenchRocketmq {
         let id = format!("127.0.0.1@bench-{:x}-p{}", self.run.0, numbers.start);
         let mut talk = BenchRocketmqSetup::connect(self.topics[0].broker)?;
         talk.heartbeat_as_producer(&id)?;
-        let sender = BenchRocketmqProducer::new(id, targets, self.options.size, self.run, source);
+        let sender = BenchRocketmqProducer::new(
+            id,
+            targets,
+            self.options.size,
+            self.run,
+            source,
+            self.options.batch,
+        );
         Ok(vec![BenchConnection {
             socket: BenchSocket::new(talk.into_socket())?,
             session: Box::new(sender),

@@ -1,15 +1,18 @@
-//! RocketMQ producers: SEND_MESSAGE_V2 to all message queues in turn; answers are matched by
-//! opaque.
+//! RocketMQ producers: SEND_MESSAGE_V2 or SEND_BATCH_MESSAGE to all message queues in turn; answers
+//! are matched by opaque.
+
+use std::collections::HashMap;
 
 use ::remoting::body::to_vec;
 use ::remoting::header::client::UnregisterClient;
 use ::remoting::header::send::SendMessageV2;
+use ::remoting::message::BatchItem;
 use ::remoting::{Opaque, Prefix, RequestCode, ResponseCode};
 
 use super::setup::{VERSION, append, decode_all, producer_heartbeat, refusal};
 use super::{PRODUCERS, TEMPLATE};
 use crate::payload::{Nanos, RunId};
-use crate::send_pacer::SendPacer;
+use crate::send_pacer::{DueSend, SendPacer};
 use crate::tally::Tally;
 use crate::worker::BenchSession;
 use crate::{payload, wall_millis};
@@ -37,6 +40,11 @@ pub struct BenchRocketmqProducer {
     born_millis: i64,
     run: RunId,
     pacer: SendPacer,
+    /// The most messages in a batch, if batches are sent.
+    batch_max: Option<u16>,
+    batch: Vec<u8>,
+    /// The number of messages in each unanswered batch, by its first ticket.
+    batch_lengths: HashMap<u64, u64>,
 }
 
 impl BenchRocketmqProducer {
@@ -46,6 +54,7 @@ impl BenchRocketmqProducer {
         size: usize,
         run: RunId,
         source: SendPacer,
+        batch_max: Option<u16>,
     ) -> BenchRocketmqProducer {
         let key = format!("{:016X}{:016X}", run.0, 0);
         BenchRocketmqProducer {
@@ -57,7 +66,33 @@ impl BenchRocketmqProducer {
             born_millis: 0,
             run,
             pacer: source,
+            batch_max,
+            batch: Vec::new(),
+            batch_lengths: HashMap::new(),
         }
+    }
+
+    fn stamp(&mut self, departure: DueSend) {
+        self.number_key(departure.ticket);
+        payload::stamp(&mut self.body, self.run, departure.due);
+    }
+
+    /// Makes a batch of the stamped message and those that are due after it; returns their number.
+    fn fill_batch(&mut self, batch_max: u16, now: Nanos) -> Result<u64, String> {
+        self.batch.clear();
+        for length in 1..=batch_max {
+            let item = BatchItem {
+                flag: 0,
+                body: &self.body,
+                properties: str::from_utf8(&self.properties).map_err(|e| e.to_string())?,
+            };
+            item.encode(&mut self.batch).map_err(|e| e.to_string())?;
+            match (length < batch_max).then(|| self.pacer.next_send(now)) {
+                Some(Some(departure)) => self.stamp(departure),
+                Some(None) | None => return Ok(length.into()),
+            }
+        }
+        Ok(0)
     }
 
     fn number_key(&mut self, number: u64) {
@@ -78,18 +113,17 @@ impl BenchSession for BenchRocketmqProducer {
         tally: &mut Tally,
         _out: &mut Vec<u8>,
     ) -> Result<usize, String> {
-        let source = &mut self.pacer;
         decode_all(input, |command| {
-            let ticket = u64::try_from(command.opaque.0).unwrap_or(0);
-            // Answers to heartbeats: their opaques are not tickets.
-            let Some(due) = source.confirm(ticket) else {
-                return Ok(());
-            };
-            if command.code == ResponseCode::Success.to_wire() {
-                tally.confirmed(due, now);
-            } else {
-                let remark = command.remark.as_deref().unwrap_or_default();
-                tally.refused(|| refusal(command.code, remark));
+            let first = u64::try_from(command.opaque.0).unwrap_or(0);
+            let length = self.batch_lengths.remove(&first).unwrap_or(1);
+            // The opaques of heartbeats are not tickets.
+            for due in (first..first + length).filter_map(|ticket| self.pacer.confirm(ticket)) {
+                if command.code == ResponseCode::Success.to_wire() {
+                    tally.confirmed(due, now);
+                } else {
+                    let remark = command.remark.as_deref().unwrap_or_default();
+                    tally.refused(|| refusal(command.code, remark));
+                }
             }
             Ok(())
         })
@@ -107,11 +141,19 @@ impl BenchSession for BenchRocketmqProducer {
         if self.born_millis == 0 || departure.ticket.is_multiple_of(CLOCK_EVERY) {
             self.born_millis = wall_millis();
         }
-        self.number_key(departure.ticket);
-        payload::stamp(&mut self.body, self.run, departure.due);
+        self.stamp(departure);
+        let (code, length, body) = match self.batch_max {
+            None => (RequestCode::SendMessageV2, 1, &self.body),
+            Some(batch_max) => {
+                let length = self.fill_batch(batch_max, now)?;
+                if self.pacer.is_answered() {
+                    self.batch_lengths.insert(departure.ticket, length);
+                }
+                (RequestCode::SendBatchMessage, length, &self.batch)
+            }
+        };
         let opaque = i32::try_from(departure.ticket);
         let opaque = Opaque(opaque.map_err(|_| "out of opaques")?);
-        let code = RequestCode::SendMessageV2;
         let prefix = if self.pacer.is_answered() {
             Prefix::request(code, opaque, VERSION)
         } else {
@@ -129,14 +171,14 @@ impl BenchSession for BenchRocketmqProducer {
             properties: Some(properties.into()),
             reconsume_times: Some(0),
             unit_mode: Some(false),
-            batch: Some(false),
+            batch: Some(self.batch_max.is_some()),
             ..SendMessageV2::default()
         };
-        append(prefix, &header, &self.body, out)?;
+        append(prefix, &header, body, out)?;
         self.next_target = (self.next_target + 1) % self.targets.len();
-        tally.counts.sent += 1;
+        tally.counts.sent += length;
         if !self.pacer.is_answered() {
-            tally.unanswered();
+            (0..length).for_each(|_| tally.unanswered());
         }
         Ok(true)
     }

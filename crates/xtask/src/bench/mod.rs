@@ -17,6 +17,7 @@
 //! - Context switches of threads that end during the measurement are missing.
 
 mod activemq_features;
+mod backlog;
 mod cluster;
 mod cluster_layout;
 mod compare;
@@ -39,12 +40,13 @@ pub use instructions::line as instructions_line;
 
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
-                         [rocketmq-features] [memory] [routing] [operator] [instructions] [--seconds N]
+                         [rocketmq-features] [memory] [backlog] [routing] [operator] [instructions] [--seconds N]
                          [--warmup N] [--rounds N] [--only TEXT] [--quick] [--long] [--troika FILE]";
 
 pub const HELP: &str =
     "bench   beside the real brokers, as a cluster, memory, the operator's jobs: all of these if none is named;
-        writes docs/benchmarks.md and docs/images. amqp-features, routing and instructions are only printed
+        writes docs/benchmarks.md and docs/images. amqp-features, routing and instructions are only printed.
+        backlog needs 40 GB of disk
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
         --rounds N   runs of each broker, in turn; medians are reported (3)
         --only X     only comparisons whose name contains X; prints, leaves the documents alone
@@ -65,13 +67,15 @@ pub enum BenchSubject {
     RocketmqFeatures,
     Cluster,
     Memory,
+    /// 100 million messages in a topic. It needs 40 GB of disk, and so runs only by name.
+    Backlog,
     Routing,
     Operator,
     Instructions,
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 11] = [
+    const ALL: [BenchSubject; 12] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Openwire,
@@ -80,6 +84,7 @@ impl BenchSubject {
         BenchSubject::RocketmqFeatures,
         BenchSubject::Cluster,
         BenchSubject::Memory,
+        BenchSubject::Backlog,
         BenchSubject::Routing,
         BenchSubject::Operator,
         BenchSubject::Instructions,
@@ -103,6 +108,7 @@ impl BenchSubject {
             BenchSubject::RocketmqFeatures => "rocketmq-features",
             BenchSubject::Cluster => "cluster",
             BenchSubject::Memory => "memory",
+            BenchSubject::Backlog => "backlog",
             BenchSubject::Routing => "routing",
             BenchSubject::Operator => "operator",
             BenchSubject::Instructions => "instructions",
@@ -185,7 +191,8 @@ impl BenchPlan {
         }
         if plan.subjects.is_empty() {
             plan.subjects = BenchSubject::ALL.to_vec();
-            plan.subjects.retain(|subject| subject.is_in_manual());
+            plan.subjects
+                .retain(|subject| subject.is_in_manual() && *subject != BenchSubject::Backlog);
         }
         Ok(plan)
     }
@@ -215,6 +222,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::RocketmqFeatures => rocketmq_features::run(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
             BenchSubject::Memory => memory::run(&plan)?,
+            BenchSubject::Backlog => backlog::run(&plan)?,
             BenchSubject::Routing => routing::run()?,
             BenchSubject::Operator => operator::run(&plan)?,
             BenchSubject::Instructions => println!("{}", instructions::line()?),
