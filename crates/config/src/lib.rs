@@ -414,6 +414,9 @@ impl ServerConfig {
                 .listeners
                 .close_default_at(ListenersConfig::vip_beside(port));
         }
+        if config.rocketmq.name_server_only && config.listeners.is_usual(ListenerName::Grpc) {
+            config.listeners.grpc = OptionalPort::Closed;
+        }
         if let Some(cluster) = &mut config.cluster {
             config.listeners.close_default_at(cluster.listen_port());
             cluster.cookie = node

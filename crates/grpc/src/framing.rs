@@ -36,7 +36,11 @@ pub enum ReplyStream {
 
 /// Counts its large frames until they are written. Empty by default.
 #[derive(Default)]
-pub struct ResponseBody(Option<(Pin<Box<EncodeBody<BytesCodec, ReplyStream>>>, HeldBytes)>);
+pub struct ResponseBody {
+    encoded: Option<(Pin<Box<EncodeBody<BytesCodec, ReplyStream>>>, HeldBytes)>,
+    /// Called when hyper has taken all messages. Dropped if the client cancels the call before that.
+    pub on_end: Option<Box<dyn FnOnce()>>,
+}
 
 /// Takes the announced length of each message from the connection's budget, before tonic allocates it.
 struct MeteredBody {
@@ -66,7 +70,10 @@ pub fn requests(body: Incoming, bytes_max: usize, held: &HeldBytes) -> Streaming
 
 pub fn response(replies: ReplyStream, held: &HeldBytes) -> Response<ResponseBody> {
     let body = EncodeBody::new_server(BytesCodec, replies, None, Default::default(), None);
-    let mut response = Response::new(ResponseBody(Some((Box::pin(body), held.clone()))));
+    let mut response = Response::new(ResponseBody {
+        encoded: Some((Box::pin(body), held.clone())),
+        on_end: None,
+    });
     let grpc = HeaderValue::from_static("application/grpc");
     response.headers_mut().insert(CONTENT_TYPE, grpc);
     response
@@ -99,7 +106,8 @@ impl Body for ResponseBody {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, CallStatus>>> {
-        let Some((body, held)) = &mut self.get_mut().0 else {
+        let ResponseBody { encoded, on_end } = self.get_mut();
+        let Some((body, held)) = encoded else {
             return Poll::Ready(None);
         };
         let counted = |bytes: Bytes| match bytes.len() {
@@ -110,11 +118,18 @@ impl Body for ResponseBody {
             }),
         };
         let frame = body.as_mut().poll_frame(cx);
+        if matches!(&frame, Poll::Ready(Some(Ok(frame))) if frame.is_trailers())
+            && let Some(on_end) = on_end.take()
+        {
+            on_end();
+        }
         frame.map_ok(|frame| frame.map_data(counted))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.0.as_ref().is_none_or(|(body, _)| body.is_end_stream())
+        self.encoded
+            .as_ref()
+            .is_none_or(|(body, _)| body.is_end_stream())
     }
 }
 

@@ -12,7 +12,7 @@
 //! Invariants:
 //! - A connection to the front end belongs to one client's socket, and each ends with the other.
 //! - Receipts and transaction ids contain all that is needed to use them, on any connection and after an election.
-//! - No request body is read before the front end has accepted credentials on its connection.
+//! - No request body is read before the front end has accepted the credentials of its call.
 //! - The size of a request, and that of its decoded form, is checked before the memory is allocated.
 //!
 //! Caveats: leases are renewed only while the connection that received them lasts. Compressed calls, lite topics,

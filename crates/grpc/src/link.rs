@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
+use remoting::frame::HEADER_BYTES_MAX;
 use remoting::grpc::opaque_in;
 use remoting::header::Header;
 use remoting::{
@@ -19,7 +20,7 @@ use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 
 use crate::proto::{Status, code};
-use crate::socket::SCRATCH;
+use crate::socket::{SCRATCH, recycle, reuse};
 use crate::translate::metadata::CallMetadata;
 use crate::translate::refusal;
 
@@ -57,7 +58,7 @@ pub struct FrontendRequest<'a> {
 }
 
 /// A request that is on its way, or was refused at once.
-pub struct AwaitedAnswer(Result<oneshot::Receiver<FrontendAnswer>, Status>);
+pub struct AwaitedAnswer(Result<(Opaque, oneshot::Receiver<FrontendAnswer>), Status>);
 
 /// One whole frame.
 pub struct FrontendAnswer(pub Bytes);
@@ -144,7 +145,8 @@ impl FrontendLink {
             }
             state.sent += ready!(Pin::new(&mut *socket).poll_write(cx, &state.out[state.sent..]))?;
         }
-        (state.out, state.sent) = (Vec::new(), 0);
+        recycle(&mut state.out);
+        state.sent = 0;
         Poll::Ready(Ok(()))
     }
 
@@ -214,7 +216,7 @@ impl FrontendLinkState {
         &mut self,
         request: FrontendRequest<'_>,
         fields: &dyn Fn(&mut FrameWriter<'_, '_>),
-    ) -> Result<oneshot::Receiver<FrontendAnswer>, Status> {
+    ) -> Result<(Opaque, oneshot::Receiver<FrontendAnswer>), Status> {
         self.check_room()?;
         let opaque = loop {
             self.last_number = self.last_number.wrapping_add(1);
@@ -233,16 +235,17 @@ impl FrontendLinkState {
             serialization: Serialization::Binary,
         };
         let start = self.out.len();
+        reuse(&mut self.out);
         self.out.reserve(512 + request.body.len());
         let mut writer = FrameWriter::begin(&mut self.out, prefix);
         fields(&mut writer);
         request.caller.sign(&mut writer);
         // The front end would close the connection for a header above its limit.
         let written = writer.finish_with(request.body);
-        if let Err(error) = written.and_then(|_| {
-            RemotingDecoder::default()
-                .feed(&self.out[start..])
-                .map(drop)
+        let frame = &self.out[start..];
+        if let Err(error) = written.and_then(|_| match frame.len() > HEADER_BYTES_MAX {
+            true => RemotingDecoder::default().feed(frame).map(drop),
+            false => Ok(()),
         }) {
             self.out.truncate(start);
             return Err(Status::new(code::PAYLOAD_TOO_LARGE, error.to_string()));
@@ -250,7 +253,7 @@ impl FrontendLinkState {
         let (sender, receiver) = oneshot::channel();
         self.waiting.insert(opaque, sender);
         self.wake();
-        Ok(receiver)
+        Ok((opaque, receiver))
     }
 
     fn wake(&self) {
@@ -261,9 +264,14 @@ impl FrontendLinkState {
 }
 
 impl AwaitedAnswer {
+    /// The number of the request, unless it was refused.
+    pub fn opaque(&self) -> Result<Opaque, Status> {
+        self.0.as_ref().map(|it| it.0).map_err(Status::clone)
+    }
+
     /// The answer, whatever its code.
     pub async fn any(self) -> Result<FrontendAnswer, Status> {
-        self.0?.await.map_err(|_| closed())
+        self.0?.1.await.map_err(|_| closed())
     }
 
     /// `special` has the gRPC codes that this request gives to some of the front end's.

@@ -1,7 +1,7 @@
 //! What the calls of one connection share. Several clients of one process may use the same connection.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
@@ -14,7 +14,7 @@ use crate::budget::HeldBytes;
 use crate::calls::{RenewedLeases, TelemetryClients};
 use crate::link::{FrontendLink, FrontendRequest};
 use crate::proto::{Status, code};
-use crate::translate::metadata::CallMetadata;
+use crate::translate::metadata::{CallMetadata, CallSignature};
 use crate::translate::refusal::internal;
 
 /// Calls that are refused before the first one is accepted. Then the connection is closed.
@@ -24,6 +24,8 @@ const BACKLOG_BYTES_MAX: usize = 32 << 20;
 /// A changed group takes effect after this time.
 const GROUP_AGE_MAX: Duration = Duration::from_secs(1);
 const CACHED_GROUPS_MAX: usize = 64;
+/// A client's signature changes every second.
+const CACHED_SIGNATURES_MAX: usize = 16;
 
 pub struct GrpcSession {
     /// The address that the client has dialled.
@@ -37,6 +39,8 @@ pub struct GrpcSession {
     /// Counts sent messages, from a different start for each connection.
     pub turn: Cell<u16>,
     is_authenticated: Cell<bool>,
+    /// The last accepted signatures with their users, newest first.
+    signers: RefCell<VecDeque<(Option<CallSignature>, Rc<str>)>>,
     /// Each call that waits for the check of its credentials has a clone.
     admissions: Rc<()>,
     refusals: Cell<usize>,
@@ -56,6 +60,7 @@ impl GrpcSession {
             last_call: Cell::new(Instant::now()),
             turn: Cell::new(now_ms() as u16),
             is_authenticated: Cell::new(false),
+            signers: RefCell::default(),
             admissions: Rc::default(),
             refusals: Cell::new(0),
             broker_names: RefCell::default(),
@@ -69,17 +74,30 @@ impl GrpcSession {
         (!self.is_authenticated.get()).then_some(is_idle.into())
     }
 
-    /// Checks credentials until some were accepted. The front end checks those of each request, too.
-    pub async fn admit(&self, caller: &CallMetadata) -> Result<(), Status> {
-        self.last_call.set(Instant::now());
-        if !self.is_authenticated.get() {
+    /// Finds the user of a call. The front end checks each request, too, but a call also changes this session.
+    pub async fn admit(&self, mut caller: CallMetadata) -> Result<CallMetadata, Status> {
+        caller.user = self.known_user(&caller);
+        if caller.user.is_none() {
             let _waiting = Rc::clone(&self.admissions);
-            let described = self.describe(caller, None, None).await;
+            let described = self.describe(&caller, None, None).await;
             self.link.wake();
-            described?;
+            let user = Rc::<str>::from(described?.user);
             self.is_authenticated.set(true);
+            if self.known_user(&caller).is_none() {
+                let mut signers = self.signers.borrow_mut();
+                signers.truncate(CACHED_SIGNATURES_MAX - 1);
+                signers.push_front((caller.signature.clone(), Rc::clone(&user)));
+            }
+            caller.user = Some(user);
         }
-        Ok(())
+        self.last_call.set(Instant::now());
+        Ok(caller)
+    }
+
+    fn known_user(&self, caller: &CallMetadata) -> Option<Rc<str>> {
+        let signers = self.signers.borrow();
+        let found = signers.iter().find(|(known, _)| *known == caller.signature);
+        found.map(|(_, user)| Rc::clone(user))
     }
 
     /// Must be called for each call that is refused before it is read.

@@ -17,10 +17,33 @@ use tokio::net::TcpStream;
 pub const PIECE_BYTES: usize = 128 << 10;
 /// Space for the encrypted bytes of one read.
 const RECORDS_BYTES: usize = 64 << 10;
+const SPARE_BUFFERS_MAX: usize = 8;
 
 thread_local! {
     /// All sockets read into it, so that an idle one has no buffer.
     pub static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; PIECE_BYTES + RECORDS_BYTES]);
+    /// Empty buffers for writing, which an idle connection does not keep either.
+    static SPARE: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Gives a buffer the memory of a recycled one, if it has none.
+pub fn reuse(buffer: &mut Vec<u8>) {
+    if buffer.capacity() == 0 {
+        *buffer = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
+    }
+}
+
+/// Leaves a buffer empty and without memory.
+pub fn recycle(buffer: &mut Vec<u8>) {
+    let mut buffer = std::mem::take(buffer);
+    if (1..=2 * PIECE_BYTES).contains(&buffer.capacity()) {
+        buffer.clear();
+        SPARE.with_borrow_mut(|spare| {
+            if spare.len() < SPARE_BUFFERS_MAX {
+                spare.push(buffer);
+            }
+        });
+    }
 }
 
 pub struct GrpcSocket {
@@ -62,7 +85,7 @@ impl GrpcSocket {
             }
             self.unsent.drain(..written);
         }
-        self.unsent = Vec::new();
+        recycle(&mut self.unsent);
         Poll::Ready(Ok(()))
     }
 
@@ -131,6 +154,7 @@ impl hyper::rt::Write for SharedGrpcSocket {
             ready!(socket.poll_send(cx))?;
         }
         let length = bytes.len().min(PIECE_BYTES - socket.unsent.len());
+        reuse(&mut socket.unsent);
         socket.unsent.extend_from_slice(&bytes[..length]);
         Poll::Ready(Ok(length))
     }

@@ -2,6 +2,7 @@
 //!
 //! - A signed request carries the date that the gRPC client has signed, and that signature.
 //! - One connection serves all broker groups. The low byte of `opaque` is the number of a request's group.
+//! - The answer to every pop has the numbers of redeliveries in `orderCountInfo`.
 
 use hmac::{Hmac, Mac};
 use sha1::Sha1;
@@ -12,6 +13,8 @@ use crate::signature::SIGNATURE;
 
 /// The request for a [`GrpcDescription`](crate::body::GrpcDescription).
 pub const DESCRIBE: i32 = 30_001;
+/// Ends the wait of a pop, which is then answered without messages.
+pub const CANCEL_POP: i32 = 30_002;
 
 /// The field with the signed text. Its `Signature` is `hex(HMAC-SHA1(SecretKey, date))`.
 pub const SIGNED_DATE: &str = "grpcDate";
@@ -22,6 +25,19 @@ headers! {
         "clientId" client_id: HeaderText<'a>,
         "topic" topic: Option<HeaderText<'a>>,
         "group" group: Option<HeaderText<'a>>,
+    }
+
+    /// [`CANCEL_POP`].
+    GrpcCancelPop {
+        "popOpaque" opaque: i32,
+    }
+
+    /// The fields of 36. It makes a dead letter of the message that a lease is for.
+    GrpcDeadLetter<'a> {
+        "group" group: HeaderText<'a>,
+        "topic" topic: HeaderText<'a>,
+        "queueId" queue_id: i32,
+        "queueOffset" queue_offset: i64,
     }
 
     /// Further fields of 310, from which the front end chooses the queue.

@@ -35,6 +35,8 @@ pub enum LeaseCommand {
     },
     /// Answered with [`LeaseAnswer::Waiting`].
     CountWaiting { token: Token, source: LeaseSource },
+    /// Answers the session's take with this token without messages, unless it has some. It has no answer of its own.
+    CancelTake { take: Token, source: LeaseSource },
 }
 
 impl From<LeaseCommand> for Command {

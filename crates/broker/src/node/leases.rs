@@ -64,6 +64,13 @@ impl Node {
                 let answer = CommandAnswer::Lease(LeaseAnswer::Progress { cursor, next });
                 return context.answer(session, token, Ok(answer));
             }
+            LeaseCommand::CancelTake { take, source } => {
+                if shard.dispatch.group_leases.cancel(session, take, source) {
+                    let answer = CommandAnswer::Lease(LeaseAnswer::Taken(Box::default()));
+                    context.answer(session, take, Ok(answer));
+                }
+                return;
+            }
             LeaseCommand::CountWaiting { token, source } => {
                 let answer =
                     LeaseAnswer::Waiting(shard.dispatch.group_leases.waiting.count(source));

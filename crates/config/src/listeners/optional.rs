@@ -107,11 +107,12 @@ impl ListenersConfig {
         (self.amqp, self.openwire) != (AMQP_PORT, OPENWIRE_PORT)
     }
 
-    /// Whether STOMP has no port only because the defaults are left to another broker.
-    pub fn leaves_defaults(&self) -> bool {
-        self.is_beside_another()
-            && self.is_usual(ListenerName::Stomp)
-            && !self.open().any(|(name, _)| name.serves_stomp())
+    /// The protocols that have no port only because the defaults are left to another broker: STOMP, and gRPC.
+    pub fn left_defaults(&self) -> (bool, bool) {
+        let is_left = |name| self.is_beside_another() && self.is_usual(name);
+        let has_stomp = self.open().any(|(name, _)| name.serves_stomp());
+        let stomp = is_left(ListenerName::Stomp) && !has_stomp;
+        (stomp, is_left(ListenerName::Grpc))
     }
 
     /// A default gives way to any other listener, and to another broker.
@@ -232,6 +233,26 @@ mod tests {
             format!("{name}={port}{}", String::from_iter(marks.map(|it| it.0)))
         });
         Vec::from_iter(words).join(" ")
+    }
+
+    #[test]
+    fn grpc_has_its_default_port_unless_another_broker_may_need_it() {
+        for (text, port, left) in [
+            ("", Some(8081), (false, false)),
+            ("listeners.amqp = 1", None, (true, true)),
+            ("listeners = { amqp = 1, grpc = 2 }", Some(2), (true, false)),
+            ("listeners = { amqp = 1, stomp = 2 }", None, (false, true)),
+            ("rocketmq.name_server_only = true", None, (false, false)),
+            (
+                "rocketmq.name_server_only = true\nlisteners.grpc = 8081",
+                Some(8081),
+                (false, false),
+            ),
+        ] {
+            let config = parse(text).unwrap();
+            let found = (config.port(ListenerName::Grpc), config.left_defaults());
+            assert_eq!(found, (port, left), "{text}");
+        }
     }
 
     #[test]

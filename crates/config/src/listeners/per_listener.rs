@@ -46,10 +46,14 @@ impl<T: Serialize> Serialize for PerListener<T> {
 }
 
 impl ListenersConfig {
-    /// The addresses of a listener.
+    /// The addresses of a listener. Without its own, gRPC has those of remoting.
     pub fn hosts(&self, name: ListenerName) -> &[ListenHost] {
         let own = self.entry(&self.bind_of, name);
-        own.map_or(&self.bind, |hosts| &hosts.0)
+        match own {
+            Some(hosts) => &hosts.0,
+            None if name == ListenerName::Grpc => self.hosts(ListenerName::Remoting),
+            None => &self.bind,
+        }
     }
 
     /// `None` if only `limits.connections` applies.
@@ -112,6 +116,18 @@ mod tests {
         assert_eq!(config.hosts(ListenerName::Amqp), config.bind);
         let limits = [ListenerName::Openwire, ListenerName::Stomp];
         assert_eq!(limits.map(|it| config.connections_max(it)), [Some(3), None]);
+    }
+
+    #[test]
+    fn grpc_is_where_remoting_is_unless_it_has_an_entry() {
+        let text = "bind = '0.0.0.0'\nbind_of.remoting = '::1'";
+        for (more, like) in [
+            ("", ListenerName::Remoting),
+            ("bind_of.grpc = '0.0.0.0'", ListenerName::Amqp),
+        ] {
+            let config = parse(&format!("{text}\n{more}")).unwrap();
+            assert_eq!(config.hosts(ListenerName::Grpc), config.hosts(like));
+        }
     }
 
     #[test]

@@ -41,6 +41,7 @@ impl RocketmqConnection {
             | RequestContinuation::Moved(_)
             | RequestContinuation::Direct(_)
             | RequestContinuation::SendBack(_)
+            | RequestContinuation::DeadLetter(..)
             | RequestContinuation::Recall(_)
             | RequestContinuation::Tool(_)
             | RequestContinuation::View(_)
@@ -59,6 +60,7 @@ impl RocketmqConnection {
             RequestContinuation::Send(_)
             | RequestContinuation::Batch(_)
             | RequestContinuation::SentBack
+            | RequestContinuation::DeadLetter(..)
             | RequestContinuation::Pull(_) => {
                 if let Err(refusal) = result {
                     responder.refuse(&(&refusal).into(), scope.cx);
@@ -99,6 +101,9 @@ impl RocketmqConnection {
             RequestContinuation::Pull(pull) => self.pulled(responder, *pull, result, scope),
             RequestContinuation::Stats(stats) => self.stats_answered(responder, *stats, scope),
             RequestContinuation::Tool(tool) => self.tool_read(responder, *tool, result, scope),
+            RequestContinuation::DeadLetter(group, position) => {
+                self.dead_letter_read(responder, (group, position), result, scope)
+            }
             // The others do not read.
             RequestContinuation::Send(_)
             | RequestContinuation::Batch(_)

@@ -12,6 +12,7 @@ use remoting::{Language, Version};
 
 use super::memberships::Memberships;
 use super::selection::Selection;
+use crate::access::User;
 
 /// Maximum number of groups per connection, producers and consumers together.
 pub const GROUPS_MAX: usize = 2_048;
@@ -24,6 +25,8 @@ pub const EXPIRY_MS: u64 = 120_000;
 #[derive(Clone, Debug)]
 pub struct RocketmqClient {
     pub id: Box<str>,
+    /// Of its last heartbeat.
+    pub user: Option<User>,
     pub address: SocketAddr,
     /// The address that it has dialled.
     pub broker: SocketAddr,
@@ -145,7 +148,7 @@ impl RocketmqClients {
         }
         let is_large = |data: &ConsumerData| {
             let wanted = data.subscription_data_set.iter();
-            wanted.map(text_bytes).sum::<usize>() > SUBSCRIPTIONS_BYTES_MAX
+            wanted.map(SubscriptionData::held_bytes).sum::<usize>() > SUBSCRIPTIONS_BYTES_MAX
         };
         if heartbeat.consumer_data_set.iter().any(is_large) {
             return Err("subscriptions of one group");
@@ -288,17 +291,6 @@ impl RocketmqClients {
     }
 }
 
-/// The text size of a subscription.
-fn text_bytes(data: &SubscriptionData) -> usize {
-    let tags: usize = data
-        .tags_set
-        .iter()
-        .map(|tag| tag.len() + size_of::<String>())
-        .sum();
-    let codes = data.code_set.len() * size_of::<i32>();
-    size_of::<SubscriptionData>() + data.topic.len() + data.sub_string.len() + tags + codes
-}
-
 impl ConsumerGroupInfo {
     /// Applies a member's subscriptions; returns whether topics were added or removed.
     fn subscribe(&mut self, wanted: &[SubscriptionData]) -> bool {
@@ -330,6 +322,7 @@ mod tests {
     fn client(id: &str, at: u64) -> RocketmqClient {
         RocketmqClient {
             id: id.into(),
+            user: None,
             address: "127.0.0.1:5".parse().unwrap(),
             broker: "127.0.0.1:10911".parse().unwrap(),
             language: Language::Java,

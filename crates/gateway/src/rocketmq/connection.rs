@@ -1,9 +1,10 @@
 //! The state of one connection, which belongs to one client. Requests are handled by methods of
 //! [`RocketmqConnection`] in the file of their subject; [`dispatch`](super::dispatch) lists them.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use broker::command_batch::{Command, KeySearch};
+use broker::command_batch::{Command, KeySearch, LeaseSource};
 use broker::counters::ClientCounters;
 use broker::id::{BrokerGroup, MessageRef, SessionId, Token};
 use remoting::message::OffsetMessageId;
@@ -73,6 +74,8 @@ pub(super) struct RocketmqConnection {
     pub input: RocketmqInput,
     pub deferred: DeferredQuota,
     pub counters: ClientCounters,
+    /// The unanswered pops of a gRPC client, by their opaque numbers.
+    pub cancellable_pops: BTreeMap<i32, (Token, LeaseSource)>,
 }
 
 impl RocketmqConnection {
@@ -101,6 +104,7 @@ impl RocketmqConnection {
             },
             deferred: DeferredQuota::default(),
             counters: ClientCounters::default(),
+            cancellable_pops: BTreeMap::new(),
         }
     }
 

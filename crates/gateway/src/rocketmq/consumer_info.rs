@@ -26,7 +26,7 @@ use super::error::RocketmqError;
 use super::pending::{RequestContinuation, SharedContinuation};
 use super::responder::Responder;
 use super::topic::{self, TopicLookup};
-use crate::access::{Action, Resource};
+use crate::access::{Action, Resource, User};
 use crate::convert::to_rocketmq::RocketmqLocation;
 use crate::frontend::Context;
 
@@ -97,6 +97,7 @@ impl MemberOffsets {
 /// Request 309 while its message is fetched.
 #[derive(Debug)]
 pub struct DirectConsume {
+    user: Option<User>,
     message: MessageRef,
     /// It is in a topic that the user may read.
     is_readable: bool,
@@ -180,6 +181,7 @@ impl RocketmqConnection {
         let known = scope.cx.names.group(group);
         let config = known.map(|group| scope.shared.configs.of(group));
         let direct = DirectConsume {
+            user: self.identity.user().cloned(),
             message,
             is_readable: false,
             session,
@@ -208,6 +210,7 @@ impl RocketmqConnection {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        self.identity.continue_as(direct.user.clone());
         let message = direct.message;
         let connections = &scope.shared.connections;
         let id = connections

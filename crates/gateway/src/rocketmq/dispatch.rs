@@ -111,7 +111,7 @@ impl RocketmqConnection {
                 }
                 result
             }
-            None if self.identity.is_grpc => self.describe(responder, command, scope),
+            None if self.identity.is_grpc => self.execute_private(responder, command, scope),
             None => Err(unsupported(command.code).into()),
         };
         match result {

@@ -1,10 +1,13 @@
 //! What the front end does for the translation of gRPC, which keeps no copy of the topology: it describes topics and
-//! groups, checks the type of a sent message, and chooses its queue. [`remoting::grpc`] has the wire format.
+//! groups, checks the type of a sent message, chooses its queue, cancels pops, and finds the message of a lease.
+//! [`remoting::grpc`] has the wire format.
 
-use broker::id::BrokerGroup;
+use broker::command_batch::{Command, LeaseCommand, PartitionRead};
+use broker::event::ReadResult;
+use broker::id::{BrokerGroup, PartitionId, Position};
 use broker::topology::{Address, PartitionsSpec};
 use remoting::body::{GrpcDescription, QueueData, from_slice, to_vec};
-use remoting::grpc::{self, GrpcDescribe, GrpcPlacement};
+use remoting::grpc::{self, GrpcCancelPop, GrpcDeadLetter, GrpcDescribe, GrpcPlacement};
 use remoting::header::Header;
 use remoting::{CommandRef, ResponseCode};
 
@@ -14,7 +17,9 @@ use super::creation::RequestError;
 use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::group;
+use super::pending::RequestContinuation;
 use super::responder::Responder;
+use super::retry::SendBack;
 use super::topic::{self, TopicExtras, TopicLookup};
 use crate::access::{Action, Resource};
 use crate::frontend::Context;
@@ -27,8 +32,75 @@ impl RocketmqConnection {
         }
     }
 
+    /// The requests that only the translation has.
+    pub fn execute_private(
+        &mut self,
+        responder: Responder,
+        command: &CommandRef<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        if command.code != grpc::CANCEL_POP {
+            return self.describe(responder, command, scope);
+        }
+        let header = GrpcCancelPop::parse(&command.ext)?;
+        if let Some((take, source)) = self.cancellable_pops.remove(&header.opaque) {
+            let cancel = LeaseCommand::CancelTake { take, source };
+            scope.cx.commands.push(self.session, cancel.into());
+        }
+        responder.done(scope.cx);
+        Ok(())
+    }
+
+    /// Request 36. It names the message as a lease does, and needs no retry topic.
+    pub fn dead_letter_leased(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let header = GrpcDeadLetter::parse(&request.command.ext)?;
+        self.authorize(Action::Read, Resource::Group(&header.group), scope)?;
+        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+        let TopicLookup::Topic(address, partitions) =
+            topic::find_in(scope.cx.names, &header.topic, self.broker_group)
+        else {
+            return Err(RocketmqError::no_topic(&header.topic).into());
+        };
+        let number = u32::try_from(header.queue_id).ok();
+        let number = number.filter(|number| *number < partitions.read);
+        let offset = u64::try_from(header.queue_offset).ok().map(Position);
+        let (number, offset) = number.zip(offset).ok_or_else(no_leased_message)?;
+        let read = PartitionRead {
+            partition: PartitionId::new(address.id, self.broker_group, number),
+            offset,
+            messages_max: 1,
+            bytes_max: 1,
+            tags: None,
+            filter: None,
+            wait_until: None,
+        };
+        let continuation = RequestContinuation::DeadLetter(header.group.as_ref().into(), offset);
+        let command = |token| Command::Read { token, read };
+        Ok(scope.ask_broker(request.responder, continuation, command)?)
+    }
+
+    pub fn dead_letter_read(
+        &mut self,
+        responder: Responder,
+        (group, position): (Box<str>, Position),
+        result: &ReadResult,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        match result.messages.first().filter(|(at, _)| *at == position) {
+            Some((_, message)) => {
+                let send_back = SendBack::dead_letter(*message, group);
+                self.send_back_again(responder, send_back, Vec::new(), scope);
+            }
+            None => responder.refuse(&no_leased_message(), scope.cx),
+        }
+    }
+
     /// [`grpc::DESCRIBE`]. Without a topic and a group, it only checks the credentials.
-    pub fn describe(
+    fn describe(
         &mut self,
         responder: Responder,
         command: &CommandRef<'_>,
@@ -42,13 +114,14 @@ impl RocketmqConnection {
         let mut description = GrpcDescription {
             body_bytes_max: settings.message_bytes_max as i32,
             broker_names: names.map(str::to_owned).collect(),
+            user: self.identity.user_name().to_string(),
             ..GrpcDescription::default()
         };
         if let Some(name) = &header.topic {
             self.authorize(Action::Write, Resource::Address(name), scope)
                 .or_else(|_| self.authorize(Action::Read, Resource::Address(name), scope))?;
             let (address, partitions) = find_topic(name, scope.shared, scope.cx)?;
-            description.message_type = only_type(partitions);
+            description.message_type = only_type(partitions).map(str::to_owned);
             let queues = routed(address, scope.shared).map(|(group, partitions, perm)| QueueData {
                 broker_name: scope.shared.settings.broker_name(group).to_owned(),
                 perm: perm as i32,
@@ -77,8 +150,8 @@ impl RocketmqConnection {
     ) -> Result<i32, RocketmqError> {
         let placement = GrpcPlacement::parse(&request.command.ext)?;
         let (address, partitions) = find_topic(name, scope.shared, scope.cx)?;
-        let sent = &placement.message_type;
-        if let Some(wanted) = only_type(partitions).filter(|wanted| wanted != sent) {
+        let sent: &str = &placement.message_type;
+        if let Some(wanted) = only_type(partitions).filter(|wanted| *wanted != sent) {
             let remark = format!("topic[{name}] takes {wanted} messages, and this one is {sent}");
             return Err(RocketmqError::new(ResponseCode::IllegalOperation, remark));
         }
@@ -141,11 +214,14 @@ fn routed<'t>(
 }
 
 /// `None` if the topic takes messages of all types.
-fn only_type(partitions: &PartitionsSpec) -> Option<String> {
-    let kind = TopicExtras::of(partitions)
-        .attributes
-        .remove("message.type");
-    kind.filter(|kind| !matches!(kind.as_str(), "MIXED" | "UNSPECIFIED"))
+fn only_type(partitions: &PartitionsSpec) -> Option<&str> {
+    let kind = TopicExtras::attribute(partitions, "message.type");
+    kind.filter(|kind| !matches!(*kind, "MIXED" | "UNSPECIFIED"))
+}
+
+fn no_leased_message() -> RocketmqError {
+    let remark = "the queue has no message at the offset of the receipt";
+    RocketmqError::new(ResponseCode::NoMessage, remark)
 }
 
 /// Lamping and Veach's jump hash, with the arithmetic that Apache's proxy uses: a message group has the same queue

@@ -47,6 +47,7 @@ impl RocketmqConnection {
             .log_client(self.session, &heartbeat.client_id, scope.cx);
         let client = RocketmqClient {
             id: heartbeat.client_id.as_str().into(),
+            user: self.identity.user().cloned(),
             address: self.identity.peer().remote,
             broker: self.identity.peer().local,
             language: responder.language,

@@ -51,7 +51,12 @@ impl ClientIdentity {
         self.signer.as_ref().or(self.anonymous.as_ref())
     }
 
-    /// The name of that user; empty if there is none.
+    /// Goes back to the user of an earlier request: others may have signed requests since.
+    pub fn continue_as(&mut self, user: Option<User>) {
+        self.signer = user;
+    }
+
+    /// The name of the current user; empty if there is none.
     pub fn user_name(&self) -> Arc<str> {
         let name = self.user().map(|user| Arc::clone(&user.name));
         name.unwrap_or_default()

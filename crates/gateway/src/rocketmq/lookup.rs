@@ -17,11 +17,13 @@ use super::error::RocketmqError;
 use super::pending::RequestContinuation;
 use super::responder::Responder;
 use super::topic;
+use crate::access::User;
 use crate::convert::to_rocketmq::RocketmqLocation;
 
 /// A lookup in progress.
 #[derive(Clone, Debug)]
 pub struct MessageLookup {
+    user: Option<User>,
     message: MessageRef,
     /// The message's queue positions, once known. A delayed message has none yet.
     positions: Option<Vec<FoundMessage>>,
@@ -40,6 +42,7 @@ impl RocketmqConnection {
             .and_then(MessageRef::from_u64);
         let message = message.ok_or_else(|| no_message(header.offset))?;
         let view = MessageLookup {
+            user: self.identity.user().cloned(),
             message,
             positions: None,
         };
@@ -58,10 +61,12 @@ impl RocketmqConnection {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        self.identity.continue_as(view.user.clone());
         let message = view.message;
         let next = match (result, view.positions) {
             (Ok(CommandAnswer::Found(places)), None) => {
                 let view = Box::new(MessageLookup {
+                    user: view.user,
                     message,
                     positions: Some(places),
                 });

@@ -47,6 +47,8 @@ pub enum RequestContinuation {
     SendBack(Box<retry::SendBack>),
     /// A message sent back for a retry is being stored.
     SentBack,
+    /// A dead letter of this group is being read at this position.
+    DeadLetter(Box<str>, Position),
     /// The recall of the message with this unique key is being stored.
     Recall(Box<str>),
     View(Box<lookup::MessageLookup>),

@@ -27,13 +27,14 @@ use super::retry_limit::{FIRST_LEVEL, retries_max};
 use super::storing::StoreTarget;
 use super::topic::{self, TopicLookup};
 use super::{delivery, group};
-use crate::access::{Action, Resource};
+use crate::access::{Action, Resource, User};
 use crate::convert::to_rocketmq::RocketmqLocation;
 use crate::partition::Order;
 
 /// A message to be retried.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SendBack {
+    user: Option<User>,
     message: MessageRef,
     /// It is in a topic that the user may read.
     is_readable: bool,
@@ -43,12 +44,29 @@ pub struct SendBack {
     retries_max: i32,
 }
 
+impl SendBack {
+    /// For a message that the user may read.
+    pub fn dead_letter(message: MessageRef, group: Box<str>) -> SendBack {
+        SendBack {
+            user: None,
+            message,
+            is_readable: true,
+            group,
+            delay_level: -1,
+            retries_max: 0,
+        }
+    }
+}
+
 impl RocketmqConnection {
     pub fn send_back(
         &mut self,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
+        if self.identity.is_grpc {
+            return self.dead_letter_leased(request, scope);
+        }
         let header = ConsumerSendMsgBack::parse(&request.command.ext)?;
         let responder = request.responder;
         self.authorize(Action::Read, Resource::Group(&header.group), scope)?;
@@ -73,6 +91,7 @@ impl RocketmqConnection {
             .and_then(MessageRef::from_u64);
         let message = message.ok_or_else(|| unreadable(header.offset))?;
         let send_back = SendBack {
+            user: self.identity.user().cloned(),
             message,
             is_readable: false,
             group: header.group.as_ref().into(),
@@ -124,6 +143,7 @@ impl RocketmqConnection {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        self.identity.continue_as(send_back.user.clone());
         let message = send_back.message;
         let stop = match result {
             Ok(CommandAnswer::Message(_))

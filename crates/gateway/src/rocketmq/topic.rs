@@ -270,6 +270,17 @@ impl TopicExtras {
         TopicExtras::decode(&partitions.attributes).unwrap_or_default()
     }
 
+    /// One attribute, without copying any.
+    pub fn attribute<'p>(partitions: &'p PartitionsSpec, key: &str) -> Option<&'p str> {
+        let mut reader = ByteReader::new(&partitions.attributes);
+        reader.u8().ok().filter(|it| *it == EXTRAS_VERSION)?;
+        reader.flag().ok()?;
+        reader.signed().ok()?;
+        let count = reader.count().ok()?;
+        let mut pairs = (0..count).map_while(|_| reader.str().ok().zip(reader.str().ok()));
+        pairs.find_map(|(known, value)| (known == key).then_some(value))
+    }
+
     fn decode(bytes: &[u8]) -> Result<TopicExtras, Undecodable> {
         let mut reader = ByteReader::new(bytes);
         if reader.u8()? != EXTRAS_VERSION {

@@ -6,13 +6,16 @@ use remoting::RequestCode;
 use remoting::header::send::CheckTransactionState;
 use remoting::message::RemotingRecord as Stored;
 
+use super::clients::RocketmqClient;
 use super::coordinator::RocketmqCoordinator;
 use super::half_messages::{DecisionEntry, DueStep, TransactionPhase};
 use super::half_record::HalfRecord;
+use super::identity::ClientIdentity;
 use super::message::SystemProperties;
 use super::topic;
 use super::transaction::{TransactionOutcome, TransactionTask};
-use crate::frontend::Context;
+use crate::access::{Action, Resource};
+use crate::frontend::{Context, Peer, Protocol};
 
 /// Maximum number of producers checked per round.
 const CHECKS_MAX: usize = 10_000;
@@ -78,10 +81,15 @@ impl RocketmqCoordinator {
         // A different producer for each check: a connected one may not know the transaction.
         let index = checks as usize;
         let group = self.clients.producer_group(half.producer_group());
-        let session = group
-            .and_then(|members| members.keys().nth(index % members.len().max(1)))
-            .copied();
-        let Some(session) = session else { return };
+        let members = group.into_iter().flatten();
+        // Anyone can join a producer group, and the request contains the message.
+        let senders = members.filter(|(_, client)| may_send(client, half.topic(), cx));
+        let senders = Vec::from_iter(senders.take(index + 1));
+        let Some(&(&session, client)) = senders.get(index % senders.len().max(1)) else {
+            return;
+        };
+        let is_grpc = cx.connections.is_grpc(session);
+        let grpc_user = client.user.as_ref().filter(|_| is_grpc);
         let Some(record) = cx.record(message) else {
             return;
         };
@@ -113,9 +121,21 @@ impl RocketmqCoordinator {
             msg_id: Some(unique.into()),
             transaction_id: Some(unique.into()),
             offset_msg_id: Some(offset_id.into()),
+            grpc_user: grpc_user.map(|user| (&*user.name).into()),
         };
         let code = RequestCode::CheckTransactionState;
         self.connections
             .send_oneway(session, code, &header, &body, cx);
     }
+}
+
+fn may_send(client: &RocketmqClient, topic: &str, cx: &Context<'_>) -> bool {
+    let peer = Peer {
+        protocol: Protocol::Rocketmq,
+        remote: client.address,
+        local: client.broker,
+    };
+    let mut identity = ClientIdentity::new(peer, cx.access);
+    identity.continue_as(client.user.clone());
+    identity.may(Action::Write, Resource::Address(topic), cx)
 }

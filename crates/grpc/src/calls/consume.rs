@@ -1,10 +1,11 @@
 //! The calls of consumers, which become POP requests.
 
+use std::pin::pin;
 use std::rc::Rc;
 
+use remoting::grpc::{CANCEL_POP, GrpcCancelPop, GrpcDeadLetter};
 use remoting::header::Header;
 use remoting::header::pop::{AckMessage, ChangeInvisibleTime, ChangeInvisibleTimeResponse};
-use remoting::header::send::ConsumerSendMsgBack;
 use remoting::{RequestCode, ResponseCode};
 use tokio::sync::oneshot;
 
@@ -35,6 +36,32 @@ pub struct LeaseHolder {
     pub caller: Rc<CallMetadata>,
     pub group: Rc<str>,
     topic: String,
+}
+
+/// The leases of messages that are on their way to a client. Dropping it releases them.
+pub struct UnsentLeases {
+    session: Rc<GrpcSession>,
+    holder: Rc<LeaseHolder>,
+    receipts: Vec<PopReceipt>,
+}
+
+impl UnsentLeases {
+    /// The messages are sent.
+    pub fn keep(mut self) {
+        self.receipts.clear();
+    }
+}
+
+impl Drop for UnsentLeases {
+    fn drop(&mut self) {
+        for receipt in &self.receipts {
+            self.session
+                .leases
+                .borrow_mut()
+                .remove(&self.holder, *receipt);
+            self.holder.extend(&self.session, receipt, RELEASE_MS);
+        }
+    }
 }
 
 impl LeaseHolder {
@@ -84,16 +111,18 @@ impl LeaseHolder {
 
     /// The lease ends only after the copy is stored.
     async fn dead_letter(&self, session: &GrpcSession, receipt: &PopReceipt) -> Result<(), Status> {
-        let header = ConsumerSendMsgBack {
-            offset: receipt.physical_offset,
+        let header = GrpcDeadLetter {
             group: (&*self.group).into(),
-            delay_level: -1,
-            max_reconsume_times: Some(0),
-            ..ConsumerSendMsgBack::default()
+            topic: self.topic.as_str().into(),
+            queue_id: receipt.queue_id,
+            queue_offset: receipt.offset,
         };
         let request = self.request(RequestCode::ConsumerSendMsgBack, receipt);
-        let special = [(ResponseCode::SystemError, code::INVALID_RECEIPT_HANDLE)];
-        session.link.ask(request, &header).success(&special).await?;
+        session
+            .link
+            .ask(request, &header)
+            .success(DEAD_RECEIPT)
+            .await?;
         self.ack(session, receipt).success(DEAD_RECEIPT).await?;
         Ok(())
     }
@@ -136,17 +165,17 @@ impl GrpcCall {
         let renews = plan.renews;
 
         // A call that the client cancels must not keep its messages invisible, so the request has its own task.
-        let (sender, popped) = oneshot::channel();
-        let (its_session, its_holder) = (Rc::clone(session), Rc::clone(&holder));
+        let (mut sender, popped) = oneshot::channel();
+        let mut leases = UnsentLeases {
+            session: Rc::clone(session),
+            holder,
+            receipts: Vec::new(),
+        };
         tokio::task::spawn_local(async move {
-            let result = pop(&its_session, &its_holder, &plan).await;
-            if let Err(Ok(messages)) = sender.send(result) {
-                for (receipt, _) in &messages {
-                    its_holder.extend(&its_session, receipt, RELEASE_MS);
-                }
-            }
+            let result = pop(&mut leases, &plan, sender.closed()).await;
+            let _ = sender.send(result.map(|messages| (messages, leases)));
         });
-        let messages = popped.await.map_err(internal)??;
+        let (messages, leases) = popped.await.map_err(internal)??;
 
         let status = match messages.is_empty() {
             true => Status::new(code::MESSAGE_NOT_FOUND, "no new message"),
@@ -155,12 +184,13 @@ impl GrpcCall {
         let mut replies = vec![self.reply(&proto::HeartbeatResponse {
             status: Some(status),
         })];
-        for (receipt, reply) in messages {
-            if renews {
-                super::renewal::renew(session, &holder, receipt);
+        replies.extend(messages);
+        if renews {
+            for receipt in &leases.receipts {
+                super::renewal::renew(session, &leases.holder, *receipt);
             }
-            replies.push(reply);
         }
+        self.unsent.set(Some(leases));
         replies.push(self.reply(&ReceiveMessageResponse {
             delivery_timestamp: Some(Timestamp::of_millis(now_ms())),
             ..ReceiveMessageResponse::default()
@@ -244,26 +274,40 @@ impl GrpcCall {
     }
 }
 
-/// Returns the messages for the client, and settles the others. If that fails, they come back.
+/// Returns the messages for the client, adds their receipts to `leases`, and settles the other messages. If that
+/// fails, they come back.
 async fn pop(
-    session: &GrpcSession,
-    holder: &LeaseHolder,
+    leases: &mut UnsentLeases,
     plan: &PopPlan,
-) -> Result<Vec<(PopReceipt, GrpcReply)>, Status> {
+    cancelled: impl Future<Output = ()>,
+) -> Result<Vec<GrpcReply>, Status> {
+    let (session, holder, receipts) = (&*leases.session, &*leases.holder, &mut leases.receipts);
     let request = FrontendRequest::new(RequestCode::PopMessage, &holder.caller);
     let header = plan.header(&holder.group);
-    let answer = session
+    let asked = session
         .link
-        .ask(request.in_group(plan.broker_group), &header)
-        .any()
-        .await?;
+        .ask(request.in_group(plan.broker_group), &header);
+    let cancel = GrpcCancelPop {
+        opaque: asked.opaque()?.0,
+    };
+    let mut answer = pin!(asked.any());
+    let answer = tokio::select! {
+        biased;
+        given = &mut answer => given?,
+        () = cancelled => {
+            // Else it would take the next messages, and use up one of their attempts.
+            session.link.ask(FrontendRequest::private(CANCEL_POP, &holder.caller), &cancel);
+            answer.await?
+        }
+    };
     let (mut delivered, mut exhausted) = (Vec::new(), Vec::new());
     plan.sort(
         &answer.command(),
         &answer.0,
         |receipt, popped| match popped {
             PoppedMessage::Wanted(response) => {
-                delivered.push((receipt, GrpcReply::new(&response, &session.answers)));
+                receipts.push(receipt);
+                delivered.push(GrpcReply::new(&response, &session.answers));
             }
             PoppedMessage::OtherTag => drop(holder.ack(session, &receipt)),
             PoppedMessage::Exhausted => exhausted.push(receipt),

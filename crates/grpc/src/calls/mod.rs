@@ -5,6 +5,7 @@ mod produce;
 mod renewal;
 mod telemetry;
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -44,6 +45,8 @@ enum GrpcMethod {
 pub struct GrpcCall {
     session: Rc<GrpcSession>,
     caller: Rc<CallMetadata>,
+    /// What a receive has taken.
+    unsent: Cell<Option<consume::UnsentLeases>>,
 }
 
 impl GrpcMethod {
@@ -86,25 +89,36 @@ pub async fn answer(
     let caller = CallMetadata::of(&head.headers);
     drop(head);
     let admitted = match caller {
-        Ok(caller) => session.admit(&caller).await.map(|()| Rc::new(caller)),
+        Ok(caller) => session.admit(caller).await.map(Rc::new),
         Err(refusal) => Err(refusal),
     };
     if admitted.is_err() {
         session.count_refusal();
     }
     let held = session.answers.clone();
-    let call = admitted.map(|caller| GrpcCall { session, caller });
-    let replies = match (call, method) {
-        (Ok(call), Some(method)) => call.read_and_execute(method, body).await,
+    let call = admitted.map(|caller| GrpcCall {
+        session,
+        caller,
+        unsent: Cell::new(None),
+    });
+    let (replies, unsent) = match (call, method) {
+        (Ok(call), Some(method)) => (
+            call.read_and_execute(method, body).await,
+            call.unsent.take(),
+        ),
         (Ok(call), None) => return framing::response(call.open_telemetry(body), &held),
-        (Err(refusal), Some(_)) => Err(refusal),
+        (Err(refusal), Some(_)) => (Err(refusal), None),
         (Err(refusal), None) => return telemetry::call_status(refusal).into_http(),
     };
     let replies = replies.unwrap_or_else(|refusal| {
         let status = Some(refusal);
         vec![GrpcReply::new(&HeartbeatResponse { status }, &held)]
     });
-    framing::response(ReplyStream::Complete(replies.into_iter()), &held)
+    let mut response = framing::response(ReplyStream::Complete(replies.into_iter()), &held);
+    if let Some(leases) = unsent {
+        response.body_mut().on_end = Some(Box::new(move || leases.keep()));
+    }
+    response
 }
 
 impl GrpcCall {

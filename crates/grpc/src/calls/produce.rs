@@ -25,7 +25,7 @@ impl GrpcCall {
                 session
                     .clients
                     .borrow_mut()
-                    .add_topic(&self.caller.client_id, message.topic);
+                    .add_topic(&self.caller, message.topic);
             }
             let turn = session.turn.replace(session.turn.get().wrapping_add(1));
             let request = FrontendRequest::new(RequestCode::SendMessageV2, &self.caller);

@@ -1,12 +1,13 @@
 //! Keeps the messages of push consumers invisible while they are being processed.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use super::consume::{DEAD_RECEIPT, LeaseHolder, RELEASE_MS};
 use crate::proto::{Status, code};
 use crate::session::GrpcSession;
+use crate::translate::metadata::CallMetadata;
 use crate::translate::receipt::PopReceipt;
 use crate::translate::receive::{RENEWED_MS, RENEWED_TOTAL_MS};
 
@@ -42,13 +43,18 @@ impl RenewedLeases {
     }
 
     pub fn remove(&mut self, holder: &LeaseHolder, receipt: PopReceipt) {
-        self.leases.remove(&(receipt, Rc::clone(&holder.group)));
+        if let Entry::Occupied(lease) = self.leases.entry((receipt, Rc::clone(&holder.group)))
+            && lease.get().holder.caller.user == holder.caller.user
+        {
+            lease.remove();
+        }
     }
 
     /// Makes the messages of a client that ends visible for the others.
-    pub fn release(&mut self, session: &GrpcSession, client_id: &str) {
+    pub fn release(&mut self, session: &GrpcSession, caller: &CallMetadata) {
         self.leases.retain(|(receipt, _), lease| {
-            let is_released = lease.holder.caller.client_id == client_id;
+            let holder = &lease.holder.caller;
+            let is_released = holder.client_id == caller.client_id && holder.user == caller.user;
             if is_released {
                 lease.holder.extend(session, receipt, RELEASE_MS);
             }

@@ -1,58 +1,79 @@
 //! The clients of a connection: their settings, their heartbeats, and the stream on which the broker asks them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use hyper::body::Incoming;
-use remoting::body::{HeartbeatData, to_vec};
+use remoting::body::{HeartbeatData, ProducerData, to_vec};
 use remoting::header::client::UnregisterClient;
 use remoting::{CommandRef, Opaque, RequestCode, ResponseCode};
 use tokio::sync::mpsc::{self, UnboundedSender, WeakUnboundedSender};
 use tonic::{Status as CallStatus, Streaming};
 
 use super::GrpcCall;
+use crate::budget::{HeldBytes, HeldShare};
 use crate::framing::{self, GrpcReply, ReplyStream};
 use crate::link::FrontendRequest;
 use crate::proto::{self, Settings, Status, TelemetryCommand, code};
 use crate::session::{GrpcSession, now_ms};
 use crate::translate::decode::{self, decoded};
+use crate::translate::metadata::CallMetadata;
 use crate::translate::{inquiry, settings};
 
 const CLIENTS_MAX: usize = 256;
-/// As many as the front end lets one connection join.
-const TOPICS_MAX: usize = 2048;
+/// The settings of all clients of a connection, with those that the front end has yet to accept.
+const SETTINGS_BYTES_MAX: usize = 8 << 20;
+/// A client can answer so many of the last questions.
+const QUESTIONS_MAX: usize = 64;
 /// A client without a stream and without heartbeats for this time makes room for a new one.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
 
 type TelemetrySender = UnboundedSender<Result<GrpcReply, CallStatus>>;
 
-/// By client id.
 #[derive(Default)]
-pub struct TelemetryClients(BTreeMap<String, TelemetryClient>);
+pub struct TelemetryClients {
+    by_id: BTreeMap<String, TelemetryClient>,
+    held: HeldBytes,
+}
 
 struct TelemetryClient {
+    /// Only this user can act as the client.
+    user: Option<Rc<str>>,
     /// What the front end gets with each heartbeat.
     registration: HeartbeatData,
+    held: HeldShare,
     /// The stream ends with the task that reads it.
     stream: WeakUnboundedSender<Result<GrpcReply, CallStatus>>,
+    /// The requests of the front end that it has not answered.
+    questions: VecDeque<Opaque>,
     heard: Instant,
 }
 
 impl TelemetryClients {
+    fn of(&mut self, caller: &CallMetadata) -> Option<&mut TelemetryClient> {
+        let client = self.by_id.get_mut(&caller.client_id);
+        client.filter(|client| client.user == caller.user)
+    }
+
     /// A producer that has not named the topic of a transaction is checked all the same, from its next heartbeat on.
-    pub fn add_topic(&mut self, client_id: &str, topic: &str) {
-        if let Some(client) = self.0.get_mut(client_id)
+    pub fn add_topic(&mut self, caller: &CallMetadata, topic: &str) {
+        if let Some(client) = self.of(caller)
             && !client.produces(topic)
-            && client.registration.producer_data_set.len() < TOPICS_MAX
+            && client.registration.producer_data_set.len() < settings::TOPICS_MAX
         {
-            let producers = &mut client.registration.producer_data_set;
-            producers.push(settings::producer_of(topic));
+            let more = size_of::<ProducerData>() + topic.len();
+            let bytes = settings::held_bytes(&client.registration) + more;
+            if client.held.grow_to(bytes, SETTINGS_BYTES_MAX) {
+                let producers = &mut client.registration.producer_data_set;
+                producers.push(settings::producer_of(topic));
+            }
         }
     }
 
     pub fn close(&mut self) {
-        for client in std::mem::take(&mut self.0).into_values() {
+        for client in std::mem::take(&mut self.by_id).into_values() {
             if let Some(stream) = client.stream.upgrade() {
                 let _ = stream.send(Err(CallStatus::unavailable(
                     "the connection is being closed",
@@ -61,17 +82,30 @@ impl TelemetryClients {
         }
     }
 
-    fn insert(&mut self, client: TelemetryClient) -> Result<(), Status> {
-        let id = &client.registration.client_id;
-        self.0.retain(|known, it| {
-            known != id && (it.stream.strong_count() > 0 || it.heard.elapsed() < SILENCE_MAX)
-        });
-        if self.0.len() >= CLIENTS_MAX {
-            let message = format!("a connection has at most {CLIENTS_MAX} clients");
+    /// Whether a caller can have settings.
+    fn check_room(&mut self, caller: &CallMetadata) -> Result<(), Status> {
+        self.by_id
+            .retain(|_, it| it.stream.strong_count() > 0 || it.heard.elapsed() < SILENCE_MAX);
+        match self.by_id.get(&caller.client_id) {
+            Some(known) if known.user != caller.user => {
+                let message = "another user of this connection has this client id";
+                Err(Status::new(code::UNAUTHORIZED, message))
+            }
+            None if self.by_id.len() >= CLIENTS_MAX => {
+                let message = format!("a connection has at most {CLIENTS_MAX} clients");
+                Err(Status::new(code::TOO_MANY_REQUESTS, message))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn hold(&self, registration: &HeartbeatData) -> Result<HeldShare, Status> {
+        let mut held = self.held.hold(0);
+        if !held.grow_to(settings::held_bytes(registration), SETTINGS_BYTES_MAX) {
+            let message = format!("the settings of a connection exceed {SETTINGS_BYTES_MAX} bytes");
             return Err(Status::new(code::TOO_MANY_REQUESTS, message));
         }
-        self.0.insert(id.clone(), client);
-        Ok(())
+        Ok(held)
     }
 }
 
@@ -132,9 +166,17 @@ impl GrpcCall {
         Ok(())
     }
 
-    async fn apply(&self, wanted: Settings, stream: &TelemetrySender) -> Result<Settings, Status> {
+    async fn apply(
+        &self,
+        mut wanted: Settings,
+        stream: &TelemetrySender,
+    ) -> Result<Settings, Status> {
         let (session, caller) = (&self.session, &*self.caller);
         let registration = settings::registration(&caller.client_id, &wanted, now_ms())?;
+        // The broker decides it, and it can be large.
+        wanted.backoff_policy = None;
+        session.clients.borrow_mut().check_room(caller)?;
+        let held = session.clients.borrow().hold(&registration)?;
         let group = registration.consumer_data_set.first();
         let group = group.map(|consumer| consumer.group_name.as_str());
         let description = match session.describe(caller, None, group).await {
@@ -142,13 +184,20 @@ impl GrpcCall {
             Err(refusal) if refusal.code == code::CONSUMER_GROUP_NOT_FOUND => Default::default(),
             described => described?,
         };
-        let body = to_vec(&registration);
-        session.clients.borrow_mut().insert(TelemetryClient {
+        self.register(&to_vec(&registration)).await?;
+        let mut clients = session.clients.borrow_mut();
+        // Other streams had their turns meanwhile.
+        clients.check_room(caller)?;
+        let before = clients.by_id.remove(&caller.client_id);
+        let client = TelemetryClient {
+            user: caller.user.clone(),
             registration,
+            held,
             stream: stream.downgrade(),
+            questions: before.map(|it| it.questions).unwrap_or_default(),
             heard: Instant::now(),
-        })?;
-        self.register(&body).await?;
+        };
+        clients.by_id.insert(caller.client_id.clone(), client);
         Ok(settings::granted(wanted, &description))
     }
 
@@ -166,10 +215,7 @@ impl GrpcCall {
         decoded::<()>(request)?;
         let body = {
             let mut clients = self.session.clients.borrow_mut();
-            let client = clients
-                .0
-                .get_mut(&self.caller.client_id)
-                .ok_or_else(no_settings)?;
+            let client = clients.of(&self.caller).ok_or_else(no_settings)?;
             client.heard = Instant::now();
             to_vec(&client.registration)
         };
@@ -180,12 +226,17 @@ impl GrpcCall {
         decoded::<()>(request)?;
         let (session, id) = (&self.session, self.caller.client_id.as_str());
         session.describe(&self.caller, None, None).await?;
-        session.leases.borrow_mut().release(session, id);
+        session.leases.borrow_mut().release(session, &self.caller);
         let asked: Vec<_> = {
             let mut clients = session.clients.borrow_mut();
-            let ended = clients.0.remove(id).ok_or_else(no_settings)?.registration;
+            clients.of(&self.caller).ok_or_else(no_settings)?;
+            let ended = clients
+                .by_id
+                .remove(id)
+                .ok_or_else(no_settings)?
+                .registration;
             // The front end knows the connection as the member of a group.
-            let others = || clients.0.values();
+            let others = || clients.by_id.values();
             let producers = ended
                 .producer_data_set
                 .iter()
@@ -218,8 +269,8 @@ impl GrpcCall {
 
     /// Gives the front end a client's answer. The nonce is the number of the front end's request.
     fn pass_back(&self, command: TelemetryCommand) {
-        let clients = self.session.clients.borrow();
-        let Some(client) = clients.0.get(&self.caller.client_id) else {
+        let mut clients = self.session.clients.borrow_mut();
+        let Some(client) = clients.of(&self.caller) else {
             return;
         };
         let status = command.status.unwrap_or_default();
@@ -234,7 +285,10 @@ impl GrpcCall {
             (None, Some(verified)) => (verified.nonce, inquiry::consume_result(&status)),
             (None, None) => return,
         };
-        if let Ok(number) = nonce.parse() {
+        if let Ok(number) = nonce.parse()
+            && let Some(at) = client.questions.iter().position(|it| *it == Opaque(number))
+        {
+            client.questions.remove(at);
             let remark = &status.message[..status.message.floor_char_boundary(1024)];
             let result = result.ok_or((ResponseCode::SystemError, remark));
             self.session.link.respond(Opaque(number), result);
@@ -264,38 +318,47 @@ fn ask_client(
         ResponseCode::SystemError,
         "the gRPC client cannot be asked now",
     );
-    let clients = session.clients.borrow();
-    let named = || clients.0.get(&*request.ext.get("clientId")?);
+    let clients = &mut session.clients.borrow_mut().by_id;
+    let id = request.ext.get("clientId").unwrap_or_default();
     let nonce = request.opaque.0.to_string();
     let mut command = TelemetryCommand::default();
     let client = match request.request_code() {
         Some(RequestCode::CheckTransactionState) => {
             let (topic, check) = inquiry::check_back(request).ok_or(OFFLINE)?;
             command.recover_orphaned_transaction_command = Some(check);
-            let mut producers = clients.0.values().filter(|it| it.stream.strong_count() > 0);
-            producers.find(|client| client.produces(topic))
+            // The front end has checked the permission of this user.
+            let user = request.ext.get("grpcUser");
+            clients.values_mut().find(|it| {
+                it.user.as_deref() == user.as_deref()
+                    && it.stream.strong_count() > 0
+                    && it.produces(topic)
+            })
         }
         Some(RequestCode::GetConsumerRunningInfo) => {
             if request.ext.get("jstackEnable").as_deref() != Some("true") {
-                let client = named().ok_or(OFFLINE)?;
+                let client = clients.get(&*id).ok_or(OFFLINE)?;
                 return Ok(Some(inquiry::running_info(&client.registration, None)));
             }
             command.print_thread_stack_trace_command =
                 Some(proto::PrintThreadStackTraceCommand { nonce });
-            named()
+            clients.get_mut(&*id)
         }
         Some(RequestCode::ConsumeMessageDirectly) => {
             let message = Some(inquiry::message_in(request).ok_or(OFFLINE)?);
             command.verify_message_command = Some(proto::VerifyMessageCommand { nonce, message });
-            named()
+            clients.get_mut(&*id)
         }
         _ => {
             let remark = "a gRPC client does not answer this request";
             return Err((ResponseCode::RequestCodeNotSupported, remark));
         }
     };
-    let stream = client.and_then(|client| client.stream.upgrade());
-    let stream = stream.filter(|_| !session.has_backlog()).ok_or(OFFLINE)?;
+    let client = client.filter(|_| !session.has_backlog()).ok_or(OFFLINE)?;
+    let stream = client.stream.upgrade().ok_or(OFFLINE)?;
+    if !request.is_oneway() {
+        client.questions.truncate(QUESTIONS_MAX - 1);
+        client.questions.push_front(request.opaque);
+    }
     let sent = stream.send(Ok(GrpcReply::new(&command, &session.answers)));
     sent.map(|()| None).map_err(|_| OFFLINE)
 }

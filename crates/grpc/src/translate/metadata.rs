@@ -1,5 +1,7 @@
 //! The headers of a call.
 
+use std::rc::Rc;
+
 use hyper::HeaderMap;
 use remoting::grpc::SIGNED_DATE;
 use remoting::signature::{ACCESS_KEY, SIGNATURE};
@@ -16,11 +18,13 @@ pub struct CallMetadata {
     pub language: Language,
     /// How long the client waits for the answer.
     pub timeout_ms: Option<i64>,
-    signature: Option<CallSignature>,
+    pub signature: Option<CallSignature>,
+    /// Whom the signature, or its absence, stands for. `None` until the call is admitted.
+    pub user: Option<Rc<str>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct CallSignature {
+pub struct CallSignature {
     access_key: String,
     date: String,
     hex: String,
@@ -59,6 +63,7 @@ impl CallMetadata {
             },
             timeout_ms: text("grpc-timeout").and_then(timeout_ms),
             signature,
+            user: None,
         })
     }
 

@@ -1,5 +1,5 @@
-//! Receipt handles. They have the form of remoting's, with the number of the broker group in place of its name, and
-//! the message's physical offset as a ninth part. Only the front end knows whether a receipt is valid.
+//! Receipt handles. They have the form of remoting's, with the number of the broker group in place of its name.
+//! Only the front end knows whether a receipt is valid.
 
 use std::fmt;
 
@@ -7,7 +7,6 @@ use crate::proto::{Status, code};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct PopReceipt {
-    pub physical_offset: i64,
     pub pop_time: i64,
     /// The receipt expires this long after `pop_time`.
     pub invisible_ms: i64,
@@ -32,7 +31,7 @@ impl PopReceipt {
 
     fn of_parts(handle: &str) -> Option<PopReceipt> {
         let mut parts = handle.split(' ').map(|part| part.parse::<i64>().ok());
-        let mut numbers = [0; 9];
+        let mut numbers = [0; 8];
         for number in &mut numbers {
             *number = parts.next()?.filter(|number| *number >= 0)?;
         }
@@ -45,10 +44,8 @@ impl PopReceipt {
             group,
             queue_id,
             offset,
-            physical_offset,
         ] = numbers;
         let receipt = PopReceipt {
-            physical_offset,
             pop_time,
             invisible_ms,
             revive_queue: revive_queue.try_into().ok()?,
@@ -63,7 +60,6 @@ impl PopReceipt {
 impl fmt::Display for PopReceipt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let PopReceipt {
-            physical_offset,
             pop_time,
             invisible_ms,
             revive_queue,
@@ -72,6 +68,6 @@ impl fmt::Display for PopReceipt {
             offset,
         } = self;
         write!(f, "{offset} {pop_time} {invisible_ms} {revive_queue} 0 ")?;
-        write!(f, "{broker_group} {queue_id} {offset} {physical_offset}")
+        write!(f, "{broker_group} {queue_id} {offset}")
     }
 }

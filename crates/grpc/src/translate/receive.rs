@@ -23,7 +23,7 @@ pub const RENEWED_TOTAL_MS: i64 = 3 * 3_600_000;
 
 /// A poll ends this long before the client's deadline, so that no answer with messages comes too late.
 const DEADLINE_MARGIN_MS: i64 = 500;
-/// A group without offsets starts at the end.
+/// The front end starts a group without offsets at the end of a queue, unless that is short and has all its messages.
 const FROM_THE_END: i32 = 1;
 
 #[derive(Debug)]
@@ -129,10 +129,15 @@ impl PopPlan {
         }
         refusal::check(answer, &[])?;
         let header = PopMessageResponse::parse(&answer.ext).map_err(internal)?;
+        let counts = header.order_count_info.as_deref().unwrap_or_default();
+        let counts = Vec::from_iter(counts.split(';').filter_map(redelivery_count));
         for record in RemotingRecords::new(answer.body) {
-            let record = record.map_err(internal)?;
+            let mut record = record.map_err(internal)?;
+            // The record's own count includes the attempts of other groups, as in a dead letter.
+            let place = (record.queue_id, record.queue_offset);
+            let counted = counts.iter().find(|(at, _)| *at == place);
+            record.reconsume_times = counted.map_or(0, |(_, count)| *count);
             let receipt = PopReceipt {
-                physical_offset: record.physical_offset,
                 pop_time: header.pop_time,
                 invisible_ms: if self.renews {
                     RENEWED_TOTAL_MS
@@ -165,4 +170,12 @@ impl PopPlan {
         }
         Ok(())
     }
+}
+
+/// `MARK qoQUEUE%OFFSET COUNT`. Entries of another form are for whole queues.
+fn redelivery_count(entry: &str) -> Option<((i32, i64), i32)> {
+    let (place, count) = entry.split_once(" qo")?.1.split_once(' ')?;
+    let (queue, offset) = place.split_once('%')?;
+    let place = (queue.parse().ok()?, offset.parse().ok()?);
+    Some((place, count.parse().unwrap_or(i32::MAX)))
 }

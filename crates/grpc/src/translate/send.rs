@@ -114,7 +114,7 @@ impl<'a> OutgoingMessage<'a> {
                 .as_ref()
                 .map_or(now_ms, proto::Timestamp::millis),
         };
-        outgoing.add_kind(system)?;
+        outgoing.add_kind(message_group(message, system), system)?;
         if outgoing.properties.len() > remoting::message::PROPERTIES_BYTES_MAX {
             return Err(too_many_properties());
         }
@@ -122,9 +122,9 @@ impl<'a> OutgoingMessage<'a> {
     }
 
     /// The properties decide the type. Of several, the last one here counts.
-    fn add_kind(&mut self, system: &SystemProperties) -> Result<(), Status> {
+    fn add_kind(&mut self, group: Option<&str>, system: &SystemProperties) -> Result<(), Status> {
         let properties = &mut self.properties;
-        if let Some(group) = system.message_group.as_deref().filter(|it| !it.is_empty()) {
+        if let Some(group) = group {
             if !is_word(group) || group.len() > MESSAGE_GROUP_BYTES_MAX {
                 let message =
                     format!("a message group has 1 to {MESSAGE_GROUP_BYTES_MAX} visible bytes");
@@ -223,6 +223,15 @@ impl<'a> OutgoingMessage<'a> {
     }
 }
 
+/// Without one, the property of remoting makes a FIFO message, as with Apache.
+fn message_group<'m>(message: &'m proto::Message, system: &'m SystemProperties) -> Option<&'m str> {
+    let mut pairs = message.user_properties.iter();
+    let property = pairs.rfind(|pair| pair.key == name::SHARDING_KEY);
+    let groups = [system.message_group.as_ref(), property.map(|it| &it.value)];
+    let mut groups = groups.into_iter().flatten().map(String::as_str);
+    groups.find(|group| !group.is_empty())
+}
+
 /// Appends the properties, the tag and the keys.
 fn append_users(
     message: &proto::Message,
@@ -245,7 +254,22 @@ fn append_users(
                 format!("the property {key:?} is the broker's, or has control characters");
             return Err(Status::new(code::ILLEGAL_MESSAGE_PROPERTY_KEY, message));
         }
-        append(text, key, value);
+        // Apache does not reserve these, and consumers get them as properties. The system's value wins.
+        let is_replaced = match key.as_str() {
+            name::SHARDING_KEY => true,
+            TRACE_CONTEXT => system
+                .trace_context
+                .as_ref()
+                .is_some_and(|it| !it.is_empty()),
+            name::CHECK_IMMUNITY_TIME => {
+                system.message_type == message_type::TRANSACTION
+                    && system.orphaned_transaction_recovery_duration.is_some()
+            }
+            _ => false,
+        };
+        if !is_replaced {
+            append(text, key, value);
+        }
     }
     if !tag.is_empty() && (!is_word(tag) || tag.contains('|')) {
         let message = "the tag is blank, or has | or control characters";

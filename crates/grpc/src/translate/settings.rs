@@ -16,6 +16,9 @@ const RETRY_DELAYS: [i64; 18] = [
     1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200,
 ];
 const EXPRESSION_BYTES_MAX: usize = 64 << 10;
+/// The limits of the front end: the groups of a connection, and the subscriptions of a group.
+pub const TOPICS_MAX: usize = 2048;
+const SUBSCRIPTIONS_BYTES_MAX: usize = 256 << 10;
 
 pub fn producer_of(topic: &str) -> ProducerData {
     let group_name = topic.to_owned();
@@ -37,6 +40,10 @@ pub fn registration(
         &settings.subscription,
     ) {
         (client_type::PRODUCER, Some(publishing), None) => {
+            if publishing.topics.len() > TOPICS_MAX {
+                let message = format!("a producer has at most {TOPICS_MAX} topics");
+                return Err(Status::new(code::PAYLOAD_TOO_LARGE, message));
+            }
             for topic in &publishing.topics {
                 heartbeat
                     .producer_data_set
@@ -48,9 +55,17 @@ pub fn registration(
             None,
             Some(wanted),
         ) => {
-            let entries = wanted.subscriptions.iter();
-            let entries = entries
-                .map(|entry| subscription(names::topic(&entry.topic)?, &entry.expression, now_ms));
+            let (mut subscriptions, mut bytes) = (Vec::new(), 0);
+            for entry in &wanted.subscriptions {
+                let data = subscription(names::topic(&entry.topic)?, &entry.expression, now_ms)?;
+                bytes += data.held_bytes();
+                if bytes > SUBSCRIPTIONS_BYTES_MAX {
+                    let message =
+                        format!("the subscriptions exceed {SUBSCRIPTIONS_BYTES_MAX} bytes");
+                    return Err(Status::new(code::PAYLOAD_TOO_LARGE, message));
+                }
+                subscriptions.push(data);
+            }
             heartbeat.consumer_data_set.push(ConsumerData {
                 consume_from_where: Some(ConsumeFromWhere::LastOffset),
                 consume_type: Some(match kind {
@@ -59,7 +74,7 @@ pub fn registration(
                 }),
                 group_name: names::group(&wanted.group)?.to_owned(),
                 message_model: Some(MessageModel::Clustering),
-                subscription_data_set: entries.collect::<Result<_, _>>()?,
+                subscription_data_set: subscriptions,
                 unit_mode: false,
             });
         }
@@ -73,6 +88,17 @@ pub fn registration(
         }
     }
     Ok(heartbeat)
+}
+
+/// The memory that a registration takes.
+pub fn held_bytes(registration: &HeartbeatData) -> usize {
+    let topics = registration.producer_data_set.iter();
+    let topics = topics.map(|it| size_of::<ProducerData>() + it.group_name.len());
+    let consumers = registration.consumer_data_set.iter();
+    let subscriptions = consumers.flat_map(|it| &it.subscription_data_set);
+    topics
+        .chain(subscriptions.map(SubscriptionData::held_bytes))
+        .sum()
 }
 
 pub fn subscription(

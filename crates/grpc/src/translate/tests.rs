@@ -156,6 +156,52 @@ fn a_delivered_message_has_what_was_sent() {
 }
 
 #[test]
+fn properties_and_keys_arrive_as_with_apache() {
+    let delivered = |request: SendMessageRequest| {
+        let properties = send::checked(&request, 0).unwrap().remove(0).properties;
+        let got = message::delivered(&record(&properties, 0), Resource::named("t"), "abc".into());
+        let shown = got
+            .user_properties
+            .into_iter()
+            .map(|it| format!("{}={}", it.key, it.value));
+        (
+            Vec::from_iter(shown).join(" "),
+            got.system_properties.unwrap(),
+        )
+    };
+    let own = [
+        pairs("TRACE_CONTEXT", "own"),
+        pairs("CHECK_IMMUNITY_TIME_IN_SECONDS", "9"),
+        pairs("__SHARDINGKEY", "own"),
+        pairs("", "nameless"),
+        pairs("empty", ""),
+    ];
+    let (shown, system) = delivered(sent(|message, system| {
+        (message.user_properties, system.keys) = (own.concat(), vec!["one two".into()]);
+    }));
+    assert_eq!(
+        shown,
+        "TRACE_CONTEXT=own CHECK_IMMUNITY_TIME_IN_SECONDS=9 __SHARDINGKEY=own"
+    );
+    assert_eq!(system.keys, ["one", "two"]);
+    let (shown, _) = delivered(sent(|message, system| {
+        message.user_properties = own.concat();
+        (system.message_group, system.trace_context) = (Some("g".into()), Some("t".into()));
+        system.message_type = message_type::TRANSACTION;
+        system.orphaned_transaction_recovery_duration = Some(Duration::of_millis(2000));
+    }));
+    assert_eq!(
+        shown,
+        "TRACE_CONTEXT=t __SHARDINGKEY=g CHECK_IMMUNITY_TIME_IN_SECONDS=2"
+    );
+    let long = sent(|message, _| message.user_properties = pairs("__SHARDINGKEY", &"g".repeat(64)));
+    assert_eq!(
+        send::checked(&long, 0).unwrap_err().code,
+        code::ILLEGAL_MESSAGE_GROUP
+    );
+}
+
+#[test]
 fn a_request_is_refused_before_it_decodes_to_much_more() {
     let refusal = |bytes: Vec<u8>| decode::send(bytes.into()).unwrap_err().code;
     assert_eq!(refusal([10, 0].repeat(1025)), code::PAYLOAD_TOO_LARGE);
@@ -189,8 +235,14 @@ fn popped_messages_are_delivered_skipped_or_given_up() {
 
     let (mut body, mut frame) = (Vec::new(), Vec::new());
     // "BB" has the hash of "Aa".
-    for (properties, retries) in [("TAGS\u{1}Aa", 16), ("TAGS\u{1}BB", 0), ("TAGS\u{1}c", 17)] {
-        record(properties, retries).encode(&mut body).unwrap();
+    for (queue_offset, tag) in [(5, "Aa"), (6, "BB"), (7, "c"), (8, "c")] {
+        // Only the redeliveries in the header are this group's.
+        let properties = format!("TAGS\u{1}{tag}");
+        let stored = RemotingRecord {
+            queue_offset,
+            ..record(&properties, 17)
+        };
+        stored.encode(&mut body).unwrap();
     }
     let prefix = Prefix::response_to(
         ResponseCode::Success,
@@ -201,6 +253,7 @@ fn popped_messages_are_delivered_skipped_or_given_up() {
     let header = PopMessageResponse {
         pop_time: 5000,
         invisible_time: 10_000,
+        order_count_info: Some("0 3 0;0 qo3%5 16;0 qo3%7 17".into()),
         ..PopMessageResponse::default()
     };
     FrameWriter::begin(&mut frame, prefix)
@@ -224,14 +277,23 @@ fn popped_messages_are_delivered_skipped_or_given_up() {
         });
     };
     plan.sort(&answer, &frame, see).unwrap();
-    assert_eq!(seen, ["5 5000 10000 0 0 1 3 5 4096", "other", "exhausted"]);
+    assert_eq!(
+        seen,
+        [
+            "5 5000 10000 0 0 1 3 5",
+            "other",
+            "exhausted",
+            "8 5000 10000 0 0 1 3 8"
+        ]
+    );
 
     assert!(PopReceipt::parse(&seen[0], 14_999).is_ok());
     for (handle, now) in [
         (&*seen[0], 15_000),
         ("", 0),
-        ("5 5000 10000 0 0 1 3 5", 0),
-        ("5 1 1 0 0 256 3 5 0", 0),
+        ("5 5000 10000 0 0 1 3", 0),
+        ("5 5000 10000 0 0 1 3 5 4096", 0),
+        ("5 1 1 0 0 256 3 5", 0),
     ] {
         assert_eq!(
             PopReceipt::parse(handle, now).unwrap_err().code,

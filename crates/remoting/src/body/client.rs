@@ -57,6 +57,16 @@ body! {
     }
 }
 
+impl SubscriptionData {
+    /// Its size in memory.
+    pub fn held_bytes(&self) -> usize {
+        let tags = self.tags_set.iter();
+        let tags: usize = tags.map(|tag| tag.len() + size_of::<String>()).sum();
+        let codes = self.code_set.len() * size_of::<i32>();
+        size_of::<SubscriptionData>() + self.topic.len() + self.sub_string.len() + tags + codes
+    }
+}
+
 body! {
     /// A consumer group in a heartbeat.
     pub struct ConsumerData {

@@ -15,6 +15,8 @@ body! {
         /// `None` if the topic takes all types.
         "messageType" message_type: Option<String>,
         "queues" queues: Vec<QueueData>,
+        /// Whom the credentials of the request stand for.
+        "user" user: String,
     }
 }
 

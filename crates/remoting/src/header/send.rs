@@ -88,6 +88,8 @@ headers! {
         "msgId" msg_id: Option<HeaderText<'a>>,
         "transactionId" transaction_id: Option<HeaderText<'a>>,
         "offsetMsgId" offset_msg_id: Option<HeaderText<'a>>,
+        /// Only for the translation of gRPC: the user whose client is asked.
+        "grpcUser" grpc_user: Option<HeaderText<'a>>,
     }
 
     /// 323 RESUME_CHECK_HALF_MESSAGE.

@@ -25,7 +25,7 @@ mod waiters;
 use std::collections::VecDeque;
 
 use super::Dispatch;
-use crate::command_batch::{LeaseTake, TakeResult};
+use crate::command_batch::{LeaseSource, LeaseTake, TakeResult};
 use crate::event::{Effects, Records};
 use crate::id::{Index, Millis, PartitionId, Position, SessionId, Token};
 use crate::shard_state::{Fact, LeaseKey, ShardState};
@@ -150,6 +150,18 @@ impl GroupLeases {
             self.answers.pop_front();
             self.answer_bytes -= bytes;
         }
+    }
+
+    /// Forgets a take. Returns whether it was still without an answer.
+    pub fn cancel(&mut self, session: SessionId, token: Token, source: LeaseSource) -> bool {
+        let is_it = |take: &PendingTake| (take.session, take.token) == (session, token);
+        if self.waiting.remove_first(source, is_it).is_some() {
+            return true;
+        }
+        let before = self.ready.len() + self.loading.len();
+        self.ready.retain(|take| !is_it(take));
+        self.loading.retain(|take| !is_it(take));
+        self.ready.len() + self.loading.len() < before
     }
 
     pub fn end_session(&mut self, session: SessionId) {

@@ -168,6 +168,19 @@ impl WaitingTakes {
         removed
     }
 
+    pub(super) fn remove_first(
+        &mut self,
+        source: LeaseSource,
+        is_wanted: impl Fn(&PendingTake) -> bool,
+    ) -> Option<PendingTake> {
+        let (line, serial) = [false, true].into_iter().find_map(|is_strict| {
+            let line = TakeLine::of(source, is_strict);
+            let found = self.lines.get(&line)?.values().find(|it| is_wanted(it))?;
+            Some((line, found.serial))
+        })?;
+        self.remove(line, serial)
+    }
+
     pub(super) fn end_session(&mut self, session: SessionId) {
         self.lines.retain(|_, takes| {
             takes.retain(|_, waiting| {

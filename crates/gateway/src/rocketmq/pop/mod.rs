@@ -76,6 +76,7 @@ impl RocketmqConnection {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        self.cancellable_pops.remove(&responder.opaque.0);
         let result = result.map(|answer| match answer {
             CommandAnswer::Lease(answer) => answer,
             other => unreachable!("{other:?} answers no command about leases"),

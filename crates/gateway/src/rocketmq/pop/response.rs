@@ -52,7 +52,7 @@ impl PopRequest {
         self.topic.starts_with(topic::RETRY_PREFIX).into()
     }
 
-    fn header(&self, taken: &TakeResult) -> PopMessageResponse<'static> {
+    fn header(&self, taken: &TakeResult, has_counts: bool) -> PopMessageResponse<'static> {
         let header = PopMessageResponse {
             rest_num: taken.rest as i64,
             ..PopMessageResponse::default()
@@ -80,7 +80,7 @@ impl PopRequest {
             for one in &of_queue[1..] {
                 let _ = write!(offsets, ",{}", one.position);
             }
-            if self.is_ordered {
+            if has_counts {
                 let fewest = of_queue.iter().map(|one| one.redeliveries).min();
                 let _ = write!(counts, "{separator}{mark} {queue} {}", fewest.unwrap_or(0));
                 for one in of_queue.iter().filter(|one| one.redeliveries > 0) {
@@ -102,7 +102,7 @@ impl PopRequest {
             },
             start_offset_info: Some(starts.into()),
             msg_offset_info: Some(offsets.into()),
-            order_count_info: self.is_ordered.then(|| counts.into()),
+            order_count_info: has_counts.then(|| counts.into()),
             ..header
         }
     }
@@ -116,7 +116,7 @@ impl RocketmqConnection {
         taken: &TakeResult,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        let header = pop.header(taken);
+        let header = pop.header(taken, pop.is_ordered || self.identity.is_grpc);
         if pop.invisible_ms.is_some() {
             self.count_pull(taken.messages.len(), scope);
         }

@@ -173,7 +173,7 @@ impl RocketmqConnection {
 
     /// Waiting pops count for their user like waiting pulls.
     fn start_take(
-        &self,
+        &mut self,
         responder: Responder,
         continuation: PopContinuation,
         take: LeaseTake,
@@ -197,6 +197,10 @@ impl RocketmqConnection {
             .add(responder, RequestContinuation::Pop(continuation))?;
         if let Some(user) = user {
             shared.held_pulls.take(token, self.session, user);
+        }
+        if self.identity.is_grpc {
+            let pop = (token, take.source);
+            self.cancellable_pops.insert(responder.opaque.0, pop);
         }
         let command = LeaseCommand::Take { token, take };
         scope.cx.commands.push(self.session, command.into());

@@ -90,6 +90,33 @@ impl<S: Read + Write> GrpcCaller<S> {
         self.write(DATA, END_STREAM, self.last, &[]);
     }
 
+    pub fn cancel(&mut self) {
+        self.write(RESET, 0, self.last, &8u32.to_be_bytes());
+    }
+
+    /// From now on, the server can send headers but no message.
+    pub fn close_windows(&mut self) {
+        self.write(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0]);
+    }
+
+    /// Skips everything up to the headers of the last call's response.
+    pub fn await_headers(&mut self) {
+        while !matches!(self.frame().unwrap(), (HEADERS, _, stream, _) if stream == self.last) {}
+    }
+
+    /// Kind, flags, stream and payload.
+    fn frame(&mut self) -> io::Result<(u8, u8, u32, Vec<u8>)> {
+        let mut head = [0; 9];
+        self.stream.read_exact(&mut head)?;
+        let [a, b, c, kind, flags, stream @ ..] = head;
+        let mut payload = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
+        self.stream.read_exact(&mut payload)?;
+        if kind == SETTINGS && flags == 0 {
+            self.write(SETTINGS, 1, 0, &[]);
+        }
+        Ok((kind, flags, u32::from_be_bytes(stream), payload))
+    }
+
     /// The next message of the last call. `None` at its end.
     pub fn next<R: Message + Default>(&mut self) -> io::Result<Option<R>> {
         loop {
@@ -103,15 +130,8 @@ impl<S: Read + Write> GrpcCaller<S> {
             if self.has_ended {
                 return Ok(None);
             }
-            let mut head = [0; 9];
-            self.stream.read_exact(&mut head)?;
-            let [a, b, c, kind, flags, stream @ ..] = head;
-            let mut payload = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
-            self.stream.read_exact(&mut payload)?;
-            if kind == SETTINGS && flags == 0 {
-                self.write(SETTINGS, 1, 0, &[]);
-            }
-            if u32::from_be_bytes(stream) == self.last {
+            let (kind, flags, stream, payload) = self.frame()?;
+            if stream == self.last {
                 self.has_ended = kind == RESET || (kind <= HEADERS && flags & END_STREAM != 0);
                 if kind == DATA {
                     self.unread.extend(payload);

@@ -12,18 +12,13 @@ use crate::relay::client::dial;
 use crate::reload::configure;
 use crate::server::OperatorServer;
 
-/// Waits for one message. The group `pushed` has push consumers.
-pub fn receive(
-    caller: &mut GrpcCaller<TcpStream>,
-    topic: &str,
-    group: &str,
-    broker: &str,
-) -> SystemProperties {
+/// For one message. The group `pushed` has push consumers.
+pub fn receive_request(topic: &str, group: &str, broker: &str) -> proto::ReceiveMessageRequest {
     let broker = proto::Broker {
         name: broker.into(),
         ..Default::default()
     };
-    let request = proto::ReceiveMessageRequest {
+    proto::ReceiveMessageRequest {
         group: named(group),
         message_queue: Some(proto::MessageQueue {
             topic: named(topic),
@@ -34,7 +29,17 @@ pub fn receive(
         auto_renew: group == "pushed",
         invisible_duration: Some(proto::Duration::of_millis(3_600_000)),
         ..Default::default()
-    };
+    }
+}
+
+/// Waits for one message.
+pub fn receive(
+    caller: &mut GrpcCaller<TcpStream>,
+    topic: &str,
+    group: &str,
+    broker: &str,
+) -> SystemProperties {
+    let request = receive_request(topic, group, broker);
     assert_eq!(caller.code("ReceiveMessage", &request), code::OK);
     let response: proto::ReceiveMessageResponse = caller.next().unwrap().unwrap();
     response.message.unwrap().system_properties.unwrap()
@@ -71,7 +76,7 @@ fn only_the_current_receipt_settles_a_message() {
         message_id: "id-1".into(),
     };
     let forward = "ForwardMessageToDeadLetterQueue";
-    for handle in ["", "receipt", &forged] {
+    for handle in ["", "receipt", &forged, &format!("{first} 4096")] {
         assert_eq!(
             other.code("AckMessage", &ack(handle)),
             code::INVALID_RECEIPT_HANDLE,

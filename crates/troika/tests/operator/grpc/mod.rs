@@ -2,7 +2,9 @@
 
 mod client;
 mod consume;
+mod leases;
 mod tools;
+mod users;
 
 use std::io::{Read, Write};
 use std::net::SocketAddr;
