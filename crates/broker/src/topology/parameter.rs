@@ -1,7 +1,7 @@
 //! Parameters: named values of operators and front ends, for all namespaces. The core stores them and
 //! does not interpret them, nor the shared settings of a cluster.
 //!
-//! Names of the form `rocketmq/FOLDER/…` are *reserved* for that front end: operators neither see nor set them.
+//! Names of the form `\0FOLDER/…` are *reserved* for front ends: operators neither see nor set them.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -12,11 +12,12 @@ use super::spec::TopologyFact;
 use crate::node::MACHINE_VERSION_THIRD;
 use crate::refusal::Refusal;
 
-const RESERVED_PREFIX: &str = "rocketmq/";
+/// No name that an operator has chosen begins with it.
+const RESERVED_PREFIX: &str = "\0";
 /// Reserved parameters in one folder. They do not count as those of operators.
 const FOLDER_SIZE_MAX: usize = 10_000;
 
-/// `rocketmq/FOLDER/`, if the name is reserved.
+/// `\0FOLDER/`, if the name is reserved.
 fn reserved_folder(name: &str) -> Option<&str> {
     let length = name.strip_prefix(RESERVED_PREFIX)?.find('/');
     Some(&name[..RESERVED_PREFIX.len() + length.map_or(0, |length| length + 1)])
@@ -81,7 +82,7 @@ impl Topology {
         let folder = reserved_folder(name);
         let max = folder.map_or(self.limits().parameters, |_| FOLDER_SIZE_MAX);
         if folder.is_some() {
-            self.require_version(MACHINE_VERSION_THIRD, "a setting of RocketMQ's tools")?;
+            self.require_version(MACHINE_VERSION_THIRD, "this setting")?;
         }
         let count = match folder {
             _ if size < max => return Ok(()),
@@ -127,8 +128,8 @@ mod tests {
             let applied = |plan: TopologyPlan| plan.facts.iter().for_each(|it| topology.apply(it));
             plan.map(applied).is_ok()
         };
-        assert!((0..FOLDER_SIZE_MAX).all(|number| set(&format!("rocketmq/a/{number}"))));
-        let names = ["rocketmq/a/x", "rocketmq/b/x", "first", "second"];
+        assert!((0..FOLDER_SIZE_MAX).all(|number| set(&format!("\0a/{number}"))));
+        let names = ["\0a/x", "\0b/x", "first", "second"];
         assert_eq!(names.map(set), [false, true, true, false]);
     }
 }

@@ -76,8 +76,13 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         }
         TopologyChange::DeletePolicy { name, .. } => named("delete policy", name),
         // Its value may contain a password.
-        TopologyChange::SetParameter { name, .. } => named("set parameter", name),
-        TopologyChange::DeleteParameter { name } => named("delete parameter", name),
+        // Those of front ends begin with a zero byte.
+        TopologyChange::SetParameter { name, .. } => {
+            named("set parameter", name.trim_start_matches('\0'))
+        }
+        TopologyChange::DeleteParameter { name } => {
+            named("delete parameter", name.trim_start_matches('\0'))
+        }
         TopologyChange::SetPermission(spec) => {
             let mut value = json!({
                 "configure": *spec.configure, "write": *spec.write, "read": *spec.read,

@@ -23,7 +23,7 @@ use crate::rocketmq::heartbeat::unreadable;
 use crate::rocketmq::responder::Responder;
 use crate::rocketmq::topic::{self, TopicLookup};
 
-const PREFIX: &str = "rocketmq/consume-mode/";
+const PREFIX: &str = "\0rocketmq.consume-mode/";
 /// How many outdated parameters a change deletes.
 const OUTDATED_MAX: usize = 8;
 

@@ -22,7 +22,7 @@ use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::topic::{self, INHERIT, READ, WRITE};
 use crate::rocketmq::topic_change::WantedChange;
 
-pub const PARAMETER: &str = "rocketmq/settings/changed";
+pub const PARAMETER: &str = "\0rocketmq.settings/changed";
 /// Like [`PERMISSION`], its name in a line ends with `@` and the position of the broker group.
 pub const WIPED: &str = "writePermissionWiped";
 const BODY_BYTES_MAX: usize = 64 << 10;

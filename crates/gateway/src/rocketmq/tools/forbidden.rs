@@ -14,7 +14,7 @@ use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::{group, topic};
 
-pub const FOLDER: &str = "rocketmq/forbidden/";
+pub const FOLDER: &str = "\0rocketmq.forbidden/";
 
 pub fn parameter_name(group: ConsumerGroupId, topic: &str) -> String {
     format!("{FOLDER}{}/{topic}", group.0)

@@ -27,7 +27,7 @@ const HAS_UNIT_SUBSCRIBER: i32 = 2;
 
 pub fn parameter_name(namespace: &str, key: &str) -> String {
     let namespace = namespace.replace('%', "%25").replace('/', "%2F");
-    format!("rocketmq/kv/{namespace}/{key}")
+    format!("\0rocketmq.kv/{namespace}/{key}")
 }
 
 /// `orderTopicConf` of a route.
