@@ -34,10 +34,12 @@ pub enum ReplyStream {
     Telemetry(UnboundedReceiver<Result<GrpcReply, CallStatus>>),
 }
 
+type EncodedReplies = Pin<Box<EncodeBody<BytesCodec, ReplyStream>>>;
+
 /// Counts its large frames until they are written. Empty by default.
 #[derive(Default)]
 pub struct ResponseBody {
-    encoded: Option<(Pin<Box<EncodeBody<BytesCodec, ReplyStream>>>, HeldBytes)>,
+    encoded: Option<(EncodedReplies, HeldBytes)>,
     /// Called when hyper has taken all messages. Dropped if the client cancels the call before that.
     pub on_end: Option<Box<dyn FnOnce()>>,
 }

@@ -55,7 +55,7 @@ fn table(version: i64, topics: &str) -> RegisterBody {
     body
 }
 
-fn fields<'a>([name, id, address]: [&'a str; 3]) -> Vec<(&'a str, &'a str)> {
+fn fields([name, id, address]: [&str; 3]) -> Vec<(&str, &str)> {
     vec![
         ("brokerName", name),
         ("brokerId", id),

@@ -22,6 +22,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
+        | BenchSubject::Backlog
         | BenchSubject::Instructions => {}
     }
     let troika = troika_binary(plan.troika.as_deref())?;

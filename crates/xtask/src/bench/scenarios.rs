@@ -48,6 +48,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
+        | BenchSubject::Backlog
         | BenchSubject::Instructions => (LoadProtocol::Amqp, ComparedBroker::Troika),
     }
 }
@@ -264,6 +265,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
+        | BenchSubject::Backlog
         | BenchSubject::Instructions => Vec::new(),
     }
 }

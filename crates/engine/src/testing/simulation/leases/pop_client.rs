@@ -138,7 +138,7 @@ impl SimLeaseClient for SimPopClient {
         pipe.transfer(&mut rng);
         let mut answers = Vec::new();
         client.receive(&pipe.receive_all(), |command| {
-            let answer = answer_of(self.codes[&command.opaque.0], &command);
+            let answer = answer_of(self.codes[&command.opaque.0], command);
             let answer = answer.ok_or_else(|| format!("a POP client is told {command:?}"))?;
             answers.push((command.opaque.0 as u64, answer));
             Ok::<_, SimFailure>(())
