@@ -8,7 +8,7 @@ use remoting::body::{SubscriptionGroupConfig, TopicConfig, TopicFilterType, from
 use remoting::json::Json;
 use serde_json::Value;
 
-use super::attributes::altered;
+use super::attributes::{RESERVE_TIME, altered, check_version};
 use super::group;
 use super::topic::{self, QUEUES_MAX, TopicExtras};
 
@@ -42,7 +42,14 @@ pub fn is_exported_topic(spec: &AddressSpec) -> bool {
 
 /// By broker group; null where a group lacks the topic.
 pub fn topic_settings(spec: &AddressSpec) -> Vec<Value> {
-    let settings = |one: &PartitionsSpec| to_value(&topic::config(&spec.name, one), "topicName");
+    let settings = |one: &PartitionsSpec| {
+        let mut config = topic::config(&spec.name, one);
+        // An import would put it into effect, and delete messages.
+        if TopicExtras::of(one).has_dormant_reserve {
+            config.attributes.remove(RESERVE_TIME);
+        }
+        to_value(&config, "topicName")
+    };
     let groups = spec.partitions_by_group();
     let groups = groups.iter().map(|one| one.as_ref().map(settings));
     groups.map(Option::unwrap_or_default).collect()
@@ -65,13 +72,13 @@ pub fn defined_topic(
     }
     let groups = settings.iter().map(|one| match one {
         Value::Null => Ok(None),
-        config => partitions(&of_value(config)?).map(Some),
+        config => partitions(&of_value(config)?, names).map(Some),
     });
     let groups = groups.collect::<Result<_, String>>()?;
     Ok(Some(topic::spec_in_groups(name, groups)))
 }
 
-fn partitions(config: &TopicConfig) -> Result<PartitionsSpec, String> {
+fn partitions(config: &TopicConfig, names: TopologyScope<'_>) -> Result<PartitionsSpec, String> {
     let queues = |count: i32| match (0..=QUEUES_MAX).contains(&count) {
         true => Ok(count.unsigned_abs()),
         false => Err(format!("{count} queues: a topic has 0 to {QUEUES_MAX}")),
@@ -89,6 +96,8 @@ fn partitions(config: &TopicConfig) -> Result<PartitionsSpec, String> {
         let added = altered(None, &change).map_err(|why| format!("attribute {key}: {why}"))?;
         extras.attributes.extend(added);
     }
+    check_version(RESERVE_TIME, &extras, names.topology())
+        .map_err(|error| error.remark.into_owned())?;
     Ok(PartitionsSpec {
         read: queues(config.read_queue_nums)?,
         write: queues(config.write_queue_nums)?,
@@ -100,7 +109,9 @@ fn partitions(config: &TopicConfig) -> Result<PartitionsSpec, String> {
 }
 
 pub fn group_settings(spec: &ConsumerGroupSpec) -> Value {
-    let config: SubscriptionGroupConfig = from_slice(&spec.config).unwrap_or_default();
+    let mut config: SubscriptionGroupConfig = from_slice(&spec.config).unwrap_or_default();
+    // `mqadmin` can store any number, which an import would refuse.
+    config.retry_queue_nums = config.retry_queue_nums.clamp(0, QUEUES_MAX);
     to_value(&config, "groupName")
 }
 
@@ -125,4 +136,37 @@ pub fn defined_group(name: &str, settings: &Value) -> Result<(TopologyChange, Va
     let spec = ConsumerGroupSpec::new(name, to_vec(&config));
     let settings = group_settings(&spec);
     Ok((TopologyChange::SetGroup(spec), settings))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_retention_that_is_in_effect_is_exported() {
+        let exported = [false, true].map(|has_dormant_reserve| {
+            let extras = TopicExtras {
+                attributes: [(RESERVE_TIME.to_owned(), "1".to_owned())].into(),
+                has_dormant_reserve,
+                ..TopicExtras::default()
+            };
+            let partitions = PartitionsSpec {
+                attributes: extras.encode(),
+                ..topic::plain(1, topic::READ)
+            };
+            let settings = topic_settings(&topic::spec("orders", partitions));
+            settings[0]["attributes"].get(RESERVE_TIME).is_some()
+        });
+        assert_eq!(exported, [true, false]);
+    }
+
+    #[test]
+    fn an_exported_group_can_be_imported() {
+        let config = SubscriptionGroupConfig {
+            retry_queue_nums: -1,
+            ..SubscriptionGroupConfig::default()
+        };
+        let settings = group_settings(&ConsumerGroupSpec::new("shop", to_vec(&config)));
+        assert_eq!(defined_group("shop", &settings).unwrap().1, settings);
+    }
 }

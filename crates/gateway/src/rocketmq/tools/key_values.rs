@@ -40,12 +40,12 @@ pub fn order_of(settings: &RocketmqSettings, topology: &Topology, topic: &str) -
 
 /// Producers fail on any other text, and allocate each queue that it names.
 fn is_order(value: &str) -> bool {
-    value.split_terminator(';').all(|part| {
-        let count = part
-            .split_once(':')
-            .and_then(|(_, count)| count.parse().ok());
-        count.is_some_and(|count: i32| (0..=QUEUES_MAX).contains(&count))
-    })
+    let counts = value.split_terminator(';').map(|part| {
+        let count: u16 = part.split_once(':')?.1.parse().ok()?;
+        Some(i32::from(count))
+    });
+    let sum: Option<i32> = counts.sum();
+    sum.is_some_and(|sum| sum <= QUEUES_MAX)
 }
 
 fn no_entry(remark: String) -> RequestError {
@@ -87,7 +87,7 @@ impl RocketmqConnection {
         }
         if namespace == ORDER_NAMESPACE && !is_order(&value) {
             return invalid(format!(
-                "the order of a topic is BROKER:QUEUES;…, with 0 to {QUEUES_MAX} queues"
+                "the order of a topic is BROKER:QUEUES;…, with 0 to {QUEUES_MAX} queues in all"
             ));
         }
         let name = parameter_name(&namespace, &key);
@@ -176,5 +176,16 @@ impl RocketmqConnection {
         });
         request.responder.body(&body, scope.cx);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_order;
+
+    #[test]
+    fn an_order_has_a_limit_for_all_its_queues() {
+        let orders = ["a:4;b:0;", "a:16384", "a:16384;a:1", "a:-1", "a"];
+        assert_eq!(orders.map(is_order), [true, true, false, false, false]);
     }
 }

@@ -124,7 +124,13 @@ impl RocketmqConnection {
 pub fn attempted_change(request: &Request<'_>) -> Option<(ChangeKind, String)> {
     use RequestCode as Code;
     let field = |name| request.command.ext.get(name).unwrap_or_default();
-    let entry = || key_values::parameter_name(&field("namespace"), &field("key"));
+    let shown = |name: &str| name.trim_start_matches('\0').to_owned();
+    let entry = || {
+        shown(&key_values::parameter_name(
+            &field("namespace"),
+            &field("key"),
+        ))
+    };
     Some(match request.code {
         Code::UpdateAndCreateTopicList => (ChangeKind::DeclareTopic, String::new()),
         Code::UpdateAndCreateSubscriptionGroupList => (ChangeKind::SetGroup, String::new()),
@@ -139,7 +145,7 @@ pub fn attempted_change(request: &Request<'_>) -> Option<(ChangeKind, String)> {
         | Code::UpdateNameServerConfig
         | Code::WipeWritePermOfBroker
         | Code::AddWritePermOfBroker => {
-            (ChangeKind::SetParameter, changed_settings::PARAMETER.into())
+            (ChangeKind::SetParameter, shown(changed_settings::PARAMETER))
         }
         _ => return None,
     })

@@ -202,6 +202,9 @@ impl RocketmqConnection {
                 only_subscribed,
             } => {
                 found.retain(|key, _| !only_subscribed || is_subscribed(key));
+                // Setting a group's own offsets again would void its leases.
+                let target = scope.cx.topology.group_by_id(to);
+                found.retain(|(group, _), _| target.is_none_or(|it| it.spec.name != *group));
                 // Nothing is copied if the request cannot wait.
                 let token = scope
                     .shared
