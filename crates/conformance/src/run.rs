@@ -20,6 +20,7 @@ use crate::process;
 use crate::program::{ProgramEvent, ProgramLaunch, RunningProgram};
 use crate::scenarios;
 use crate::server::{self, ServerUnderTest, TroikaProcess};
+use crate::suites::memory_dir::MemoryDir;
 use crate::suites::{Authorities, PackageSuite};
 use crate::toolchain::{self, ScenarioNeed};
 
@@ -239,6 +240,10 @@ fn one(
     if let CaseKind::Cluster(scenario) = case.kind {
         return scenario.run(binary, dir, options);
     }
+    let is_timed = case
+        .suite()
+        .is_some_and(|suite| suite.name() == "amqp091-go");
+    let _memory = (is_timed && !case.is_through_follower).then(|| MemoryDir::link(dir));
     let mut server = match &options.peer {
         Some(peer) => ServerUnderTest::Peer(peer.clone()),
         None => troika(binary, dir, case)?,

@@ -4,6 +4,7 @@
 //! the network namespace of its server.
 
 mod install;
+pub mod memory_dir;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
