@@ -24,6 +24,7 @@
 
 pub mod access;
 pub mod amqp;
+pub mod bridges;
 pub mod convert;
 pub mod event_loop;
 mod flood_allowance;

@@ -7,6 +7,7 @@ use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
 use broker::id::{AddressId, ConsumerGroupId, NamespaceId, PartitionId, Position, SessionId};
 use broker::topology::ConsumerGroup;
 
+use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use crate::frontend::{CloseMode, Context};
 use crate::report::{
     ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport,
@@ -128,6 +129,21 @@ pub trait OperatedFrontend {
     /// At most `count_max` topics that exist only in this front end, sorted by name, after `last`.
     fn topic_reports(&self, _last: Option<&str>, _count_max: usize) -> Vec<TopicReport> {
         Vec::new()
+    }
+
+    /// At most `count_max` links of bridges, sorted by id, after `last`. Paused ones are included.
+    fn link_reports(&self, _last: Option<&LinkId>, _count_max: usize) -> Vec<LinkStatus> {
+        Vec::new()
+    }
+
+    /// The operator restarts a link, or skips its refused message.
+    fn order_link(
+        &mut self,
+        _link: &LinkId,
+        _order: LinkOrder,
+        _cx: &mut Context<'_>,
+    ) -> OrderOutcome {
+        OrderOutcome::UnknownLink
     }
 
     /// At most `count_max` consumer groups with connected members, sorted by name, after `last`.

@@ -49,6 +49,7 @@ impl Node {
             | TopologyChange::SetPolicy(_)
             | TopologyChange::DeletePolicy { .. }
             | TopologyChange::ApplyPolicies { .. }
+            | TopologyChange::Component(_)
             | TopologyChange::SetParameter { .. }
             | TopologyChange::DeleteParameter { .. }
             | TopologyChange::SetPermission(_)

@@ -402,6 +402,8 @@ impl ShardState {
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
             | TopologyFact::SharedSettingsSet(_)
+            | TopologyFact::ComponentParameterSet { .. }
+            | TopologyFact::ComponentParameterRemoved { .. }
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => {}
         }

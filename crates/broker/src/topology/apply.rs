@@ -109,6 +109,8 @@ impl Topology {
             TopologyFact::PermissionSet(spec) => self.check_namespace(spec.namespace),
             TopologyFact::TopicPermissionSet(spec) => self.check_namespace(spec.namespace),
             TopologyFact::PolicyRemoved { namespace, .. }
+            | TopologyFact::ComponentParameterSet { namespace, .. }
+            | TopologyFact::ComponentParameterRemoved { namespace, .. }
             | TopologyFact::PermissionRemoved { namespace, .. }
             | TopologyFact::TopicPermissionRemoved { namespace, .. } => {
                 self.check_namespace(*namespace)
@@ -198,6 +200,15 @@ impl Topology {
             TopologyFact::ParameterRemoved { name } => {
                 self.parameters.remove_mut(name);
             }
+            TopologyFact::ComponentParameterSet {
+                namespace,
+                parameter,
+            } => self.set_component_parameter(*namespace, parameter),
+            TopologyFact::ComponentParameterRemoved {
+                namespace,
+                component,
+                name,
+            } => self.remove_component_parameter(*namespace, component, name),
             TopologyFact::SharedSettingsSet(text) => {
                 self.shared_settings = (!text.is_empty()).then(|| Arc::clone(text));
             }

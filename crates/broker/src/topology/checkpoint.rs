@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use super::component::ComponentParameter;
 use super::namespace::NamespaceSpec;
 use super::spec::*;
 use super::user::UserSpec;
@@ -210,6 +211,13 @@ impl Topology {
                 name: Arc::clone(name),
                 value: Arc::clone(value),
             });
+        let component_parameters = scopes().flat_map(|scope| {
+            let parameters = scope.component_parameters();
+            parameters.map(move |parameter| TopologyFact::ComponentParameterSet {
+                namespace: scope.namespace(),
+                parameter: ComponentParameter::clone(parameter),
+            })
+        });
         let shared_settings = self.shared_settings.clone();
         groups
             .chain(users)
@@ -218,6 +226,7 @@ impl Topology {
             .chain(permissions)
             .chain(topic_permissions)
             .chain(parameters)
+            .chain(component_parameters)
             .chain(shared_settings.map(TopologyFact::SharedSettingsSet))
             .chain(closed)
             .for_each(|fact| visit(DurablePart::Other(&fact)));

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::component::{ComponentParameter, ParameterText};
 use super::namespace::NamespaceSpec;
 use super::options::UnknownOption;
 use super::permission::{PermissionSpec, TopicPermissionSpec};
@@ -40,6 +41,8 @@ impl TopologyFact {
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
             | TopologyFact::SharedSettingsSet(_)
+            | TopologyFact::ComponentParameterSet { .. }
+            | TopologyFact::ComponentParameterRemoved { .. }
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => Durability::Durable,
         }
@@ -158,6 +161,31 @@ impl TopologyFact {
                 out.put_u8(41);
                 out.put_str(name);
             }
+            TopologyFact::ComponentParameterSet {
+                namespace,
+                parameter,
+            } => {
+                out.put_u8(42);
+                out.put_number(namespace.0);
+                out.put_str(&parameter.component);
+                out.put_str(&parameter.name);
+                out.put_str(parameter.value.expose());
+                out.put_flag(parameter.paused);
+                out.put_flag(parameter.creator.is_some());
+                if let Some(creator) = &parameter.creator {
+                    out.put_str(creator);
+                }
+            }
+            TopologyFact::ComponentParameterRemoved {
+                namespace,
+                component,
+                name,
+            } => {
+                out.put_u8(43);
+                out.put_number(namespace.0);
+                out.put_str(component);
+                out.put_str(name);
+            }
             TopologyFact::SharedSettingsSet(text) => {
                 out.put_u8(50);
                 out.put_str(text);
@@ -265,6 +293,21 @@ fn fact(reader: &mut ByteReader<'_>) -> Result<TopologyFact, Undecodable> {
             value: text(reader)?,
         },
         41 => TopologyFact::ParameterRemoved {
+            name: text(reader)?,
+        },
+        42 => TopologyFact::ComponentParameterSet {
+            namespace: NamespaceId(reader.number()?),
+            parameter: ComponentParameter {
+                component: text(reader)?,
+                name: text(reader)?,
+                value: ParameterText::new(text(reader)?),
+                paused: reader.flag()?,
+                creator: reader.flag()?.then(|| text(reader)).transpose()?,
+            },
+        },
+        43 => TopologyFact::ComponentParameterRemoved {
+            namespace: NamespaceId(reader.number()?),
+            component: text(reader)?,
             name: text(reader)?,
         },
         50 => TopologyFact::SharedSettingsSet(text(reader)?),

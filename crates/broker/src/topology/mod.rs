@@ -35,6 +35,7 @@ mod bindings;
 mod cache;
 mod checkpoint;
 mod chooser;
+mod component;
 mod deduplication;
 mod durability;
 mod encode;
@@ -95,6 +96,10 @@ pub use access_rule::{
 pub use address::Address;
 pub use bindings::Binding;
 pub use cache::{CachedRoute, OtherTargets, RouteCache};
+pub use component::{
+    COMPONENT_PARAMETERS_MAX, ComponentChange, ComponentParameter, ParameterText,
+    progress_component,
+};
 pub use deduplication::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 pub use explain::{AddressArrival, AddressVisit, BindingVerdict};
 pub use name_pattern::{InvalidPattern, ListMatcher, NamePattern, compile_pattern};
@@ -221,6 +226,8 @@ pub struct Topology {
     has_had_users: bool,
     parameters: RedBlackTreeMapSync<Arc<str>, Arc<str>>,
     shared_settings: Option<Arc<str>>,
+    /// The parameters of the open namespaces.
+    component_counts: component::ParameterCounts,
     /// The policies of the open namespaces.
     policy_count: usize,
     /// Permissions and topic permissions.
@@ -284,6 +291,7 @@ impl Topology {
             has_had_users: false,
             parameters: RedBlackTreeMapSync::new_sync(),
             shared_settings: None,
+            component_counts: Default::default(),
             policy_count: 0,
             permission_count: 0,
             grants: RedBlackTreeMapSync::new_sync(),

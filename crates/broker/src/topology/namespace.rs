@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync;
 
+use super::component::ComponentParameters;
 use super::options::UnknownOption;
 use super::permission::{Permission, TopicPermission};
 use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
@@ -99,6 +100,7 @@ pub(super) struct Names {
     pub(super) groups: RedBlackTreeMapSync<Arc<str>, ConsumerGroupId>,
     pub(super) retired_groups: RedBlackTreeMapSync<Arc<str>, ConsumerGroupId>,
     pub(super) policies: PolicyIndex,
+    pub(super) parameters: ComponentParameters,
     /// By user.
     pub(super) permissions: RedBlackTreeMapSync<Arc<str>, Arc<Permission>>,
     /// By user, then by address.
@@ -185,6 +187,7 @@ impl Topology {
             if self.namespace_names.get(&namespace.spec.name) == Some(&id) {
                 self.namespace_names.remove_mut(&namespace.spec.name);
             }
+            self.remove_component_parameters(id);
         }
     }
 
@@ -197,6 +200,7 @@ impl Topology {
             self.remove_address(*address);
         }
         self.policy_count -= namespace.names.policies.len();
+        self.remove_component_parameters(id);
         self.remove_grants_in_namespace(id);
         self.namespaces.remove_mut(&id);
     }

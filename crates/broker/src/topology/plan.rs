@@ -161,6 +161,7 @@ impl TopologyScope<'_> {
             TopologyChange::DeleteParameter { name } => {
                 Ok(self.topology.plan_delete_parameter(name))
             }
+            TopologyChange::Component(change) => self.plan_component_change(change),
             TopologyChange::SetSharedSettings(text) => {
                 Ok(self.topology.plan_set_shared_settings(text))
             }

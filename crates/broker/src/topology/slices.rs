@@ -5,6 +5,7 @@
 use std::ops::ControlFlow;
 
 use super::Topology;
+use super::component::ComponentParameter;
 use super::namespace::{Namespace, NamespaceSpec};
 use super::permission::{Permission, TopicPermission};
 use super::policy_index::Policy;
@@ -20,6 +21,7 @@ enum NamespaceItem<'t> {
     Policy(&'t Policy),
     Permission(&'t Permission),
     TopicPermission(&'t TopicPermission),
+    Parameter(NamespaceId, &'t ComponentParameter),
 }
 
 impl Topology {
@@ -35,9 +37,11 @@ impl Topology {
             let policies = scope.policies().map(|it| NamespaceItem::Policy(it));
             let permissions = scope.permissions().map(|it| NamespaceItem::Permission(it));
             let topics = scope.topic_permissions();
+            let parameters = scope.component_parameters();
             let rules = policies
                 .chain(permissions)
-                .chain(topics.map(|it| NamespaceItem::TopicPermission(it)));
+                .chain(topics.map(|it| NamespaceItem::TopicPermission(it)))
+                .chain(parameters.map(|it| NamespaceItem::Parameter(*id, it)));
             // A checkpoint lacks those of a deleted namespace.
             let rules = namespace.is_open().then_some(rules).into_iter().flatten();
             let items = [NamespaceItem::Own(namespace)].into_iter().chain(rules);
@@ -112,6 +116,10 @@ impl NamespaceItem<'_> {
             NamespaceItem::Policy(it) => TopologyFact::PolicySet(it.spec.clone()),
             NamespaceItem::Permission(it) => TopologyFact::PermissionSet(it.spec.clone()),
             NamespaceItem::TopicPermission(it) => TopologyFact::TopicPermissionSet(it.spec.clone()),
+            NamespaceItem::Parameter(namespace, it) => TopologyFact::ComponentParameterSet {
+                namespace,
+                parameter: it.clone(),
+            },
         };
         fact.encode(out);
     }

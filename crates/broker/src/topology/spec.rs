@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::component::{ComponentChange, ComponentParameter};
 use super::deduplication::DeduplicationSpec;
 use super::namespace::NamespaceSpec;
 use super::options::UnknownOption;
@@ -411,6 +412,8 @@ pub enum TopologyChange {
     DeleteParameter {
         name: Arc<str>,
     },
+    /// Changes a parameter of the namespace.
+    Component(ComponentChange),
     /// Replaces [`Topology::shared_settings`](super::Topology::shared_settings). An empty text removes them.
     SetSharedSettings(Arc<str>),
     /// Sets the permissions of a user in the namespace.
@@ -543,6 +546,15 @@ pub enum TopologyFact {
         value: Arc<str>,
     },
     ParameterRemoved {
+        name: Arc<str>,
+    },
+    ComponentParameterSet {
+        namespace: NamespaceId,
+        parameter: ComponentParameter,
+    },
+    ComponentParameterRemoved {
+        namespace: NamespaceId,
+        component: Arc<str>,
         name: Arc<str>,
     },
     /// Only the log of a cluster has it. An empty text removes the settings.

@@ -22,8 +22,9 @@ use broker::shard_state::{
     TransactionDecision,
 };
 use broker::topology::{
-    DeduplicationSpec, KeyRetention, KeyWindowSpec, NamespaceSpec, PermissionSpec, PolicyLayer,
-    PolicySpec, QueueOptions, QueueSpec, QueueType, TopicPermissionSpec, TopologyFact,
+    ComponentParameter, DeduplicationSpec, KeyRetention, KeyWindowSpec, NamespaceSpec,
+    PermissionSpec, PolicyLayer, PolicySpec, QueueOptions, QueueSpec, QueueType,
+    TopicPermissionSpec, TopologyFact,
 };
 
 use super::golden::{self, JOBS, PARTITION, PLAIN, config, head};
@@ -589,6 +590,10 @@ fn each_part_of_the_state_changes_the_digest() {
         Fact::Topology(TopologyFact::UserRemoved { name: "ann".into() }),
         Fact::Topology(TopologyFact::SharedSettingsSet("[]".into())),
         Fact::Topology(TopologyFact::ParameterRemoved { name: "n".into() }),
+        Fact::Topology(TopologyFact::ComponentParameterSet {
+            namespace: NamespaceId(1),
+            parameter: ComponentParameter::new("c", "n", "1"),
+        }),
         Fact::Topology(TopologyFact::NamespaceClosed { id: NamespaceId(1) }),
         Fact::Topology(TopologyFact::PolicySet(PolicySpec::new(
             "p",

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use amqp::{AmqpValue, Table, TableRef};
 use broker::topology::{
-    Address, Binding, BindingTarget, NamespaceSpec, PolicyLayer, PolicySpec, Queue, Topology,
-    TopologyFact, UserSpec,
+    Address, Binding, BindingTarget, ComponentParameter, NamespaceSpec, PolicyLayer, PolicySpec,
+    Queue, Topology, TopologyFact, UserSpec,
 };
 
 use super::equivalence::erlang;
@@ -162,6 +162,30 @@ pub(super) fn of(
         }
         TopologyFact::ParameterRemoved { name } => {
             vec![("parameter.cleared", global_parameter(name))]
+        }
+        TopologyFact::ComponentParameterSet {
+            namespace,
+            parameter: ComponentParameter {
+                component, name, ..
+            },
+        }
+        | TopologyFact::ComponentParameterRemoved {
+            namespace,
+            component,
+            name,
+        } => {
+            if Topology::is_reserved_parameter(component) {
+                return Vec::new();
+            }
+            // Without the value, which may contain passwords.
+            let headers = Table::new()
+                .with("vhost", topology.namespace_name(*namespace))
+                .with("component", &**component)
+                .with("name", &**name);
+            match fact {
+                TopologyFact::ComponentParameterSet { .. } => vec![("parameter.set", headers)],
+                _ => vec![("parameter.cleared", headers)],
+            }
         }
         TopologyFact::GroupSet { .. }
         | TopologyFact::GroupRemoved { .. }

@@ -378,6 +378,8 @@ impl Frontend for OpenwireFrontend {
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
             | TopologyFact::SharedSettingsSet(_)
+            | TopologyFact::ComponentParameterSet { .. }
+            | TopologyFact::ComponentParameterRemoved { .. }
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => {}
         }

@@ -362,6 +362,8 @@ impl Frontend for RocketmqFrontend {
             | TopologyFact::TopicPermissionSet(_)
             | TopologyFact::TopicPermissionRemoved { .. }
             | TopologyFact::SharedSettingsSet(_)
+            | TopologyFact::ComponentParameterSet { .. }
+            | TopologyFact::ComponentParameterRemoved { .. }
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => {}
         }

@@ -1,7 +1,8 @@
 //! What operators call changes and their objects.
 
 use broker::event::{ReportedAction, ReportedChange};
-use broker::topology::{BindingTargetName, TopologyChange, UserSpec};
+use broker::topology::{BindingTargetName, ComponentChange, Topology, TopologyChange, UserSpec};
+use gateway::bridges::PAUSED_NETWORKS;
 use gateway::predeclared::GENERATED_PREFIX;
 use gateway::refused_change::{ChangeKind, binding_name};
 use gateway::rocketmq::entry_line;
@@ -83,6 +84,7 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         TopologyChange::DeleteParameter { name } => {
             named("delete parameter", name.trim_start_matches('\0'))
         }
+        TopologyChange::Component(change) => return describe_component_change(change),
         TopologyChange::SetPermission(spec) => {
             let mut value = json!({
                 "configure": *spec.configure, "write": *spec.write, "read": *spec.read,
@@ -113,6 +115,35 @@ pub(super) fn describe(reported: &ReportedChange) -> Option<AuditedAction> {
         | TopologyChange::ApplyPolicies { .. }
         | TopologyChange::EndSession { .. } => return None,
     })
+}
+
+/// Without the value, which may contain passwords. Reserved components have the state of links.
+fn describe_component_change(change: &ComponentChange) -> Option<AuditedAction> {
+    let (action, component, name) = match change {
+        ComponentChange::Set(set) => (ChangeKind::SetParameter.name(), &set.component, &set.name),
+        ComponentChange::SetPaused {
+            component,
+            name,
+            paused,
+        } => (pause_action(*paused), component, name),
+        ComponentChange::Delete { component, name } => {
+            (ChangeKind::DeleteParameter.name(), component, name)
+        }
+    };
+    if &**component == PAUSED_NETWORKS {
+        let is_paused = matches!(change, ComponentChange::Set(_));
+        return Some(named(pause_action(is_paused), &format!("network {name}")));
+    }
+    let is_shown = !Topology::is_reserved_parameter(component);
+    is_shown.then(|| named(action, &format!("{component} {name}")))
+}
+
+fn pause_action(is_paused: bool) -> &'static str {
+    if is_paused {
+        "pause bridge"
+    } else {
+        "resume bridge"
+    }
 }
 
 /// The fields of a user that were set. Of secrets, only that they were.

@@ -65,7 +65,7 @@ fn is_all_defined(stored: &Topology, config: &ServerConfig, definitions: ReadDef
         && import(new).is_some_and(|new| object_counts(&new) == object_counts(stored))
 }
 
-fn object_counts(topology: &Topology) -> [usize; 10] {
+fn object_counts(topology: &Topology) -> [usize; 11] {
     let scopes = || {
         topology
             .namespaces()
@@ -82,6 +82,9 @@ fn object_counts(topology: &Topology) -> [usize; 10] {
         group_count(topology),
         topology.user_count(),
         topology.parameters().count(),
+        scopes()
+            .map(|scope| scope.component_parameters().count())
+            .sum(),
         scopes().map(|scope| scope.policies().count()).sum(),
         scopes().map(|scope| scope.permissions().count()).sum(),
         scopes()
@@ -122,6 +125,7 @@ fn has_objects(topology: &Topology, config: &ServerConfig) -> bool {
             let scope = topology.scope(namespace.id);
             !is_configured(&namespace.spec.name)
                 || scope.policies().next().is_some()
+                || scope.component_parameters().next().is_some()
                 || scope.permissions().next().is_some()
                 || scope.topic_permissions().next().is_some()
         })

@@ -336,6 +336,24 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             TopologyFact::ParameterRemoved { name: "p".into() },
             "0129 0170",
         ),
+        (
+            TopologyFact::ComponentParameterSet {
+                namespace: NamespaceId(2),
+                parameter: crate::topology::ComponentParameter {
+                    creator: Some("u".into()),
+                    ..crate::topology::ComponentParameter::new("c", "p", "1")
+                },
+            },
+            "012a 02 0163 0170 0131 00 01 0175",
+        ),
+        (
+            TopologyFact::ComponentParameterRemoved {
+                namespace: NamespaceId(2),
+                component: "c".into(),
+                name: "p".into(),
+            },
+            "012b 02 0163 0170",
+        ),
         (TopologyFact::SharedSettingsSet("s".into()), "0132 0173"),
         (
             TopologyFact::NamespaceSet {

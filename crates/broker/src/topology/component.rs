@@ -1,0 +1,375 @@
+//! Parameters of a namespace. Each belongs to a *component*, which is the part of the server that interprets it.
+//! The core only stores them. They end with their namespace.
+//!
+//! A component whose name begins with `\0` is *reserved*: front ends keep their state there, and operators
+//! neither see nor set it. The *progress* of a parameter has the same name in [`progress_component`]. It is removed
+//! when the parameter is deleted or gets another value.
+
+use std::fmt;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use rpds::RedBlackTreeMapSync;
+
+use super::plan::{TopologyAnswer, TopologyPlan, check_room};
+use super::spec::TopologyFact;
+use super::{Topology, TopologyScope};
+use crate::id::NamespaceId;
+use crate::node::MACHINE_VERSION_THIRD;
+use crate::refusal::Refusal;
+
+/// In all namespaces together, without the reserved ones.
+pub const COMPONENT_PARAMETERS_MAX: usize = 10_000;
+/// The reserved ones of all namespaces.
+const RESERVED_PARAMETERS_MAX: usize = 100_000;
+
+/// The value of a parameter. It may contain passwords, so `Debug` leaves it out.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ParameterText(Arc<str>);
+
+impl ParameterText {
+    pub fn new(text: impl Into<Arc<str>>) -> ParameterText {
+        ParameterText(text.into())
+    }
+
+    /// With its passwords: for the component that interprets it, and for the log.
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for ParameterText {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("ParameterText(..)")
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ComponentParameter {
+    pub component: Arc<str>,
+    pub name: Arc<str>,
+    pub value: ParameterText,
+    /// The user who set the value. `None`: an operator on the machine, or the server.
+    pub creator: Option<Arc<str>>,
+    /// The component keeps it, but does not act on it.
+    pub paused: bool,
+}
+
+impl ComponentParameter {
+    /// Without a creator, and not paused.
+    pub fn new(component: &str, name: &str, value: &str) -> ComponentParameter {
+        ComponentParameter {
+            component: component.into(),
+            name: name.into(),
+            value: ParameterText::new(value),
+            creator: None,
+            paused: false,
+        }
+    }
+
+    pub fn is_reserved(&self) -> bool {
+        Topology::is_reserved_parameter(&self.component)
+    }
+}
+
+/// The reserved component with the progress of the parameters of `component`.
+pub fn progress_component(component: &str) -> String {
+    format!("\0{component}")
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ComponentChange {
+    /// Creates or replaces a parameter.
+    Set(ComponentParameter),
+    /// Keeps value, creator and progress. A missing parameter is answered as in `Delete`.
+    SetPaused {
+        component: Arc<str>,
+        name: Arc<str>,
+        paused: bool,
+    },
+    Delete {
+        component: Arc<str>,
+        name: Arc<str>,
+    },
+}
+
+/// By component, then by name.
+type ParameterKey = (Arc<str>, Arc<str>);
+
+/// The parameters of one namespace.
+#[derive(Clone, Default)]
+pub(super) struct ComponentParameters {
+    by_key: RedBlackTreeMapSync<ParameterKey, Arc<ComponentParameter>>,
+    counts: ParameterCounts,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct ParameterCounts {
+    of_operators: usize,
+    reserved: usize,
+}
+
+impl ParameterCounts {
+    fn of(&mut self, component: &str) -> &mut usize {
+        match Topology::is_reserved_parameter(component) {
+            true => &mut self.reserved,
+            false => &mut self.of_operators,
+        }
+    }
+}
+
+impl<'t> TopologyScope<'t> {
+    pub fn component_parameter(
+        self,
+        component: &str,
+        name: &str,
+    ) -> Option<&'t Arc<ComponentParameter>> {
+        let key = (Arc::from(component), Arc::from(name));
+        self.names()?.parameters.by_key.get(&key)
+    }
+
+    /// Sorted by name.
+    pub fn parameters_of(
+        self,
+        component: &str,
+    ) -> impl Iterator<Item = &'t Arc<ComponentParameter>> + use<'t> {
+        let component = Arc::<str>::from(component);
+        let first = (Arc::clone(&component), Arc::default());
+        let from = (Bound::Included(first), Bound::Unbounded);
+        let following = (self.names()).map(|names| names.parameters.by_key.range(from));
+        let following = following.into_iter().flatten().map(|(_, found)| found);
+        following.take_while(move |found| found.component == component)
+    }
+
+    /// Sorted by component, then by name. The reserved ones are included.
+    pub fn component_parameters(self) -> impl Iterator<Item = &'t Arc<ComponentParameter>> {
+        let names = self.names().into_iter();
+        names.flat_map(|names| names.parameters.by_key.values())
+    }
+}
+
+/// Applying.
+impl Topology {
+    pub(super) fn set_component_parameter(
+        &mut self,
+        namespace: NamespaceId,
+        parameter: &ComponentParameter,
+    ) {
+        let ComponentParameter {
+            component, name, ..
+        } = parameter;
+        if self.scope(namespace).names().is_none() {
+            return;
+        }
+        self.remove_component_parameter(namespace, component, name);
+        let parameters = &mut self.names_of(namespace).parameters;
+        let key = (Arc::clone(component), Arc::clone(name));
+        (parameters.by_key).insert_mut(key, Arc::new(parameter.clone()));
+        *parameters.counts.of(component) += 1;
+        *self.component_counts.of(component) += 1;
+    }
+
+    pub(super) fn remove_component_parameter(
+        &mut self,
+        namespace: NamespaceId,
+        component: &Arc<str>,
+        name: &Arc<str>,
+    ) {
+        let parameters = &mut self.names_of(namespace).parameters;
+        let key = (Arc::clone(component), Arc::clone(name));
+        if parameters.by_key.remove_mut(&key) {
+            *parameters.counts.of(component) -= 1;
+            *self.component_counts.of(component) -= 1;
+        }
+    }
+
+    /// The namespace exists.
+    pub(super) fn remove_component_parameters(&mut self, namespace: NamespaceId) {
+        let removed = std::mem::take(&mut self.names_of(namespace).parameters).counts;
+        self.component_counts.of_operators -= removed.of_operators;
+        self.component_counts.reserved -= removed.reserved;
+    }
+}
+
+/// Planning.
+impl TopologyScope<'_> {
+    pub(super) fn plan_component_change(
+        self,
+        change: &ComponentChange,
+    ) -> Result<TopologyPlan, Refusal> {
+        match change {
+            ComponentChange::Set(parameter) => self.plan_set_component_parameter(parameter),
+            ComponentChange::SetPaused {
+                component,
+                name,
+                paused,
+            } => {
+                let Some(known) = self.component_parameter(component, name) else {
+                    let answer = TopologyAnswer::Deleted { existed: false };
+                    return Ok(TopologyPlan::nothing(answer));
+                };
+                self.plan_set_component_parameter(&ComponentParameter {
+                    paused: *paused,
+                    ..ComponentParameter::clone(known)
+                })
+            }
+            ComponentChange::Delete { component, name } => {
+                let own = self.removal(component, name);
+                let existed = own.is_some();
+                let progress = self.removal(&progress_component(component), name);
+                Ok(TopologyPlan {
+                    facts: own.into_iter().chain(progress).collect(),
+                    answer: TopologyAnswer::Deleted { existed },
+                })
+            }
+        }
+    }
+
+    fn plan_set_component_parameter(
+        self,
+        parameter: &ComponentParameter,
+    ) -> Result<TopologyPlan, Refusal> {
+        self.open_namespace()?;
+        let topology = self.topology;
+        topology.require_version(MACHINE_VERSION_THIRD, "a parameter of a virtual host")?;
+        let known = self.component_parameter(&parameter.component, &parameter.name);
+        let counts = topology.component_counts;
+        match known {
+            Some(_) => {}
+            None if parameter.is_reserved() => {
+                check_room("parameters", counts.reserved, RESERVED_PARAMETERS_MAX)?;
+            }
+            None => {
+                topology.check_new_name(&parameter.name)?;
+                check_room("parameters", counts.of_operators, COMPONENT_PARAMETERS_MAX)?;
+            }
+        }
+        let created = known.is_none();
+        let mut plan = TopologyPlan::nothing(TopologyAnswer::ParameterSet { created });
+        if known.is_none_or(|known| known.value != parameter.value) {
+            let progress = progress_component(&parameter.component);
+            plan.facts.extend(self.removal(&progress, &parameter.name));
+        }
+        if known.is_none_or(|known| **known != *parameter) {
+            plan.facts.push(TopologyFact::ComponentParameterSet {
+                namespace: self.namespace(),
+                parameter: parameter.clone(),
+            });
+        }
+        Ok(plan)
+    }
+
+    fn removal(self, component: &str, name: &str) -> Option<TopologyFact> {
+        let known = self.component_parameter(component, name)?;
+        Some(TopologyFact::ComponentParameterRemoved {
+            namespace: self.namespace(),
+            component: Arc::clone(&known.component),
+            name: Arc::clone(&known.name),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topology::{NamespaceSpec, TopologyChange, TopologyLimits};
+
+    const OTHER: NamespaceId = NamespaceId(1);
+
+    fn with_two_namespaces() -> Topology {
+        let mut topology = Topology::new(&[], |_| None, TopologyLimits::default());
+        let change = TopologyChange::SetNamespace(NamespaceSpec::new("other"));
+        run(&mut topology, NamespaceId::DEFAULT, change).unwrap();
+        topology
+    }
+
+    /// The number of facts.
+    fn run(
+        topology: &mut Topology,
+        namespace: NamespaceId,
+        change: TopologyChange,
+    ) -> Result<usize, Refusal> {
+        let plan = topology.scope(namespace).plan(&change)?;
+        plan.facts.iter().for_each(|fact| topology.apply(fact));
+        Ok(plan.facts.len())
+    }
+
+    fn set(component: &str, name: &str, value: &str) -> TopologyChange {
+        let parameter = ComponentParameter {
+            creator: Some("ann".into()),
+            ..ComponentParameter::new(component, name, value)
+        };
+        TopologyChange::Component(ComponentChange::Set(parameter))
+    }
+
+    fn pause(name: &str) -> TopologyChange {
+        TopologyChange::Component(ComponentChange::SetPaused {
+            component: "c".into(),
+            name: name.into(),
+            paused: true,
+        })
+    }
+
+    fn all(topology: &Topology, namespace: NamespaceId) -> Vec<ComponentParameter> {
+        let found = topology.scope(namespace).component_parameters();
+        found.map(|it| ComponentParameter::clone(it)).collect()
+    }
+
+    #[test]
+    fn a_checkpoint_keeps_value_creator_and_pause() {
+        let mut topology = with_two_namespaces();
+        for change in [set("c", "a", "secret"), set("d", "a", "2"), pause("a")] {
+            assert_eq!(run(&mut topology, OTHER, change), Ok(1));
+        }
+        assert_eq!(run(&mut topology, OTHER, pause("a")), Ok(0));
+        assert_eq!(run(&mut topology, OTHER, pause("b")), Ok(0));
+        let mut bytes = Vec::new();
+        topology.encode_checkpoint(&mut bytes);
+        let limits = TopologyLimits::default();
+        let read = Topology::decode_checkpoint(&bytes, &[], |_| None, limits).unwrap();
+        assert_eq!(all(&read, OTHER), all(&topology, OTHER));
+        assert_eq!(all(&read, NamespaceId::DEFAULT), []);
+        let found: Vec<_> = read.scope(OTHER).parameters_of("c").collect();
+        assert_eq!((found.len(), found[0].paused), (1, true));
+        assert_eq!(found[0].creator.as_deref(), Some("ann"));
+        assert!(!format!("{found:?}").contains("secret"));
+    }
+
+    #[test]
+    fn progress_survives_a_pause_but_no_other_value() {
+        let mut topology = with_two_namespaces();
+        let delete = TopologyChange::Component(ComponentChange::Delete {
+            component: "c".into(),
+            name: "a".into(),
+        });
+        for (change, left) in [(pause("a"), 2), (set("c", "a", "2"), 1), (delete, 0)] {
+            run(&mut topology, OTHER, set("c", "a", "1")).unwrap();
+            run(&mut topology, OTHER, set("\0c", "a", "7")).unwrap();
+            run(&mut topology, OTHER, change).unwrap();
+            assert_eq!(all(&topology, OTHER).len(), left);
+        }
+    }
+
+    #[test]
+    fn a_deleted_namespace_frees_the_room_of_its_parameters() {
+        let mut topology = with_two_namespaces();
+        for number in 0..COMPONENT_PARAMETERS_MAX {
+            run(&mut topology, OTHER, set("c", &number.to_string(), "")).unwrap();
+        }
+        let mut run = |namespace, change| run(&mut topology, namespace, change).is_ok();
+        assert!(!run(NamespaceId::DEFAULT, set("c", "a", "")));
+        assert!(run(NamespaceId::DEFAULT, set("\0c", "a", "")));
+        let name = "other".into();
+        assert!(run(OTHER, TopologyChange::DeleteNamespace { name }));
+        assert!(!run(OTHER, set("c", "a", "")));
+        assert!(run(NamespaceId::DEFAULT, set("c", "a", "")));
+    }
+
+    #[test]
+    fn a_cluster_with_older_members_refuses() {
+        let mut topology = with_two_namespaces();
+        topology.set_machine_version(2);
+        let refusal = run(&mut topology, OTHER, set("c", "a", "")).unwrap_err();
+        assert!(matches!(refusal, Refusal::UpgradeNeeded { .. }));
+    }
+}

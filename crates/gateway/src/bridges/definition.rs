@@ -1,0 +1,36 @@
+//! Shovels and upstreams are parameters of a virtual host, with JSON as their value. Network connectors are
+//! settings, so the topology only knows which of them are paused.
+
+use broker::id::NamespaceId;
+use broker::topology::{Action, Topology};
+
+use super::BridgeUri;
+
+pub const SHOVEL: &str = "shovel";
+pub const UPSTREAM: &str = "federation-upstream";
+pub const UPSTREAM_SET: &str = "federation-upstream-set";
+/// A reserved component of the default namespace. It has a parameter for each paused network connector.
+pub const PAUSED_NETWORKS: &str = "\0paused-network";
+
+pub fn is_network_paused(topology: &Topology, connector: &str) -> bool {
+    let scope = topology.scope(NamespaceId::DEFAULT);
+    (scope.component_parameter(PAUSED_NETWORKS, connector)).is_some()
+}
+
+/// What a valid definition uses. Its creator must be allowed all of it.
+#[derive(Clone, Default, Debug)]
+pub struct BridgeNeeds {
+    pub local: Vec<LocalAccess>,
+    /// The URIs that are dialled.
+    pub remote: Vec<BridgeUri>,
+}
+
+/// A permission that a local end needs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LocalAccess {
+    pub vhost: String,
+    pub action: Action,
+    /// A queue, topic or exchange; the default exchange is the empty name. `None`: messages or policies choose it,
+    /// so the creator needs the permission for every name.
+    pub name: Option<String>,
+}

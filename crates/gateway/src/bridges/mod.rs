@@ -1,0 +1,17 @@
+//! What all kinds of bridges share with each other and with operators: where their definitions are, their URIs,
+//! and their status.
+//!
+//! A *bridge* is what an operator defines: a shovel, an upstream or a network connector. It runs *links*, each with
+//! a source and a target.
+
+mod definition;
+mod status;
+mod uri;
+
+pub use definition::{
+    BridgeNeeds, LocalAccess, PAUSED_NETWORKS, SHOVEL, UPSTREAM, UPSTREAM_SET, is_network_paused,
+};
+pub use status::{
+    EndStatus, LinkCounters, LinkId, LinkKind, LinkOrder, LinkState, LinkStatus, OrderOutcome,
+};
+pub use uri::{BridgeUri, InvalidUri, PASSWORD_MASK, Password, UriScheme};

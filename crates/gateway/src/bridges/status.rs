@@ -1,0 +1,158 @@
+//! The status of a link, and what an operator can order it to do. No field contains a password.
+
+use std::sync::Arc;
+
+use broker::id::{Millis, NamespaceId};
+
+use super::BridgeUri;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum LinkKind {
+    Shovel,
+    FederatedExchange,
+    FederatedQueue,
+    Network,
+}
+
+impl LinkKind {
+    pub const fn name(self) -> &'static str {
+        match self {
+            LinkKind::Shovel => "shovel",
+            LinkKind::FederatedExchange => "federated-exchange",
+            LinkKind::FederatedQueue => "federated-queue",
+            LinkKind::Network => "network",
+        }
+    }
+}
+
+/// Stays the same across reconnects. Reports are sorted by it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct LinkId {
+    pub kind: LinkKind,
+    pub namespace: NamespaceId,
+    /// The name of the shovel, upstream or network connector.
+    pub bridge: Arc<str>,
+    /// Distinguishes the links of a bridge: the local exchange or queue of federation, or the peer of a network.
+    /// Empty for a shovel.
+    pub link: Arc<str>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LinkState {
+    /// It connects and declares.
+    Starting,
+    Running,
+    /// It is connected, but the target takes no messages.
+    Blocked,
+    /// It has failed, and waits for its next attempt.
+    Retrying,
+    Paused,
+    /// It has failed, and its definition forbids another attempt. A restart starts it again.
+    Stopped,
+}
+
+impl LinkState {
+    pub const fn name(self) -> &'static str {
+        match self {
+            LinkState::Starting => "starting",
+            LinkState::Running => "running",
+            LinkState::Blocked => "blocked",
+            LinkState::Retrying => "retrying",
+            LinkState::Paused => "paused",
+            LinkState::Stopped => "stopped",
+        }
+    }
+}
+
+/// The source or the target of a link.
+#[derive(Clone, Default, Debug)]
+pub struct EndStatus {
+    /// As in a shovel's definition: `amqp091`, `local`, `openwire` or `rocketmq`.
+    pub protocol: &'static str,
+    /// The one in use, or the last one that was tried. `None`: this broker, if the definition has no URI for it.
+    pub uri: Option<BridgeUri>,
+    pub queue: Option<Arc<str>>,
+    pub exchange: Option<Arc<str>>,
+    pub routing_key: Option<Arc<str>>,
+    pub topic: Option<Arc<str>>,
+    /// Of a source that consumes.
+    pub consumer_tag: Option<Arc<str>>,
+}
+
+/// Since the link was defined, or since the lead began. Reconnects do not reset them.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct LinkCounters {
+    /// Messages that the target has confirmed.
+    pub forwarded: u64,
+    /// Of their bodies.
+    pub forwarded_bytes: u64,
+    /// Repeats that were dropped.
+    pub duplicates: u64,
+    /// Messages for which the target had no queue.
+    pub unroutable: u64,
+    pub reconnects: u64,
+}
+
+/// Times are those of `Context::now`.
+#[derive(Clone, Debug)]
+pub struct LinkStatus {
+    pub id: LinkId,
+    pub state: LinkState,
+    /// When the state began.
+    pub since: Millis,
+    /// Why it is blocked, retrying or stopped. While it starts again, why the last attempt failed.
+    pub reason: Option<String>,
+    pub next_attempt: Option<Millis>,
+    pub source: EndStatus,
+    pub target: EndStatus,
+    pub counters: LinkCounters,
+    /// Messages that are taken, but not confirmed.
+    pub unconfirmed: u64,
+    /// When the oldest of them was taken.
+    pub oldest_unconfirmed: Option<Millis>,
+    /// Messages that wait at the source, if it is known.
+    pub backlog: Option<u64>,
+    /// Messages until a shovel deletes itself.
+    pub remaining: Option<u64>,
+    /// Names the message that the target refuses, and that [`LinkOrder::Skip`] would reject.
+    pub refused_message: Option<String>,
+}
+
+impl LinkStatus {
+    /// Without a reason, ends or messages.
+    pub fn new(id: LinkId, state: LinkState, since: Millis) -> LinkStatus {
+        LinkStatus {
+            id,
+            state,
+            since,
+            reason: None,
+            next_attempt: None,
+            source: EndStatus::default(),
+            target: EndStatus::default(),
+            counters: LinkCounters::default(),
+            unconfirmed: 0,
+            oldest_unconfirmed: None,
+            backlog: None,
+            remaining: None,
+            refused_message: None,
+        }
+    }
+}
+
+/// Pausing is no order: it is logged with the definition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LinkOrder {
+    /// Closes both ends, and starts at once, without back-off. A paused link stays paused.
+    Restart,
+    /// Rejects at the source the message that the target refuses.
+    Skip,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OrderOutcome {
+    Done,
+    /// This front end does not run the link.
+    UnknownLink,
+    /// The target refuses no message.
+    NothingToSkip,
+}
