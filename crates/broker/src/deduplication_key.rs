@@ -25,6 +25,22 @@ impl DeduplicationKey {
         DeduplicationKey((u128::from(high) << 64 | u128::from(low)).to_be_bytes())
     }
 
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.0);
+    }
+
+    pub(crate) fn decode(reader: &mut ByteReader<'_>) -> Result<DeduplicationKey, Undecodable> {
+        let bytes = reader.take(Self::BYTES)?;
+        Ok(DeduplicationKey(
+            bytes.try_into().expect("as many were taken"),
+        ))
+    }
+
+    /// The key of a name or an id.
+    pub fn of_bytes(bytes: &[u8]) -> DeduplicationKey {
+        DeduplicationKey::of(Value::Bytes(bytes)).expect("bytes have a key")
+    }
+
     /// Numbers are equal if their values are, whatever their width. Numbers and texts are different.
     /// `None` for a value that equals no other.
     pub fn of(value: Value<'_>) -> Option<DeduplicationKey> {
@@ -86,15 +102,14 @@ impl KeyInQueue {
 }
 
 pub(crate) fn put_key(out: &mut Vec<u8>, key: DeduplicationKey, expires: Option<Millis>) {
-    out.extend_from_slice(&key.0);
+    key.encode(out);
     out.put_option(expires, |out, at| out.put_number(at.0));
 }
 
 pub(crate) fn read_key(
     reader: &mut ByteReader<'_>,
 ) -> Result<(DeduplicationKey, Option<Millis>), Undecodable> {
-    let bytes = reader.take(DeduplicationKey::BYTES)?;
-    let key = DeduplicationKey(bytes.try_into().expect("as many were taken"));
+    let key = DeduplicationKey::decode(reader)?;
     Ok((key, reader.option(|r| r.number().map(Millis))?))
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::bookmark::Bookmark;
 use crate::command_batch::{KeySearch, LeaseAnswer, MessageHead};
 use crate::id::{
     ConsumerGroupId, ConsumerId, Index, MessageRef, Millis, NamespaceId, PartitionId, Position,
@@ -149,6 +150,7 @@ pub enum CommandAnswer {
     Found(Vec<FoundMessage>),
     Delayed(DelayedMessages),
     Occurred(Box<JobOccurrence>),
+    Bookmark(Box<Bookmark>),
 }
 
 /// A part of the list of delayed messages.

@@ -32,6 +32,7 @@
 //! A checkpoint has a record for every page and cursor. Removing a group scans every cursor.
 
 pub mod band;
+pub mod bookmark;
 pub mod budget;
 pub mod bytes;
 pub mod command_batch;

@@ -7,6 +7,7 @@ use super::{
     AckMode, BatchSlot, BranchCommand, ConsumerOptions, Credit, DeliveryOutcome, IfDeleted,
     LeaseCommand, Positions,
 };
+use crate::bookmark::{BookmarkChange, BookmarkOwner};
 use crate::drops::DropReason;
 use crate::event::DelayedPlace;
 use crate::filter::Predicate;
@@ -210,6 +211,16 @@ pub enum Command {
     Search {
         token: Token,
         search: KeySearch,
+    },
+
+    /// Changes a bookmark; in a transaction, only with its messages. Not answered; ignored if its parameter does not
+    /// exist.
+    Bookmark(Box<BookmarkChange>),
+    /// Answered with [`CommandAnswer::Bookmark`](crate::event::CommandAnswer::Bookmark), when all earlier changes are
+    /// durable.
+    ReadBookmark {
+        token: Token,
+        owner: Box<BookmarkOwner>,
     },
 
     /// Counts a confirmed message that a front end has given up. Not answered.

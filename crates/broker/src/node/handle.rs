@@ -355,6 +355,10 @@ impl Node {
                 let times = partitions.filter_map(|(_, pages)| pages.first_time());
                 context.answer(session, token, Ok(CommandAnswer::OldestTime(times.min())));
             }
+            Command::Bookmark(change) => self.log_bookmark(change, context),
+            Command::ReadBookmark { token, owner } => {
+                self.read_bookmark(session, token, &owner, context);
+            }
             Command::CountDrop(reason) => self.count_drops(reason, 1),
             Command::SetCursor {
                 group,

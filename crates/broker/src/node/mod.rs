@@ -28,6 +28,7 @@
 //! between the two, the message is redelivered; the commit was not answered in this case.
 
 mod batch_context;
+mod bookmark;
 mod branches;
 mod change_reports;
 mod checkpoint;
@@ -395,6 +396,7 @@ impl Node {
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }
                 | Fact::Producer { .. }
+                | Fact::Bookmark(_)
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
                 | Fact::Prepared { .. }

@@ -473,6 +473,7 @@ impl Shard {
                 | Fact::Rescheduled { .. }
                 | Fact::Recalled(_)
                 | Fact::Producer { .. }
+                | Fact::Bookmark(_)
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }
                 | Fact::Branched { .. }

@@ -185,6 +185,7 @@ impl TimerProgress {
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }
                 | Fact::Producer { .. }
+                | Fact::Bookmark(_)
                 | Fact::Prepared { .. }
                 | Fact::Decided { .. }
                 | Fact::Branched { .. }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::options::EnforcedOptions;
 use super::{Fact, HolderKey, SettleReason, ShardState, TransactionDecision};
+use crate::bookmark::BookmarkOwner;
 use crate::command_batch::{Destination, MessageHead};
 use crate::counters::StoredCounters;
 use crate::id::{
@@ -107,6 +108,7 @@ impl ShardState {
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }
                 | Fact::Producer { .. }
+                | Fact::Bookmark(_)
                 | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Topology(_) => {}
@@ -288,6 +290,7 @@ impl ShardState {
             Fact::Producer { name, sequence } => {
                 self.producers.stored(name, *sequence, self.time);
             }
+            Fact::Bookmark(change) => self.bookmarks.apply(change),
             // Already applied, before the messages of the entry were stored.
             Fact::Prepared { .. }
             | Fact::Decided { .. }
@@ -386,6 +389,18 @@ impl ShardState {
                 self.cursors.retain(|(_, group), _| group != id);
                 self.leases.retain(|(_, group), _| group != id);
             }
+            TopologyFact::ComponentParameterRemoved {
+                namespace,
+                component,
+                name,
+            } => {
+                self.bookmarks.remove(&BookmarkOwner {
+                    namespace: *namespace,
+                    component: component.clone(),
+                    name: name.clone(),
+                });
+            }
+            TopologyFact::NamespaceClosed { id } => self.bookmarks.remove_namespace(*id),
             TopologyFact::AddressSet { .. }
             | TopologyFact::Bound { .. }
             | TopologyFact::Unbound { .. }
@@ -393,7 +408,6 @@ impl ShardState {
             | TopologyFact::UserSet(_)
             | TopologyFact::UserRemoved { .. }
             | TopologyFact::NamespaceSet { .. }
-            | TopologyFact::NamespaceClosed { .. }
             | TopologyFact::NamespaceRemoved { .. }
             | TopologyFact::PolicySet(_)
             | TopologyFact::PolicyRemoved { .. }
@@ -403,7 +417,6 @@ impl ShardState {
             | TopologyFact::TopicPermissionRemoved { .. }
             | TopologyFact::SharedSettingsSet(_)
             | TopologyFact::ComponentParameterSet { .. }
-            | TopologyFact::ComponentParameterRemoved { .. }
             | TopologyFact::ParameterSet { .. }
             | TopologyFact::ParameterRemoved { .. } => {}
         }

@@ -1,5 +1,6 @@
 //! Encodes and decodes the shard state for checkpoints.
 
+use super::bookmark::BookmarkTable;
 use super::branches::StoredBranches;
 use super::held::HeldMessages;
 use super::key_windows::KeyWindows;
@@ -16,6 +17,7 @@ use crate::id::{ConsumerGroupId, Index, MessageRef, Millis, Position, QueueId, S
 const BRANCHES: u8 = 1;
 const LEASES: u8 = 2;
 const RECALLS: u8 = 8;
+const BOOKMARK: u8 = 9;
 
 impl ShardState {
     /// Encodes the shard state as of the last applied log entry. Call [`ShardState::spill`] first.
@@ -123,6 +125,10 @@ impl ShardState {
         if !self.recalls.is_empty() {
             out.put_u8(RECALLS);
             self.recalls.encode(out);
+        }
+        if !self.bookmarks.is_empty() {
+            out.put_u8(BOOKMARK);
+            self.bookmarks.encode(out);
         }
     }
 
@@ -274,6 +280,7 @@ impl ShardState {
                 BRANCHES => state.branches = StoredBranches::decode(reader)?,
                 LEASES => state.decode_leases(reader)?,
                 RECALLS => state.recalls = RecallMarks::decode(reader)?,
+                BOOKMARK => state.bookmarks = BookmarkTable::decode(reader)?,
                 _ => return Err(Undecodable("section of the state")),
             }
         }

@@ -8,6 +8,7 @@ mod tests;
 use std::ops::Range;
 
 use super::{Bucket, HolderKey, LeaseChange, PreparedBranch, RecallMark, ReleaseCounts};
+use crate::bookmark::BookmarkChange;
 use crate::id::{ConsumerGroupId, PartitionId, Position, QueueId, ShardId};
 use crate::index_entry::IndexEntry;
 use crate::position_set::PositionSet;
@@ -72,6 +73,8 @@ pub enum Fact {
         name: Box<str>,
         sequence: u64,
     },
+    /// The messages of this log entry, and earlier ones, were copied from a source up to here.
+    Bookmark(Box<BookmarkChange>),
     /// The messages of this log entry wait for the decision on their transaction.
     Prepared {
         transaction: u64,
@@ -186,6 +189,7 @@ impl Fact {
             | Fact::Cursor { .. }
             | Fact::Lease { .. }
             | Fact::Producer { .. }
+            | Fact::Bookmark(_)
             | Fact::Rescheduled { .. }
             | Fact::Prepared { .. }
             | Fact::Decided { .. }

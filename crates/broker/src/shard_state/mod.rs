@@ -9,6 +9,7 @@
 //! one, and the only participant of a transaction is the shard that decides it.
 
 mod apply;
+mod bookmark;
 mod branches;
 mod canonical;
 mod checkpoint;
@@ -56,6 +57,7 @@ pub use timers::{Bucket, Timers};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use crate::bookmark::{Bookmark, BookmarkOwner};
 use crate::command_batch::MessageHead;
 use crate::counters::{CursorReport, PartitionReport, StoredCounters};
 use crate::event::PageSlot;
@@ -64,6 +66,7 @@ use crate::id::{
 };
 use crate::index_entry::IndexEntry;
 use crate::map::IdMap;
+use bookmark::BookmarkTable;
 use branches::StoredBranches;
 use held::HeldMessages;
 use key_windows::KeyWindows;
@@ -80,6 +83,7 @@ pub struct ShardState {
     /// The sequence number of the last stored forward, by source and target.
     forwarded: BTreeMap<(ShardId, ShardId), u64>,
     producers: ProducerSequences,
+    bookmarks: BookmarkTable,
     keys: KeyWindows,
     held: HeldMessages,
     /// Messages of open transactions, by transaction.
@@ -128,6 +132,7 @@ impl ShardState {
             recalls: RecallMarks::default(),
             forwarded: BTreeMap::new(),
             producers: ProducerSequences::default(),
+            bookmarks: BookmarkTable::default(),
             keys: KeyWindows::default(),
             held: HeldMessages::default(),
             prepared: BTreeMap::new(),
@@ -252,6 +257,10 @@ impl ShardState {
 
     pub fn last_sequence(&self, producer: &str) -> Option<u64> {
         self.producers.last(producer)
+    }
+
+    pub fn bookmark(&self, owner: &BookmarkOwner) -> Option<&Bookmark> {
+        self.bookmarks.of(owner)
     }
 
     /// The delayed messages.

@@ -271,6 +271,7 @@ impl ShardState {
                 | Fact::Recalled(_)
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }
+                | Fact::Bookmark(_)
                 | Fact::Producer { .. } => {}
             }
         }

@@ -81,7 +81,10 @@ impl ShardState {
     }
 
     pub(crate) fn slice_producers(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {
-        self.producers.slice(from, out)
+        if from[0] > 0 {
+            self.producers.slice(from, out)?;
+        }
+        self.bookmarks.slice(from, out)
     }
 
     pub(crate) fn slice_prepared(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {

@@ -1,6 +1,7 @@
 //! Tests of the broker in a simulated environment: golden scripts, and random commands compared
 //! with naive models.
 
+mod bookmark;
 mod branches;
 mod cold_queues;
 mod commits;

@@ -239,9 +239,11 @@ impl ScriptWorld {
                     Ok(CommandAnswer::Lease(answer)) => {
                         Some(self.render_lease(&what.clone(), answer))
                     }
-                    Ok(other @ (CommandAnswer::Cursors(_) | CommandAnswer::OldestTime(_))) => {
-                        Some(format!("{other:?}"))
-                    }
+                    Ok(
+                        other @ (CommandAnswer::Cursors(_)
+                        | CommandAnswer::OldestTime(_)
+                        | CommandAnswer::Bookmark(_)),
+                    ) => Some(format!("{other:?}")),
                     Ok(CommandAnswer::Offset(None)) => Some("offset none".into()),
                     Ok(CommandAnswer::Message(message)) => {
                         Some(format!("message {}", self.world.message_name(message)))

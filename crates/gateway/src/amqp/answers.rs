@@ -281,6 +281,7 @@ fn count(answer: &CommandAnswer) -> u32 {
         | CommandAnswer::Message(_)
         | CommandAnswer::Found(_)
         | CommandAnswer::Occurred(_)
+        | CommandAnswer::Bookmark(_)
         | CommandAnswer::Delayed(_) => 0,
     }
 }

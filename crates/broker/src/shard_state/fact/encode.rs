@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::{Fact, SettleReason, TransactionDecision};
+use crate::bookmark::BookmarkChange;
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::command_batch::{Destination, Destinations, IndexSummary, MessageHead};
 use crate::deduplication_key::KeyInQueue;
@@ -38,6 +39,7 @@ const LEASES_GRANTED: u8 = 53;
 const LEASES_ENDED: u8 = 54;
 const LEASES_PASSED: u8 = 55;
 const RECALLED: u8 = 59;
+const BOOKMARK: u8 = 60;
 
 impl Fact {
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -131,6 +133,10 @@ impl Fact {
                 out.put_u8(PRODUCER);
                 out.put_str(name);
                 out.put_number(*sequence);
+            }
+            Fact::Bookmark(change) => {
+                out.put_u8(BOOKMARK);
+                change.encode(out);
             }
             Fact::Prepared { transaction } => {
                 out.put_u8(PREPARED);
@@ -254,6 +260,7 @@ impl Fact {
                 name: reader.str()?.into(),
                 sequence: reader.number()?,
             },
+            BOOKMARK => Fact::Bookmark(Box::new(BookmarkChange::decode(reader)?)),
             PREPARED => Fact::Prepared {
                 transaction: reader.number()?,
             },

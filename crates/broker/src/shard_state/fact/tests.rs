@@ -101,6 +101,21 @@ fn facts_keep_their_bytes() {
             },
             "07017009",
         ),
+        (
+            Fact::Bookmark(Box::new(crate::bookmark::BookmarkChange {
+                owner: crate::bookmark::BookmarkOwner {
+                    namespace: crate::id::NamespaceId(2),
+                    component: "c".into(),
+                    name: "n".into(),
+                },
+                offsets: vec![(
+                    crate::deduplication_key::DeduplicationKey::of_bytes(b"a"),
+                    Some(9),
+                )],
+                keys: vec![crate::deduplication_key::DeduplicationKey::of_bytes(b"a")],
+            })),
+            "3c020163016e0119d5f57c8e8b3cd760f853bb8d7900d601090119d5f57c8e8b3cd760f853bb8d7900d6",
+        ),
         (Fact::Prepared { transaction: 4 }, "0804"),
         (
             Fact::Decided {
