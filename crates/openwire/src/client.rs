@@ -1,6 +1,6 @@
 //! A small client without I/O, for the load generator, the simulations and the tests. It negotiates
 //! the wire format, numbers the commands, and decodes what the server sends. The caller sends the
-//! output buffer.
+//! output buffer. It trusts the server; [`outgoing`](crate::outgoing) does not.
 
 use crate::{
     BaseCommand, ConnectionId, ConnectionInfo, ConsumerId, JavaString, KeepAliveInfo,
@@ -23,7 +23,7 @@ pub struct OpenwireSender {
     pub id: JavaString,
     /// The last command id.
     pub last_command: i32,
-    encoder: OpenwireEncoder,
+    pub(crate) encoder: OpenwireEncoder,
 }
 
 /// The receiving half of an [`OpenwireClient`].
@@ -42,12 +42,7 @@ impl OpenwireClient {
         options: WireFormatOptions,
         out: &mut Vec<u8>,
     ) -> OpenwireClient {
-        let mut sender = OpenwireSender {
-            id: id.into(),
-            last_command: 0,
-            encoder: OpenwireEncoder::new(),
-        };
-        sender.encode(&OpenwireCommand::WireFormatInfo(options.to_info()), out);
+        let sender = OpenwireSender::greet(id.into(), &options, out);
         let receiver = OpenwireReceiver {
             options,
             decoder: OpenwireDecoder::new(OpenwireLimits::default()),
@@ -133,6 +128,17 @@ impl OpenwireReceiver {
 }
 
 impl OpenwireSender {
+    /// Sends the first frame.
+    pub(crate) fn greet(id: JavaString, options: &WireFormatOptions, out: &mut Vec<u8>) -> Self {
+        let mut sender = OpenwireSender {
+            id,
+            last_command: 0,
+            encoder: OpenwireEncoder::new(),
+        };
+        sender.encode(&OpenwireCommand::WireFormatInfo(options.to_info()), out);
+        sender
+    }
+
     /// Registers the connection and its session. Both requests are answered. Returns the id of the
     /// last one.
     pub fn register(&mut self, user: &str, password: &str, out: &mut Vec<u8>) -> i32 {

@@ -60,6 +60,7 @@ mod malformed;
 mod map_text;
 mod negotiate;
 mod opened_record;
+pub mod outgoing;
 pub mod primitive;
 mod reader;
 #[cfg(test)]

@@ -27,6 +27,8 @@
 
 pub mod client;
 
+pub mod outgoing;
+
 pub mod frame;
 
 pub mod frame_writer;

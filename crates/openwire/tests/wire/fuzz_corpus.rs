@@ -24,3 +24,11 @@ fn openwire_commands_corpus() {
 fn openwire_records_corpus() {
     replay::replay("openwire_records", openwire_records::run);
 }
+
+#[path = "../../../../fuzz/targets/openwire_outgoing.rs"]
+mod openwire_outgoing;
+
+#[test]
+fn openwire_outgoing_corpus() {
+    replay::replay("openwire_outgoing", openwire_outgoing::run);
+}

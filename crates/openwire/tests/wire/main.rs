@@ -3,4 +3,5 @@
 mod bodies;
 mod connection;
 mod fuzz_corpus;
+mod outgoing;
 mod vectors;

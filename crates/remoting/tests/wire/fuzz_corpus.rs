@@ -24,3 +24,11 @@ fn remoting_bodies_corpus() {
 fn remoting_messages_corpus() {
     replay::replay("remoting_messages", remoting_messages::run);
 }
+
+#[path = "../../../../fuzz/targets/remoting_outgoing.rs"]
+mod remoting_outgoing;
+
+#[test]
+fn remoting_outgoing_corpus() {
+    replay::replay("remoting_outgoing", remoting_outgoing::run);
+}

@@ -5,5 +5,6 @@ mod frames;
 mod fuzz_corpus;
 mod headers;
 mod messages;
+mod outgoing;
 mod signatures;
 mod support;
