@@ -7,6 +7,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// Whether a user who holds `held` of `total` may take `amount` more.
+pub fn has_room((held, total): (usize, usize), amount: usize, share_max: usize) -> bool {
+    amount == 0 || (held + amount) + (total + amount) <= 2 * share_max
+}
+
 /// How much each user holds. Users who hold nothing need no memory.
 #[derive(Debug, Default)]
 pub struct UserShares {
@@ -21,7 +26,7 @@ impl UserShares {
 
     /// Whether the user may take `amount` more. A single user can hold `share_max`.
     pub fn has_room(&self, user: &str, amount: usize, share_max: usize) -> bool {
-        amount == 0 || (self.held_by(user) + amount) + (self.total + amount) <= 2 * share_max
+        has_room((self.held_by(user), self.total), amount, share_max)
     }
 
     pub fn take(&mut self, user: &Arc<str>, amount: usize) {

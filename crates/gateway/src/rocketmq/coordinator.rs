@@ -25,6 +25,7 @@ use super::registry::BrokerRegistry;
 use super::request_shares::RequestShares;
 use super::reset::OffsetResets;
 use super::settings::RocketmqSettings;
+use super::surveys::Surveys;
 use super::tools::ToolState;
 use super::topic;
 use super::traffic::GroupTraffic;
@@ -44,6 +45,7 @@ pub(super) struct RocketmqCoordinator {
     pub held_pulls: RequestShares,
     /// Searches of the log, by key or by id.
     pub lookups: RequestShares,
+    pub surveys: Surveys,
     pub changes: PendingChanges,
     pub acl: AclChanges,
     pub clients: RocketmqClients,
@@ -92,6 +94,7 @@ impl RocketmqCoordinator {
             pending: PendingRequests::default(),
             held_pulls: RequestShares::default(),
             lookups: RequestShares::default(),
+            surveys: Surveys::default(),
             changes: PendingChanges::default(),
             acl: AclChanges::default(),
             clients: RocketmqClients::default(),
@@ -156,6 +159,7 @@ impl RocketmqCoordinator {
         self.pending.close(session);
         self.held_pulls.close(session);
         self.lookups.close(session);
+        self.surveys.close(session);
         self.forget_queries(session, cx);
     }
 

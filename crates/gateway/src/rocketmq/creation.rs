@@ -175,6 +175,10 @@ impl PendingChanges {
         self.changes.has_room_for(user, count, CHANGES_MAX)
     }
 
+    pub fn count_of(&self, user: &str) -> usize {
+        self.changes.count_of(user)
+    }
+
     /// Requests a change without checking the room for it.
     pub fn push(
         &mut self,

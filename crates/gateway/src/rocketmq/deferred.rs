@@ -7,7 +7,7 @@ use super::error::RocketmqError;
 use super::responder::Responder;
 use super::retry::SendBack;
 
-/// Limits for the deferred requests of one connection.
+/// Limits for the deferred requests of one connection, including its waiting [`surveys`](super::surveys).
 const DEFERRED_MAX: usize = 1024;
 const DEFERRED_BYTES_MAX: usize = 32 << 20;
 
@@ -44,10 +44,10 @@ pub struct DeferredQuota {
 }
 
 impl DeferredQuota {
-    fn reserve(&mut self, payload: &DeferredPayload) -> Result<(), RocketmqError> {
+    pub fn reserve(&mut self, payload: &DeferredPayload) -> Result<(), RocketmqError> {
         let bytes = payload.bytes();
         if self.requests >= DEFERRED_MAX || self.bytes + bytes > DEFERRED_BYTES_MAX {
-            return Err(RocketmqError::busy("requests waiting for a topic"));
+            return Err(RocketmqError::busy("waiting requests of this connection"));
         }
         self.requests += 1;
         self.bytes += bytes;
@@ -124,7 +124,7 @@ mod tests {
         let large = DeferredPayload::Frame(vec![0; DEFERRED_BYTES_MAX]);
         let small = DeferredPayload::Frame(vec![0]);
         assert_eq!(quota.reserve(&large), Ok(()));
-        let full = RocketmqError::busy("requests waiting for a topic");
+        let full = RocketmqError::busy("waiting requests of this connection");
         assert_eq!(quota.reserve(&small), Err(full.clone()));
         quota.release(&large);
         (0..DEFERRED_MAX).for_each(|_| assert_eq!(quota.reserve(&small), Ok(())));

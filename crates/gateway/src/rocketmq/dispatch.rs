@@ -2,11 +2,12 @@
 
 use remoting::{CommandRef, RemotingDecoder, RequestCode, ResponseCode};
 
-use super::connection::{RocketmqConnection, RocketmqScope};
+use super::connection::{RocketmqConnection, RocketmqScope, UNSENT_BYTES_MAX};
 use super::creation::RequestError;
 use super::deferred::{DeferredPayload, DeferredRequest};
 use super::error::RocketmqError;
 use super::responder::Responder;
+use super::surveys::is_survey;
 use super::{acl, refused_change, tools};
 use crate::access::{Action, Denied, Resource};
 use crate::frontend::EntryRefusal;
@@ -67,7 +68,7 @@ impl RocketmqConnection {
             let refused = RocketmqError::new(ResponseCode::ServiceNotAvailable, remark);
             return responder.refuse(&refused, scope.cx);
         }
-        self.execute(responder, frame, command, Vec::new(), scope);
+        self.execute_in_turn(responder, frame, command, Vec::new(), scope);
     }
 
     /// Handles a deferred frame again.
@@ -83,10 +84,42 @@ impl RocketmqConnection {
         // meanwhile.
         if let Ok(Some((_, command))) = RemotingDecoder::default().feed(frame) {
             match self.authenticate(&command, scope) {
-                Ok(()) => self.execute(responder, frame, &command, refused, scope),
+                Ok(()) => self.execute_in_turn(responder, frame, &command, refused, scope),
                 Err(denied) => responder.refuse(&denied, scope.cx),
             }
         }
+    }
+
+    /// Executes an authenticated request, unless it is a survey that must wait.
+    #[inline]
+    fn execute_in_turn(
+        &mut self,
+        responder: Responder,
+        frame: &[u8],
+        command: &CommandRef<'_>,
+        refused: Vec<(Box<str>, RocketmqError)>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        let shared = &mut *scope.shared;
+        let user = || shared.connections.user(self.session);
+        if !command.request_code().is_some_and(is_survey)
+            || shared.surveys.try_begin(user(), self.session)
+        {
+            return self.execute(responder, frame, command, refused, scope);
+        }
+        let request = DeferredRequest {
+            responder,
+            payload: DeferredPayload::Frame(frame.to_vec()),
+            refused,
+        };
+        if let Err(refused) = self.delay_survey(request, scope) {
+            responder.refuse(&refused, scope.cx);
+        }
+    }
+
+    /// Whether the client does not read its answers.
+    fn has_backlog(&self, scope: &RocketmqScope<'_, '_>) -> bool {
+        scope.cx.connections.unsent(self.session) > UNSENT_BYTES_MAX
     }
 
     pub fn execute(
@@ -98,6 +131,9 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let result = match command.request_code() {
+            Some(code) if is_survey(code) && self.has_backlog(scope) => {
+                Err(RocketmqError::busy("unsent bytes on this connection").into())
+            }
             Some(code) => {
                 let request = Request {
                     responder,

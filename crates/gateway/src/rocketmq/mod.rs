@@ -35,7 +35,8 @@
 //! - Administrators manage users and their permissions with Apache's tools ([`acl`]).
 //! - Traffic is counted ([`traffic`], [`topic_traffic`]) for admin tools ([`runtime`],
 //!   [`broker_stats`]) and reports ([`report`]). Tools can also read settings ([`broker_settings`]).
-//! - [`tools`] has the other requests of `mqadmin`, and what they store.
+//! - [`tools`] has the other requests of `mqadmin`, and what they store. Expensive ones take turns
+//!   ([`surveys`]).
 //!
 //! Caveats: static, lite and compaction topics are refused; see `docs/protocols/rocketmq.md`.
 
@@ -99,6 +100,7 @@ mod send_target;
 mod settings;
 mod stats;
 mod storing;
+mod surveys;
 mod token_map;
 mod tools;
 mod topic;
@@ -450,6 +452,7 @@ impl Frontend for RocketmqFrontend {
     }
 
     fn finish(&mut self, cx: &mut Context<'_>) {
+        self.continue_surveys(cx);
         self.shared.notify_changed_groups(cx);
     }
 }

@@ -88,6 +88,15 @@ impl RocketmqContinuation {
         }
     }
 
+    /// Whether it is a step of one of the [`surveys`](super::surveys), or of another request of a tool.
+    fn is_survey(&self) -> bool {
+        use RequestContinuation::{Moved, Reset, Stats, Tool};
+        matches!(
+            self,
+            RocketmqContinuation::Request(Stats(_) | Reset(_) | Moved(_) | Tool(_))
+        )
+    }
+
     /// Records a stored message; returns whether it was the last answer.
     fn is_complete_with_message(
         &mut self,
@@ -136,6 +145,8 @@ pub struct PendingRequests {
     requests: TokenMap<PendingRequest>,
     /// The number of requests of each open connection that has any.
     in_flight: IdMap<SessionId, usize>,
+    /// The same for surveys.
+    surveys: IdMap<SessionId, usize>,
 }
 
 impl PendingRequests {
@@ -155,10 +166,18 @@ impl PendingRequests {
             responder,
             continuation: continuation.into(),
         };
+        let is_survey = request.continuation.is_survey();
         let token = self.requests.insert(request);
         let token = token.ok_or_else(|| RocketmqError::busy("requests"))?;
         self.in_flight.insert(session, in_flight + 1);
+        if is_survey {
+            *self.surveys.entry(session).or_default() += 1;
+        }
         Ok(token)
+    }
+
+    pub fn has_survey(&self, session: SessionId) -> bool {
+        self.surveys.contains_key(&session)
     }
 
     pub fn count(&self) -> usize {
@@ -168,11 +187,9 @@ impl PendingRequests {
     pub fn take(&mut self, token: Token) -> Option<PendingRequest> {
         let request = self.requests.take(token)?;
         let session = request.responder.session;
-        if let Some(in_flight) = self.in_flight.get_mut(&session) {
-            *in_flight -= 1;
-            if *in_flight == 0 {
-                self.in_flight.remove(&session);
-            }
+        count_down(&mut self.in_flight, session);
+        if request.continuation.is_survey() {
+            count_down(&mut self.surveys, session);
         }
         Some(request)
     }
@@ -274,6 +291,17 @@ impl PendingRequests {
             request.responder.session != session || request.continuation.outlives_connection()
         });
         self.in_flight.remove(&session);
+        self.surveys.remove(&session);
+    }
+}
+
+#[inline]
+fn count_down(counts: &mut IdMap<SessionId, usize>, session: SessionId) {
+    if let Some(count) = counts.get_mut(&session) {
+        *count -= 1;
+        if *count == 0 {
+            counts.remove(&session);
+        }
     }
 }
 

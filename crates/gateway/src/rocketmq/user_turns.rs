@@ -32,6 +32,10 @@ impl<T> UserTurns<T> {
         self.shares.has_room(user, jobs, share_max)
     }
 
+    pub fn count_of(&self, user: &str) -> usize {
+        self.shares.held_by(user)
+    }
+
     /// Returns whether the job is the first.
     pub fn push(&mut self, user: Arc<str>, job: T) -> bool {
         let previous = self.jobs.iter().rfind(|(_, owner, _)| *owner == user);

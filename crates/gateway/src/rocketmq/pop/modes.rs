@@ -21,6 +21,7 @@ use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::group;
 use crate::rocketmq::heartbeat::unreadable;
 use crate::rocketmq::responder::Responder;
+use crate::rocketmq::tools::owned_value;
 use crate::rocketmq::topic::{self, TopicLookup};
 
 const PREFIX: &str = "\0rocketmq.consume-mode/";
@@ -33,7 +34,7 @@ fn parameter_name(address: AddressId, group: ConsumerGroupId) -> String {
 
 /// Reads the value of a parameter, such as `POP 8`.
 fn mode_of(value: &str) -> Option<(AssignmentMode, i32)> {
-    let (mode, shares) = value.split_once(' ')?;
+    let (mode, shares) = owned_value(value).split_once(' ')?;
     Some((AssignmentMode::from_name(mode)?, shares.parse().ok()?))
 }
 
@@ -53,7 +54,7 @@ fn all_modes(
             topic: address.spec.name.to_string(),
         })
     };
-    let parameters = topology.parameters();
+    let parameters = topology.parameters_under(PREFIX);
     parameters
         .filter_map(move |(name, value)| Some((name, setting(name.strip_prefix(PREFIX)?, value))))
 }
@@ -121,7 +122,7 @@ impl RocketmqConnection {
             &body.consumer_group,
             scope.shared.settings.auto_create_groups,
         )?;
-        let mut change = |change: TopologyChange, responder| {
+        let change = |change: TopologyChange, responder, scope: &mut RocketmqScope<'_, '_>| {
             let (key, change) = ("consume mode".into(), change.into());
             scope.request_change(Prerequisite { key, change }, responder);
         };
@@ -132,15 +133,15 @@ impl RocketmqConnection {
                 ..responder
             };
             let name = Arc::clone(name);
-            change(TopologyChange::DeleteParameter { name }, unanswered);
+            change(TopologyChange::DeleteParameter { name }, unanswered, scope);
         }
         let name = parameter_name(address.id, group.id).into();
-        let value = format!("{} {}", mode.name(), body.pop_share_queue_num).into();
+        let value = format!("{} {}", mode.name(), body.pop_share_queue_num);
         let wanted = match mode {
-            AssignmentMode::Pop => TopologyChange::SetParameter { name, value },
+            AssignmentMode::Pop => scope.owned_parameter(self.session, PREFIX, name, &value)?,
             AssignmentMode::Pull => TopologyChange::DeleteParameter { name },
         };
-        change(wanted, responder);
+        change(wanted, responder, scope);
         Ok(())
     }
 

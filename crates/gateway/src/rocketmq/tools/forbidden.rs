@@ -50,10 +50,7 @@ impl RocketmqConnection {
             let (key, name) = (name.as_str().into(), name.into());
             let change = match is_readable {
                 true => TopologyChange::DeleteParameter { name },
-                false => TopologyChange::SetParameter {
-                    name,
-                    value: "".into(),
-                },
+                false => scope.owned_parameter(self.session, FOLDER, name, "")?,
             };
             wanted.push(Prerequisite {
                 key,

@@ -6,6 +6,7 @@ use remoting::header::Header;
 use remoting::header::directory::{KvKey, KvNamespace, KvValue, PutKvConfig};
 use remoting::{RequestCode, ResponseCode};
 
+use super::owned_value;
 use crate::access::{Action, Resource};
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
 use crate::rocketmq::creation::{Prerequisite, RequestError};
@@ -14,6 +15,7 @@ use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::settings::RocketmqSettings;
 use crate::rocketmq::topic::{self, QUEUES_MAX, TopicExtras};
 
+const FOLDER: &str = "\0rocketmq.kv/";
 /// The namespace whose keys are topics, and whose values are `BROKER:QUEUES;…`.
 const ORDER_NAMESPACE: &str = "ORDER_TOPIC_CONFIG";
 /// Of namespace and key together.
@@ -27,7 +29,7 @@ const HAS_UNIT_SUBSCRIBER: i32 = 2;
 
 pub fn parameter_name(namespace: &str, key: &str) -> String {
     let namespace = namespace.replace('%', "%25").replace('/', "%2F");
-    format!("\0rocketmq.kv/{namespace}/{key}")
+    format!("{FOLDER}{namespace}/{key}")
 }
 
 /// `orderTopicConf` of a route.
@@ -35,7 +37,9 @@ pub fn order_of(settings: &RocketmqSettings, topology: &Topology, topic: &str) -
     let name = settings
         .order_messages
         .then(|| parameter_name(ORDER_NAMESPACE, topic))?;
-    topology.parameter(&name).map(|value| value.to_string())
+    topology
+        .parameter(&name)
+        .map(|it| owned_value(it).to_owned())
 }
 
 /// Producers fail on any other text, and allocate each queue that it names.
@@ -91,8 +95,10 @@ impl RocketmqConnection {
             ));
         }
         let name = parameter_name(&namespace, &key);
-        let (key, name, value) = (name.as_str().into(), name.into(), (*value).into());
-        let change = TopologyChange::SetParameter { name, value }.into();
+        let (key, name) = (name.as_str().into(), name.into());
+        let change = scope
+            .owned_parameter(self.session, FOLDER, name, &value)?
+            .into();
         scope.request_change(Prerequisite { key, change }, request.responder);
         Ok(())
     }
@@ -130,7 +136,7 @@ impl RocketmqConnection {
         let value = value.ok_or_else(|| {
             no_entry(format!("No config item, Namespace: {namespace} Key: {key}"))
         })?;
-        let value = Some((**value).into());
+        let value = Some(owned_value(value).into());
         request.responder.fields(&KvValue { value }, scope.cx);
         Ok(())
     }
@@ -144,7 +150,12 @@ impl RocketmqConnection {
         let KvNamespace { namespace } = KvNamespace::parse(&request.command.ext)?;
         let prefix = parameter_name(&namespace, "");
         let found = scope.cx.topology.parameters_under(&prefix);
-        let found = found.map(|(name, value)| (name[prefix.len()..].to_owned(), value.to_string()));
+        let found = found.map(|(name, value)| {
+            (
+                name[prefix.len()..].to_owned(),
+                owned_value(value).to_owned(),
+            )
+        });
         let body = KvTable {
             table: found.collect(),
         };

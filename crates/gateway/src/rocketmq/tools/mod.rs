@@ -3,6 +3,7 @@
 //! What they store is in reserved parameters of the topology, so it is in the log: the name server's entries
 //! ([`key_values`]), changed settings ([`changed_settings`], with the allow-list in [`setting_keys`]) and the topics
 //! that a group may not read ([`forbidden`]). [`state`] has a copy of what sends, pulls and routes need.
+//! [`owned_parameters`] limits how many of them one user can create.
 //!
 //! [`lists`] changes and pages many topics or groups. [`offsets`] goes through the offsets of all groups, and
 //! [`queues`] asks for the bounds and times of queues. [`maintenance`] has the rest.
@@ -13,6 +14,7 @@ mod key_values;
 mod lists;
 mod maintenance;
 mod offsets;
+mod owned_parameters;
 mod queues;
 mod setting_keys;
 mod state;
@@ -25,6 +27,7 @@ use remoting::RequestCode;
 pub use changed_settings::{SettingsEdit, properties_text};
 pub use key_values::order_of;
 pub use lists::ListedChange;
+pub use owned_parameters::owned_value;
 pub use setting_keys::{BROKER_KEYS, PERMISSION};
 pub use state::ToolState;
 
