@@ -641,6 +641,16 @@ mod tests {
     }
 
     #[test]
+    fn no_anonymous_network_contains_a_foreign_web_page() {
+        // The reactor gives such a page the unspecified address.
+        for (remote, is_admitted) in [(HERE, true), (FAR, true), ("0.0.0.0:50000", false)] {
+            let peer = peer(Protocol::Stomp, remote);
+            let found = admitted(&["0.0.0.0/0", "::/0"], &peer, Credentials::Missing);
+            assert_eq!(found.is_some(), is_admitted, "{remote}");
+        }
+    }
+
+    #[test]
     fn a_password_that_nobody_asked_for_is_ignored_unless_the_user_exists() {
         let login = |name, protocol| {
             let password = b"manager";

@@ -28,8 +28,13 @@ fn of_value<T: Json>(config: &Value) -> Result<T, String> {
 }
 
 /// Whether a topic or group of this name belongs to a broker.
-pub fn is_brokers_name(name: &str) -> bool {
+fn is_brokers_name(name: &str) -> bool {
     SYSTEM_PREFIXES.iter().any(|one| name.starts_with(one))
+}
+
+/// Whether a group of this name belongs to a broker, or to Apache's tools.
+pub fn is_brokers_group(name: &str) -> bool {
+    is_brokers_name(name) || group::PREDEFINED.contains(&name)
 }
 
 /// Whether it is the topic of an application, and not for retries or dead letters.

@@ -16,6 +16,18 @@ use super::topic;
 /// Apache. Clients cannot change its offsets.
 pub const TRANSACTION_GROUP: &str = "CID_RMQ_SYS_TRANS";
 
+/// Every broker of Apache's has these groups, so they are created on first use whatever the settings say.
+/// `mqadmin` reads messages as the first one.
+pub const PREDEFINED: [&str; 7] = [
+    "TOOLS_CONSUMER",
+    "FILTERSRV_CONSUMER",
+    "SELF_TEST_C_GROUP",
+    "CID_ONS-HTTP-PROXY",
+    "CID_ONSAPI_PULL",
+    "CID_ONSAPI_PERMISSION",
+    "CID_ONSAPI_OWNER",
+];
+
 /// Whether the group belongs to the broker, so that operators need not see it.
 pub fn is_internal_group(name: &str) -> bool {
     name == TRANSACTION_GROUP
@@ -90,9 +102,10 @@ pub fn find<'t>(
     name: &str,
     auto_create: bool,
 ) -> Result<&'t Arc<ConsumerGroup>, RequestError> {
+    let is_created = || auto_create || PREDEFINED.contains(&name);
     match names.group(name) {
         Some(group) if name != TRANSACTION_GROUP => Ok(group),
-        None if name != TRANSACTION_GROUP && auto_create && is_legal(name) => {
+        None if name != TRANSACTION_GROUP && is_created() && is_legal(name) => {
             Err(RequestError::Missing(Box::new(Prerequisite::group(name))))
         }
         Some(_) | None => Err(RocketmqError::no_group(name).into()),

@@ -11,6 +11,7 @@ use crate::amqp_client::{AmqpTestClient, PLAIN};
 use crate::harness::GatewayHarness;
 use crate::harness_access::SIGNING_SECRET;
 use crate::rocketmq_client::{ReceivedCommand, RocketmqTestClient, frontends, harness};
+use crate::rocketmq_name_server::{allowed, allowing, register, route, world_with};
 
 const SUBJECT: [(&str, &str); 1] = [("subject", "User:guest")];
 
@@ -200,6 +201,30 @@ fn deleting_needs_its_own_action() {
             .user
             .request(&mut it.world, Code::DeleteTopicInBroker, &topic, &[]);
         assert_eq!(answer.code, code, "{line}");
+    }
+}
+
+#[test]
+fn deleting_a_foreign_topic_at_the_name_server_needs_that_action_too() {
+    let mut it = AclWorld::on(world_with(allowing()), "guest");
+    let body = json!({"password": SIGNING_SECRET});
+    assert_eq!(it.set_user(Code::AuthCreateUser, &body).code, 0);
+    let mut master = allowed(&mut it.world);
+    register(
+        &mut it.world,
+        &mut master,
+        ["far", "0", "10.1.0.1:10911"],
+        1,
+        "pay news",
+    );
+    for (line, code, left) in [
+        ("Custom Topic:pay Create,Update Allow", 16, "far=6[0]"),
+        ("Custom Topic:pay Delete Allow", 0, ""),
+    ] {
+        it.add(&[line]);
+        let (delete, topic) = (Code::DeleteTopicInNameServer, [("topic", "pay")]);
+        let answer = it.user.request(&mut it.world, delete, &topic, &[]);
+        assert_eq!((answer.code, &*route(&mut it.world, "pay")), (code, left));
     }
 }
 

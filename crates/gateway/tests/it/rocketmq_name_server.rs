@@ -370,3 +370,23 @@ fn a_name_server_alone_has_no_broker() {
     );
     assert_eq!(wiped.code, 16);
 }
+
+#[test]
+fn a_stranger_that_reads_no_answers_is_disconnected_at_4_mb() {
+    let world = &mut world_with(RocketmqSettings {
+        name_server_only: true,
+        ..allowing()
+    });
+    let topics = Vec::from_iter((0..500).map(|number| format!("{number:0>500}")));
+    let mut master = allowed(world);
+    register(world, &mut master, MASTER, 1, &topics.join(" "));
+    let mut client = stranger(world);
+    world.stop_receiving(client.session);
+    // Each answer has a little over 250 KB.
+    let list = Code::GetAllTopicListFromNameServer;
+    client.send_requests(world, 17, list, &[]);
+    assert_eq!(world.closing(client.session), None);
+    client.send_requests(world, 100, list, &[]);
+    assert!(world.closing(client.session).is_some());
+    assert_eq!(client.take(world).len(), 17);
+}

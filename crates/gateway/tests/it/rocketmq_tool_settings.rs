@@ -8,7 +8,7 @@ use remoting::body::{TopicRouteData, from_slice};
 
 use crate::harness::GatewayHarness;
 use crate::harness_access::SIGNING_SECRET;
-use crate::rocketmq_client::{ReceivedCommand, RocketmqTestClient, harness};
+use crate::rocketmq_client::{ReceivedCommand, RocketmqTestClient, harness, pull_fields};
 
 /// A broker with a local client.
 pub struct AdministeredBroker {
@@ -298,5 +298,24 @@ fn only_administrators_change_the_broker() {
     for (topic, code) in [("T", 0), ("forbidden", 16)] {
         let order = format!("namespace=ORDER_TOPIC_CONFIG key={topic} value=broker-a:1");
         assert_eq!(broker.ask(Code::PutKvConfig, &order, "").code, code);
+    }
+}
+
+#[test]
+fn the_group_of_the_tools_needs_no_automatic_creation() {
+    let mut broker = AdministeredBroker::new();
+    broker.succeed(
+        Code::UpdateBrokerConfig,
+        "",
+        "autoCreateSubscriptionGroup=false",
+    );
+    broker.send("T", "a");
+    let mut pull = pull_fields("T", "0", "*", "4", "0");
+    for (group, code) in [("CG", 26), ("TOOLS_CONSUMER", 0)] {
+        pull[0].1 = group;
+        let answer = broker
+            .client
+            .request(&mut broker.world, Code::PullMessage, &pull, &[]);
+        assert_eq!(answer.code, code, "{group}");
     }
 }

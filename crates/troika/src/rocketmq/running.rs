@@ -65,10 +65,25 @@ pub fn processes(part: RocketmqPart) -> io::Result<Vec<Pid>> {
             file => file?,
         };
         match fcntl_getlk(&file, &Flock::from(FlockType::WriteLock))? {
-            // Another machine's lock can have a negative id, which names a group of processes here.
-            Some(lock) => found.extend(lock.pid.filter(|pid| pid.as_raw_nonzero().get() > 0)),
+            Some(lock) => found.extend(lock.pid.and_then(|pid| one_process(pid.as_raw_pid()))),
             None => drop(fs::remove_file(&path)),
         }
     }
     Ok(found)
+}
+
+/// Another machine's lock can have a negative id, which names a group of processes here.
+fn one_process(id: i32) -> Option<Pid> {
+    (id > 0).then(|| Pid::from_raw(id))?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_positive_id_names_a_process() {
+        let found = [i32::MIN, -7, -1, 0, 7].map(|id| one_process(id).map(Pid::as_raw_pid));
+        assert_eq!(found, [None, None, None, None, Some(7)]);
+    }
 }

@@ -3,7 +3,7 @@
 //! Each `brokerName` becomes a broker group. There are always three nodes. The third is a witness, unless the files
 //! name three machines or a group has three copies.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
 use toml::Value;
@@ -58,7 +58,12 @@ impl ImportedCluster {
         groups.sort_unstable();
         let copies = |group: &&str| files.iter().filter(|it| group_of(it) == *group).count();
         let has_witness = machines.len() < NODES && groups.iter().all(|it| copies(it) < NODES);
-        let (shared, data_dirs) = merge(&files, &groups, &names);
+        let (shared, data_dirs) = merge(
+            &files,
+            &groups,
+            &names,
+            &names[..NODES - usize::from(has_witness)],
+        );
         let node = |(number, name): (usize, &String)| {
             let is_witness = has_witness && number == NODES - 1;
             let mut own = if is_witness {
@@ -75,6 +80,9 @@ impl ImportedCluster {
                 .flatten();
             if let Some(data_dir) = data_dir.filter(|_| !is_witness) {
                 own.set("data_dir", data_dir, "");
+            }
+            if !is_witness {
+                own.set(BIND, bind_table(listen_host(&files, name)), "");
             }
             own.set("cluster.nodes", names.clone().into(), "");
             own.set("cluster.advertise", name.as_str().into(), "");
@@ -124,6 +132,7 @@ fn merge(
     files: &[BrokerConfFile],
     groups: &[&str],
     nodes: &[String],
+    with_data: &[String],
 ) -> (TranslatedSettings, Vec<Option<Value>>) {
     let above = SettingsAboveConf {
         is_replicated: true,
@@ -143,6 +152,7 @@ fn merge(
             .into_iter()
             .chain(broker.further_ports(first_port)),
     );
+    let hosts = Vec::from_iter(with_data.iter().map(|node| listen_host(files, node)));
     for file in files {
         let mut own = translator::translate(file, RocketmqPart::Broker, above);
         let port = groups
@@ -181,9 +191,14 @@ fn merge(
                 "brokerIP1" => {
                     key.outcome = WithoutEffect("it is not among the three nodes".into())
                 }
-                "bindAddress" => {
-                    key.outcome = Changed("each node listens on all its addresses".into())
-                }
+                "bindAddress" => match bound_address(file).map(ListenHost::Address) {
+                    Some(host) if hosts.contains(&host) => key.outcome = Taken(BIND.into()),
+                    Some(_) => {
+                        let hosts = Vec::from_iter(hosts.iter().map(ToString::to_string));
+                        key.outcome = Changed(format!("the nodes listen on {}", hosts.join(", ")))
+                    }
+                    None => {}
+                },
                 _ => {}
             }
         }
@@ -200,9 +215,39 @@ fn merge(
     shared.set("broker.groups", groups.to_vec().into(), "");
     shared.set("listeners.remoting", i64::from(first_port).into(), "");
     let place = files[0].path.display().to_string();
-    shared.set(BIND, bind_table(Ipv4Addr::UNSPECIFIED.into()), &place);
+    // Each node gets its own host later. The most open one decides whether other machines are admitted.
+    let open = hosts.iter().find(|host| !host.is_loopback());
+    shared.set(BIND, bind_table(open.unwrap_or(&hosts[0])), &place);
     admit_network(&mut shared);
     (shared, data_dirs)
+}
+
+/// Where a node opens RocketMQ's ports: at the `bindAddress` that the files of its machine have in common.
+///
+/// Without such files, all files count. If each of them restricts the address, the node's name does so, too.
+fn listen_host(files: &[BrokerConfFile], node: &str) -> ListenHost {
+    let is_own = |file: &&BrokerConfFile| machine_of(file).is_some_and(|it| node_name(it) == node);
+    let own = Vec::from_iter(files.iter().filter(is_own).map(bound_address));
+    let all = Vec::from_iter(files.iter().map(bound_address));
+    let common =
+        |ips: &[Option<IpAddr>]| (*ips.first()?).filter(|_| ips.iter().all(|it| *it == ips[0]));
+    let is_on_every_machine = |ip: &IpAddr| ip.is_loopback() || ip.is_unspecified();
+    let (counted, address) = match own.is_empty() {
+        false => (&own, common(&own)),
+        true => (&all, common(&all).filter(is_on_every_machine)),
+    };
+    let is_restricted = counted
+        .iter()
+        .all(|ip| ip.is_some_and(|ip| !ip.is_unspecified()));
+    match (address, node.parse::<NodeAddress>()) {
+        (Some(ip), _) => ListenHost::Address(ip),
+        (None, Ok(named)) if is_restricted => named.host,
+        (None, _) => ListenHost::Address(Ipv4Addr::UNSPECIFIED.into()),
+    }
+}
+
+fn bound_address(file: &BrokerConfFile) -> Option<IpAddr> {
+    address(file.value("bindAddress")?)
 }
 
 /// Returns the outcome if an earlier file has another value.

@@ -375,3 +375,44 @@ fn the_files_of_two_pairs_give_three_nodes() {
     let mixed = two_pairs(["brokerClusterName=other", "", "", ""]);
     assert!(mixed.is_err_and(|error| error.contains("differ in brokerClusterName")));
 }
+
+#[test]
+fn a_node_listens_where_the_brokers_of_its_machine_did() {
+    let [first, second] = [1, 2].map(|n| format!("brokerIP1=10.0.0.{n}\nbindAddress=10.1.0.{n}"));
+    let (local, unnamed) = ("bindAddress=127.0.0.1", "bindAddress=10.1.0.1");
+    for (more, hosts, changed, is_open) in [
+        ([""; 4], ["0.0.0.0"; 2], 0, true),
+        ([local; 4], ["127.0.0.1"; 2], 0, false),
+        (
+            [&first, &second, &second, &first],
+            ["10.1.0.1", "10.1.0.2"],
+            0,
+            true,
+        ),
+        (
+            [&first, &second, "brokerIP1=10.0.0.2", &first],
+            ["10.1.0.1", "0.0.0.0"],
+            1,
+            true,
+        ),
+        ([unnamed; 4], ["node1", "node2"], 4, true),
+    ] {
+        let cluster = two_pairs(more).unwrap();
+        for ((_, text), host) in cluster.nodes.iter().zip(hosts) {
+            let table: toml::Table = text.parse().unwrap();
+            assert_eq!(
+                table["listeners"]["bind_of"]["remoting"].as_str(),
+                Some(host)
+            );
+            let config = ServerConfig::parse(Path::new("troika.toml"), text, [], []).unwrap();
+            assert_eq!(config.access.anonymous_networks.is_some(), is_open);
+        }
+        let keys = cluster
+            .shared
+            .keys
+            .iter()
+            .filter(|it| it.key == "bindAddress");
+        let others = keys.filter(|it| !matches!(it.outcome, KeyOutcome::Taken(_)));
+        assert_eq!(others.count(), changed, "{more:?}");
+    }
+}

@@ -83,7 +83,7 @@ pub(super) fn admit_network(found: &mut TranslatedSettings) {
 }
 
 /// The value of [`BIND`]. The ports of other protocols stay where they are.
-pub(super) fn bind_table(ip: IpAddr) -> Value {
+pub(super) fn bind_table(host: impl ToString) -> Value {
     let names = [
         ListenerName::Nameserver,
         ListenerName::Remoting,
@@ -91,7 +91,7 @@ pub(super) fn bind_table(ip: IpAddr) -> Value {
         ListenerName::Grpc,
     ]
     .into_iter();
-    let entries = names.map(|name| (name.as_str().to_owned(), Value::from(ip.to_string())));
+    let entries = names.map(|name| (name.as_str().to_owned(), Value::from(host.to_string())));
     Value::Table(entries.collect())
 }
 

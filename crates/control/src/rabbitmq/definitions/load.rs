@@ -19,7 +19,7 @@ use sha2::{Digest, Sha256};
 
 use super::import::Definitions;
 use super::preview;
-use super::rocketmq::{RocketmqPlace, TABLES};
+use super::rocketmq::{RocketmqPlace, TABLES, divide_export};
 
 /// The hash of the last imported file, in the data directory.
 const HASH_FILE: &str = "definitions.sha256";
@@ -42,7 +42,7 @@ pub fn load(
         reason,
     };
     let mut repeated = Vec::new();
-    let (document, hash) = read_document(path, &mut repeated).map_err(unusable)?;
+    let (document, hash) = read_document(path, config, &mut repeated).map_err(unusable)?;
     let hash_path = config.data_dir.0.join(HASH_FILE);
     let is_single = config.cluster.is_none();
     let is_unchanged = is_single && is_stored(&hash_path, &hash);
@@ -81,7 +81,7 @@ pub fn check(config: &ServerConfig, users: Option<&mut Topology>) -> Result<(), 
         path: path.clone(),
         reason,
     };
-    let (mut document, hash) = read_document(path, &mut Vec::new()).map_err(unusable)?;
+    let (mut document, hash) = read_document(path, config, &mut Vec::new()).map_err(unusable)?;
     if config.definitions.skip_if_unchanged && is_stored(&config.data_dir.0.join(HASH_FILE), &hash)
     {
         return Ok(());
@@ -108,7 +108,7 @@ pub fn read(
         path: path.clone(),
         reason,
     };
-    let (document, sha256) = read_document(path, &mut Vec::new()).map_err(unusable)?;
+    let (document, sha256) = read_document(path, config, &mut Vec::new()).map_err(unusable)?;
     let definitions = Definitions::new(&document, None).map_err(unusable)?;
     if let Some(topology) = objects {
         let Ok(_) = definitions
@@ -123,7 +123,11 @@ pub fn read(
 
 /// Reads a file, or joins those of a folder in the order of their names. Returns their hash, too.
 /// `repeated` gets a warning for each file that repeats a key.
-fn read_document(path: &Path, repeated: &mut Vec<String>) -> Result<(Value, String), String> {
+fn read_document(
+    path: &Path,
+    config: &ServerConfig,
+    repeated: &mut Vec<String>,
+) -> Result<(Value, String), String> {
     let mut hash = Sha256::new();
     let mut read_file = |file: &Path| -> io::Result<Value> {
         let bytes = fs::read(file)?;
@@ -150,7 +154,7 @@ fn read_document(path: &Path, repeated: &mut Vec<String>) -> Result<(Value, Stri
             let in_file = |cause: String| format!("{}: {cause}", file.display());
             let document = read_file(&file).map_err(|error| in_file(error.to_string()))?;
             Definitions::new(&document, None).map_err(in_file)?;
-            join(&mut joined, document);
+            join(&mut joined, document, &RocketmqPlace::of(config));
         }
         joined.into()
     } else {
@@ -159,10 +163,11 @@ fn read_document(path: &Path, repeated: &mut Vec<String>) -> Result<(Value, Stri
     Ok((document, format!("{:x}", hash.finalize())))
 }
 
-fn join(joined: &mut Map<String, Value>, document: Value) {
-    let Value::Object(categories) = document else {
+pub(super) fn join(joined: &mut Map<String, Value>, document: Value, place: &RocketmqPlace) {
+    let Value::Object(mut categories) = document else {
         return;
     };
+    divide_export(&mut categories, place);
     for (name, objects) in categories {
         match (joined.get_mut(&name), objects) {
             (Some(Value::Array(known)), Value::Array(objects)) => known.extend(objects),

@@ -19,8 +19,10 @@ pub(super) const TABLES: [(&str, &str); 2] = [
     ("topicConfigTable", "topics"),
     ("subscriptionGroupTable", "groups"),
 ];
+/// Only the export of a cluster has this key.
+const EXPORT_TIME: &str = "exportTime";
 /// The other keys of Apache's files that say nothing about topics and groups.
-pub(super) const DESCRIPTIONS: [&str; 3] = ["exportTime", "dataVersion", "mappingDataVersion"];
+pub(super) const DESCRIPTIONS: [&str; 3] = [EXPORT_TIME, "dataVersion", "mappingDataVersion"];
 /// Those that do, with what is lost.
 pub(super) const UNUSED_TABLES: [(&str, &str); 3] = [
     (
@@ -68,17 +70,34 @@ pub(super) fn of_table(
     let tables = tables.filter_map(|(table, _)| document.get(*table)?.as_object());
     let objects = tables.flatten().map(|(name, config)| {
         let mut config = config.clone();
-        // Only the export of a cluster has this key.
-        if document.contains_key("exportTime") {
-            for key in ["readQueueNums", "writeQueueNums", "retryQueueNums"] {
-                if let Some(sum) = config[key].as_u64() {
-                    config[key] = sum.div_ceil(place.broker_groups as u64).into();
-                }
-            }
+        if document.contains_key(EXPORT_TIME) {
+            divide_queues(&mut config, place);
         }
         json!({ "name": name, "config": config })
     });
     objects.collect()
+}
+
+/// Gives the export of a cluster the numbers of one broker, so that it can be joined with other files.
+pub(super) fn divide_export(document: &mut Map<String, Value>, place: &RocketmqPlace) {
+    if document.remove(EXPORT_TIME).is_none() {
+        return;
+    }
+    for (table, _) in TABLES {
+        if let Some(Value::Object(configs)) = document.get_mut(table) {
+            configs
+                .values_mut()
+                .for_each(|config| divide_queues(config, place));
+        }
+    }
+}
+
+fn divide_queues(config: &mut Value, place: &RocketmqPlace) {
+    for key in ["readQueueNums", "writeQueueNums", "retryQueueNums"] {
+        if let Some(sum) = config[key].as_u64() {
+            config[key] = sum.div_ceil(place.broker_groups as u64).into();
+        }
+    }
 }
 
 /// Adds the topics and groups of a virtual host. `vhost` is the name that they get.
@@ -97,7 +116,7 @@ pub(super) fn export(
         });
     }
     let groups = scope.groups().map(|group| &group.spec);
-    for spec in groups.filter(|spec| !definition::is_brokers_name(&spec.name)) {
+    for spec in groups.filter(|spec| !definition::is_brokers_group(&spec.name)) {
         let settings = definition::group_settings(spec);
         document.groups.get_or_insert_default().push(ExportedGroup {
             vhost: vhost.map(str::to_owned),
@@ -188,7 +207,7 @@ pub(super) fn topic(context: &PlanContext<'_>, object: &Value) -> Result<Plan, S
 pub(super) fn group(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
     let group: RocketmqDefinition = read(object)?;
     let (scope, unused) = group.scope(context)?;
-    if definition::is_brokers_name(&group.name) {
+    if definition::is_brokers_group(&group.name) {
         return Ok(Plan::lost(OF_THE_BROKER));
     }
     let given = Value::Object(group.config.clone().unwrap_or_default());

@@ -1,8 +1,9 @@
 use broker::topology::Topology;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::export;
 use super::import::Definitions;
+use super::load::join;
 use super::preview::preview;
 use super::rocketmq::RocketmqPlace;
 use super::tests::started;
@@ -76,6 +77,28 @@ fn apaches_metadata_is_imported_once_and_exported_again() {
 }
 
 #[test]
+fn in_a_folder_only_the_export_of_a_cluster_is_divided() {
+    let place = RocketmqPlace {
+        broker_groups: 2,
+        ..RocketmqPlace::default()
+    };
+    let of_broker = json!({"topicConfigTable": {"own": {"readQueueNums": 8}}});
+    for files in [[metadata(), of_broker.clone()], [of_broker, metadata()]] {
+        let (mut joined, mut topology) = (Map::new(), started());
+        for file in files {
+            join(&mut joined, file, &place);
+        }
+        assert_eq!(import(&mut topology, &joined.into(), 2), [""; 0]);
+        let topics = exported(&topology)["topics"].take();
+        let queues = [0, 1].map(|at| &topics[at]["broker_groups"][1]["readQueueNums"]);
+        assert_eq!(
+            json!([topics[0]["name"], queues]),
+            json!(["orders", [4, 8]])
+        );
+    }
+}
+
+#[test]
 fn a_preview_names_topics_and_groups() {
     let document = metadata();
     let (changes, _) = preview(&started(), &Definitions::new(&document, None).unwrap());
@@ -102,7 +125,8 @@ fn all_that_is_not_taken_is_reported() {
             "orders": {"readQueueNums": 1}, "rmq_sys_wheel_timer": {}, "text": 7
         },
         "subscriptionGroupTable": {
-            "CID_RMQ_SYS_TRANS": {}, "lite": {"attributes": {"lite.bind.topic": "t"}}
+            "CID_RMQ_SYS_TRANS": {}, "TOOLS_CONSUMER": {},
+            "lite": {"attributes": {"lite.bind.topic": "t"}}
         }
     });
     let notes = import(&mut topology, &document, 1);
@@ -120,6 +144,7 @@ fn all_that_is_not_taken_is_reported() {
         "approximated rmq_sys_wheel_timer: it is left out",
         "refused text: invalid type",
         "approximated CID_RMQ_SYS_TRANS: it is left out",
+        "approximated TOOLS_CONSUMER: it is left out",
         "refused lite: attribute lite.bind.topic: ",
     ];
     for start in expected {
