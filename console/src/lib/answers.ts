@@ -186,7 +186,7 @@ export interface ClusterStatus {
   upgrade_waits_for: string[];
 }
 
-export type ComponentValue = Record<string, number> | PolicyRule;
+export type ComponentValue = Record<string, number> | PolicyRule | unknown;
 
 export interface ConnectionRow {
   acknowledged: number;
@@ -1725,9 +1725,9 @@ export interface RabbitVhostLimits {
   vhost: string;
 }
 
-/** The limits of a virtual host, or one of its operator policies. */
+/** The limits of a virtual host, or one of its operator policies, shovels or upstreams. */
 export interface RabbitVhostParameter {
-  /** `vhost-limits` or `operator_policy`. */
+  /** `vhost-limits`, `operator_policy`, `shovel`, `federation-upstream` or `federation-upstream-set`. */
   component: string;
   name: string;
   value: ComponentValue;

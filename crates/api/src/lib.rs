@@ -18,6 +18,7 @@
 pub mod affiliation;
 pub mod answer;
 pub mod bodies;
+pub mod bridge;
 pub mod client;
 pub mod cluster;
 pub mod definitions;

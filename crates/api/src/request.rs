@@ -15,6 +15,7 @@ use serde_json::{Map, Value};
 
 use super::object_request::{BindingChange, GroupReset, NewExchange, TopicDeclaration};
 use crate::affiliation::AffiliationCommand;
+use crate::bridge::BridgeChange;
 use crate::cluster::ClusterCommand;
 use crate::message_request::{
     ExplainRequest, FindRequest, FollowRequest, PeekRequest, ScheduledRequest, ScheduledSelection,
@@ -277,6 +278,8 @@ pub enum ChangeRequest {
     DeleteParameter {
         name: String,
     },
+    /// Changes a shovel, an upstream or a network connector.
+    Bridge(BridgeChange),
     /// Commits a prepared XA transaction in place of its transaction manager.
     CommitTransaction {
         xid: String,
@@ -524,6 +527,8 @@ pub enum ListedObjects {
     Permissions,
     TopicPermissions,
     Parameters,
+    /// Shovels, upstreams and network connectors, by default of all virtual hosts.
+    Bridges,
     /// Prepared XA transactions.
     Transactions,
     /// The configuration in use, and the place where each key is set.

@@ -5,6 +5,7 @@ use api::answer::{
     BindingRow, BindingTargetKind, ConnectionRow, ExchangeRow, GroupRow, QueueRow, TopicRow,
     TransactionRow, UserRow, VhostRow,
 };
+use api::bridge::{BridgeAction, BridgeChange, BridgeRow};
 use api::field;
 use api::json::to_json;
 use api::object_request::{BindingChange, GroupReset, NewExchange, TopicDeclaration};
@@ -105,6 +106,19 @@ impl ChangedObject {
             ChangeRequest::SetParameter { name, .. } => kept!(RabbitParameter: name),
             ChangeRequest::DeleteParameter { name } => {
                 changed!(None => RabbitParameter: name)
+            }
+            ChangeRequest::Bridge(BridgeChange {
+                vhost,
+                kind,
+                name,
+                action,
+            }) => {
+                let is_deleted = matches!(action, BridgeAction::Delete | BridgeAction::ForceDelete);
+                let list = (!is_deleted).then_some(BridgeRow::OBJECTS);
+                match kind {
+                    Some(kind) => changed!(list => BridgeRow: name, vhost, kind),
+                    None => changed!(list => BridgeRow: name, vhost),
+                }
             }
             ChangeRequest::Bind(binding) => of_binding(Some(BindingRow::OBJECTS), binding),
             ChangeRequest::Unbind(binding) => of_binding(None, binding),

@@ -7,6 +7,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod binding;
+mod bridge;
 mod changed;
 pub mod changes;
 pub mod cluster;
@@ -60,6 +61,7 @@ use output::{OutputFormat, OutputOptions, argument, print_json};
 use remote::RemoteServer;
 
 pub use binding::{BindingVerb, change_binding};
+pub use bridge::{BridgeVerb, change_bridge};
 pub use changes::{
     ConnectionVerb, ExchangeVerb, QueueVerb, TopicVerb, change_connection, change_exchange,
     change_queue, change_topic,

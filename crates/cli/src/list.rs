@@ -4,6 +4,7 @@ use api::answer::{
     BindingRow, CertificateRow, ChannelRow, ConnectionRow, ConsumerRow, ExchangeRow, GroupRow,
     QueueRow, SettingRow, TopicRow, TransactionRow, UserRow, VhostRow,
 };
+use api::bridge::BridgeRow;
 use api::question::ListTotal;
 use api::rabbitmq::{RabbitParameter, RabbitPermission, RabbitPolicy, RabbitTopicPermission};
 use api::request::{ControlRequest, FieldNames, ListRequest, ListedObjects, ShownObject};
@@ -41,7 +42,7 @@ pub struct ListOptions {
 /// Which objects are listed, and how.
 #[derive(Args)]
 pub struct ListFilter {
-    /// Only objects of this virtual host [default: /; all when listing clients or permissions]
+    /// Only objects of this virtual host [default: /; all when listing clients, permissions or bridges]
     #[arg(long, value_name = "NAME")]
     vhost: Option<String>,
     /// Only objects whose name contains this text
@@ -83,7 +84,7 @@ impl ListKind {
     }
 }
 
-const KINDS: [ListKind; 18] = [
+const KINDS: [ListKind; 19] = [
     ListKind {
         name: "queues",
         objects: ListedObjects::Queues,
@@ -173,6 +174,11 @@ const KINDS: [ListKind; 18] = [
         name: "parameters",
         objects: ListedObjects::Parameters,
         columns: &fields!(RabbitParameter: name, value),
+    },
+    ListKind {
+        name: "bridges",
+        objects: ListedObjects::Bridges,
+        columns: &fields!(BridgeRow: name, vhost, kind, state, forwarded, unconfirmed, reason),
     },
     ListKind {
         name: "transactions",

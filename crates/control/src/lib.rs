@@ -15,6 +15,7 @@
 //!   of alarms and limits. `operations` tells the audit log what else operators have done.
 //! - [`object_change`]: declares, deletes, binds and purges, for an operator or for a user.
 //!   [`amqp_session`]: the connection of such a user.
+//! - [`bridges`]: shovels, upstreams and network connectors, with their status.
 //! - `backups`: keeps the files of a backup while they are copied.
 //! - `settings`: the configuration in use, and certificates. `rights`: what a user may do.
 //! - [`rabbitmq`]: RabbitMQ's names, texts and JSON for the same objects.
@@ -35,6 +36,7 @@ mod affiliation;
 pub mod amqp_session;
 pub(crate) mod backups;
 mod bindings;
+pub mod bridges;
 mod change_request;
 mod changes;
 mod cluster;

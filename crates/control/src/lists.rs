@@ -95,6 +95,7 @@ pub(super) fn list(
         ListedObjects::Permissions => access_lists::permissions(handle, request, emit),
         ListedObjects::TopicPermissions => access_lists::topic_permissions(handle, request, emit),
         ListedObjects::Parameters => parameters::list(handle, request, emit),
+        ListedObjects::Bridges => crate::bridges::status::list(handle, request, emit),
         ListedObjects::Transactions => transactions::list(handle, request, emit),
         ListedObjects::Settings => settings::list(handle, request, emit),
         ListedObjects::Certificates => settings::list_certificates(handle, request, emit),

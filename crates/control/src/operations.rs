@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use api::bridge::{BridgeAction, BridgeChange};
 use api::message_request::SelectedMessages;
 use api::object_request::BindingChange;
 use api::request::{AlarmResource, ChangeRequest, UserChange, VhostChange};
@@ -185,6 +186,7 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
             }
         },
         ChangeRequest::CloseConnection { id, reason: _ } => done("close connection", id),
+        ChangeRequest::Bridge(change) => return Some(describe_bridge(change)),
         others => {
             let done = describe_for_broker(others)?;
             return Some((done, ChangeReporter::Broker));
@@ -272,8 +274,32 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::SetLogLevel { .. }
         | ChangeRequest::SetChannelMax { .. }
         | ChangeRequest::Trace { .. }
+        | ChangeRequest::Bridge(_)
         | ChangeRequest::CloseConnection { .. } => return None,
     })
+}
+
+fn describe_bridge(change: &BridgeChange) -> (AuditedAction, ChangeReporter) {
+    let (action, reporter) = match change.action {
+        BridgeAction::Set(_) => (ChangeKind::SetParameter.name(), ChangeReporter::Broker),
+        BridgeAction::Delete | BridgeAction::ForceDelete => {
+            (ChangeKind::DeleteParameter.name(), ChangeReporter::Broker)
+        }
+        BridgeAction::Pause => ("pause bridge", ChangeReporter::Broker),
+        BridgeAction::Resume => ("resume bridge", ChangeReporter::Broker),
+        BridgeAction::Restart(_) => ("restart bridge", ChangeReporter::Server),
+        BridgeAction::Skip => ("skip message of bridge", ChangeReporter::Server),
+    };
+    let done = AuditedAction {
+        action,
+        vhost: Some(change.vhost.clone()),
+        name: match change.kind {
+            Some(kind) => format!("{} {}", kind.name(), change.name),
+            None => change.name.clone(),
+        },
+        ..AuditedAction::default()
+    };
+    (done, reporter)
 }
 
 fn binding(change: &BindingChange) -> String {

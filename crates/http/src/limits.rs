@@ -1,8 +1,9 @@
 //! Limits of virtual hosts and users, and the parameters of which RabbitMQ makes them.
 
+use api::bridge::{BridgeAction, BridgeKind};
 use api::fields;
 use api::rabbitmq::{PolicyRule, RabbitUserLimits, RabbitVhostLimits, RabbitVhostParameter};
-use api::request::{ChangeRequest, UserChange};
+use api::request::{ChangeRequest, ParameterValue, UserChange};
 use api::schema::RowList;
 use broker::topology::{NamespaceSpec, PolicyLayer};
 use control::rabbitmq::parameters::{LIMITS_COMPONENT, OPERATOR_POLICY_COMPONENT};
@@ -10,6 +11,7 @@ use control::rabbitmq::{limits, parameters, users};
 use serde_json::{Map, Value, json};
 
 use super::list;
+use super::login::Permitted;
 use super::policies;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
@@ -149,11 +151,31 @@ pub(super) fn parameter(request: &ApiRequest) -> ApiResult<RabbitVhostParameter>
     list::reply_one(request, find_parameter(request)?)
 }
 
+/// The kind of bridge in the path. Policymakers may change no other parameters.
+fn changed_bridge(request: &ApiRequest) -> Result<Option<BridgeKind>, ApiError> {
+    let kind = BridgeKind::of_component(request.path("component"));
+    if kind.is_none() {
+        (request.user).check(Permitted::Administrator, &request.topology, None)?;
+    }
+    Ok(kind)
+}
+
 pub(super) fn put_parameter(request: &ApiRequest) -> ApiResult {
+    let bridge = changed_bridge(request)?;
     if request.scope().is_none() {
         return Err(ApiError::not_found("vhost_not_found"));
     }
     let mut fields = request.fields(&["value"], &[])?;
+    if let Some(kind) = bridge {
+        let (vhost, name) = (request.path("vhost"), request.path("name"));
+        let known = request
+            .scope()
+            .and_then(|scope| scope.component_parameter(kind.name(), name));
+        let action = BridgeAction::Set(ParameterValue(fields["value"].take()));
+        let changed = request.change(action.of(kind, vhost, name));
+        changed.map_err(|error| error.map_reason(policies::validation_failed))?;
+        return Ok(ApiReply::put(known.is_none()));
+    }
     let component = request.path("component");
     match (component, fields["value"].take()) {
         (LIMITS_COMPONENT, Value::Object(limits)) => {
@@ -184,14 +206,16 @@ pub(super) fn put_parameter(request: &ApiRequest) -> ApiResult {
 }
 
 pub(super) fn delete_parameter(request: &ApiRequest) -> ApiResult {
+    let bridge = changed_bridge(request)?;
     find_parameter(request)?;
     let vhost = request.path("vhost").to_owned();
-    request.change(match request.path("component") {
-        LIMITS_COMPONENT => ChangeRequest::SetVhostLimits {
+    request.change(match (bridge, request.path("component")) {
+        (Some(kind), _) => BridgeAction::Delete.of(kind, &vhost, request.path("name")),
+        (None, LIMITS_COMPONENT) => ChangeRequest::SetVhostLimits {
             vhost,
             limits: Map::new(),
         },
-        _ => ChangeRequest::DeletePolicy {
+        (None, _) => ChangeRequest::DeletePolicy {
             vhost,
             operator: true,
             name: request.path("name").to_owned(),

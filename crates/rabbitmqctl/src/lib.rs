@@ -153,6 +153,7 @@ fn execute(tool: RabbitmqTool, words: &[String]) -> Result<(), CtlError> {
             reason,
         } = error;
         let (given, usage) = (words.join(" "), usage::line(tool, verb));
+        let given = api::bridge::without_passwords(&given);
         let text = format!("{title}: {reason}\nArguments given:\n\t{given}\n\n{usage}");
         CtlError::plain(status, text)
     })?;

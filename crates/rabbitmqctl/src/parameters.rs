@@ -1,8 +1,8 @@
 //! Commands for parameters: those of virtual hosts, and global ones.
 //!
-//! The parameters of a virtual host are its limits and its operator policies. RabbitMQ's plugins for
-//! federation and shovels would add others.
+//! The parameters of a virtual host are its limits, its operator policies, its shovels and its upstreams.
 
+use api::bridge::{BridgeAction, BridgeKind, BridgeRow, without_passwords};
 use api::ignored::unknown_keys;
 use api::rabbitmq::{ComponentValue, PolicyRule, RabbitParameter, RabbitPolicy};
 use api::request::{ChangeRequest, ListedObjects, ParameterValue, PolicyChange};
@@ -28,7 +28,7 @@ pub(super) static VERBS: [CtlVerb; 7] = [
     .arguments(3, 3)
     .banner(|call| {
         let [component, name, value] = [0, 1, 2].map(|place| call.argument(place));
-        let vhost = call.vhost();
+        let (value, vhost) = (without_passwords(value), call.vhost());
         format!(
             "Setting runtime parameter \"{name}\" for component \"{component}\" to \"{value}\" in \
              vhost \"{vhost}\" ..."
@@ -138,9 +138,9 @@ fn set(call: &Call) -> Result<Answer, CtlError> {
             return Err(CtlError::invalid(&text));
         }
         _ => {
-            return Err(CtlError::invalid(&format!(
-                "component {component} not found"
-            )));
+            let not_found = || CtlError::invalid(&format!("component {component} not found"));
+            let kind = BridgeKind::of_component(component).ok_or_else(not_found)?;
+            BridgeAction::Set(ParameterValue(value)).of(kind, &vhost, name)
         }
     };
     call.change(change, &|| CtlError::no_vhost(call.vhost()))
@@ -159,6 +159,9 @@ fn clear(call: &Call) -> Result<Answer, CtlError> {
     if component == "policy" {
         let text = "policies may not be cleared using this method";
         return Err(CtlError::new(ExitStatus::Unavailable, text));
+    }
+    if let Some(kind) = BridgeKind::of_component(component) {
+        return call.change(BridgeAction::Delete.of(kind, &vhost, name), &missing);
     }
     let exists = rows(call)?
         .iter()
@@ -204,7 +207,15 @@ fn rows(call: &Call) -> Result<Vec<ParameterRow>, CtlError> {
             priority: policy.priority,
         }),
     });
-    Ok(policies.chain(limits).collect())
+    let bridges: Vec<BridgeRow> = call.list_in_vhost(ListedObjects::Bridges)?;
+    let bridges = bridges.into_iter().filter_map(|bridge| {
+        Some(ParameterRow {
+            component: bridge.kind.name(),
+            name: bridge.name,
+            value: ComponentValue::Bridge(bridge.definition?),
+        })
+    });
+    Ok(policies.chain(limits).chain(bridges).collect())
 }
 
 fn list(call: &Call) -> Result<Answer, CtlError> {

@@ -81,6 +81,9 @@ enum Verb {
     #[command(subcommand)]
     Connection(cli::ConnectionVerb),
     #[command(subcommand)]
+    #[command(hide = true)]
+    Bridge(cli::BridgeVerb),
+    #[command(subcommand)]
     Transaction(cli::TransactionVerb),
     #[command(subcommand)]
     User(cli::UserVerb),
@@ -186,6 +189,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Connection(verb)) => cli::change_connection(verb)?,
         Some(Verb::Vhost(verb)) => cli::change_vhost(verb)?,
         Some(Verb::Policy(verb)) => cli::change_policy(verb)?,
+        Some(Verb::Bridge(verb)) => cli::change_bridge(verb)?,
         Some(Verb::Transaction(verb)) => cli::change_transaction(verb)?,
         Some(Verb::Parameter(verb)) => cli::change_parameter(verb)?,
         Some(Verb::Definitions(verb)) => cli::definitions(verb)?,

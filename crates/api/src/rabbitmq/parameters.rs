@@ -74,14 +74,14 @@ pub struct RabbitParameter {
     pub value: Value,
 }
 
-/// The limits of a virtual host, or one of its operator policies.
+/// The limits of a virtual host, or one of its operator policies, shovels or upstreams.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RabbitVhostParameter {
     /// Absent in the definitions of a single virtual host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vhost: Option<String>,
-    /// `vhost-limits` or `operator_policy`.
+    /// `vhost-limits`, `operator_policy`, `shovel`, `federation-upstream` or `federation-upstream-set`.
     pub component: &'static str,
     pub name: String,
     pub value: ComponentValue,
@@ -93,6 +93,8 @@ pub struct RabbitVhostParameter {
 pub enum ComponentValue {
     Limits(RabbitLimits),
     OperatorPolicy(PolicyRule),
+    /// With `****` for each password.
+    Bridge(Value),
 }
 
 #[derive(Clone, Debug, Serialize)]

@@ -67,6 +67,7 @@ impl RequestPlace {
             | ListedObjects::Users
             | ListedObjects::Permissions
             | ListedObjects::TopicPermissions
+            | ListedObjects::Bridges
             | ListedObjects::Transactions
             | ListedObjects::Parameters => RequestPlace::Leader,
         }
@@ -115,6 +116,7 @@ impl RequestPlace {
             | ChangeRequest::ResetGroup(_)
             | ChangeRequest::SetParameter { .. }
             | ChangeRequest::DeleteParameter { .. }
+            | ChangeRequest::Bridge(_)
             | ChangeRequest::CommitTransaction { .. }
             | ChangeRequest::RollBackTransaction { .. }
             | ChangeRequest::Trace { .. }

@@ -76,6 +76,7 @@ pub fn list(
         ListedObjects::Parameters => parameters::list(handle, request, emit),
         ListedObjects::Topics
         | ListedObjects::Groups
+        | ListedObjects::Bridges
         | ListedObjects::Transactions
         | ListedObjects::Settings
         | ListedObjects::Certificates => {

@@ -1,9 +1,10 @@
 //! Global parameters: values that applications and tools store under a name, for all virtual hosts.
-//! The parameters of a virtual host are its limits and its operator policies.
+//! The parameters of a virtual host are its limits, its operator policies and its bridges.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
+use api::bridge::BridgeKind;
 use api::rabbitmq::{ComponentValue, RabbitParameter, RabbitVhostParameter};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -119,7 +120,7 @@ pub(crate) fn rows(topology: &Topology) -> impl Iterator<Item = RabbitParameter>
     })
 }
 
-/// The operator policies of a virtual host, then its limits. `vhost` is the name that the rows have.
+/// The operator policies of a virtual host, its limits and its bridges. `vhost` is the name that the rows have.
 pub fn of_vhost(
     topology: &Topology,
     namespace: &Namespace,
@@ -148,6 +149,12 @@ pub fn of_vhost(
             "limits",
             ComponentValue::Limits(limits),
         ));
+    }
+    for component in BridgeKind::COMPONENTS.map(BridgeKind::name) {
+        for parameter in topology.scope(namespace.id).parameters_of(component) {
+            let value = ComponentValue::Bridge(crate::bridges::masked(parameter));
+            rows.push(row(component, &parameter.name, value));
+        }
     }
     rows
 }

@@ -23,6 +23,7 @@ fn named(path: &str, method: &str) -> String {
         "{vhost}" => "%2F",
         "{node}" => "rabbit@localhost",
         "{kind}" => "q",
+        "{component}" => "shovel",
         "{within}" => "1",
         "{unit}" => "weeks",
         "{user}" | "{username}" if is_read => "member",
@@ -102,4 +103,13 @@ fn each_route_admits_its_role() {
     }
     assert!(wrong.is_empty(), "{wrong}");
     assert!(tried > 1000, "{tried}");
+    // Of the parameters, a policymaker changes only bridges.
+    let login = BASE64.encode(format!("politician:{}", password("politician")));
+    for method in ["PUT", "DELETE"] {
+        for component in ["vhost-limits", "operator_policy"] {
+            let path = format!("/parameters/{component}/%2F/none");
+            let reply = call(api, &login, method, &path, "no JSON");
+            assert!(is_refused(&reply), "{method} {path}: {}", reply.body);
+        }
+    }
 }

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use api::bridge::BridgeKind;
 use broker::id::NamespaceId;
 use broker::topology::{
-    NamespaceSpec, PermissionSpec, PolicyLayer, QueueType, TopicPermissionSpec, Topology,
-    TopologyChange, TopologyScope, UserOrigin, UserSpec, compile_pattern,
+    ComponentChange, NamespaceSpec, PermissionSpec, PolicyLayer, QueueType, TopicPermissionSpec,
+    Topology, TopologyChange, TopologyScope, UserOrigin, UserSpec, compile_pattern,
 };
 use gateway::access::stored_topic_pattern;
 use gateway::rocketmq::entry_of_line;
@@ -364,7 +365,13 @@ fn parameter(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> 
             let change = TopologyChange::SetNamespace(spec);
             Ok(Plan::change(NamespaceId::DEFAULT, change))
         }
-        other => Err(format!("component \"{other}\" does not exist here")),
+        other => {
+            let kind = BridgeKind::of_component(other);
+            let kind = kind.ok_or_else(|| format!("component \"{other}\" does not exist here"))?;
+            let planned = crate::bridges::planned_definition(scope, vhost, kind, &name, value)?;
+            let change = TopologyChange::Component(ComponentChange::Set(planned.parameter));
+            Ok(Plan::change(scope.namespace(), change).losing(planned.warning))
+        }
     }
 }
 

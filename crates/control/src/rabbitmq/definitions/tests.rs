@@ -182,7 +182,7 @@ fn what_does_not_fit_is_reported() {
             "destination": "sound",
             "destination_type": "queue",
         }],
-        "parameters": [{"vhost": "/", "component": "shovel", "name": "s", "value": {}}],
+        "parameters": [{"vhost": "/", "component": "mqtt", "name": "s", "value": {}}],
     });
     let mut topology = started();
     let report = import(&mut topology, &document, None);
@@ -190,7 +190,7 @@ fn what_does_not_fit_is_reported() {
     let notes = report.notes.iter();
     let notes: Vec<_> = notes.map(|note| (&*note.name, &*note.reason)).collect();
     let expected = [
-        ("s", "component \"shovel\" does not exist here"),
+        ("s", "component \"mqtt\" does not exist here"),
         (
             "wrong",
             "invalid arg 'x-max-length' for queue 'wrong' in vhost '/': \"expected integer, got \

@@ -1,0 +1,264 @@
+//! Creates, deletes, pauses and restarts a bridge.
+
+use api::bridge::{BridgeAction, BridgeChange, BridgeKind, without_passwords};
+use api::missing::ObjectKind;
+use broker::id::NamespaceId;
+use broker::topology::{
+    ComponentChange, ComponentParameter, Topology, TopologyChange, TopologyScope,
+};
+use gateway::bridges::{BridgeNeeds, LinkId, LinkOrder, OrderOutcome, PAUSED_NETWORKS};
+use serde_json::Value;
+use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
+
+use super::{check, rights, secrets, status};
+use crate::changes::change_in;
+use crate::error::ControlError;
+use crate::lists::scope;
+
+/// A definition as JSON text.
+const VALUE_BYTES_MAX: usize = 16 << 10;
+
+pub(crate) struct PlannedDefinition {
+    pub parameter: ComponentParameter,
+    /// Why it is paused, although nobody has asked for it.
+    pub warning: Option<String>,
+    needs: BridgeNeeds,
+}
+
+/// The parameter for a definition, without a creator. A bridge that an operator has paused stays paused.
+pub(crate) fn planned_definition(
+    scope: TopologyScope<'_>,
+    vhost: &str,
+    kind: BridgeKind,
+    name: &str,
+    mut value: Value,
+) -> Result<PlannedDefinition, String> {
+    if value.to_string().len() > VALUE_BYTES_MAX {
+        return Err(format!("a definition has at most {VALUE_BYTES_MAX} bytes"));
+    }
+    let needs = check::check(kind, vhost, &value);
+    let needs = needs.map_err(|reason| without_passwords(&reason).into_owned())?;
+    let known = scope.component_parameter(kind.name(), name);
+    if let Some(known) = known {
+        secrets::restore(&mut value, known);
+    }
+    let mut parameter = ComponentParameter::new(kind.name(), name, &value.to_string());
+    let warning = secrets::lacking_password(&parameter)
+        .map(|uri| format!("it is paused until it is set with the password of {uri}"));
+    parameter.paused = warning.is_some()
+        || known.is_some_and(|known| known.paused && secrets::lacking_password(known).is_none());
+    Ok(PlannedDefinition {
+        parameter,
+        warning,
+        needs,
+    })
+}
+
+/// Returns warnings.
+pub(crate) fn change(
+    handle: &ControlHandle,
+    change: &BridgeChange,
+) -> Result<Vec<String>, ControlError> {
+    let _alone = handle.lock_rewriting();
+    let topology = handle.ask(TakeTopology)?;
+    let bridge = NamedBridge {
+        handle,
+        topology: &topology,
+        scope: scope(&topology, &change.vhost)?,
+        change,
+    };
+    match &change.action {
+        BridgeAction::Set(value) => return bridge.set(&value.0).map(Vec::from_iter),
+        BridgeAction::Delete | BridgeAction::ForceDelete => bridge.delete(),
+        BridgeAction::Pause | BridgeAction::Resume => bridge.pause_or_resume(),
+        BridgeAction::Restart(link) => bridge.order(LinkOrder::Restart, link.as_deref()),
+        BridgeAction::Skip => bridge.order(LinkOrder::Skip, None),
+    }?;
+    Ok(Vec::new())
+}
+
+/// The bridge that a change names.
+struct NamedBridge<'a> {
+    handle: &'a ControlHandle,
+    topology: &'a Topology,
+    scope: TopologyScope<'a>,
+    change: &'a BridgeChange,
+}
+
+/// An existing bridge.
+struct FoundBridge<'a> {
+    kind: BridgeKind,
+    /// `None` for a network.
+    definition: Option<&'a ComponentParameter>,
+    links: Vec<LinkId>,
+}
+
+impl<'a> NamedBridge<'a> {
+    /// The user, unless the request comes from an administrator or from the control socket.
+    fn restricted_user(&self) -> Option<String> {
+        let user = self.handle.author().map(|author| author.user.clone());
+        user.filter(|user| !rights::is_administrator(self.topology, user))
+    }
+
+    fn set(&self, value: &Value) -> Result<Option<String>, ControlError> {
+        let BridgeChange {
+            vhost, kind, name, ..
+        } = self.change;
+        let kind = kind.unwrap_or(BridgeKind::Shovel);
+        let planned = planned_definition(self.scope, vhost, kind, name, value.clone());
+        let mut planned = planned.map_err(ControlError::Invalid)?;
+        if let Some(author) = self.handle.author() {
+            let check = |need| rights::check_local(self.topology, &author.user, need);
+            (planned.needs.local.iter().try_for_each(check)).map_err(ControlError::Invalid)?;
+            planned.parameter.creator = Some(author.user.as_str().into());
+        }
+        if self.restricted_user().is_some() && !planned.needs.remote.is_empty() {
+            let text = "only an administrator may connect to another broker";
+            return Err(ControlError::Invalid(text.to_owned()));
+        }
+        self.log(
+            self.scope.namespace(),
+            ComponentChange::Set(planned.parameter),
+        )?;
+        Ok(planned.warning)
+    }
+
+    fn find(&self) -> Result<FoundBridge<'a>, ControlError> {
+        let BridgeChange {
+            kind: wanted, name, ..
+        } = self.change;
+        let mut links = status::links(self.handle)?;
+        links.retain(|it| it.id.namespace == self.scope.namespace() && *it.id.bridge == **name);
+        let kinds = BridgeKind::COMPONENTS
+            .into_iter()
+            .chain([BridgeKind::Network]);
+        let kinds = kinds.filter(|kind| wanted.is_none_or(|wanted| wanted == *kind));
+        let mut found = kinds.filter_map(|kind| {
+            let definition = self.scope.component_parameter(kind.name(), name);
+            let links = links
+                .iter()
+                .filter(|it| status::bridge_kind(it.id.kind) == kind);
+            let links: Vec<_> = links.map(|link| link.id.clone()).collect();
+            let exists = definition.is_some() || (kind == BridgeKind::Network && !links.is_empty());
+            let definition = definition.map(|definition| &**definition);
+            exists.then_some(FoundBridge {
+                kind,
+                definition,
+                links,
+            })
+        });
+        let noun = wanted.map_or("bridge", BridgeKind::name);
+        match (found.next(), found.next()) {
+            (None, _) => Err(ControlError::missing(ObjectKind::Other, noun, name)),
+            (Some(one), Some(other)) => Err(ControlError::Invalid(format!(
+                "a {} and a {} are named \"{name}\": give the kind",
+                one.kind.name(),
+                other.kind.name()
+            ))),
+            (Some(one), None) if one.definition.is_none() && self.restricted_user().is_some() => {
+                let text = "only an administrator may change a network";
+                Err(ControlError::Refused(text.to_owned()))
+            }
+            (Some(one), None) => Ok(one),
+        }
+    }
+
+    fn delete(&self) -> Result<(), ControlError> {
+        let Some(definition) = self.find()?.definition else {
+            let text = "a network connector is a setting: remove it there, or pause it";
+            return Err(ControlError::Refused(text.to_owned()));
+        };
+        let is_internal = secrets::masked(definition)["internal"] == true;
+        if is_internal && self.change.action != BridgeAction::ForceDelete {
+            let text = format!(
+                "shovel \"{}\" is internal: only --force deletes it",
+                definition.name
+            );
+            return Err(ControlError::Protected(text));
+        }
+        let (component, name) = (definition.component.clone(), definition.name.clone());
+        self.log(
+            self.scope.namespace(),
+            ComponentChange::Delete { component, name },
+        )
+    }
+
+    fn pause_or_resume(&self) -> Result<(), ControlError> {
+        let paused = self.change.action == BridgeAction::Pause;
+        let (found, name) = (self.find()?, &*self.change.name);
+        let Some(definition) = found.definition else {
+            let change = match paused {
+                true => ComponentChange::Set(ComponentParameter::new(PAUSED_NETWORKS, name, "")),
+                false => ComponentChange::Delete {
+                    component: PAUSED_NETWORKS.into(),
+                    name: name.into(),
+                },
+            };
+            return self.log(NamespaceId::DEFAULT, change);
+        };
+        if found.kind == BridgeKind::FederationUpstreamSet {
+            let text = "a set has no links of its own: pause or resume its upstreams";
+            return Err(ControlError::Refused(text.to_owned()));
+        }
+        if !paused && let Some(uri) = secrets::lacking_password(definition) {
+            let text = format!("\"{name}\" must be set again with the password of {uri}");
+            return Err(ControlError::Refused(text));
+        }
+        let (component, name) = (definition.component.clone(), name.into());
+        self.log(
+            self.scope.namespace(),
+            ComponentChange::SetPaused {
+                component,
+                name,
+                paused,
+            },
+        )
+    }
+
+    fn order(&self, order: LinkOrder, link: Option<&str>) -> Result<(), ControlError> {
+        let (mut found, name) = (self.find()?, &self.change.name);
+        if found.definition.is_some_and(|definition| definition.paused) {
+            return Err(ControlError::Refused(format!("\"{name}\" is paused")));
+        }
+        if let Some(wanted) = link {
+            found
+                .links
+                .retain(|id| status::short_id(self.topology, id) == wanted);
+        }
+        let mut is_done = false;
+        for link in found.links {
+            is_done |= self.handle.ask(OrderLink { link, order })?;
+        }
+        match (is_done, order) {
+            (true, _) => Ok(()),
+            (false, LinkOrder::Restart) => Err(ControlError::Refused(format!(
+                "\"{name}\" has no link to restart"
+            ))),
+            (false, LinkOrder::Skip) => Err(ControlError::Refused(format!(
+                "no target of \"{name}\" refuses a message"
+            ))),
+        }
+    }
+
+    fn log(&self, namespace: NamespaceId, change: ComponentChange) -> Result<(), ControlError> {
+        change_in(self.handle, namespace, TopologyChange::Component(change)).map(drop)
+    }
+}
+
+/// Returns whether a front end has done it.
+struct OrderLink {
+    link: LinkId,
+    order: LinkOrder,
+}
+
+impl LoopQuery for OrderLink {
+    type Answer = bool;
+
+    fn answer(self, view: &mut LoopView<'_>) -> bool {
+        let mut is_done = false;
+        view.event_loop.for_each_frontend(|frontend, cx| {
+            is_done |= frontend.order_link(&self.link, self.order, cx) == OrderOutcome::Done;
+        });
+        is_done
+    }
+}

@@ -1,0 +1,15 @@
+//! Bridges for operators: shovels, upstreams and network connectors.
+//!
+//! - `check`: what a definition must be. `rights`: who may create it. `secrets`: its passwords.
+//! - `change`: creates, deletes, pauses, restarts and skips. [`status`]: the rows, with their links.
+//!
+//! Invariant: a stored value leaves this module only through `secrets::masked`.
+
+mod change;
+mod check;
+mod rights;
+mod secrets;
+pub mod status;
+
+pub(crate) use change::{change, planned_definition};
+pub(crate) use secrets::masked;

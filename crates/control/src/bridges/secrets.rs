@@ -1,0 +1,107 @@
+//! The passwords in the URIs of a definition. Answers have `****` in their place, and a definition that comes back in
+//! this form keeps them.
+
+use broker::topology::ComponentParameter;
+use gateway::bridges::{BridgeUri, PASSWORD_MASK};
+use serde_json::Value;
+
+/// Each has one URI, or a list of them.
+const URI_KEYS: [&str; 3] = ["src-uri", "dest-uri", "uri"];
+
+/// The texts of all URIs. A set of upstreams is a list of objects.
+fn uris(value: &mut Value) -> Vec<&mut String> {
+    fn items(value: &mut Value) -> &mut [Value] {
+        match value {
+            Value::Array(items) => items,
+            one => std::slice::from_mut(one),
+        }
+    }
+    let fields = items(value).iter_mut().filter_map(Value::as_object_mut);
+    let fields = fields
+        .flatten()
+        .filter(|(key, _)| URI_KEYS.contains(&&***key));
+    let texts = fields.flat_map(|(_, value)| items(value));
+    let text = |value| match value {
+        &mut Value::String(ref mut text) => Some(text),
+        _ => None,
+    };
+    texts.filter_map(text).collect()
+}
+
+fn stored(parameter: &ComponentParameter) -> Value {
+    serde_json::from_str(parameter.value.expose()).unwrap_or_default()
+}
+
+fn parsed_uris(mut value: Value) -> Vec<BridgeUri> {
+    let texts = uris(&mut value).into_iter();
+    texts
+        .filter_map(|text| BridgeUri::parse(text).ok())
+        .collect()
+}
+
+/// The value for answers and exports.
+pub(crate) fn masked(parameter: &ComponentParameter) -> Value {
+    let mut value = stored(parameter);
+    for text in uris(&mut value) {
+        let uri = BridgeUri::parse(text);
+        *text = uri.map_or_else(|_| PASSWORD_MASK.to_owned(), |uri| uri.to_string());
+    }
+    value
+}
+
+/// Replaces each mask by the password that `known` has for the same scheme, user, host and port.
+pub(super) fn restore(value: &mut Value, known: &ComponentParameter) {
+    let known = parsed_uris(stored(known));
+    for (place, text) in uris(value).into_iter().enumerate() {
+        let Some(uri) = BridgeUri::parse(text).ok().filter(BridgeUri::is_masked) else {
+            continue;
+        };
+        // Two URIs of one user can have different passwords while these are being changed.
+        let mut candidates = known.get(place).into_iter().chain(&known);
+        if let Some(whole) = candidates.find_map(|known| uri.exposed_with_password_of(known)) {
+            *text = whole;
+        }
+    }
+}
+
+/// The first URI that was stored with a mask in place of its password.
+pub(super) fn lacking_password(parameter: &ComponentParameter) -> Option<BridgeUri> {
+    let mut uris = parsed_uris(stored(parameter)).into_iter();
+    uris.find(BridgeUri::is_masked)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn parameter(value: &Value) -> ComponentParameter {
+        ComponentParameter::new("shovel", "s", &value.to_string())
+    }
+
+    #[test]
+    fn a_masked_definition_comes_back_whole() {
+        for value in [
+            json!({"src-uri": ["amqp://u:secret1@a", "amqp://u:secret2@a"], "dest-uri": "amqp://"}),
+            json!([{"upstream": "a", "uri": "amqps://u:secret%40@b/v?heartbeat=5"}]),
+        ] {
+            let known = parameter(&value);
+            let mut shown = masked(&known);
+            assert!(!shown.to_string().contains("secret"), "{shown}");
+            assert!(lacking_password(&parameter(&shown)).is_some());
+            restore(&mut shown, &known);
+            assert_eq!(shown, value);
+        }
+    }
+
+    #[test]
+    fn a_password_does_not_follow_its_uri_to_another_host() {
+        let known = parameter(&json!({"uri": "amqp://u:secret@a"}));
+        let mut moved = json!({"uri": "amqp://u:****@b"});
+        restore(&mut moved, &known);
+        assert_eq!(moved, json!({"uri": "amqp://u:****@b"}));
+        let malformed = parameter(&json!({"uri": "amqp://u:sec/ret@a"}));
+        assert_eq!(masked(&malformed), json!({"uri": "****"}));
+    }
+}
