@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use toml::Table;
 
-use super::keys::KEYS;
+use super::keys::{KEYS, is_set};
 use super::{ConfigOrigin, ServerConfig, key_of_variable, renamed};
 
 /// A key of the configuration in use.
@@ -67,11 +67,7 @@ pub(super) fn written_keys(text: &str) -> Vec<&'static str> {
     let mut table: Table = toml::from_str(text).unwrap_or_default();
     // Only an invalid file gives an error.
     let _ = renamed::rename(&mut table, &ConfigOrigin::Flag);
-    let is_written = |key: &&str| match key.split_once('.') {
-        None => table.contains_key(*key),
-        Some((section, name)) => table.get(section).is_some_and(|it| it.get(name).is_some()),
-    };
-    KEYS.into_iter().filter(is_written).collect()
+    KEYS.into_iter().filter(|key| is_set(&table, key)).collect()
 }
 
 #[cfg(test)]

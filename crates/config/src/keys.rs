@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 126] = [
+pub(super) const KEYS: [&str; 132] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -114,6 +114,12 @@ pub(super) const KEYS: [&str; 126] = [
     "rocketmq.name_servers",
     "rocketmq.allowed_brokers",
     "rocketmq.name_server_only",
+    "bridges.allow",
+    "bridges.tls.ca",
+    "bridges.tls.certificate",
+    "bridges.tls.key",
+    "bridges.tls.files",
+    "bridges.tls.unverified",
     "limits.connections",
     "limits.unauthenticated_connections",
     "limits.outbox_bytes",
@@ -190,25 +196,13 @@ pub(super) fn check_keys(table: &Table, origin: &ConfigOrigin) -> Result<(), Con
                 if !is_section(section) {
                     return Err(unknown_key(section, origin));
                 }
-                for (key, value) in section_table {
-                    let key = format!("{section}.{key}");
-                    if TABLE_KEYS.contains(&&*key) || LISTENER_TABLES.contains(&&*key) {
-                        continue;
-                    }
-                    check_key(&key, origin)?;
-                    check_value(&key, value, origin)?;
-                }
+                check_section(section, section_table, origin)?;
             }
             // The name of a section can also be that of a port.
             (None, Value::Integer(_)) if KEYS.contains(&&*format!("listeners.{section}")) => {
                 return Err(unknown_key(section, origin));
             }
-            (None, _) if is_section(section) => {
-                return Err(ConfigError::Value(format!(
-                    "{section}{} must be a section, [{section}], with keys of its own",
-                    origin.suffix()
-                )));
-            }
+            (None, _) if is_section(section) => return Err(no_section(section, origin)),
             (None, _) => {
                 check_key(section, origin)?;
                 check_value(section, value, origin)?;
@@ -218,9 +212,43 @@ pub(super) fn check_keys(table: &Table, origin: &ConfigOrigin) -> Result<(), Con
     Ok(())
 }
 
+fn check_section(section: &str, table: &Table, origin: &ConfigOrigin) -> Result<(), ConfigError> {
+    for (key, value) in table {
+        let key = format!("{section}.{key}");
+        match value {
+            _ if TABLE_KEYS.contains(&&*key) || LISTENER_TABLES.contains(&&*key) => {}
+            Value::Table(inner) if is_section(&key) => check_section(&key, inner, origin)?,
+            _ if is_section(&key) => return Err(no_section(&key, origin)),
+            _ => {
+                check_key(&key, origin)?;
+                check_value(&key, value, origin)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn no_section(section: &str, origin: &ConfigOrigin) -> ConfigError {
+    ConfigError::Value(format!(
+        "{section}{} must be a section, [{section}], with keys of its own",
+        origin.suffix()
+    ))
+}
+
 fn is_section(name: &str) -> bool {
-    let mut sections = KEYS.iter().filter_map(|key| key.split_once('.'));
-    sections.any(|(section, _)| section == name)
+    let mut rests = KEYS.iter().filter_map(|key| key.strip_prefix(name));
+    rests.any(|rest| rest.starts_with('.'))
+}
+
+/// Whether a table has a value for a dotted key.
+pub(super) fn is_set(table: &Table, key: &str) -> bool {
+    match key.split_once('.') {
+        None => table.contains_key(key),
+        Some((section, rest)) => {
+            let section = table.get(section).and_then(Value::as_table);
+            section.is_some_and(|section| is_set(section, rest))
+        }
+    }
 }
 
 fn check_key(key: &str, origin: &ConfigOrigin) -> Result<(), ConfigError> {
@@ -284,6 +312,7 @@ enum ConfigValueKind {
     Users,
     Names,
     Origins,
+    Files,
     /// Any text, such as names and paths.
     Text,
 }
@@ -315,6 +344,8 @@ impl ConfigValueKind {
             "rocketmq.name_servers" => ConfigValueKind::Addresses,
             "rocketmq.allowed_brokers" => ConfigValueKind::Networks,
             _ if key.starts_with("rocketmq.") => ConfigValueKind::Number,
+            "bridges.allow" | "bridges.tls.unverified" => ConfigValueKind::Networks,
+            "bridges.tls.files" => ConfigValueKind::Files,
             "broker.advertised_host" => ConfigValueKind::Address,
             "listeners.bind" | "cluster.nodes" => ConfigValueKind::Addresses,
             "listeners.proxies" | "access.anonymous_networks" => ConfigValueKind::Networks,
@@ -373,6 +404,7 @@ impl ConfigValueKind {
                 | ConfigValueKind::Users
                 | ConfigValueKind::Names
                 | ConfigValueKind::Origins
+                | ConfigValueKind::Files
                 | ConfigValueKind::Mechanisms,
                 Value::String(_),
             ) => None,
@@ -384,6 +416,7 @@ impl ConfigValueKind {
                 | ConfigValueKind::Users
                 | ConfigValueKind::Names
                 | ConfigValueKind::Origins
+                | ConfigValueKind::Files
                 | ConfigValueKind::Mechanisms,
                 Value::Array(list),
             ) if list.iter().all(Value::is_str) =>
@@ -402,6 +435,7 @@ impl ConfigValueKind {
             (ConfigValueKind::Port, _) => Some("a port, from 0 to 65535"),
             (ConfigValueKind::PortOrFalse, _) => Some("a port, from 0 to 65535, or false"),
             (ConfigValueKind::Origins, _) => Some("a list of origins, such as [\"https://shop.example\"]"),
+            (ConfigValueKind::Files, _) => Some("a path in quotes, or a list of them"),
             (ConfigValueKind::Choice, _) => Some("true or false"),
         }
     }
@@ -414,15 +448,11 @@ pub(super) fn mismatch(key: &str, value: &Value) -> Option<&'static str> {
 
 /// Whether a table has a key that only our files have, and RabbitMQ's do not.
 pub(super) fn has_ours(table: &Table) -> bool {
-    let is_set = |key: &str| match key.split_once('.') {
-        None => table.contains_key(key),
-        Some((section, name)) => table.get(section).is_some_and(|it| it.get(name).is_some()),
-    };
     let mut keys = KEYS
         .into_iter()
         .chain(LISTENER_TABLES)
         .chain(["users", "vhosts", "activemq"]);
-    keys.any(|key| key != "definitions.skip_if_unchanged" && is_set(key))
+    keys.any(|key| key != "definitions.skip_if_unchanged" && is_set(table, key))
 }
 
 /// Refuses a value of the wrong type. The message must not contain type names of TOML or Rust.
@@ -459,6 +489,7 @@ pub(super) fn plain_value(key: &str, text: &str) -> Value {
         | ConfigValueKind::Users
         | ConfigValueKind::Names
         | ConfigValueKind::Origins
+        | ConfigValueKind::Files
         | ConfigValueKind::Mechanisms
         | ConfigValueKind::Text => None,
     };
@@ -473,19 +504,18 @@ pub(super) fn set(
 ) -> Result<(), ConfigError> {
     check_key(key, origin)?;
     check_value(key, &value, origin)?;
-    match key.split_once('.') {
-        None => table.insert(key.into(), value),
-        Some((section, name)) => {
-            let entry = table
-                .entry(section)
-                .or_insert_with(|| Value::Table(Table::new()));
-            let Value::Table(section) = entry else {
-                return Err(ConfigError::Value(format!(
-                    "\"{section}\" must be a section"
-                )));
-            };
-            section.insert(name.into(), value)
-        }
-    };
+    let (mut table, mut name) = (table, key);
+    while let Some((section, rest)) = name.split_once('.') {
+        let entry = table
+            .entry(section)
+            .or_insert_with(|| Value::Table(Table::new()));
+        let Value::Table(inner) = entry else {
+            return Err(ConfigError::Value(format!(
+                "\"{section}\" must be a section"
+            )));
+        };
+        (table, name) = (inner, rest);
+    }
+    table.insert(name.into(), value);
     Ok(())
 }

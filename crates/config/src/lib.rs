@@ -7,6 +7,7 @@
 pub mod activemq;
 mod affiliation;
 mod amqp;
+mod bridges;
 mod broker_names;
 mod cluster;
 mod definitions;
@@ -40,6 +41,7 @@ use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
 pub use amqp::{AmqpConfig, RABBITMQ_VERSION};
+pub use bridges::{BridgesConfig, BridgesTlsConfig, PeerPattern, is_host_name};
 pub use broker_names::BrokerConfig;
 pub use cluster::{CLUSTER_PORT, ClusterConfig, ClusterListenAddress, ConfiguredRole, NodeAddress};
 pub use definitions::DefinitionsConfig;
@@ -103,6 +105,7 @@ pub struct ServerConfig {
     pub openwire: OpenwireConfig,
     pub activemq: activemq::ActivemqConfig,
     pub rocketmq: RocketmqConfig,
+    pub bridges: BridgesConfig,
     pub limits: LimitsConfig,
     pub compaction: CompactionConfig,
     pub retention: RetentionConfig,
@@ -494,6 +497,7 @@ impl ServerConfig {
         self.openwire.check()?;
         self.activemq.check()?;
         self.rocketmq.check()?;
+        self.bridges.check()?;
         self.amqp.check()?;
         self.tls.check(&self.listeners)?;
         if !LEVELS.contains(&self.log.level.to_lowercase().as_str()) {

@@ -1,5 +1,6 @@
 //! The settings that the members of a cluster share: `[[users]]`, `[[vhosts]]`, `[access]`, `[retention]`,
-//! `[activemq]`, `[rocketmq]`, `broker.name`, `broker.groups`, `broker.cluster` and the virtual hosts of the listeners.
+//! `[activemq]`, `[rocketmq]`, `[bridges]`, `broker.name`, `broker.groups`, `broker.cluster` and the virtual hosts
+//! of the listeners.
 
 use serde_json::{Value, json};
 
@@ -18,7 +19,13 @@ fn is_shared_key(key: &str) -> bool {
         "listeners.openwire_vhost",
         "listeners.remoting_vhost",
     ];
-    let sections = ["access.", "retention.", "activemq.", "rocketmq."];
+    let sections = [
+        "access.",
+        "retention.",
+        "activemq.",
+        "rocketmq.",
+        "bridges.",
+    ];
     let is_in_section = sections.iter().any(|section| key.starts_with(section));
     (is_in_section && !key.ends_with(".file")) || KEYS.contains(&key)
 }
@@ -37,6 +44,7 @@ impl ServerConfig {
         config.retention = new.retention.clone();
         config.activemq = new.activemq.clone();
         config.rocketmq = new.rocketmq.clone();
+        config.bridges = new.bridges.clone();
         config.broker.name = new.broker.name.clone();
         config.broker.groups = new.broker.groups.clone();
         config.broker.cluster = new.broker.cluster.clone();
@@ -53,6 +61,7 @@ impl ServerConfig {
         let settings = [
             ("the table [activemq]", !self.activemq.is_default()),
             ("the table [rocketmq]", !self.rocketmq.is_default()),
+            ("the table [bridges]", !self.bridges.is_default()),
             ("access.activemq_anonymous", self.access.activemq_anonymous),
             (
                 "access.activemq_anonymous_group",
@@ -116,6 +125,9 @@ impl ServerConfig {
                     .shared_value()
                     .map(|it| json!({ "rocketmq": it })),
             );
+            if !self.bridges.is_default() {
+                values.push(json!({ "bridges": self.bridges }));
+            }
         }
         values.to_string()
     }
@@ -200,6 +212,9 @@ mod tests {
             "[[activemq.policies]]\nproducer_flow_control = false",
             "rocketmq.default_queues = 4",
             "rocketmq.name_servers = 'ns1:9876'",
+            "bridges.allow = []",
+            "bridges.allow = 'mq.example'",
+            "bridges.tls.files = 'ca.pem'",
             "broker.name = \"x\"",
             "broker.cluster = \"x\"",
             "broker.groups = \"broker-a,x\"",
@@ -223,6 +238,7 @@ mod tests {
         for (text, name) in [
             ("activemq.store_usage = 1", "[activemq]"),
             ("rocketmq.order_messages = true", "[rocketmq]"),
+            ("bridges.allow = []", "[bridges]"),
             ("access.activemq_anonymous = true", "activemq_anonymous"),
             ("access.activemq_anonymous_group = 'a'", "_group"),
             (&format!("{ANN}tags = ['activemq-only']"), "activemq-only"),

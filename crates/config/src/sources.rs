@@ -127,17 +127,18 @@ impl ServerConfig {
     /// This configuration with those settings of a new one that can change at run time.
     pub fn with_changeable(&self, new: &ServerConfig) -> ServerConfig {
         let own = self.with_own_changeable(new);
-        let is_access = |key: &&&str| key.starts_with("access.");
-        let pinned = own.file_keys.iter().filter(|key| !is_access(key));
+        let is_taken = |key: &&&str| key.starts_with("access.") || key.starts_with("bridges.");
+        let pinned = own.file_keys.iter().filter(|key| !is_taken(key));
         ServerConfig {
             file_keys: new
                 .file_keys
                 .iter()
-                .filter(is_access)
+                .filter(is_taken)
                 .chain(pinned)
                 .copied()
                 .collect(),
             access: new.access.clone(),
+            bridges: new.bridges.clone(),
             users: new.users.clone(),
             vhosts: new.vhosts.clone(),
             ..own
@@ -195,6 +196,7 @@ impl ServerConfig {
             openwire,
             activemq,
             rocketmq,
+            bridges,
             limits,
             compaction,
             retention,
@@ -219,6 +221,7 @@ impl ServerConfig {
             ("openwire", *openwire == other.openwire),
             ("activemq", *activemq == other.activemq),
             ("rocketmq", *rocketmq == other.rocketmq),
+            ("bridges", *bridges == other.bridges),
             ("limits", *limits == other.limits),
             ("compaction", *compaction == other.compaction),
             ("retention", *retention == other.retention),

@@ -68,7 +68,12 @@ fn two_variables_name_an_administrator_for_all_protocols() {
 #[test]
 fn every_listed_key_is_read() {
     // Other keys of this section need these.
-    let files = ["tls.certificate", "tls.client_ca"].map(|key| ConfigOverride {
+    let files = [
+        "tls.certificate",
+        "tls.client_ca",
+        "bridges.tls.certificate",
+    ]
+    .map(|key| ConfigOverride {
         key,
         value: Value::String("file.pem".into()),
     });
@@ -103,7 +108,9 @@ fn every_listed_key_is_read() {
             "rocketmq.delay_levels" => Value::String("1s".into()),
             "rocketmq.transaction_check_interval_ms" => Value::Integer(100),
             "rocketmq.name_servers" => Value::String("ns1:9876".into()),
-            "rocketmq.allowed_brokers" => Value::String("10.0.0.0/8".into()),
+            "rocketmq.allowed_brokers" | "bridges.allow" | "bridges.tls.unverified" => {
+                Value::String("10.0.0.0/8".into())
+            }
             "log.level" => Value::String("warn".into()),
             "amqp.auth_mechanisms" => Value::String("PLAIN,ANONYMOUS".into()),
             "broker.groups" => Value::String("broker-a,broker-b".into()),

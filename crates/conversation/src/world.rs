@@ -14,6 +14,7 @@ use broker::properties::Properties;
 use broker::record::Record;
 use broker::topology::{NamespaceAccess, Topology, TopologyLimits, TopologyScope};
 use gateway::access::{Access, Credentials, Denied, User};
+use gateway::dial::{Dialler, Endpoint};
 use gateway::event_loop::{AccessControl, ConnectionBuffers, Engine, EventLoop};
 use gateway::frontend::{Alarms, CloseMode, Connections, Frontend, Peer, Protocol};
 use store::{LogEntryBuilder, LogShard, RecordSlot, Term};
@@ -267,6 +268,10 @@ impl Records for ConversationLog {
 impl Connections for ConversationConnection {
     fn out(&mut self, _session: SessionId) -> &mut Vec<u8> {
         &mut self.out
+    }
+
+    fn dial(&mut self, _dialler: Dialler, endpoint: &Endpoint) -> SessionId {
+        panic!("a conversation has one connection, and none to {endpoint}");
     }
 
     fn unsent(&self, _session: SessionId) -> usize {

@@ -15,6 +15,7 @@ use broker::command_batch::{Destination, record_ranges};
 use broker::event::{Delivery, Event, Records, ShardEntry};
 use broker::id::{Millis, QueueId, SessionId};
 use broker::record::Record;
+use gateway::dial::is_bridge_session;
 use gateway::frontend::Protocol;
 
 /// More taps are refused.
@@ -157,7 +158,8 @@ impl MessageTaps {
         }
         for event in events {
             // Operators who look at messages are no consumers.
-            let Some(session) = event.session().filter(|id| Protocol::of(*id).is_some()) else {
+            let consumes = |id: &_| Protocol::of(*id).is_some() || is_bridge_session(*id);
+            let Some(session) = event.session().filter(consumes) else {
                 continue;
             };
             match event {

@@ -33,6 +33,7 @@ use broker::node::PublisherPace;
 use broker::topology::Topology;
 
 use crate::access::Access;
+use crate::dial::DialFailure;
 use crate::frontend::{
     Alarms, Connections, Context, DiskUsage, Frontend, Peer, ProcessMemory, Protocol,
 };
@@ -269,6 +270,13 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     pub fn opened(&mut self, session: SessionId, peer: Peer) {
         self.with_frontend(session, |frontend, cx| frontend.opened(session, peer, cx));
+    }
+
+    /// A dial has ended without a connection. Must be called instead of [`EventLoop::opened`].
+    pub fn dial_failed(&mut self, session: SessionId, failure: DialFailure) {
+        self.with_frontend(session, |frontend, cx| {
+            frontend.dial_failed(session, failure, cx);
+        });
     }
 
     /// How many new bytes of a connection this turn may take. `None`: none, until

@@ -15,6 +15,7 @@ use broker::record::Record;
 use broker::topology::{Namespace, Topology, TopologyChange, TopologyFact, TopologyScope};
 
 use crate::access::{Access, Denied, NamespaceAccess, User};
+use crate::dial::{DialFailure, Dialler, DiscoveryRole, Endpoint, MulticastGroup};
 use crate::operated::OperatedFrontend;
 use crate::refused_change::RefusedChange;
 use crate::rocketmq::registry::{RegistrarOrder, RegistrarReport};
@@ -52,7 +53,7 @@ impl Protocol {
         SessionId::new(protocol, ReactorId::SINGLE, number)
     }
 
-    /// `None` for the broker's internal sessions.
+    /// `None` for the broker's internal sessions, and for those of bridges.
     pub fn of(session: SessionId) -> Option<Protocol> {
         match session.protocol() {
             1 => Some(Protocol::Amqp),
@@ -280,6 +281,20 @@ pub enum EntryRefusal {
 pub trait Connections {
     /// The buffer of bytes to send; append to it.
     fn out(&mut self, session: SessionId) -> &mut Vec<u8>;
+    /// Begins to connect. The front end gets `opened` or `dial_failed` later: see [`crate::dial`].
+    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId;
+    /// Fails if the settings forbid the endpoint, whatever its name resolves to.
+    fn check_dial(&self, _endpoint: &Endpoint) -> Result<(), DialFailure> {
+        Ok(())
+    }
+    /// Why the server has ended a dialled connection: TLS has failed, or new settings forbid it. Known
+    /// only during `closed`.
+    fn loss_reason(&self, _session: SessionId) -> Option<&str> {
+        None
+    }
+    /// Keeps reading an authenticated connection while much is unsent, so that two brokers that
+    /// both send cannot block each other. Dialled connections need no call.
+    fn set_duplex(&mut self, _session: SessionId) {}
     /// Marks the peer as authenticated. Before, the connection is read in small portions, and only
     /// while nothing is unsent: see [`UNAUTHENTICATED_BYTES_MAX`]. Connections without a socket
     /// ignore this. Called again when the session restarts after
@@ -362,6 +377,23 @@ pub enum CloseMode {
 /// One front end, as the event loop drives it. No method blocks.
 pub trait Frontend: OperatedFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>);
+
+    /// The end of a [`Connections::dial`] that has not connected. No `closed` follows.
+    fn dial_failed(&mut self, _session: SessionId, _failure: DialFailure, _cx: &mut Context<'_>) {}
+
+    /// The groups that the server must join for this lead. Only the OpenWire front end is asked.
+    fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
+        Vec::new()
+    }
+
+    /// All other brokers that announce themselves in a group, whenever they have changed.
+    fn peers_discovered(
+        &mut self,
+        _group: &MulticastGroup,
+        _peers: &[Endpoint],
+        _cx: &mut Context<'_>,
+    ) {
+    }
 
     /// Processes bytes from the front and returns how many. The rest is offered again with more
     /// bytes, or after [`Connections::resume`]. A front end that waits for an answer (a barrier)

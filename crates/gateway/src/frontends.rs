@@ -1,16 +1,20 @@
-//! The front ends of an event loop, one for each protocol at most.
+//! The front ends of an event loop, one for each protocol at most, and one for bridges.
 
 use broker::counters::ClientCounters;
 use broker::id::{Millis, NamespaceId, SessionId};
 
+use crate::dial::is_bridge_session;
 use crate::frontend::{Context, Frontend, Protocol};
 use crate::report::TrafficReport;
 
-/// Servers have all three front ends. Tests may have fewer.
+/// The place of the bridges' front end, after those of the protocols.
+const BRIDGES: usize = 3;
+
+/// Servers have all front ends. Tests may have fewer.
 #[derive(Default)]
 pub struct Frontends {
-    frontends: [Option<Box<dyn Frontend>>; 3],
-    namespaces: [NamespaceId; 3],
+    frontends: [Option<Box<dyn Frontend>>; 4],
+    namespaces: [NamespaceId; 4],
 }
 
 fn number(protocol: Protocol) -> usize {
@@ -21,7 +25,22 @@ fn number(protocol: Protocol) -> usize {
     }
 }
 
+fn number_of_session(session: SessionId) -> Option<usize> {
+    let of_client = Protocol::of(session).map(number);
+    of_client.or_else(|| is_bridge_session(session).then_some(BRIDGES))
+}
+
 impl Frontends {
+    /// Sets the front end of the sessions for which [`is_bridge_session`] holds. It is called with
+    /// the names of the default namespace, and chooses its own.
+    pub fn set_bridges(&mut self, frontend: Box<dyn Frontend>) {
+        self.frontends[BRIDGES] = Some(frontend);
+    }
+
+    pub fn bridges(&mut self) -> Option<&mut dyn Frontend> {
+        self.numbered(BRIDGES)
+    }
+
     /// Sets the namespace in which a front end works. An AMQP client chooses its own.
     pub fn set_namespace(&mut self, protocol: Protocol, namespace: NamespaceId) {
         self.namespaces[number(protocol)] = namespace;
@@ -34,9 +53,9 @@ impl Frontends {
     /// The front end of a session, and in `cx` the names of its namespace. `None` if the session
     /// belongs to the server itself.
     pub fn enter(&mut self, session: SessionId, cx: &mut Context<'_>) -> Option<&mut dyn Frontend> {
-        let protocol = Protocol::of(session)?;
-        cx.names = cx.topology.scope(self.namespace(protocol));
-        self.at(protocol)
+        let number = number_of_session(session)?;
+        cx.names = cx.topology.scope(self.namespaces[number]);
+        self.numbered(number)
     }
 
     /// Calls each front end with the names of its namespace.
@@ -55,11 +74,15 @@ impl Frontends {
 
     /// The front end of a session. `None` if the session belongs to the server itself.
     pub fn of(&mut self, session: SessionId) -> Option<&mut dyn Frontend> {
-        self.at(Protocol::of(session)?)
+        self.numbered(number_of_session(session)?)
     }
 
     pub fn at(&mut self, protocol: Protocol) -> Option<&mut dyn Frontend> {
-        match &mut self.frontends[number(protocol)] {
+        self.numbered(number(protocol))
+    }
+
+    fn numbered(&mut self, number: usize) -> Option<&mut dyn Frontend> {
+        match &mut self.frontends[number] {
             Some(frontend) => Some(&mut **frontend),
             None => None,
         }
@@ -93,11 +116,12 @@ impl Frontends {
     }
 }
 
-/// All three, in the order of [`Protocol`].
+/// Those of all protocols, in the order of [`Protocol`].
 impl From<[Box<dyn Frontend>; 3]> for Frontends {
     fn from(frontends: [Box<dyn Frontend>; 3]) -> Frontends {
+        let [amqp, openwire, rocketmq] = frontends.map(Some);
         Frontends {
-            frontends: frontends.map(Some),
+            frontends: [amqp, openwire, rocketmq, None],
             ..Frontends::default()
         }
     }

@@ -26,6 +26,7 @@ pub mod access;
 pub mod amqp;
 pub mod bridges;
 pub mod convert;
+pub mod dial;
 pub mod event_loop;
 mod flood_allowance;
 pub mod frontend;

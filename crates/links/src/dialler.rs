@@ -114,8 +114,8 @@ fn look_up(name: &str, waker: &StoreWaker) -> io::Result<Receiver<ResolvedName>>
     Ok(receiver)
 }
 
-/// Blocks.
-pub(crate) fn resolve(name: &str) -> ResolvedName {
+/// The first addresses of `HOST:PORT`. Blocks, unless the host is an IP address.
+pub fn resolve(name: &str) -> Result<Vec<SocketAddr>, LinkError> {
     // A name may begin with a label: `rabbit2@host:25673`.
     let address = name.split_once('@').map_or(name, |(_, address)| address);
     match address.to_socket_addrs() {

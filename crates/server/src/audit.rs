@@ -55,6 +55,8 @@ pub enum ChangeOrigin<'a> {
     HttpApi(&'a ControlAuthor),
     /// An operator at the control socket, or the configuration.
     Operator,
+    /// The local end of a shovel or of federation.
+    Bridge,
     /// Nobody: a queue has expired.
     Broker,
 }
@@ -76,6 +78,7 @@ impl ChangeOrigin<'_> {
             }
             ChangeOrigin::HttpApi(author) => ("HTTP", Some(&author.user), Some(author.address)),
             ChangeOrigin::Operator => ("operator", None, None),
+            ChangeOrigin::Bridge => ("bridge", None, None),
             ChangeOrigin::Broker => ("broker", None, None),
         }
     }

@@ -10,6 +10,7 @@ use mio::net::TcpStream;
 
 use broker::id::{NamespaceId, SessionId};
 use config::LimitsConfig;
+use gateway::dial::Endpoint;
 use gateway::frontend::{CloseMode, Peer, TlsIdentity, UNAUTHENTICATED_BYTES_MAX};
 
 use crate::client_log::KnownClient;
@@ -34,6 +35,9 @@ const UNAUTHENTICATED_READ_BYTES: usize = 6 << 10;
 /// Received bytes that are discarded when a connection is closed. Closing a socket with unread
 /// bytes sends a reset, which can destroy our last frames before the peer has read them.
 const DISCARD_BYTES_MAX: usize = 1 << 20;
+
+/// A duplex connection is read until this much is unsent: four windows of a bridge.
+const DUPLEX_UNSENT_BYTES_MAX: usize = 64 << 20;
 
 pub struct Connection {
     pub session: SessionId,
@@ -97,6 +101,17 @@ pub struct Connection {
     pub listener_place: Option<Arc<()>>,
     /// The user of a [`LocalClient`](crate::local_client::LocalClient). Lists omit such connections.
     pub local_user: Option<Arc<str>>,
+    /// This server has dialled the peer.
+    pub dialled: Option<Box<DialOrigin>>,
+    /// See `Connections::set_duplex`.
+    pub is_duplex: bool,
+}
+
+/// What a front end has dialled.
+pub struct DialOrigin {
+    pub endpoint: Endpoint,
+    /// See `Connections::loss_reason`.
+    pub loss_reason: Option<String>,
 }
 
 /// A connection that we are closing.
@@ -168,6 +183,8 @@ impl Connection {
             grpc: None,
             listener_place: None,
             local_user: None,
+            dialled: None,
+            is_duplex: false,
         }
     }
 
@@ -401,8 +418,10 @@ impl Connection {
 
     /// Above this many unsent bytes, the socket is not read from.
     fn read_limit_bytes(&self, limits: &LimitsConfig) -> usize {
+        let usual = limits.outbox_bytes.saturating_mul(2);
         match self.authenticated {
-            true => limits.outbox_bytes.saturating_mul(2),
+            true if self.is_duplex => usual.max(DUPLEX_UNSENT_BYTES_MAX),
+            true => usual,
             false => 0,
         }
     }

@@ -1,5 +1,6 @@
 //! All connections of the reactor, and the front ends' interface to them.
 
+mod dials;
 mod send;
 
 use std::collections::VecDeque;
@@ -12,6 +13,7 @@ use mio::net::TcpStream;
 use broker::command_batch::CommandBatch;
 use broker::id::{Millis, NamespaceId, SessionId};
 use config::LimitsConfig;
+use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections, Peer, Protocol, StompDialect, TlsIdentity};
 use gateway::limited_counts::LimitedCounts;
@@ -20,9 +22,11 @@ use gateway::refused_change::RefusedChange;
 use crate::audit::RefusedChanges;
 use crate::client_log::ClientLog;
 use crate::connection::{Connection, PendingClose};
+use crate::dialling::rules::DialRules;
 use crate::fair_queue::{FairQueue, displaced};
 use crate::grpc_clients::{GrpcOrigin, TlsStream};
 use crate::throttle::network;
+pub(crate) use dials::DialOrder;
 
 /// The longest grace period that a front end can set.
 const GRACE_MAX: Duration = Duration::from_secs(3600);
@@ -89,6 +93,11 @@ pub struct ConnectionTable {
     pub closed_bytes: TransferredBytes,
     /// For the audit log, which takes them in each turn.
     pub refused_changes: RefusedChanges,
+    pub(crate) dial_rules: DialRules,
+    /// For the reactor, which takes them in each turn.
+    pub(crate) dial_orders: Vec<DialOrder>,
+    /// Of the dialled connection that was closed last.
+    pub(crate) last_loss: Option<(SessionId, String)>,
 }
 
 /// Bytes of connections, before encryption.
@@ -104,6 +113,8 @@ struct SlotState {
     connection: Option<Connection>,
     /// Its owner and number in `unauthenticated`.
     waiting: Option<(IpAddr, u64)>,
+    /// The session for which the slot is reserved, while it is dialled.
+    dial: Option<SessionId>,
 }
 
 impl ConnectionTable {
@@ -159,6 +170,17 @@ impl ConnectionTable {
         peer: Peer,
         socket: TcpStream,
     ) -> (ConnectionSlot, SessionId) {
+        let (slot, generation) = self.reserve();
+        let session = protocol.session(session_number(slot, generation));
+        self.slots[slot.0 as usize].connection = Some(Connection::new(session, peer, socket));
+        self.count += 1;
+        self.opened += 1;
+        self.begin_waiting(slot, peer, self.opened);
+        (slot, session)
+    }
+
+    /// Takes a free slot. Returns it with its new generation.
+    fn reserve(&mut self) -> (ConnectionSlot, u32) {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push(SlotState::default());
             ConnectionSlot((self.slots.len() - 1) as u32)
@@ -169,12 +191,7 @@ impl ConnectionTable {
         );
         let slot_state = &mut self.slots[slot.0 as usize];
         slot_state.generation = (slot_state.generation + 1) & GENERATION_MAX;
-        let session = protocol.session(session_number(slot, slot_state.generation));
-        slot_state.connection = Some(Connection::new(session, peer, socket));
-        self.count += 1;
-        self.opened += 1;
-        self.begin_waiting(slot, peer, self.opened);
-        (slot, session)
+        (slot, slot_state.generation)
     }
 
     fn begin_waiting(&mut self, slot: ConnectionSlot, peer: Peer, number: u64) {
@@ -426,6 +443,26 @@ impl Connections for ConnectionTable {
         connection.out_mut()
     }
 
+    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
+        self.order_dial(dialler, endpoint)
+    }
+
+    fn check_dial(&self, endpoint: &Endpoint) -> Result<(), DialFailure> {
+        self.dial_rules.check_endpoint(endpoint)
+    }
+
+    fn loss_reason(&self, session: SessionId) -> Option<&str> {
+        let (lost, reason) = self.last_loss.as_ref()?;
+        (*lost == session).then_some(reason)
+    }
+
+    fn set_duplex(&mut self, session: SessionId) {
+        if let Some(connection) = self.of(session) {
+            connection.is_duplex = true;
+        }
+        self.continue_reading(session);
+    }
+
     fn set_authenticated(&mut self, session: SessionId) {
         let Some(connection) = self.of(session) else {
             return;
@@ -553,7 +590,7 @@ impl Connections for ConnectionTable {
 
     fn close(&mut self, session: SessionId, closing: CloseMode) {
         let Some(connection) = self.of(session) else {
-            return;
+            return self.cancel_dial(session);
         };
         // A WebSocket client waits for the server's last frame.
         let closing = match closing {

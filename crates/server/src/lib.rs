@@ -34,6 +34,8 @@ mod cluster_node;
 mod connection;
 pub mod connection_table;
 mod descriptors;
+mod dialling;
+pub mod discovery;
 pub mod engine_settings;
 mod entropy;
 pub mod error;

@@ -1,7 +1,8 @@
 //! A TCP connection that this server dials and keeps, for any protocol. It never blocks, and runs on the caller's
 //! poll. Names are resolved and attempts are paced as for the links of a cluster.
 //!
-//! Caveats: no TLS. The caller limits its output, and notices a peer that is silent.
+//! Caveats: no TLS. The caller limits its output, and notices a peer that is silent. Front ends use
+//! [`dialling`](crate::dialling) instead.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::SocketAddr;
@@ -14,7 +15,34 @@ use store::StoreWaker;
 
 /// The longest pause between two attempts.
 const RETRY: Duration = Duration::from_secs(1);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A socket that reports readiness when [`connected_ends`] has an answer.
+pub(crate) fn begin_connecting(
+    address: SocketAddr,
+    registry: &Registry,
+    token: Token,
+) -> io::Result<TcpStream> {
+    let mut socket = TcpStream::connect(address)?;
+    socket.set_nodelay(true)?;
+    registry.register(&mut socket, token, Interest::READABLE | Interest::WRITABLE)?;
+    Ok(socket)
+}
+
+/// The local and the remote address. `None` while the socket is connecting.
+pub(crate) fn connected_ends(socket: &TcpStream) -> io::Result<Option<(SocketAddr, SocketAddr)>> {
+    if let Some(error) = socket.take_error()? {
+        return Err(error);
+    }
+    let Ok(remote) = socket.peer_addr() else {
+        return Ok(None);
+    };
+    match socket.local_addr()? {
+        // A socket can meet itself at a closed port of this machine.
+        local if local == remote => Err(ErrorKind::ConnectionRefused.into()),
+        local => Ok(Some((local, remote))),
+    }
+}
 
 #[derive(Debug)]
 pub(crate) enum OutgoingEvent {
@@ -109,10 +137,7 @@ impl OutgoingConnection {
             .dialler
             .next_address(&self.name, now, RETRY, &self.waker);
         if let Some(address) = next.map_err(io::Error::other)? {
-            let mut socket = TcpStream::connect(address)?;
-            socket.set_nodelay(true)?;
-            let interest = Interest::READABLE | Interest::WRITABLE;
-            registry.register(&mut socket, self.token, interest)?;
+            let socket = begin_connecting(address, registry, self.token)?;
             self.state = OutgoingState::Connecting(socket, now + CONNECT_TIMEOUT);
         }
         Ok(None)
@@ -123,21 +148,13 @@ impl OutgoingConnection {
         let OutgoingState::Connecting(socket, until) = state else {
             return Ok(None);
         };
-        if let Some(error) = socket.take_error()? {
-            return Err(error);
-        }
-        let Ok(remote) = socket.peer_addr() else {
+        let Some((local, remote)) = connected_ends(&socket)? else {
             self.state = OutgoingState::Connecting(socket, until);
             return match until <= now {
                 true => Err(ErrorKind::TimedOut.into()),
                 false => Ok(None),
             };
         };
-        let local = socket.local_addr()?;
-        // A socket can meet itself at a closed port of this machine.
-        if local == remote {
-            return Err(ErrorKind::ConnectionRefused.into());
-        }
         self.state = OutgoingState::Open(socket);
         Ok(Some(OutgoingEvent::Connected { local, remote }))
     }

@@ -22,6 +22,8 @@
 //! end waits for an answer, the commands behind that one are lost. None of them was answered.
 
 mod changes;
+mod dialling;
+mod discovering;
 mod drops;
 mod exhaustions;
 mod grpc;
@@ -63,6 +65,8 @@ use crate::audit::AuditLog;
 use crate::cluster_node::{ClusterNode, Reopening};
 use crate::connection::READ_BYTES;
 use crate::connection_table::ConnectionTable;
+use crate::dialling::Dials;
+use crate::discovery::Discovery;
 use crate::error::ServerError;
 use crate::linger::LingeringSockets;
 use crate::listeners::{ClosedPort, Listener, ReservedPort};
@@ -70,6 +74,7 @@ use crate::mailbox::ControlMailbox;
 use crate::reload::Reload;
 use crate::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::tls::ServerTls;
+use crate::tls::client::ClientSettings;
 use crate::turn_pacer::{TurnPacer, TurnStats};
 use drops::ReportedDrops;
 use exhaustions::ReportedExhaustions;
@@ -87,6 +92,8 @@ pub(crate) const WAKER: Token = Token(usize::MAX);
 pub(crate) const SIGNAL: Token = Token(usize::MAX - 1);
 /// Another server asks for a default port.
 const PORT_REQUEST: Token = Token(usize::MAX - 2);
+/// A socket of a multicast group.
+const DISCOVERY: Token = Token(usize::MAX - 3);
 const LISTENERS: usize = usize::MAX - LISTENERS_MAX;
 /// Seven listeners at every address.
 const LISTENERS_MAX: usize = 4096;
@@ -122,6 +129,11 @@ pub(crate) struct Reactor {
     routing: ClientRouting,
     own_addresses: serving_nodes::OwnAddresses,
     registering: registering::Registering,
+    dials: Dials,
+    client_tls: Arc<ClientSettings>,
+    discovery: Discovery,
+    /// Limits log lines about multicast groups.
+    discovery_log: LogThrottle,
     lead: LeadSettings,
     phase: LeadPhase,
     /// This lead is being ended, so that the next one has other front ends.
@@ -194,6 +206,10 @@ impl Reactor {
             listeners: Vec::new(),
             own_addresses: serving_nodes::OwnAddresses::new(config, &ports),
             registering: registering::Registering::new(&ports),
+            dials: Dials::default(),
+            client_tls: Arc::default(),
+            discovery: Discovery::new(config, &ports),
+            discovery_log: LogThrottle::default(),
             closed_ports: ports.into_iter().map(ClosedPort::from).collect(),
             closures: PortClosures {
                 is_without_lead: true,
@@ -276,6 +292,8 @@ impl Reactor {
         self.route_clients();
         self.mailbox.reply();
         self.add_local_clients();
+        self.keep_discovering();
+        self.keep_dialling();
         self.turn()?;
         self.event_loop.access.check_next_password();
         self.mailbox.deliver(&mut self.event_loop);
@@ -399,7 +417,11 @@ impl Reactor {
         }
         let clocked = event_loop.deadline();
         let clocked = clocked.map(|at| Duration::from_millis(at.since(event_loop.now)));
-        clocked.into_iter().chain(self.sockets_timeout()).min()
+        let outgoing = [self.dials.deadline(), self.discovery.deadline()];
+        let outgoing = outgoing.into_iter().flatten().min();
+        let outgoing = outgoing.map(|at| at.saturating_duration_since(Instant::now()));
+        let timeouts = [clocked, outgoing, self.sockets_timeout()];
+        timeouts.into_iter().flatten().min()
     }
 
     fn sockets_timeout(&mut self) -> Option<Duration> {

@@ -202,8 +202,8 @@ impl Reloader {
     }
 }
 
-/// Replaces the rules for clients without credentials, the limits of connections and alarms, and the
-/// configuration of the next lead. Connected clients are not affected.
+/// Replaces the rules for clients without credentials and for bridges, the limits of connections and alarms,
+/// and the configuration of the next lead. Connected clients are not affected.
 struct UseConfig(ServerConfig);
 
 impl LoopQuery for UseConfig {
@@ -212,6 +212,8 @@ impl LoopQuery for UseConfig {
     fn answer(self, view: &mut LoopView<'_>) {
         let anonymous = users::anonymous(&self.0);
         view.event_loop.access.set_anonymous(anonymous);
+        let connections = &mut view.event_loop.connections;
+        connections.set_bridges_config(&self.0.bridges);
         view.monitor.reconfigure(view.config, &self.0);
         *view.config = self.0;
     }

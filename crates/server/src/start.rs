@@ -24,6 +24,7 @@ use crate::audit::{AuditLog, RecentChanges};
 use crate::cluster_node::{ClusterNode, NodeSurroundings};
 use crate::connection_table::ConnectionTable;
 use crate::descriptors::DescriptorBudget;
+use crate::dialling::rules::DialRules;
 use crate::engine_settings::engine_settings;
 use crate::entropy::Entropy;
 use crate::error::ServerError;
@@ -188,7 +189,9 @@ impl Server {
         if cluster.is_none() {
             report::anonymous(&anonymous.networks);
         }
-        let connections = ConnectionTable::new(config.limits.clone());
+        let mut connections = ConnectionTable::new(config.limits.clone());
+        let http_ports = ports.iter().filter(|port| port.name.is_http());
+        connections.dial_rules = DialRules::new(config, http_ports.map(|port| port.at));
         let passwords = Arc::new(PasswordChecker::new()?);
         let pending = PendingLogins::start(Arc::clone(&passwords), control.clone());
         let pending = pending.map_err(ServerError::PasswordThread)?;

@@ -11,6 +11,7 @@
 //! list stays in use after its time.
 
 pub mod certificates;
+pub(crate) mod client;
 pub mod client_name;
 mod client_verifier;
 pub mod details;

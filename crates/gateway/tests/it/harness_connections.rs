@@ -4,13 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::id::{NamespaceId, SessionId};
+use gateway::dial::{Dialler, Endpoint, RecordedDials};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections, StompDialect, TlsIdentity};
 use gateway::refused_change::RefusedChange;
 
-/// The connections of all sessions, and a buffer for the output to closed ones.
+/// The connections of all sessions, a buffer for the output to closed ones, and new dials. A dial has
+/// its connection at once.
 #[derive(Default)]
-pub struct HarnessConnections(pub BTreeMap<SessionId, HarnessConnection>, Vec<u8>);
+pub struct HarnessConnections(
+    pub BTreeMap<SessionId, HarnessConnection>,
+    Vec<u8>,
+    pub RecordedDials,
+);
 
 #[derive(Default)]
 pub struct HarnessConnection {
@@ -90,6 +96,12 @@ impl Connections for HarnessConnections {
                 &mut self.1
             }
         }
+    }
+
+    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
+        let session = self.2.dial(dialler, endpoint);
+        self.0.insert(session, HarnessConnection::default());
+        session
     }
 
     fn stomp_dialect(&self, session: SessionId) -> StompDialect {

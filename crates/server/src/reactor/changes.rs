@@ -1,5 +1,6 @@
 //! Passes changes to the audit log, with those who requested them.
 
+use gateway::dial::is_bridge_session;
 use gateway::frontend::Protocol;
 
 use super::Reactor;
@@ -28,6 +29,7 @@ impl Reactor {
                     (Some(protocol), None) => {
                         ChangeOrigin::ClosedClient(protocol, self.audit.closed_client(session))
                     }
+                    (None, _) if is_bridge_session(session) => ChangeOrigin::Bridge,
                     (None, _) => match self.mailbox.author(session) {
                         Some(author) => ChangeOrigin::HttpApi(author),
                         None => ChangeOrigin::Operator,

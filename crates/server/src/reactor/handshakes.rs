@@ -11,8 +11,8 @@ use gateway::frontend::{CloseMode, Connections};
 
 use super::Reactor;
 use crate::connection_table::ConnectionSlot;
-use crate::tls::TlsMode;
 use crate::tls::stream::{HANDSHAKE_RECORD, TlsStream};
+use crate::tls::{TlsMode, client};
 use crate::transport::TransportOpening;
 
 /// For a PROXY header and a TLS handshake together.
@@ -145,6 +145,12 @@ impl Reactor {
         let Some(connection) = self.event_loop.connections.of(session) else {
             return;
         };
+        if let Some(origin) = &mut connection.dialled {
+            // The bridge reports it.
+            origin.loss_reason = Some(client::explain_loss(error));
+            let connections = &mut self.event_loop.connections;
+            return connections.close(session, CloseMode::AfterFlush);
+        }
         let peer = connection.peer;
         // The reason for an expired certificate contains the time, which always differs.
         let mut kind = error.to_string();

@@ -16,6 +16,7 @@ use gateway::frontends::Frontends;
 use super::Reactor;
 use crate::activemq_settings::routing_rules;
 use crate::background_job::BackgroundJob;
+use crate::dialling::Dials;
 use crate::error::ServerError;
 use crate::lead_setup::{self, LoadDefinitions, PreparedLead};
 use crate::mailbox::{ControlHandle, NodeRole};
@@ -142,6 +143,7 @@ impl Reactor {
         self.event_loop.commands = commands;
         self.set_tracing(prepared.traced);
         self.tell_serving_nodes();
+        self.join_multicast_groups();
         self.phase = LeadPhase::Serving;
         if self.cluster.is_none() {
             self.closures.is_without_lead = false;
@@ -170,6 +172,8 @@ impl Reactor {
         let cluster = self.cluster.as_mut();
         let in_effect = cluster.map(|cluster| cluster.settings.begin_serving(config));
         let config = in_effect.as_ref().unwrap_or(config);
+        let connections = &mut self.event_loop.connections;
+        connections.set_bridges_config(&config.bridges);
         let identity = self.event_loop.engine.identity();
         let mut frontends = Frontends::from(create_frontends(config, node, identity));
         for (protocol, vhost) in [
@@ -210,7 +214,10 @@ impl Reactor {
             connection.finish_close(&mut self.scratch);
         }
         while self.release_oldest() {}
+        self.dials = Dials::default();
+        self.event_loop.connections.drop_dials();
         self.event_loop.begin_lead(Frontends::default());
+        self.join_multicast_groups();
         self.mailbox.set_role(NodeRole::Follows { leader: None });
     }
 }

@@ -27,6 +27,7 @@ impl Reactor {
         event_loop
             .engine
             .set_retention(retention(&values.retention));
+        event_loop.connections.set_bridges_config(&values.bridges);
         for frontend in event_loop.frontends.each() {
             frontend.set_retention_hours(retention_hours(&values.retention));
         }

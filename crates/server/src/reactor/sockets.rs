@@ -12,7 +12,7 @@ use broker::id::SessionId;
 use config::ListenerName;
 use gateway::frontend::{CloseMode, Peer, Protocol};
 
-use super::{LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TurnWork, WAKER};
+use super::{DISCOVERY, LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TurnWork, WAKER};
 use crate::connection::{Connection, SocketRead};
 use crate::connection_table::ConnectionSlot;
 use crate::foreign;
@@ -40,6 +40,10 @@ impl Reactor {
                 self.has_port_request = true;
                 continue;
             }
+            if token == DISCOVERY {
+                self.discovery.is_ready = true;
+                continue;
+            }
             if self.cluster.as_mut().is_some_and(|node| node.ready(event)) {
                 continue;
             }
@@ -52,6 +56,7 @@ impl Reactor {
             let slot = ConnectionSlot(token.0 as u32);
             let Some(connection) = self.event_loop.connections.at(slot) else {
                 self.lingering.note_readiness(slot);
+                self.dials.note_readiness(slot);
                 continue;
             };
             // A broken socket is reported as readable and writable, so that the next read or write
@@ -398,6 +403,7 @@ impl Reactor {
         if was_open
             && let Some(connection) = self.event_loop.connections.of(session)
             && connection.pending_close.is_some()
+            && connection.dialled.is_none()
         {
             let peer = connection.peer;
             self.explain_refusal(&peer, rest);
@@ -485,6 +491,12 @@ impl Reactor {
         self.event_loop.connections.log_disconnected(connection);
         self.event_loop.access.forget_login(session);
         self.audit.client_closed(connection);
+        if let Some(origin) = &connection.dialled {
+            let reason = origin.loss_reason.clone();
+            self.event_loop.connections.last_loss = reason.map(|reason| (session, reason));
+            // The front end may write to other connections, and this turn has flushed already.
+            self.event_loop.must_advance = true;
+        }
         if connection.is_opened {
             self.event_loop.closed(session);
         }

@@ -9,6 +9,7 @@ use gateway::frontend::{CloseMode, Connections};
 use super::Reactor;
 use super::lead::LeadPhase;
 use crate::connection_table::ConnectionSlot;
+use crate::dialling::Dials;
 use crate::error::ServerError;
 
 /// The stop waits this long for dead letters to reach their queues. The others stay in their old
@@ -24,6 +25,8 @@ impl Reactor {
     pub fn shut_down(mut self) -> Result<(), ServerError> {
         let _unregistering = self.registering.stop();
         self.listeners.clear();
+        self.dials = Dials::default();
+        self.discovery.set_groups(&[]);
         self.stop_relaying(STOP_REASON)?;
         match &self.cluster {
             Some(cluster) => self.leave_cluster(cluster.election_timeout())?,

@@ -2,7 +2,7 @@
 
 use broker::topology::Topology;
 use config::activemq::ActivemqConfig;
-use config::{AccessConfig, RetentionConfig, RocketmqConfig, ServerConfig};
+use config::{AccessConfig, BridgesConfig, RetentionConfig, RocketmqConfig, ServerConfig};
 use serde::{Deserialize, Serialize};
 
 use super::record::SettingsRecord;
@@ -29,6 +29,8 @@ pub struct SharedValues {
     activemq: ActivemqConfig,
     #[serde(default, skip_serializing_if = "RocketmqConfig::is_default")]
     rocketmq: RocketmqConfig,
+    #[serde(default, skip_serializing_if = "BridgesConfig::is_default")]
+    pub(crate) bridges: BridgesConfig,
 }
 
 impl SharedValues {
@@ -57,6 +59,7 @@ impl SharedValues {
             remoting_vhost: config.listeners.remoting_vhost.clone(),
             activemq: config.activemq.clone(),
             rocketmq: config.rocketmq.clone(),
+            bridges: config.bridges.clone(),
         }
     }
 
@@ -74,6 +77,7 @@ impl SharedValues {
         config.listeners.remoting_vhost = self.remoting_vhost.clone();
         config.activemq = self.activemq.clone();
         config.rocketmq = self.rocketmq.clone();
+        config.bridges = self.bridges.clone();
         config
     }
 
@@ -113,6 +117,7 @@ mod tests {
              broker.groups = \"west,east\"\nactivemq.policies = [{ subscription_recovery.policy = 'timed' }]\n\
              broker.cluster = \"prod\"\nlisteners.openwire_vhost = \"jms\"\nlisteners.remoting_vhost = \"rmq\"\n\
              rocketmq.delay_levels = '2s 1d'\nrocketmq.allowed_brokers = '10.0.0.0/8'\n\
+             bridges.allow = []\nbridges.tls.ca = 'ca.pem'\n\
              [[users]]\nname = \"ann\"\npassword = \"sesame\"\nsecret_key = \"sesame\"\n",
         );
         for (file, other) in [(&chosen, &parse("")), (&parse(""), &chosen)] {

@@ -1,7 +1,7 @@
 //! Checks the files of the section `[tls]` before a start or a reload needs them.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError};
 
 use api::answer::CertificateRow;
@@ -22,11 +22,15 @@ impl FileVersions {
             &config.client_ca,
             &config.client_revocations,
         ];
-        let version = |path: &PathBuf| {
+        FileVersions::of_paths(files.into_iter().flatten().map(PathBuf::as_path))
+    }
+
+    pub fn of_paths<'p>(paths: impl Iterator<Item = &'p Path>) -> FileVersions {
+        let version = |path: &Path| {
             let metadata = std::fs::metadata(path).ok()?;
             Some((metadata.ctime(), metadata.ctime_nsec(), metadata.len()))
         };
-        FileVersions(files.into_iter().flatten().map(version).collect())
+        FileVersions(paths.map(version).collect())
     }
 
     /// When the last of them was changed; `None` if one is missing.

@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
-use rustls::{ServerConfig, ServerConnection};
+use rustls::{ClientConnection, ServerConfig, ServerConnection};
 
 use crate::tls::details::TlsDetails;
 
@@ -68,6 +68,11 @@ impl TlsStream {
             is_link: true,
             ..TlsStream::of_session(session)
         }
+    }
+
+    /// Continues the session of a dialled connection after its handshake.
+    pub fn of_client(session: ClientConnection) -> TlsStream {
+        TlsStream::of_session(session.into())
     }
 
     fn of_session(session: rustls::Connection) -> TlsStream {

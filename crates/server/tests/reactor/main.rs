@@ -2,6 +2,8 @@
 
 mod audited;
 mod closing;
+mod dial_frontend;
+mod dialled;
 mod encrypted;
 mod lead;
 mod line_frontend;
@@ -72,6 +74,7 @@ struct TestServer {
     address: SocketAddr,
     /// Of the listeners for messages, in the order of [`ListenerName::ALL`].
     addresses: Vec<SocketAddr>,
+    http_addresses: Vec<SocketAddr>,
     probe: FrontendProbe,
     handle: ServerHandle,
     thread: JoinHandle<Result<(), ServerError>>,
@@ -99,18 +102,18 @@ impl TestServer {
                     ..line_parts()
                 },
             )?;
-            let addresses = server
-                .addresses()
-                .filter(|(name, _)| !name.is_http())
-                .map(|(_, address)| address)
-                .collect::<Vec<_>>();
+            let addresses = [false, true].map(|is_http| {
+                let listeners = server.addresses().filter(|it| it.0.is_http() == is_http);
+                Vec::from_iter(listeners.map(|(_, address)| address))
+            });
             tell.send((addresses, server.handle())).unwrap();
             server.run()
         });
-        let (all, handle) = told.recv_timeout(DEADLINE).expect("it starts");
+        let ([all, http_addresses], handle) = told.recv_timeout(DEADLINE).expect("it starts");
         TestServer {
             address: all[0],
             addresses: all,
+            http_addresses,
             probe,
             handle,
             thread,

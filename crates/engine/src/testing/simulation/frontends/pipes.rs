@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker::id::SessionId;
+use gateway::dial::{Dialler, Endpoint, RecordedDials};
 use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections};
 use store::Rng;
@@ -89,9 +90,9 @@ fn piece(bytes: usize, rng: &mut Rng) -> usize {
     bytes.min(most as usize)
 }
 
-/// All connections, and a buffer for the output to closed ones.
+/// All connections, a buffer for the output to closed ones, and new dials. A dial has its pipe at once.
 #[derive(Default)]
-pub(crate) struct SimPipes(BTreeMap<SessionId, SimPipe>, Vec<u8>);
+pub(crate) struct SimPipes(BTreeMap<SessionId, SimPipe>, Vec<u8>, pub RecordedDials);
 
 impl SimPipes {
     pub fn open(&mut self, session: SessionId) {
@@ -137,6 +138,12 @@ impl Connections for SimPipes {
                 &mut self.1
             }
         }
+    }
+
+    fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
+        let session = self.2.dial(dialler, endpoint);
+        self.open(session);
+        session
     }
 
     fn unsent(&self, session: SessionId) -> usize {

@@ -1,0 +1,37 @@
+//! Connects the OpenWire front end with [`Discovery`](crate::discovery::Discovery).
+
+use std::time::Instant;
+
+use gateway::frontend::Protocol;
+
+use super::{DISCOVERY, Reactor};
+
+impl Reactor {
+    /// Must be called whenever the front ends have been replaced.
+    pub(super) fn join_multicast_groups(&mut self) {
+        let frontend = self.event_loop.frontends.at(Protocol::Openwire);
+        let groups = frontend.map(|frontend| frontend.multicast_groups());
+        self.discovery.set_groups(&groups.unwrap_or_default());
+    }
+
+    /// Once per turn.
+    pub(super) fn keep_discovering(&mut self) {
+        if self.discovery.is_idle() || !self.may_serve() {
+            return;
+        }
+        let poll = (self.poll.registry(), DISCOVERY);
+        let rules = &self.event_loop.connections.dial_rules;
+        for (group, peers) in self.discovery.advance(Instant::now(), poll, rules) {
+            let session = Protocol::Openwire.session(0);
+            self.event_loop.with_frontend(session, |frontend, cx| {
+                frontend.peers_discovered(&group, &peers, cx);
+            });
+            self.event_loop.must_advance = true;
+        }
+        for complaint in self.discovery.complaints.drain(..) {
+            if let Some(suppressed) = self.discovery_log.next_line(self.event_loop.now) {
+                tracing::warn!(suppressed, "{complaint}");
+            }
+        }
+    }
+}

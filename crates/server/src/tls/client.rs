@@ -1,0 +1,231 @@
+//! TLS for the connections that this server dials.
+//!
+//! Connections with the same files share their settings: the public authorities alone take tens of
+//! kilobytes. A new connection uses the newest files.
+//!
+//! Caveats: PEM files only; no revocation lists; no resumption.
+
+use std::collections::HashMap;
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use config::BridgesTlsConfig;
+use gateway::dial::EndpointTls;
+use rustls::client::Resumption;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{
+    CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore,
+    SignatureScheme,
+};
+
+use super::files::FileVersions;
+use super::{pem, provider};
+
+/// Reads from the socket in one step of a handshake, of 4 KB each.
+const HANDSHAKE_READS_MAX: usize = 8;
+
+/// The options of an endpoint, completed by `[bridges.tls]`.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct ClientFiles {
+    ca: Option<String>,
+    /// Certificate and key.
+    identity: Option<[String; 2]>,
+    skips_verification: bool,
+}
+
+/// The settings for each combination of files that was used.
+#[derive(Default)]
+pub(crate) struct ClientSettings(Mutex<HashMap<ClientFiles, (FileVersions, Arc<ClientConfig>)>>);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum HandshakeStep {
+    Done,
+    /// The socket will report readiness.
+    Waits,
+    /// The socket may have more bytes.
+    HasMore,
+}
+
+impl ClientFiles {
+    pub fn of(options: &EndpointTls, defaults: &BridgesTlsConfig) -> ClientFiles {
+        let (certificate, key) = match options.certificate_file.as_deref() {
+            Some(own) => (Some(own), options.key_file.as_deref()),
+            None => (defaults.certificate.as_deref(), defaults.key.as_deref()),
+        };
+        let ca = options.ca_file.as_deref().or(defaults.ca.as_deref());
+        ClientFiles {
+            ca: ca.filter(|_| !options.skips_verification).map(String::from),
+            identity: certificate.map(|it| [it, key.unwrap_or(it)].map(String::from)),
+            skips_verification: options.skips_verification,
+        }
+    }
+
+    fn read(&self) -> Result<ClientConfig, String> {
+        let builder = ClientConfig::builder_with_provider(provider());
+        let builder = builder.with_safe_default_protocol_versions();
+        let builder = builder.expect("the provider supports TLS 1.2 and 1.3");
+        let builder = match self.skips_verification {
+            true => {
+                let any = AnyCertificate(provider().signature_verification_algorithms);
+                let builder = builder.dangerous();
+                builder.with_custom_certificate_verifier(Arc::new(any))
+            }
+            false => builder.with_root_certificates(self.authorities()?),
+        };
+        let mut config = match &self.identity {
+            Some([certificate, key]) => {
+                let chain = pem::read(Path::new(certificate), "certificate");
+                let chain = chain.map_err(in_file(certificate))?;
+                let keys = pem::read(Path::new(key), "private key");
+                let own_key = keys.map_err(in_file(key))?.swap_remove(0);
+                let config = builder.with_client_auth_cert(chain, own_key);
+                config.map_err(|error| in_file(key)(error.to_string()))?
+            }
+            None => builder.with_no_client_auth(),
+        };
+        config.resumption = Resumption::disabled();
+        Ok(config)
+    }
+
+    fn authorities(&self) -> Result<RootCertStore, String> {
+        let Some(file) = &self.ca else {
+            return Ok(webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect());
+        };
+        let certificates = pem::read(Path::new(file), "certificate").map_err(in_file(file))?;
+        let mut roots = RootCertStore::empty();
+        // A system's bundle may have some that rustls cannot use.
+        match roots.add_parsable_certificates(certificates) {
+            (0, _) => Err(in_file(file)("none of its certificates can be used".into())),
+            _ => Ok(roots),
+        }
+    }
+}
+
+fn in_file(path: &str) -> impl Fn(String) -> String {
+    move |reason| format!("{path}: {reason}")
+}
+
+impl ClientSettings {
+    /// A session with the peer of this name. Reads files, and so may block.
+    pub fn session(&self, files: ClientFiles, name: &str) -> Result<ClientConnection, String> {
+        let name = ServerName::try_from(name.to_owned());
+        let name = name.map_err(|_| "no certificate can have its name")?;
+        let paths = files.ca.iter().chain(files.identity.iter().flatten());
+        let versions = FileVersions::of_paths(paths.map(Path::new));
+        let known = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = known().get(&files).cloned();
+        let config = match found.filter(|(read, _)| *read == versions) {
+            Some((_, config)) => config,
+            None => {
+                let config = Arc::new(files.read()?);
+                known().insert(files, (versions, Arc::clone(&config)));
+                config
+            }
+        };
+        ClientConnection::new(config, name).map_err(|error| error.to_string())
+    }
+}
+
+/// Continues a handshake without blocking. The error is for the status of a bridge.
+pub(crate) fn shake_hands(
+    session: &mut ClientConnection,
+    socket: &mut (impl Read + Write),
+) -> Result<HandshakeStep, String> {
+    for _ in 0..HANDSHAKE_READS_MAX {
+        let moved = match (session.is_handshaking(), session.wants_write()) {
+            // The connection sends the rest.
+            (false, _) => return Ok(HandshakeStep::Done),
+            (true, true) => session.write_tls(socket),
+            (true, false) => session.read_tls(socket),
+        };
+        match moved {
+            Ok(0) => return Err("the peer has closed the connection in the TLS handshake".into()),
+            Ok(_) => {}
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(HandshakeStep::Waits),
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(format!("the TLS handshake has failed: {error}")),
+        }
+        if let Err(error) = session.process_new_packets() {
+            // The alert tells the peer why, if the socket takes it.
+            let _ = session.write_tls(socket);
+            return Err(explain(&error));
+        }
+    }
+    Ok(HandshakeStep::HasMore)
+}
+
+/// Why an open connection has failed. In TLS 1.3, a peer refuses our certificate only then.
+pub(crate) fn explain_loss(error: &io::Error) -> String {
+    let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
+    inner.map_or_else(|| "TLS has failed".into(), explain)
+}
+
+/// The texts of rustls can quote the peer: the names in its certificate, or the bytes of another protocol.
+fn explain(error: &rustls::Error) -> String {
+    use CertificateError as Bad;
+    let why = match error {
+        rustls::Error::InvalidCertificate(bad) => match bad {
+            Bad::UnknownIssuer | Bad::BadSignature => {
+                "no trusted authority has issued its certificate"
+            }
+            Bad::NotValidForName | Bad::NotValidForNameContext { .. } => {
+                "its certificate is for another name"
+            }
+            Bad::Expired | Bad::ExpiredContext { .. } => "its certificate has expired",
+            Bad::NotValidYet | Bad::NotValidYetContext { .. } => "its certificate is not valid yet",
+            _ => "its certificate is not a valid one of version 3 for a server",
+        },
+        rustls::Error::AlertReceived(alert) => match alert.as_str() {
+            Some(name) => return format!("the peer has ended TLS with the alert {name}"),
+            None => "the peer has ended TLS with an unknown alert",
+        },
+        rustls::Error::InvalidMessage(_) => "the peer does not speak TLS",
+        rustls::Error::PeerIncompatible(_) => {
+            "the peer has no TLS version or cipher in common with us"
+        }
+        _ => "the peer has violated the TLS protocol",
+    };
+    why.into()
+}
+
+/// For `verify_none`. The peer must still own the key of its certificate.
+#[derive(Debug)]
+struct AnyCertificate(WebPkiSupportedAlgorithms);
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls12_signature(message, certificate, signature, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls13_signature(message, certificate, signature, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}
