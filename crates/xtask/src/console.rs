@@ -2,6 +2,9 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
+
+use conformance::toolchain::download;
 
 use crate::peers::install;
 use crate::{cache, root, target};
@@ -42,7 +45,9 @@ pub fn embedded_packages() -> Result<Vec<PathBuf>, String> {
 fn install_packages() -> Result<(), String> {
     install::node()?;
     let downloads = format!("--cache={}", cache().join("npm").display());
-    npm(&["ci", "--no-audit", "--no-fund", &downloads])
+    let mut npm = Command::new("npm");
+    npm.args(["ci", "--no-audit", "--no-fund", &downloads]);
+    download(npm.current_dir(root().join("console"))).map(drop)
 }
 
 fn npm(words: &[&str]) -> Result<(), String> {

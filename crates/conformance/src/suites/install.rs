@@ -87,7 +87,7 @@ impl PackageSuite {
     /// Copies the package from the cache of its tool. `download` prints JSON with a path in the
     /// package's directory.
     fn copy_from(&self, download: &mut Command, into: &Path) -> Result<(), String> {
-        let described = captured(download)?;
+        let described = toolchain::download(download)?;
         let cached = described
             .split('"')
             .map(Path::new)
@@ -103,7 +103,7 @@ impl PackageSuite {
 
     fn unpack_python_source(&self, into: &Path) -> Result<(), String> {
         let packages = ScenarioNeed::PythonPackages.installed()?;
-        quiet(
+        toolchain::download(
             toolchain::python(&packages)?
                 .args(["-m", "pip", "download", "--quiet", "--no-deps"])
                 .args(["--no-binary", self.package, "--dest"])
@@ -120,7 +120,8 @@ impl PackageSuite {
         let built = CacheEntry::foreign(&name, (source, self.build)).fill(|into| {
             let mut go = toolchain::go();
             go.args(["test", "-c", "-vet=off"]).args(self.build);
-            quiet(go.arg("-o").arg(into.join("tests")).current_dir(source))
+            go.arg("-o").arg(into.join("tests"));
+            toolchain::download(go.current_dir(source)).map(drop)
         })?;
         Ok(built.join("tests"))
     }

@@ -1,5 +1,6 @@
 //! Installs what the scenarios need, each as an entry of the [`crate::cache`].
 
+mod download;
 pub mod system;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::cache::CacheEntry;
 use crate::paths;
+pub use download::download;
 use system::SystemTool;
 
 /// Python packages with fixed versions.
@@ -238,7 +240,7 @@ pub fn python_packages(name: &str, packages: &[&str]) -> Result<PathBuf, String>
 fn pip(words: &[&str], into: &Path, packages: &[&str]) -> Result<(), String> {
     let mut pip = Command::new(python_interpreter()?.0);
     pip.args(["-m", "pip", "--quiet"]).args(words);
-    quiet(pip.arg(into).args(packages))
+    download(pip.arg(into).args(packages)).map(drop)
 }
 
 fn ansible() -> Result<PathBuf, String> {
@@ -265,10 +267,8 @@ pub fn node_packages(name: &str, source: &Path) -> Result<PathBuf, String> {
                 .map_err(|error| format!("{}: {error}", copy.display()))?;
         }
         let mut npm = Command::new("npm");
-        quiet(
-            npm.args(["ci", "--no-audit", "--no-fund"])
-                .current_dir(into),
-        )
+        npm.args(["ci", "--no-audit", "--no-fund"]);
+        download(npm.current_dir(into)).map(drop)
     })
 }
 
@@ -289,7 +289,7 @@ fn go_programs(source: &Path) -> Result<PathBuf, String> {
     CacheEntry::own("go", sources(source)?).fill(|into| {
         // The slash tells `go build` that this is a directory: it gets one program per `main`.
         let words = ["build", "-o", &format!("{}/", into.display()), "./..."];
-        quiet(go().args(words).current_dir(source))
+        download(go().args(words).current_dir(source)).map(drop)
     })
 }
 
@@ -313,7 +313,7 @@ pub fn jars(pom: &Path, profile: &str) -> Result<PathBuf, String> {
             .args([&format!("-P{profile}"), "dependency:copy-dependencies"])
             .arg(format!("-DoutputDirectory={}", into.display()))
             .env("MAVEN_OPTS", format!("{} {given}", JVM_OPTIONS.join(" ")));
-        quiet(&mut maven)
+        download(&mut maven).map(drop)
     })
 }
 

@@ -40,8 +40,9 @@ impl TestPart {
 }
 
 pub static ALL: [TestPart; 7] = [
+    // A registry closes the connections of a download that gets too little processor time.
     TestPart {
-        priority: PhasePriority::Low,
+        priority: PhasePriority::Normal,
         ..TestPart::new("console build", |_| console::check())
     },
     TestPart {
