@@ -9,6 +9,7 @@ use broker::topology::RouteCache;
 
 use super::acl::AclChanges;
 use super::broker_groups::BrokerGroups;
+use super::catch_up::CatchUpPace;
 use super::client_calls::ClientCalls;
 use super::clients::RocketmqClients;
 use super::controller::WantedLeader;
@@ -43,6 +44,7 @@ pub(super) struct RocketmqCoordinator {
     pub connections: OpenConnections,
     pub pending: PendingRequests,
     pub held_pulls: RequestShares,
+    pub catch_up: CatchUpPace,
     /// Searches of the log, by key or by id.
     pub lookups: RequestShares,
     pub surveys: Surveys,
@@ -93,6 +95,7 @@ impl RocketmqCoordinator {
             settings: Arc::new(settings),
             pending: PendingRequests::default(),
             held_pulls: RequestShares::default(),
+            catch_up: CatchUpPace::default(),
             lookups: RequestShares::default(),
             surveys: Surveys::default(),
             changes: PendingChanges::default(),
@@ -171,6 +174,7 @@ impl RocketmqCoordinator {
         self.readers
             .keep_open(|session| self.connections.is_open(session));
         self.traffic.expire(cx.now);
+        self.catch_up.forget_readers();
         self.forget_resets(cx);
     }
 
@@ -179,9 +183,13 @@ impl RocketmqCoordinator {
         self.clients.is_empty() && self.locks.is_empty() && self.readers.is_empty()
     }
 
-    /// When unanswered calls or undecided transactions are due.
+    /// When delayed pulls, unanswered calls or undecided transactions are due.
     pub fn deadline(&self) -> Option<Millis> {
-        let deadlines = [self.calls.deadline(), self.halves.deadline()];
+        let deadlines = [
+            self.catch_up.deadline(),
+            self.calls.deadline(),
+            self.halves.deadline(),
+        ];
         deadlines.into_iter().flatten().min()
     }
 

@@ -20,7 +20,7 @@
 //!   ([`message`]), with the broker's own fields empty; [`delivery`] fills them while copying. The
 //!   physical offset in the protocol is the internal message reference.
 //! - A pull ([`pull`]) is a partition read; offsets ([`offset`]) are a group's cursors. Tools find
-//!   messages by id ([`lookup`]) and by key ([`query`]).
+//!   messages by id ([`lookup`]) and by key ([`query`]). Readers of a backlog yield to the others ([`catch_up`]).
 //! - A pop ([`pop`]) leases messages to its group.
 //! - Messages sent back for a retry ([`retry`]) and delayed messages are new messages, invisible
 //!   until due. A sender can [`recall`] a timed one.
@@ -49,6 +49,7 @@ mod batch;
 mod broker_groups;
 mod broker_settings;
 mod broker_stats;
+mod catch_up;
 mod client_calls;
 mod clients;
 mod connection;
@@ -394,6 +395,7 @@ impl Frontend for RocketmqFrontend {
             }
         }
         self.continue_assignments(cx);
+        self.shared.start_delayed_reads(cx);
         self.shared.expire_calls(cx);
         self.shared.check_transactions(cx);
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use broker::command_batch::{Command, PartitionRead};
+use broker::command_batch::PartitionRead;
 use broker::event::{ReadOutcome, ReadResult};
 use broker::id::{ConsumerGroupId, Millis, PartitionId, Position, Token};
 use remoting::ResponseCode;
@@ -207,10 +207,11 @@ impl RocketmqConnection {
             filter,
             wait_until: if pull.is_held { pull.hold_until } else { None },
         };
+        let group = pull.group;
         let continuation = RequestContinuation::Pull(Box::new(pull));
         let token = scope.shared.pending.add(responder, continuation)?;
-        let command = Command::Read { token, read };
-        scope.cx.commands.push(responder.session, command);
+        let pace = &mut scope.shared.catch_up;
+        pace.read(group, responder.session, token, read, scope.cx);
         Ok(token)
     }
 
@@ -307,6 +308,10 @@ impl RocketmqConnection {
             );
             return;
         }
+        let (reader, count) = ((pull.group, pull.partition), result.messages.len() as u64);
+        let lag = bounds.next.0.saturating_sub(next.0);
+        let pace = &mut scope.shared.catch_up;
+        pace.pulled(reader, count, lag, scope.cx.now);
         let (host, own_host) = (self.host, scope.shared.settings.own_host());
         let mut bytes = 0;
         responder.fields_and_body(Some(remark), &header, scope.cx, |out, records| {

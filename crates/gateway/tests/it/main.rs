@@ -32,6 +32,7 @@ mod rocketmq_admin;
 mod rocketmq_alarms;
 mod rocketmq_and_amqp;
 mod rocketmq_broker_groups;
+mod rocketmq_catch_up;
 mod rocketmq_client;
 mod rocketmq_client_calls;
 mod rocketmq_consuming;

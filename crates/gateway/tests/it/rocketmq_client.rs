@@ -13,7 +13,7 @@ use crate::harness::GatewayHarness;
 
 pub struct RocketmqTestClient {
     pub session: SessionId,
-    client: RemotingClient,
+    pub client: RemotingClient,
 }
 
 /// A received command, owned.
