@@ -58,7 +58,7 @@ async function use_a_topic() {
   consumer.on('error', () => {});
   consumer.subscribe(topic, '*', async () => {});
   await consumer.ready();
-  timer = setInterval(() => send('paid', 'another order', 'more').catch((error) => errors.push(String(error))), 200);
+  timer = setInterval(() => send('shipped', 'another order', 'more').catch((error) => errors.push(String(error))), 200);
 }
 
 async function log_in() {

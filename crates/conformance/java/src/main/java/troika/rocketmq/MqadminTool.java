@@ -13,6 +13,7 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.jar.JarEntry;
 import java.util.jar.JarFile;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.commons.cli.CommandLine;
 import org.apache.commons.cli.Options;
@@ -78,11 +79,18 @@ final class MqadminTool {
     return attempts(line);
   }
 
-  /** The tool 4.4 closes its own connection if two of its threads connect to the name server at once. */
+  /**
+   * The tool 4.4 closes its own connection if two of its threads connect to the name server at once. If the request was
+   * written just then, it reports a time-out without having waited.
+   */
   private String attempts(String line, String... patterns) throws Exception {
     for (int left = has("producer") ? 0 : 50; ; left--) {
+      long began = System.nanoTime();
       String text = execute(line, null, patterns);
-      boolean isLost = shows(text, "Remoting(SendRequest|Connect)Exception");
+      long tookMs = (System.nanoTime() - began) / 1_000_000;
+      Matcher timeout = Pattern.compile("RemotingTimeoutException: .* timeout, (\\d+)").matcher(text);
+      boolean isLost = shows(text, "Remoting(SendRequest|Connect)Exception")
+          || timeout.find() && tookMs < Long.parseLong(timeout.group(1));
       if (!isLost || left == 0) return text;
     }
   }
