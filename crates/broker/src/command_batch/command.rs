@@ -77,6 +77,14 @@ pub enum Command {
         token: Token,
         queue: QueueId,
     },
+    /// Answered by `Done` as soon as the queue has demand, or has none: it has no ready message, and a consumer
+    /// of priority 0 or more could take one. A queue keeps only the last of these commands, and does not answer
+    /// it if the queue is deleted. A stream never answers.
+    AwaitDemand {
+        token: Token,
+        queue: QueueId,
+        has_demand: bool,
+    },
     /// From now on this session, and no other, gets [`Event::Removed`](crate::event::Event::Removed) for the queues
     /// of this namespace. `None` ends that. Not answered.
     WatchRemovals(Option<NamespaceId>),

@@ -305,6 +305,15 @@ impl ConsumerList {
         self.receivers() > 0 && !(self.open.is_empty() && self.parked.is_empty())
     }
 
+    /// Whether a consumer of priority 0 or more can receive a message. A parked one counts as such.
+    pub fn has_demand(&self, consumers: &IdMap<ConsumerId, Consumer>) -> bool {
+        let mut preferred = self
+            .open
+            .iter()
+            .take_while(|(rank, _)| rank.priority.0 >= 0);
+        !self.parked.is_empty() || preferred.any(|(_, id)| !consumers[id].browses())
+    }
+
     /// The first consumer at or after this rank that must be notified when no message is left.
     pub fn polling_from(&self, at: ConsumerRank) -> Option<ConsumerId> {
         self.polling.range(at..).next().map(|(_, id)| *id)

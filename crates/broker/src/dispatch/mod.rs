@@ -22,6 +22,7 @@ mod consumer_list;
 mod consumers;
 mod delivery_marks;
 mod delivery_step;
+mod demand;
 mod expiry_sweep;
 mod filters;
 mod group_leases;
@@ -59,6 +60,7 @@ use awaited_records::AwaitedRecords;
 use consumers::{Consumer, SessionDispatch};
 use delivery_marks::DeliveryMarks;
 use delivery_step::DELIVERED_BYTES_MAX;
+pub(crate) use demand::DemandWatch;
 use expiry_sweep::ExpirySweep;
 use filters::FilterEvaluator;
 use group_leases::GroupLeases;
@@ -111,6 +113,7 @@ pub struct Dispatch {
     pub(crate) filters: FilterEvaluator,
     /// The consumers that were attached or detached, if routing depends on them.
     pub(crate) changed_consumers: Option<Vec<(QueueId, ConsumerId)>>,
+    demand_watches: IdMap<QueueId, DemandWatch>,
     sweep: ExpirySweep,
     /// The queues that refuse messages when they are full.
     refusing: IdMap<QueueId, IncomingMessages>,
@@ -144,6 +147,7 @@ impl Dispatch {
             leads: FloodLeads::default(),
             filters: FilterEvaluator::default(),
             changed_consumers: None,
+            demand_watches: IdMap::default(),
             sweep: ExpirySweep::IDLE,
             refusing: IdMap::default(),
             moved: MovedMessages::default(),
@@ -221,6 +225,7 @@ impl Dispatch {
     /// Drops the state of a deleted queue and notifies its consumers.
     pub fn removed(&mut self, queue: QueueId, stored: &StoredCounters, effects: &mut Effects) {
         self.refusing.remove(&queue);
+        self.demand_watches.remove(&queue);
         self.lag.keeps_up(queue);
         self.leads.drained(queue);
         self.removed.stored.add(stored);

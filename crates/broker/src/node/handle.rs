@@ -8,7 +8,7 @@ use super::pending_barriers::AfterRemovals;
 use super::queues::no_queue;
 use crate::band::Frontier;
 use crate::command_batch::{Command, CommandBatch, DeliveryOutcome, Positions};
-use crate::dispatch::PendingGet;
+use crate::dispatch::{DemandWatch, PendingGet};
 use crate::event::{CommandAnswer, Effects, Event, Records, ReportedAction, ReportedChange};
 use crate::id::{Millis, PartitionId, Position, QueueId, SessionId, ShardId, Token};
 use crate::refusal::Refusal;
@@ -205,6 +205,21 @@ impl Node {
             Command::Measure { token, queue } => {
                 let result = self.measure(queue).ok_or_else(no_queue);
                 context.answer(session, token, result);
+            }
+            Command::AwaitDemand {
+                token,
+                queue,
+                has_demand,
+            } => {
+                let watch = DemandWatch {
+                    session,
+                    token,
+                    has_demand,
+                };
+                let shard = self.shard(queue);
+                if !shard.dispatch.await_demand(queue, watch, &shard.state) {
+                    context.answer(session, token, Err(no_queue()));
+                }
             }
             Command::WatchJobs { token, namespace } => {
                 self.job_watcher = Some((session, token, namespace));

@@ -264,6 +264,14 @@ impl ScriptWorld {
                 let queue = self.world.queue(plain[1]);
                 self.ask(session, line, |token| Command::Status { token, queue });
             }
+            verb @ ("await-demand" | "await-no-demand") => {
+                let queue = self.world.queue(plain[1]);
+                self.ask(session, line, |token| Command::AwaitDemand {
+                    token,
+                    queue,
+                    has_demand: verb == "await-demand",
+                });
+            }
             "counters" => {
                 let queue = self.world.queue(plain[1]);
                 let report = self.world.node.queue_report(queue);
