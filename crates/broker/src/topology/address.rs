@@ -40,7 +40,8 @@ impl Address {
             | Router::Headers
             | Router::Selector
             | Router::RecentHistory
-            | Router::Deduplicating => BindingIndex::Every(BindingSet::default()),
+            | Router::Deduplicating
+            | Router::HopLimited => BindingIndex::Every(BindingSet::default()),
             Router::ConsistentHash => {
                 let property = spec.hash_property.clone();
                 BindingIndex::OneOf(TargetChooser::new(ChoiceRule::ConsistentHash { property }))

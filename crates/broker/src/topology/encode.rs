@@ -353,6 +353,7 @@ fn router_code(router: Router) -> u8 {
         Router::LocalRandom => 10,
         Router::RecentHistory => 11,
         Router::Deduplicating => 12,
+        Router::HopLimited => 13,
     }
 }
 
@@ -383,6 +384,7 @@ fn optional_router(option: &UnknownOption) -> Option<Router> {
         (ROUTER, [10]) => Some(Router::LocalRandom),
         (ROUTER, [11]) => Some(Router::RecentHistory),
         (ROUTER, [12]) => Some(Router::Deduplicating),
+        (ROUTER, [13]) => Some(Router::HopLimited),
         (_, _) => None,
     }
 }

@@ -71,6 +71,7 @@ mod rule_routing;
 mod scope;
 mod slices;
 mod spec;
+mod subqueues;
 mod text_limits;
 mod user;
 mod visited_set;
@@ -121,6 +122,7 @@ pub use routing_rules::{
 };
 pub use scope::TopologyScope;
 pub use spec::*;
+pub use subqueues::SubqueueSpec;
 pub use text_limits::ARGUMENTS_BYTES_MAX;
 pub use user::{SigningSecret, UserOrigin, UserSpec};
 

@@ -18,6 +18,7 @@ use super::queue_options::{
     DeadLetter, DeadLetterStrategy, DelayedReturns, Overflow, QueueType, RemovalOptions,
 };
 use super::spec::*;
+use super::subqueues::SubqueueSpec;
 use super::user::{SigningSecret, UserOrigin, UserSpec};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable, put_sized};
 use crate::filter::{FilterLimits, Predicate};
@@ -74,6 +75,7 @@ stored_options! {
         62 => key_queue,
         73 => granted_durable,
         80 => group_partitions,
+        94 => subqueues,
     }
     QueueSpec {
         2 => auto_delete,
@@ -128,6 +130,7 @@ stored_options! {
         60 => options.deduplication,
         62 => options.dead_letter_strategy,
         64 => options.ack_timeout_ms,
+        94 => options.subqueues,
     }
     BindingSpec {
         2 => filter,
@@ -389,6 +392,24 @@ impl OptionValue for HistorySpec {
             messages_max: reader.number()?,
             skip_property: text(reader)?,
         })
+    }
+}
+
+impl OptionValue for Arc<SubqueueSpec> {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.put_number(self.count);
+        out.put_str(&self.key);
+        out.put_str(&self.prefix);
+        out.put_str(&self.infix);
+    }
+
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, Undecodable> {
+        Ok(Arc::new(SubqueueSpec {
+            count: reader.number()?,
+            key: text(reader)?,
+            prefix: text(reader)?,
+            infix: text(reader)?,
+        }))
     }
 }
 

@@ -8,8 +8,10 @@ use super::plan::{TopologyAnswer, TopologyPlan, check_room, refuse_default};
 use super::queue_options::QueueOptions;
 use super::removal_plan::{RemovalPlan, removal_of};
 use super::spec::*;
+use super::subqueues::SubqueuePlan;
 use super::text_limits::check_attributes;
 use crate::id::{AddressId, Durability, QueueId, ShardId};
+use crate::node::MACHINE_VERSION_THIRD;
 use crate::refusal::{Refusal, ResourceKind};
 
 impl TopologyScope<'_> {
@@ -92,7 +94,12 @@ impl TopologyScope<'_> {
         self.open_namespace()?;
         self.topology.check_name(&spec.name)?;
         self.topology.check_address_texts(&spec)?;
+        if spec.router == Router::HopLimited {
+            let topology = self.topology;
+            topology.require_version(MACHINE_VERSION_THIRD, "a limit of hops")?;
+        }
         spec.policies = self.address_policies(&spec.name);
+        spec.subqueues = self.subqueues_of(&spec, spec.policies.as_deref());
         check_room(
             "exchanges and topics",
             self.topology.address_count(),
@@ -116,7 +123,13 @@ impl TopologyScope<'_> {
             let queue = self.create_own_queue(options, spec.durability, &mut facts)?;
             spec.key_queue = Some(queue);
         }
+        let with_subqueues = spec.subqueues.is_some().then(|| spec.clone());
         facts.push(TopologyFact::AddressSet { id, spec });
+        if let Some(spec) = with_subqueues {
+            let mut plan = SubqueuePlan::after(self.topology, facts);
+            plan.create(&spec)?;
+            facts = plan.facts;
+        }
         let answer = TopologyAnswer::AddressDeclared { id, created: true };
         Ok(TopologyPlan { facts, answer })
     }

@@ -10,6 +10,7 @@ use super::plan::{TopologyAnswer, TopologyPlan, check_room};
 use super::policy::{PolicyLayer, PolicySpec};
 use super::policy_index::Policy;
 use super::spec::*;
+use super::subqueues::{SubqueuePlan, SubqueueSpec};
 use super::{Topology, TopologyScope};
 use crate::id::{AddressId, NamespaceId, QueueId};
 use crate::refusal::Refusal;
@@ -52,6 +53,9 @@ impl TopologyScope<'_> {
             check_room("policies", topology.policy_count, topology.limits.policies)?;
         }
         topology.check_policy_texts(spec, known.map(|known| &known.spec))?;
+        if let Some(subqueues) = &spec.options.subqueues {
+            subqueues.check(topology)?;
+        }
         let answer = TopologyAnswer::PolicySet {
             created: known.is_none(),
         };
@@ -83,24 +87,59 @@ impl TopologyScope<'_> {
         cost_max: usize,
     ) -> TopologyPlan {
         let (mut facts, mut cost, mut until) = (Vec::new(), 0, None);
+        let mut with_subqueues = Vec::new();
         for target in self.targets_with_prefix(prefix, after) {
             let mut steps = 0;
-            facts.extend(match target {
-                BindingTarget::Queue(id) => self.reapply_to_queue(id, &mut steps),
-                BindingTarget::Address(id) => self.reapply_to_address(id, &mut steps),
-            });
+            match target {
+                BindingTarget::Queue(id) => facts.extend(self.reapply_to_queue(id, &mut steps)),
+                BindingTarget::Address(id) => {
+                    let fact = self.reapply_to_address(id, &mut steps);
+                    if let Some((spec, earlier)) = self.subqueue_change(id, fact.as_ref()) {
+                        let both = spec.subqueues.iter().chain(&earlier);
+                        cost += both.map(|it| it.count as usize).sum::<usize>();
+                        with_subqueues.push((spec, earlier));
+                    }
+                    facts.extend(fact);
+                }
+            }
             cost += 1 + (steps / STEPS_PER_COST) as usize;
             if cost >= cost_max {
                 until = Some(target);
                 break;
             }
         }
+        if !with_subqueues.is_empty() {
+            let mut plan = SubqueuePlan::after(self.topology, facts);
+            for (spec, earlier) in with_subqueues {
+                if let Some(earlier) = earlier {
+                    plan.unbind(&spec, &earlier);
+                }
+                // A limit must not keep the policies from the other objects.
+                _ = plan.create(&spec);
+            }
+            facts = plan.facts;
+        }
         let answer = TopologyAnswer::PoliciesApplied { cost, until };
         TopologyPlan { facts, answer }
     }
 
+    /// The address after `fact` and its subqueues before, if it has or had any.
+    fn subqueue_change(
+        &self,
+        id: AddressId,
+        fact: Option<&TopologyFact>,
+    ) -> Option<(AddressSpec, Option<Arc<SubqueueSpec>>)> {
+        let known = &*self.topology.address_by_id(id)?.spec;
+        let spec = match fact {
+            Some(TopologyFact::AddressSet { spec, .. }) => spec,
+            _ => known,
+        };
+        let has_any = spec.subqueues.is_some() || known.subqueues.is_some();
+        has_any.then(|| (spec.clone(), known.subqueues.clone()))
+    }
+
     /// The queues, then the addresses, each sorted by name.
-    fn targets_with_prefix<'a>(
+    pub fn targets_with_prefix<'a>(
         &'a self,
         prefix: &'a str,
         after: Option<&'a BindingTargetName>,
@@ -136,10 +175,13 @@ impl TopologyScope<'_> {
         let address = self.topology.address_by_id(id);
         let spec = &address.filter(|address| !address.is_default())?.spec;
         let policies = self.match_address(&spec.name, steps);
-        (policies != spec.policies).then(|| TopologyFact::AddressSet {
+        let subqueues = self.subqueues_of(spec, policies.as_deref());
+        let differs = policies != spec.policies || subqueues != spec.subqueues;
+        differs.then(|| TopologyFact::AddressSet {
             id,
             spec: AddressSpec {
                 policies,
+                subqueues,
                 ..AddressSpec::clone(spec)
             },
         })

@@ -13,6 +13,7 @@ use super::queue_options::{
     DeadLetter, DeadLetterStrategy, Overflow, QueueOptions, QueueType, RetryDelay,
 };
 use super::spec::QueueSpec;
+use super::subqueues::SubqueueSpec;
 use crate::id::NamespaceId;
 
 /// The declaration of a policy.
@@ -89,6 +90,8 @@ pub struct PolicyOptions {
     pub ack_timeout_ms: Option<u64>,
     /// The alternate address of an address.
     pub alternate: Option<Arc<str>>,
+    /// The queues that each address gets.
+    pub subqueues: Option<Arc<SubqueueSpec>>,
 }
 
 /// What policies change in a queue.

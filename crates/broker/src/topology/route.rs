@@ -258,7 +258,8 @@ impl Topology {
             | Router::Random
             | Router::LocalRandom
             | Router::RecentHistory
-            | Router::Deduplicating => false,
+            | Router::Deduplicating
+            | Router::HopLimited => false,
         };
         out.histories.extend(history_for(address, properties));
         out.differs_per_message |= address.spec.history.is_some();

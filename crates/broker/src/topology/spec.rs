@@ -9,6 +9,7 @@ use super::options::UnknownOption;
 use super::permission::{PermissionSpec, TopicPermissionSpec};
 use super::policy::{AddressPolicies, PolicyLayer, PolicySpec, QueuePolicies};
 use super::queue_options::{QueueOptions, QueueType};
+use super::subqueues::SubqueueSpec;
 use super::user::UserSpec;
 use crate::filter::Predicate;
 use crate::id::{
@@ -43,6 +44,9 @@ pub enum Router {
     RecentHistory,
     /// All bindings. Duplicates of earlier messages match none.
     Deduplicating,
+    /// All bindings. The front end gives each the same filter, which limits how far a message travels
+    /// between brokers.
+    HopLimited,
 }
 
 impl Router {
@@ -60,6 +64,7 @@ impl Router {
             Router::LocalRandom => "local-random",
             Router::RecentHistory => "recent-history",
             Router::Deduplicating => "deduplicating",
+            Router::HopLimited => "hop-limited",
         }
     }
 }
@@ -86,6 +91,8 @@ pub struct AddressSpec {
     pub alternate: Option<Arc<str>>,
     /// Set when a change is planned, not by the declaring front end.
     pub policies: Option<Box<AddressPolicies>>,
+    /// Those of the policy. Set when a change is planned.
+    pub subqueues: Option<Arc<SubqueueSpec>>,
     /// Present if and only if the router is [`Router::Partitioned`]. Those of the first broker group that
     /// has the address.
     pub partitions: Option<PartitionsSpec>,
@@ -128,6 +135,7 @@ impl AddressSpec {
             reserved: false,
             alternate: None,
             policies: None,
+            subqueues: None,
             partitions: None,
             group_partitions: None,
             hash_property: None,

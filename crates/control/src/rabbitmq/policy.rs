@@ -8,7 +8,7 @@ use broker::topology::{
     Overflow, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets, QueueType, RetryDelay,
     compile_pattern,
 };
-use gateway::amqp::{age_ms, dead_letter_strategy, delayed_returns};
+use gateway::amqp::{age_ms, dead_letter_strategy, delayed_returns, sharded_queues};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use server::stored_policy::StoredPolicy;
@@ -100,9 +100,7 @@ impl PolicyDefinition {
         }
         self.definition.retain(|name, _| !found.contains(&&**name));
         let names = found.join(", ");
-        Some(format!(
-            "kept without {names}: there is no federation and no sharding of queues"
-        ))
+        Some(format!("kept without {names}: there is no federation"))
     }
 
     pub fn of_spec(spec: &PolicySpec) -> PolicyDefinition {
@@ -180,6 +178,9 @@ impl PolicyDefinition {
         self.check_retry_delay()?;
         let number = |name| self.definition.get(name).and_then(Value::as_u64);
         let text = |name| self.definition.get(name).and_then(Value::as_str);
+        if text("routing-key").is_some() && number("shards-per-node").is_none() {
+            return Err("shards-per-node must be specified".to_owned());
+        }
         Ok(PolicyOptions {
             message_ttl_ms: number("message-ttl"),
             idle_ms: number("expires"),
@@ -207,6 +208,8 @@ impl PolicyDefinition {
             },
             ack_timeout_ms: number("consumer-timeout"),
             alternate: text("alternate-exchange").map(Arc::from),
+            subqueues: number("shards-per-node")
+                .map(|count| sharded_queues(count, text("routing-key").unwrap_or_default())),
         })
     }
 
@@ -308,8 +311,9 @@ mod tests {
             let mut values = values.as_array().unwrap().iter();
             let value = values.find(|value| (key.is_valid)(value)).unwrap();
             // What some keys require.
-            let mut required =
-                policy(json!({"delayed-retry-min": 1, "ha-mode": "exactly", "ha-params": 1}));
+            let mut required = policy(
+                json!({"delayed-retry-min": 1, "ha-mode": "exactly", "ha-params": 1, "shards-per-node": 1}),
+            );
             let before = required.options(PolicyLayer::User).unwrap();
             if !["ha-mode", "ha-params"].contains(&key.name) {
                 required.definition.insert(key.name.into(), value.clone());

@@ -24,14 +24,12 @@ pub(super) const ONE_COPY_PER_NODE: &str = "every queue has one copy on each nod
 const ONE_LEADER: &str = "one node leads all queues, and each node has a copy";
 const ONE_LOG: &str = "all queues and streams keep their messages in one log";
 
-/// The keys of RabbitMQ's plugins for federation and sharding. They are refused, as in RabbitMQ without
-/// the plugins, but an import keeps the rest of their policy.
-pub(super) const OF_PLUGINS: [&str; 5] = [
+/// The keys of RabbitMQ's plugin for federation. They are refused, as in RabbitMQ without
+/// the plugin, but an import keeps the rest of their policy.
+pub(super) const OF_PLUGINS: [&str; 3] = [
     "federation-upstream",
     "federation-upstream-pattern",
     "federation-upstream-set",
-    "routing-key",
-    "shards-per-node",
 ];
 
 const CLASSIC: QueueType = QueueType::Classic;
@@ -228,6 +226,8 @@ pub(super) static KEYS: &[Key] = &[
     )
     .for_operators()
     .without_effect(ONE_LOG),
+    key("routing-key", is_text, "routing key of shards"),
+    key("shards-per-node", is_positive, "number of shards"),
     key(
         "stream-filter-size-bytes",
         |value| matches!(value.as_u64(), Some(16..=255)),

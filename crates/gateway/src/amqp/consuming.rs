@@ -16,7 +16,7 @@ use super::names;
 use super::pending::AmqpContinuation;
 use super::queue::ResolvedQueue;
 use super::settings::{CONSUMERS_MAX, UNSETTLED_PER_CHANNEL_MAX};
-use super::stream;
+use super::{sharding, stream};
 use crate::access::{Action, Resource};
 use crate::predeclared::{DIRECT_REPLY_TO, is_reply_queue};
 
@@ -114,6 +114,7 @@ impl AmqpConnection {
             }
             Method::BasicGet { queue, no_ack } => {
                 let name = self.expanded(at.channel, queue)?;
+                let name = sharding::consumed(name, &scope.shared.attaching, scope.cx)?;
                 self.check_get(&name, scope)?;
                 self.authorize(Action::Read, Resource::Queue(&name), scope)?;
                 let queue = self.resolve_gettable(&name, scope)?;
@@ -189,7 +190,8 @@ impl AmqpConnection {
         if asked.queue == DIRECT_REPLY_TO {
             return self.consume_replies(at, asked, scope);
         }
-        let name = self.expanded(at.channel, asked.queue)?;
+        let asked_name = self.expanded(at.channel, asked.queue)?;
+        let name = sharding::consumed(asked_name.clone(), &scope.shared.attaching, scope.cx)?;
         self.check_consume(&name, scope)?;
         self.authorize(Action::Read, Resource::Queue(&name), scope)?;
         let queue = self.resolve_queue(&name, scope)?;
@@ -198,6 +200,9 @@ impl AmqpConnection {
         if queue.queue_type == QueueType::Stream {
             let prefetch = self.channels.get(at.channel)?.stream_prefetch();
             stream::check_consumer(&name, asked.mode, prefetch)?;
+        }
+        if name != asked_name {
+            *scope.shared.attaching.entry(queue.id).or_default() += 1;
         }
         let consumer = NewConsumer {
             tag: asked.tag,

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use broker::command_batch::Destination;
 use broker::counters::{ClientCounters, ProducerCounters};
-use broker::id::NamespaceId;
+use broker::id::{NamespaceId, QueueId};
+use broker::map::IdMap;
 use broker::record::Envelope;
 use broker::topology::{Address, QueueType, RouteCache, Topology};
 
@@ -36,6 +37,8 @@ pub(super) struct AmqpCoordinator {
     /// The namespaces whose messages are copied to the firehose.
     pub traced: BTreeSet<NamespaceId>,
     pub known: KnownTopology,
+    /// The consumers of sharded exchanges in this batch, by queue.
+    pub attaching: IdMap<QueueId, u32>,
     /// The open channels of each user.
     pub user_channels: LimitedCounts<Arc<str>>,
 }
@@ -87,6 +90,7 @@ impl AmqpCoordinator {
             opened: ChurnCounters::default(),
             traced: BTreeSet::new(),
             known: KnownTopology::default(),
+            attaching: IdMap::default(),
             user_channels: LimitedCounts::default(),
         }
     }

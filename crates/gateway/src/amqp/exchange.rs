@@ -11,6 +11,7 @@ use super::connection::{AmqpConnection, AmqpScope, MethodRef};
 use super::equivalence;
 use super::error::{self, AmqpError};
 use super::exchange_kind::{self, PARTITIONED_TYPE};
+use super::federation::MAX_HOPS;
 use super::pending::AmqpContinuation;
 use crate::access::{Action, Resource};
 use crate::predeclared::is_reserved_name;
@@ -97,12 +98,11 @@ impl ExchangeDeclaration {
             }
         }
         let table = |bytes| TableRef::parse(bytes).unwrap_or_default();
-        equivalence::compare_one(
-            ALTERNATE,
-            &thing,
-            table(&self.arguments),
-            table(&spec.arguments),
-        )
+        let (received, current) = (table(&self.arguments), table(&spec.arguments));
+        if spec.router == Router::HopLimited {
+            equivalence::compare_one(MAX_HOPS, &thing, received, current)?;
+        }
+        equivalence::compare_one(ALTERNATE, &thing, received, current)
     }
 }
 

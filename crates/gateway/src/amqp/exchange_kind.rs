@@ -12,6 +12,7 @@ use broker::topology::{
 use super::deduplication;
 use super::equivalence::erlang;
 use super::error::AmqpError;
+use super::federation::{self, UPSTREAM_TYPE};
 use super::header_match;
 use super::jms_selector;
 use super::queue_type;
@@ -42,6 +43,7 @@ const NAMES: &[(Router, &str)] = &[
     (Router::Selector, "x-jms-topic"),
     (Router::RecentHistory, "x-recent-history"),
     (Router::Deduplicating, "x-message-deduplication"),
+    (Router::HopLimited, UPSTREAM_TYPE),
     (Router::Partitioned, PARTITIONED_TYPE),
 ];
 
@@ -59,10 +61,10 @@ pub(super) fn known(name: &str) -> Result<&'static str, AmqpError> {
         .ok_or_else(|| AmqpError::precondition(format!("unknown exchange type '{name}'")))
 }
 
-/// The types that clients can declare.
+/// The types that applications declare.
 pub fn type_names() -> impl Iterator<Item = &'static str> {
     let names = NAMES.iter().map(|(_, name)| *name).chain([DELAYED]);
-    names.filter(|name| *name != PARTITIONED_TYPE)
+    names.filter(|name| ![PARTITIONED_TYPE, UPSTREAM_TYPE].contains(name))
 }
 
 /// The type of an exchange.
@@ -126,6 +128,7 @@ pub(super) fn read_arguments(
     match spec.router {
         Router::ConsistentHash => spec.hash_property = hash_property(table)?,
         Router::RecentHistory => spec.history = Some(history(table)?),
+        Router::HopLimited => _ = federation::max_hops(table)?,
         Router::Direct
         | Router::Fanout
         | Router::Pattern
@@ -207,6 +210,10 @@ pub(super) fn check_binding(
     match source.spec.router {
         Router::Headers => header_match::predicate(table).map(Some),
         Router::Selector => jms_selector::predicate(table).map(Some),
+        Router::HopLimited => {
+            let arguments = TableRef::parse(&source.spec.arguments).unwrap_or_default();
+            federation::path_filter(arguments).map(Some)
+        }
         Router::ConsistentHash => check_weight(key).map(|()| None),
         Router::LocalRandom => check_local(target, key, names).map(|()| None),
         Router::Direct

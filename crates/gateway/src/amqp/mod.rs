@@ -43,6 +43,7 @@ mod error;
 mod events;
 mod exchange;
 mod exchange_kind;
+pub mod federation;
 mod firehose;
 mod handshake;
 mod header_match;
@@ -66,6 +67,7 @@ mod requester;
 mod sasl;
 mod settings;
 mod settling;
+mod sharding;
 mod stream;
 mod token;
 mod topology_events;
@@ -101,6 +103,7 @@ pub use parameter::{CLUSTER_NAME, DEFAULT_CLUSTER_NAME, cluster_name as given_cl
 pub use rendering::{death_reason, with_native};
 pub use requester::{ChangeRequester, QueueRefusal};
 pub use settings::AmqpSettings;
+pub use sharding::sharded_queues;
 pub use stream::age_ms;
 pub(crate) use token::is_confirmed;
 
@@ -315,6 +318,17 @@ impl Frontend for AmqpFrontend {
                 (connection.namespace == *id).then(|| format!("vhost '{vhost}' is deleted"))
             });
         }
+        // A downstream reads the name when it connects, and needs it to recognise loops.
+        if let TopologyFact::ParameterSet { name, .. } | TopologyFact::ParameterRemoved { name } =
+            fact
+            && &**name == CLUSTER_NAME
+        {
+            self.disconnect_all(cx, |connection| {
+                let name = connection.client.provided_name();
+                let is_link = name.starts_with(federation::LINK_CONNECTION);
+                is_link.then(|| "the cluster has a new name".to_owned())
+            });
+        }
         if let Some((name, state)) = crate::access::locked_out(fact) {
             self.disconnect_all(cx, |connection| {
                 let user = connection.client.user_name();
@@ -360,6 +374,7 @@ impl Frontend for AmqpFrontend {
 
     fn finish(&mut self, cx: &mut Context<'_>) {
         let shared = &mut self.shared;
+        shared.attaching.clear();
         AmqpScope { cx, shared }.remember_topology();
         for session in std::mem::take(&mut self.collected) {
             self.with(session, cx, |slot, scope| {

@@ -19,7 +19,7 @@ use super::exchange::{BindingEnds, durability, stripped};
 use super::names;
 use super::pending::AmqpContinuation;
 use super::requester::{ChangeRequester, QueueRefusal};
-use super::{queue_type, stream};
+use super::{queue_type, sharding, stream};
 use crate::access::{Action, Resource};
 use crate::predeclared::{GENERATED_PREFIX, is_reserved_name};
 
@@ -116,7 +116,7 @@ impl AmqpConnection {
                 nowait,
                 ..
             } => {
-                let name = stripped(queue);
+                let name = sharding::declared(scope.cx.names, stripped(queue));
                 self.authorize_any(Resource::Queue(&name), scope)?;
                 let queue = self.resolve_queue(&name, scope)?;
                 self.count_queue(at, queue, nowait, scope);
@@ -131,7 +131,7 @@ impl AmqpConnection {
                 nowait,
                 arguments,
             } => {
-                let mut name = stripped(queue);
+                let mut name = sharding::declared(scope.cx.names, stripped(queue));
                 let is_ours = name.is_empty();
                 if is_ours {
                     name = names::generated(GENERATED_PREFIX, scope.cx.entropy);
@@ -156,6 +156,7 @@ impl AmqpConnection {
                 nowait,
                 arguments,
             } => {
+                sharding::refuse(scope.cx.names, "bind", queue)?;
                 let (edge, key) =
                     self.queue_binding_ends(at, queue, exchange, routing_key, scope)?;
                 let answer = Method::QueueBindOk;
@@ -168,6 +169,7 @@ impl AmqpConnection {
                 routing_key,
                 arguments,
             } => {
+                sharding::refuse(scope.cx.names, "unbind", queue)?;
                 let (edge, key) =
                     self.queue_binding_ends(at, queue, exchange, routing_key, scope)?;
                 let what = AmqpContinuation::Bind {
@@ -177,6 +179,7 @@ impl AmqpConnection {
                 self.unbind(at, edge, &key, arguments, what, scope)
             }
             Method::QueuePurge { queue, nowait } => {
+                sharding::refuse(scope.cx.names, "purge", queue)?;
                 let name = self.expanded(at.channel, &stripped(queue))?;
                 self.authorize(Action::Read, Resource::Queue(&name), scope)?;
                 let command = self.requester().purge(scope.cx.names, &name);
@@ -191,6 +194,7 @@ impl AmqpConnection {
                 if_empty,
                 nowait,
             } => {
+                sharding::refuse(scope.cx.names, "delete", queue)?;
                 let name = self.expanded(at.channel, &stripped(queue))?;
                 self.authorize(Action::Configure, Resource::Queue(&name), scope)?;
                 let asked = DeleteCondition {

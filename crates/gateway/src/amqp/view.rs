@@ -79,7 +79,7 @@ impl<'a> AmqpView<'a> {
                 Some(Value::Long(seconds.saturating_mul(1000) as i64))
             }
             "TAGS" => Some(Value::Text(self.envelope.key)),
-            _ => None,
+            _ => super::federation::path_property(name, self.headers),
         }
     }
 }

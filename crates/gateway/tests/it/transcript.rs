@@ -225,7 +225,8 @@ impl Conversation {
     }
 }
 
-/// `policy NAME max-length=5` limits all queues, `policy NAME deleted` ends it.
+/// `policy NAME max-length=5` limits all queues, `policy NAME deleted` ends it. `policy NAME shards=2 key=k`
+/// shards the exchanges whose names begin with NAME.
 fn policy_change(words: &mut TranscriptWords<'_>) -> TopologyChange {
     let name = words.next();
     if words.has("deleted") {
@@ -233,6 +234,20 @@ fn policy_change(words: &mut TranscriptWords<'_>) -> TopologyChange {
             layer: PolicyLayer::User,
             name: name.into(),
         };
+    }
+    if let Some(count) = words.value("shards").map(number) {
+        let key = words.value("key").unwrap_or_default();
+        return TopologyChange::SetPolicy(PolicySpec {
+            targets: PolicyTargets {
+                queues: false,
+                addresses: true,
+            },
+            options: PolicyOptions {
+                subqueues: Some(gateway::amqp::sharded_queues(count, key)),
+                ..PolicyOptions::default()
+            },
+            ..PolicySpec::new(name, PolicyLayer::User, &format!("^{name}"))
+        });
     }
     let limit = words.value("max-length").map(number).expect("a limit");
     let shown = format!(r#"{{"apply-to":"queues","definition":{{"max-length":{limit}}}}}"#);

@@ -267,6 +267,12 @@ fn method<'a>(name: &str, words: &mut TranscriptWords<'a>) -> Method<'a> {
             nowait: words.has("nowait"),
             arguments: arguments(words),
         },
+        "queue.unbind" => Method::QueueUnbind {
+            queue: words.next(),
+            exchange: words.next(),
+            routing_key: words.next(),
+            arguments: arguments(words),
+        },
         "queue.purge" => Method::QueuePurge {
             queue: words.next(),
             nowait: words.has("nowait"),

@@ -124,6 +124,7 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
             },
             dead_letter_strategy: Some(DeadLetterStrategy::AtMostOnce),
             ack_timeout_ms: Some(7),
+            subqueues: None,
         },
         arguments: [7].into(),
         ..PolicySpec::new("p", PolicyLayer::Operator, "^q")
@@ -174,6 +175,21 @@ fn goldens() -> Vec<(TopologyFact, &'static str)> {
                 },
             },
             "010109 0161 02 01 120107 140168 00",
+        ),
+        (
+            TopologyFact::AddressSet {
+                id: AddressId(9),
+                spec: AddressSpec {
+                    subqueues: Some(Arc::new(SubqueueSpec {
+                        count: 2,
+                        key: "k".into(),
+                        prefix: "p".into(),
+                        infix: "i".into(),
+                    })),
+                    ..address("a", Router::HopLimited)
+                },
+            },
+            "010109 0161 02 01 12010d 5e0702016b01700169 00",
         ),
         (
             TopologyFact::AddressSet {

@@ -80,7 +80,8 @@ fn naive(
                 | Router::Headers
                 | Router::Selector
                 | Router::RecentHistory
-                | Router::Deduplicating => true,
+                | Router::Deduplicating
+                | Router::HopLimited => true,
                 Router::ConsistentHash
                 | Router::ModulusHash
                 | Router::Random
