@@ -51,6 +51,8 @@ pub enum ServerError {
     Audit { path: PathBuf, source: io::Error },
     #[error(transparent)]
     Tls(#[from] TlsFileError),
+    #[error("bridges.tls: {0}")]
+    BridgesTls(String),
     #[error("definitions.file: cannot import {}: {reason}", path.display())]
     Definitions { path: PathBuf, reason: String },
     #[error("the shared settings in the log cannot be read: {0}")]

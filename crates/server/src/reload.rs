@@ -121,7 +121,7 @@ impl Reloader {
                 .filter(|user| user.origin == UserOrigin::Runtime);
             check_users(config, || admit_any(config, created))?;
             ServerTls::open(&config.tls)?;
-            Ok(())
+            crate::tls::client::check_files(&config.bridges.tls)
         };
         // Both the whole file, and what of it applies without a restart, must be safe.
         let checked = read.and_then(|new| {

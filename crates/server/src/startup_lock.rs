@@ -117,6 +117,7 @@ fn check(config: &ServerConfig) -> Result<(), ServerError> {
         config.definitions.file.is_some() || may_have_users()
     })?;
     ServerTls::open(&config.tls)?;
+    crate::tls::client::check_files(&config.bridges.tls)?;
     crate::activemq_settings::routing_rules(&config.activemq)?;
     Ok(())
 }

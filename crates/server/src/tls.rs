@@ -18,6 +18,7 @@ pub mod details;
 pub(crate) mod files;
 pub mod issue;
 mod key_store;
+mod peer_verifier;
 mod pem;
 pub(crate) mod stream;
 

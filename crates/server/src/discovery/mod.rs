@@ -255,3 +255,6 @@ impl Drop for Announcer {
         let _ = self.send(false);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -13,19 +13,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 use config::BridgesTlsConfig;
 use gateway::dial::EndpointTls;
 use rustls::client::Resumption;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{
-    CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore,
-    SignatureScheme,
-};
+use rustls::pki_types::ServerName;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CertificateError, ClientConfig, ClientConnection};
 
 use super::files::FileVersions;
-use super::{pem, provider};
+use super::peer_verifier::PeerVerifier;
+use super::{has_own_key, pem, provider};
+use crate::error::ServerError;
 
 /// Reads from the socket in one step of a handshake, of 4 KB each.
 const HANDSHAKE_READS_MAX: usize = 8;
+
+const UNKNOWN_ISSUER: &str = "no trusted authority has issued its certificate";
+const BAD_SIGNATURE: &str =
+    "its certificate or its handshake has a wrong signature; is it of another authority?";
+const NOT_FOR_A_SERVER: &str = "its certificate is not a valid one of version 3 for a server";
 
 /// The options of an endpoint, completed by `[bridges.tls]`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -67,22 +70,14 @@ impl ClientFiles {
         let builder = ClientConfig::builder_with_provider(provider());
         let builder = builder.with_safe_default_protocol_versions();
         let builder = builder.expect("the provider supports TLS 1.2 and 1.3");
-        let builder = match self.skips_verification {
-            true => {
-                let any = AnyCertificate(provider().signature_verification_algorithms);
-                let builder = builder.dangerous();
-                builder.with_custom_certificate_verifier(Arc::new(any))
-            }
-            false => builder.with_root_certificates(self.authorities()?),
-        };
+        let verifier = Arc::new(self.verifier()?);
+        let builder = builder
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
         let mut config = match &self.identity {
             Some([certificate, key]) => {
-                let chain = pem::read(Path::new(certificate), "certificate");
-                let chain = chain.map_err(in_file(certificate))?;
-                let keys = pem::read(Path::new(key), "private key");
-                let own_key = keys.map_err(in_file(key))?.swap_remove(0);
-                let config = builder.with_client_auth_cert(chain, own_key);
-                config.map_err(|error| in_file(key)(error.to_string()))?
+                let own = SingleCertAndKey::from(read_identity(certificate, key)?);
+                builder.with_client_cert_resolver(Arc::new(own))
             }
             None => builder.with_no_client_auth(),
         };
@@ -90,18 +85,41 @@ impl ClientFiles {
         Ok(config)
     }
 
-    fn authorities(&self) -> Result<RootCertStore, String> {
-        let Some(file) = &self.ca else {
-            return Ok(webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect());
+    fn verifier(&self) -> Result<PeerVerifier, String> {
+        let file = match &self.ca {
+            _ if self.skips_verification => return Ok(PeerVerifier::AnyCertificate),
+            None => return Ok(PeerVerifier::of_public_authorities()),
+            Some(file) => file,
         };
         let certificates = pem::read(Path::new(file), "certificate").map_err(in_file(file))?;
-        let mut roots = RootCertStore::empty();
-        // A system's bundle may have some that rustls cannot use.
-        match roots.add_parsable_certificates(certificates) {
-            (0, _) => Err(in_file(file)("none of its certificates can be used".into())),
-            _ => Ok(roots),
-        }
+        let verifier = PeerVerifier::of_authorities(certificates);
+        verifier.ok_or_else(|| format!("{file}: none of its certificates can be used"))
     }
+}
+
+fn read_identity(certificate: &str, key: &str) -> Result<CertifiedKey, String> {
+    let chain = pem::read(Path::new(certificate), "certificate").map_err(in_file(certificate))?;
+    let mut keys = pem::read(Path::new(key), "private key").map_err(in_file(key))?;
+    let own_key = provider()
+        .key_provider
+        .load_private_key(keys.swap_remove(0));
+    let certified = CertifiedKey::new(chain, own_key.map_err(|error| format!("{key}: {error}"))?);
+    match has_own_key(&certified) {
+        Ok(true) => Ok(certified),
+        Ok(false) => Err(format!(
+            "{key}: the key does not belong to the certificate in {certificate}"
+        )),
+        Err(error) => Err(format!("{certificate}: {error}")),
+    }
+}
+
+/// Fails if the default files cannot be used. Those that a URI names are read when it is dialled.
+pub(crate) fn check_files(config: &BridgesTlsConfig) -> Result<(), ServerError> {
+    if config.ca.is_some() || config.certificate.is_some() {
+        let files = ClientFiles::of(&EndpointTls::default(), config);
+        files.read().map_err(ServerError::BridgesTls)?;
+    }
+    Ok(())
 }
 
 fn in_file(path: &str) -> impl Fn(String) -> String {
@@ -168,15 +186,21 @@ fn explain(error: &rustls::Error) -> String {
     use CertificateError as Bad;
     let why = match error {
         rustls::Error::InvalidCertificate(bad) => match bad {
-            Bad::UnknownIssuer | Bad::BadSignature => {
-                "no trusted authority has issued its certificate"
+            Bad::UnknownIssuer => UNKNOWN_ISSUER,
+            Bad::BadSignature | Bad::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                BAD_SIGNATURE
             }
             Bad::NotValidForName | Bad::NotValidForNameContext { .. } => {
                 "its certificate is for another name"
             }
             Bad::Expired | Bad::ExpiredContext { .. } => "its certificate has expired",
             Bad::NotValidYet | Bad::NotValidYetContext { .. } => "its certificate is not valid yet",
-            _ => "its certificate is not a valid one of version 3 for a server",
+            Bad::UnsupportedSignatureAlgorithmContext { .. } => {
+                "its certificate is signed with an unsupported algorithm, such as SHA-1"
+            }
+            // A self-signed certificate. rustls has no name for this error of webpki.
+            Bad::Other(other) if other.to_string() == "CaUsedAsEndEntity" => UNKNOWN_ISSUER,
+            _ => NOT_FOR_A_SERVER,
         },
         rustls::Error::AlertReceived(alert) => match alert.as_str() {
             Some(name) => return format!("the peer has ended TLS with the alert {name}"),
@@ -191,41 +215,5 @@ fn explain(error: &rustls::Error) -> String {
     why.into()
 }
 
-/// For `verify_none`. The peer must still own the key of its certificate.
-#[derive(Debug)]
-struct AnyCertificate(WebPkiSupportedAlgorithms);
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &self.0)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &self.0)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_schemes()
-    }
-}
+#[cfg(test)]
+mod tests;

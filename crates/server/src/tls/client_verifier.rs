@@ -13,7 +13,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
+use rustls::crypto::{self, WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{
     CertificateDer, CertificateRevocationListDer, SignatureVerificationAlgorithm, UnixTime,
 };
@@ -91,12 +91,7 @@ impl ClientVerifier {
         now: UnixTime,
     ) -> Result<(), CertificateError> {
         let own = &certificate.tbs_certificate;
-        if now.as_secs() < own.validity.not_before.to_unix_duration().as_secs() {
-            return Err(CertificateError::NotValidYet);
-        }
-        if now.as_secs() > own.validity.not_after.to_unix_duration().as_secs() {
-            return Err(CertificateError::Expired);
-        }
+        check_validity(certificate, now)?;
         // The bytes as they were signed: encoding them again could change their order.
         let outer = AnyRef::from_der(der).map_err(unreadable)?;
         let mut reader = SliceReader::new(outer.value()).map_err(unreadable)?;
@@ -124,6 +119,20 @@ pub(super) fn version_1(der: &[u8]) -> Option<Certificate> {
     let certificate = Certificate::from_der(der).ok()?;
     let own = &certificate.tbs_certificate;
     (own.version == Version::V1 && own.extensions.is_none()).then_some(certificate)
+}
+
+pub(super) fn check_validity(
+    certificate: &Certificate,
+    now: UnixTime,
+) -> Result<(), CertificateError> {
+    let validity = &certificate.tbs_certificate.validity;
+    if now.as_secs() < validity.not_before.to_unix_duration().as_secs() {
+        return Err(CertificateError::NotValidYet);
+    }
+    if now.as_secs() > validity.not_after.to_unix_duration().as_secs() {
+        return Err(CertificateError::Expired);
+    }
+    Ok(())
 }
 
 fn unreadable(_: x509_cert::der::Error) -> CertificateError {
@@ -186,17 +195,7 @@ impl ClientCertVerifier for ClientVerifier {
         der: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(certificate) = version_1(der) else {
-            return self.webpki.verify_tls12_signature(message, der, signed);
-        };
-        let schemes = self.algorithms.mapping.iter();
-        let schemes = schemes.filter(|(scheme, _)| *scheme == signed.scheme);
-        let algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
-        let key = &certificate.tbs_certificate.subject_public_key_info;
-        match is_signed(algorithms, key, message, signed.signature()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
-        }
+        verify_tls12_signature(message, der, signed)
     }
 
     fn verify_tls13_signature(
@@ -205,11 +204,41 @@ impl ClientCertVerifier for ClientVerifier {
         der: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(certificate) = version_1(der) else {
-            return self.webpki.verify_tls13_signature(message, der, signed);
-        };
-        let key = certificate.tbs_certificate.subject_public_key_info.to_der();
-        let key = key.map_err(unreadable)?.into();
-        verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms)
+        verify_tls13_signature(message, der, signed)
     }
+}
+
+/// As in rustls, but for a certificate of any version.
+pub(super) fn verify_tls12_signature(
+    message: &[u8],
+    der: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    let supported = super::provider().signature_verification_algorithms;
+    let Some(certificate) = version_1(der) else {
+        return crypto::verify_tls12_signature(message, der, signed, &supported);
+    };
+    let schemes = supported.mapping.iter();
+    let schemes = schemes.filter(|(scheme, _)| *scheme == signed.scheme);
+    let algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
+    let key = &certificate.tbs_certificate.subject_public_key_info;
+    match is_signed(algorithms, key, message, signed.signature()) {
+        true => Ok(HandshakeSignatureValid::assertion()),
+        false => Err(CertificateError::BadSignature.into()),
+    }
+}
+
+/// As in rustls, but for a certificate of any version.
+pub(super) fn verify_tls13_signature(
+    message: &[u8],
+    der: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    let supported = super::provider().signature_verification_algorithms;
+    let Some(certificate) = version_1(der) else {
+        return crypto::verify_tls13_signature(message, der, signed, &supported);
+    };
+    let key = certificate.tbs_certificate.subject_public_key_info.to_der();
+    let key = key.map_err(unreadable)?.into();
+    verify_tls13_signature_with_raw_key(message, &key, signed, &supported)
 }

@@ -239,7 +239,7 @@ tybaTbAxvZ2+NgIhAP3lRTGeyYvi2UbMMioX142ZWBfdns6kfQOZ9SClXb1Z
 ";
 
 /// A directory with a new authority and certificate.
-fn new_certificates() -> tempfile::TempDir {
+pub(super) fn new_certificates() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let new = NewCertificates {
         directory: dir.path(),
@@ -276,7 +276,7 @@ fn files_are_read_as_editors_save_them() {
 }
 
 /// A certificate of version 1 for the key of `name`, signed with that of `issuer`.
-fn version_1(dir: &Path, name: &str, issuer: &str) -> CertificateDer<'static> {
+pub(super) fn version_1(dir: &Path, name: &str, issuer: &str) -> CertificateDer<'static> {
     use rcgen::SigningKey;
     use x509_cert::der::asn1::BitString;
 

@@ -17,7 +17,7 @@ use super::{DEADLINE, LineClient, TestServer, config, wait_until};
 
 /// The place of each listener in [`TestServer::addresses`].
 const REMOTING: usize = 3;
-const AMQPS: usize = 5;
+pub(super) const AMQPS: usize = 5;
 
 struct TlsClient {
     lines: BufReader<StreamOwned<ClientConnection, TcpStream>>,
@@ -82,7 +82,7 @@ impl TlsClient {
 }
 
 /// Creates an authority, and certificates for the server and the client `ann`.
-fn issue(directory: &Path) {
+pub(super) fn issue(directory: &Path) {
     let new = NewCertificates {
         directory,
         hosts: &["localhost".into()],
@@ -92,7 +92,7 @@ fn issue(directory: &Path) {
 }
 
 /// A configuration whose certificates are in `tls`.
-fn encrypted(dir: &Path) -> ServerConfig {
+pub(super) fn encrypted(dir: &Path) -> ServerConfig {
     let tls = dir.join("tls");
     issue(&tls);
     let mut config = config(dir);

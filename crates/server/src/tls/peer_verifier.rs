@@ -1,0 +1,101 @@
+//! Decides which certificates of dialled peers are accepted: webpki does, with two additions.
+//!
+//! - A peer's certificate that is itself among the authorities needs no issuer. webpki refuses it if
+//!   it is marked as an authority, as those of `openssl req -x509` are. Name and validity still count.
+//! - `verify_none` accepts any certificate, also one of X.509 version 1.
+//!
+//! Invariant: the peer always proves that it has the key of its certificate.
+//!
+//! Caveat: a name counts only among the subject's alternative names, not as its common name.
+
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use x509_cert::Certificate;
+use x509_cert::der::Decode;
+
+use super::client_verifier::{check_validity, verify_tls12_signature, verify_tls13_signature};
+use super::provider;
+
+#[derive(Debug)]
+pub(super) enum PeerVerifier {
+    AnyCertificate,
+    Trusted {
+        webpki: Arc<WebPkiServerVerifier>,
+        listed: Vec<CertificateDer<'static>>,
+    },
+}
+
+impl PeerVerifier {
+    pub fn of_public_authorities() -> PeerVerifier {
+        let roots = webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect();
+        PeerVerifier::trusting(roots, Vec::new()).expect("there are public authorities")
+    }
+
+    /// `None` if none of them can be used. A system's bundle may have some that rustls cannot use.
+    pub fn of_authorities(listed: Vec<CertificateDer<'static>>) -> Option<PeerVerifier> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(listed.iter().cloned());
+        PeerVerifier::trusting(roots, listed)
+    }
+
+    fn trusting(
+        roots: RootCertStore,
+        listed: Vec<CertificateDer<'static>>,
+    ) -> Option<PeerVerifier> {
+        let builder = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider());
+        let webpki = builder.build().ok()?;
+        Some(PeerVerifier::Trusted { webpki, listed })
+    }
+}
+
+impl ServerCertVerifier for PeerVerifier {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        match self {
+            PeerVerifier::AnyCertificate => {}
+            PeerVerifier::Trusted { listed, .. } if listed.iter().any(|it| it == own) => {
+                let parsed = Certificate::from_der(own).or(Err(CertificateError::BadEncoding))?;
+                check_validity(&parsed, now)?;
+                verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
+            }
+            PeerVerifier::Trusted { webpki, .. } => {
+                return webpki.verify_server_cert(own, intermediates, name, ocsp, now);
+            }
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, der, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, der, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        let algorithms = provider().signature_verification_algorithms;
+        algorithms.supported_schemes()
+    }
+}
