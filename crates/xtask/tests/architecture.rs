@@ -25,6 +25,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "gateway",
         &["amqp", "broker", "openwire", "remoting", "stomp"],
     ),
+    ("bridge", &["amqp", "broker", "gateway"]),
     ("cluster", &["store"]),
     ("links", &["store"]),
     ("joining", &["cluster", "links", "store"]),
@@ -35,14 +36,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "server",
         &[
-            "api", "broker", "cluster", "config", "engine", "gateway", "joining", "links", "stomp",
-            "store", "terminal",
+            "api", "bridge", "broker", "cluster", "config", "engine", "gateway", "joining",
+            "links", "stomp", "store", "terminal",
         ],
     ),
     (
         "control",
         &[
-            "amqp", "api", "broker", "config", "engine", "gateway", "server", "store",
+            "amqp", "api", "bridge", "broker", "config", "engine", "gateway", "server", "store",
         ],
     ),
     (
@@ -264,7 +265,7 @@ fn pure_crates_stay_pure() {
     }
     check(
         &[
-            "amqp", "openwire", "remoting", "stomp", "broker", "gateway", "cluster",
+            "amqp", "openwire", "remoting", "stomp", "broker", "gateway", "bridge", "cluster",
         ],
         CLOCKS_FILES_CHANCE,
     );
@@ -274,8 +275,8 @@ fn pure_crates_stay_pure() {
 fn the_message_path_opens_no_socket() {
     check(
         &[
-            "amqp", "openwire", "remoting", "stomp", "broker", "gateway", "store", "cluster",
-            "engine",
+            "amqp", "openwire", "remoting", "stomp", "broker", "gateway", "bridge", "store",
+            "cluster", "engine",
         ],
         SOCKETS,
     );

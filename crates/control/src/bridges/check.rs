@@ -5,10 +5,10 @@ use gateway::bridges::BridgeNeeds;
 use serde_json::Value;
 
 /// `vhost` has the definition.
-pub(super) fn check(kind: BridgeKind, _vhost: &str, _value: &Value) -> Result<BridgeNeeds, String> {
+pub(super) fn check(kind: BridgeKind, _vhost: &str, value: &Value) -> Result<BridgeNeeds, String> {
     let not_found = || Err(format!("component {} not found", kind.name()));
     match kind {
-        BridgeKind::Shovel => not_found(),
+        BridgeKind::Shovel => bridge::shovel::check(value),
 
         BridgeKind::FederationUpstream | BridgeKind::FederationUpstreamSet => not_found(),
 

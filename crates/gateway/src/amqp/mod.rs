@@ -22,6 +22,7 @@
 
 mod answers;
 mod arguments;
+pub mod bridged;
 mod channel;
 mod client;
 mod closing;

@@ -176,6 +176,8 @@ impl Reactor {
         connections.set_bridges_config(&config.bridges);
         let identity = self.event_loop.engine.identity();
         let mut frontends = Frontends::from(create_frontends(config, node, identity));
+        let bridges = bridge::BridgeFrontend::new(config.amqp.max_message_size);
+        frontends.set_bridges(Box::new(bridges));
         for (protocol, vhost) in [
             (Protocol::Openwire, &config.listeners.openwire_vhost),
             (Protocol::Rocketmq, &config.listeners.remoting_vhost),

@@ -1,0 +1,286 @@
+//! What an end may use during a call.
+
+use amqp::PropertiesRef;
+use broker::command_batch::Command;
+use broker::id::{SessionId, Token};
+use broker::map::IdMap;
+use broker::record::{Envelope, Record};
+use broker::topology::RouteCache;
+use gateway::amqp::{bridged, with_native};
+use gateway::bridges::LinkCounters;
+use gateway::dial::{Dialler, Endpoint, local_bridge_session};
+use gateway::frontend::{Alarms, CloseMode, Context};
+use gateway::language::StoredLanguage;
+use gateway::partition::PartitionChooser;
+
+use crate::calls::{Call, CallAnswer, Calls};
+use crate::end::{EndResult, MessageNumber, Side, SourceReceipt};
+use crate::plan::{AmqpMessage, LinkOptions, LinkPlan, MessageEdit};
+use crate::window::Window;
+
+/// A source stops when its window has this many bytes.
+const WINDOW_BYTES_MAX: usize = 16 << 20;
+/// Settled messages keep their slots behind one that is not settled.
+const WINDOW_SLOTS_MAX: u64 = 1 << 17;
+/// Beyond it, only an empty window takes a message.
+const ALL_WINDOWS_BYTES_MAX: usize = 256 << 20;
+/// The time that a peer has to read the last bytes.
+const CLOSE_MS_MAX: u64 = 2_000;
+/// The token of the commands that execute a [`Call`].
+pub(crate) const CALL_TOKEN: Token = Token(u64::MAX);
+
+/// What all links share.
+#[derive(Default)]
+pub(crate) struct SharedState {
+    /// The link and the end of each session.
+    pub owners: IdMap<SessionId, (u64, Side)>,
+    pub local_sessions: u64,
+    pub window_bytes: usize,
+    pub alarms: Alarms,
+    pub message_bytes_max: u64,
+    pub routes: RouteCache,
+    pub chooser: PartitionChooser,
+    pub log_lines: Vec<String>,
+    /// These are kept to reuse their memory.
+    pub edited: Vec<u8>,
+    pub numbers: Vec<u64>,
+    pub receipts: Vec<SourceReceipt>,
+}
+
+impl SharedState {
+    pub fn new_session(&mut self) -> SessionId {
+        self.local_sessions += 1;
+        local_bridge_session(self.local_sessions)
+    }
+}
+
+/// The parts of a link that both ends use.
+pub(crate) struct LinkCore {
+    pub key: u64,
+    pub options: LinkOptions,
+    pub plan: Box<dyn LinkPlan>,
+    pub window: Window,
+    pub counters: LinkCounters,
+    /// Messages that count towards the quota, and have left the window.
+    pub finished: u64,
+    /// No later message was given to a target.
+    pub sent_before: u64,
+    /// The link is about to stop.
+    pub is_draining: bool,
+}
+
+impl LinkCore {
+    /// How many more messages the quota allows to take.
+    pub fn allowance(&self) -> Option<u64> {
+        let taken = self.finished + self.window.open() as u64;
+        Some(self.plan.quota()?.saturating_sub(taken))
+    }
+}
+
+/// What the link keeps for one attempt of an end.
+#[derive(Default)]
+pub(crate) struct AttemptState {
+    pub calls: Calls,
+    /// Whether the plan knows that the end is connected.
+    pub is_connected: bool,
+    /// Each with whether it is dialled.
+    pub sessions: Vec<(SessionId, bool)>,
+}
+
+pub struct EndContext<'a, 'c> {
+    pub cx: &'a mut Context<'c>,
+    pub(crate) side: Side,
+    pub(crate) shared: &'a mut SharedState,
+    pub(crate) link: &'a mut LinkCore,
+    pub(crate) attempt: &'a mut AttemptState,
+}
+
+/// For all ends.
+impl EndContext<'_, '_> {
+    pub fn options(&self) -> &LinkOptions {
+        &self.link.options
+    }
+
+    pub fn alarms(&self) -> Alarms {
+        self.shared.alarms
+    }
+
+    /// The largest body that this broker accepts.
+    pub fn message_bytes_max(&self) -> u64 {
+        self.shared.message_bytes_max
+    }
+
+    pub fn counters(&mut self) -> &mut LinkCounters {
+        &mut self.link.counters
+    }
+
+    /// Ends in [`LinkEnd::opened`](crate::LinkEnd::opened) or [`LinkEnd::lost`](crate::LinkEnd::lost).
+    pub fn dial(&mut self, endpoint: &Endpoint) -> SessionId {
+        let session = self.cx.connections.dial(Dialler::Bridges, endpoint);
+        self.own(session, true)
+    }
+
+    /// A session for commands to this broker.
+    pub fn open_session(&mut self) -> SessionId {
+        let session = self.shared.new_session();
+        self.own(session, false)
+    }
+
+    fn own(&mut self, session: SessionId, is_dialled: bool) -> SessionId {
+        (self.shared.owners).insert(session, (self.link.key, self.side));
+        self.attempt.sessions.push((session, is_dialled));
+        session
+    }
+
+    /// Ends a session, and closes its connection once its output is sent. No call for it follows.
+    pub fn close(&mut self, session: SessionId) {
+        let sessions = &mut self.attempt.sessions;
+        let Some(at) = sessions.iter().position(|(known, _)| *known == session) else {
+            return;
+        };
+        self.shared.owners.remove(&session);
+        let (_, is_dialled) = sessions.swap_remove(at);
+        if is_dialled {
+            let limit_ms = CLOSE_MS_MAX;
+            self.cx.connections.resume_reading(session);
+            (self.cx.connections).close(session, CloseMode::Grace { limit_ms });
+        } else {
+            self.cx.commands.push(session, Command::End { token: None });
+        }
+    }
+}
+
+/// For sources.
+impl EndContext<'_, '_> {
+    /// The size of the window in messages.
+    pub fn prefetch(&self) -> u16 {
+        match self.link.options.prefetch {
+            0 => u16::MAX,
+            prefetch => prefetch,
+        }
+    }
+
+    /// How many more messages the source may ask for.
+    pub fn room(&self) -> usize {
+        if self.link.is_draining || self.is_overfull() {
+            return 0;
+        }
+        let room = usize::from(self.prefetch()).saturating_sub(self.link.window.open());
+        (self.link.allowance()).map_or(room, |allowance| allowance.min(room as u64) as usize)
+    }
+
+    /// Whether the source must stop reading messages that it has asked for.
+    pub fn is_overfull(&self) -> bool {
+        let window = &self.link.window;
+        window.bytes() >= WINDOW_BYTES_MAX
+            || window.open() > usize::from(self.prefetch())
+            || window.end() - window.first() >= WINDOW_SLOTS_MAX
+            || (window.bytes() > 0 && self.shared.window_bytes >= ALL_WINDOWS_BYTES_MAX)
+    }
+
+    /// Whether the link will forward no further message of this source.
+    pub fn is_exhausted(&self) -> bool {
+        self.link.is_draining || self.link.allowance() == Some(0)
+    }
+
+    /// Takes a message of any protocol. One beyond the quota is ignored, and never settled.
+    pub fn take_record(&mut self, receipt: SourceReceipt, record: &Record<'_>, redelivered: bool) {
+        if self.link.plan.edits() {
+            return with_native(record, |properties, body| {
+                let message = AmqpMessage {
+                    exchange: record.envelope.address,
+                    key: record.envelope.key,
+                    redelivered,
+                    properties: PropertiesRef::trusted(properties),
+                    body,
+                };
+                self.take_amqp(receipt, &message);
+            });
+        }
+        if self.link.allowance() != Some(0) {
+            self.push(receipt, &record.envelope, &[record.native]);
+        }
+    }
+
+    /// The same for a message that is no record yet.
+    pub fn take_amqp(&mut self, receipt: SourceReceipt, message: &AmqpMessage<'_>) {
+        if self.link.allowance() == Some(0) {
+            return;
+        }
+        let (now, mut edited) = (self.cx.now, std::mem::take(&mut self.shared.edited));
+        edited.clear();
+        let edit = match self.link.plan.edits() {
+            true => self.link.plan.edit(message, &mut edited, now),
+            false => MessageEdit::Unchanged,
+        };
+        let properties = match edit {
+            MessageEdit::Unchanged => Some(message.properties),
+            MessageEdit::Properties => Some(PropertiesRef::trusted(&edited)),
+            MessageEdit::Discard => None,
+        };
+        if let Some(properties) = properties {
+            let (exchange, key, body) = (message.exchange, message.key, message.body);
+            let start = properties.as_bytes().len() as u32;
+            // The target refuses properties that make no envelope.
+            let envelope = bridged::envelope(exchange, key, properties, body.len(), now);
+            let envelope = envelope.unwrap_or_else(|_| Envelope {
+                persistent: properties.delivery_mode() == Some(2),
+                body: start..start + body.len() as u32,
+                ..Envelope::new(StoredLanguage::Amqp.id(), exchange, key, now)
+            });
+            self.push(receipt, &envelope, &[properties.as_bytes(), body]);
+        } else {
+            self.link.window.push_discarded(receipt, now);
+        }
+        self.shared.edited = edited;
+    }
+
+    fn push(&mut self, receipt: SourceReceipt, envelope: &Envelope<'_>, native: &[&[u8]]) {
+        let window = &mut self.link.window;
+        let before = window.bytes();
+        window.push(receipt, envelope, native, self.cx.now);
+        self.shared.window_bytes += window.bytes() - before;
+    }
+}
+
+/// For targets.
+impl EndContext<'_, '_> {
+    pub fn confirm(&mut self, number: MessageNumber) {
+        self.link.window.confirm(number);
+    }
+
+    /// The link keeps the message, and sends it again after a pause.
+    pub fn refuse(&mut self, number: MessageNumber, reason: &str) {
+        self.link.window.refuse(number, reason);
+    }
+
+    /// The target has refused this message or another one. The link sends it again, alone.
+    pub fn repeat(&mut self, number: MessageNumber) {
+        self.link.window.repeat(number);
+    }
+}
+
+/// For ends that execute [`Calls`].
+impl EndContext<'_, '_> {
+    pub(crate) fn connected(&mut self, cluster_name: Option<String>) -> EndResult {
+        self.attempt.calls.cluster_name = cluster_name;
+        self.attempt.is_connected = true;
+        (self.link.plan).connected(self.side, &mut self.attempt.calls, self.cx)
+    }
+
+    /// Answers the oldest call.
+    pub(crate) fn answer_call(&mut self, answer: CallAnswer<'_>) -> EndResult {
+        self.attempt.calls.waiting.pop_front();
+        (self.link.plan).answered(self.side, answer, &mut self.attempt.calls, self.cx)
+    }
+
+    /// The command of the oldest call, if that changes the topology.
+    pub(crate) fn called_change(&self) -> Option<Command> {
+        match self.attempt.calls.waiting.front()? {
+            Call::Change(namespace, change) => {
+                Some(Command::change(CALL_TOKEN, *namespace, (**change).clone()))
+            }
+            Call::Method(_) => None,
+        }
+    }
+}

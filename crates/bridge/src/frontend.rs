@@ -1,0 +1,138 @@
+//! The front end of all bridges. It passes each call to the link that owns the session.
+
+use broker::event::Event;
+use broker::id::{Millis, SessionId};
+use broker::topology::TopologyFact;
+use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
+use gateway::dial::DialFailure;
+use gateway::frontend::{Alarms, Context, Frontend, Peer};
+use gateway::operated::OperatedFrontend;
+
+use crate::end::LinkFault;
+use crate::links::Links;
+use crate::shovel::Shovels;
+
+pub struct BridgeFrontend {
+    phase: Phase,
+    links: Links,
+    shovels: Shovels,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The first tick reads the definitions.
+    New,
+    Running,
+    Stopped,
+}
+
+impl BridgeFrontend {
+    /// `message_bytes_max` limits the bodies that remote sources take.
+    pub fn new(message_bytes_max: u64) -> BridgeFrontend {
+        let mut links = Links::default();
+        links.shared.message_bytes_max = message_bytes_max;
+        BridgeFrontend {
+            phase: Phase::New,
+            shovels: Shovels::new(links.shared.new_session()),
+            links,
+        }
+    }
+
+    fn lost(&mut self, session: SessionId, fault: LinkFault, cx: &mut Context<'_>) {
+        self.links.call(session, cx, |end, cx| {
+            cx.close(session);
+            end.lost(session, fault, cx)
+        });
+    }
+}
+
+impl Frontend for BridgeFrontend {
+    fn opened(&mut self, session: SessionId, _: Peer, cx: &mut Context<'_>) {
+        (self.links).call(session, cx, |end, cx| end.opened(session, cx));
+    }
+
+    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
+        self.lost(session, LinkFault(failure.reason), cx);
+    }
+
+    fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
+        let consumed = (self.links).call(session, cx, |end, cx| end.received(session, bytes, cx));
+        consumed.unwrap_or(bytes.len())
+    }
+
+    fn event(&mut self, event: Event, cx: &mut Context<'_>) {
+        match event.session() {
+            Some(session) if session == self.shovels.session() => {
+                self.shovels.event(&event, &mut self.links, cx);
+            }
+            Some(session) => {
+                self.links.call(session, cx, |end, cx| end.event(event, cx));
+            }
+            None => {}
+        }
+    }
+
+    fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+        if self.phase == Phase::Running {
+            self.shovels.topology_changed(fact, &mut self.links, cx);
+        }
+    }
+
+    fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        let reason = cx.connections.loss_reason(session);
+        let fault = LinkFault::new(reason.unwrap_or("the peer has closed the connection"));
+        self.lost(session, fault, cx);
+    }
+
+    fn tick(&mut self, cx: &mut Context<'_>) {
+        if self.phase == Phase::New {
+            self.phase = Phase::Running;
+            self.shovels.start(&mut self.links, cx);
+        }
+        self.shovels.tick(cx.now);
+        self.links.tick(cx.now);
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        match self.phase {
+            Phase::New => Some(Millis(0)),
+            Phase::Running => {
+                let deadlines = [self.links.deadline(), self.shovels.deadline()];
+                deadlines.into_iter().flatten().min()
+            }
+            Phase::Stopped => None,
+        }
+    }
+
+    fn time_skipped(&mut self, ms: u64, _: &mut Context<'_>) {
+        self.links.time_skipped(ms);
+    }
+
+    fn finish(&mut self, cx: &mut Context<'_>) {
+        self.links.finish(cx);
+        self.shovels.finish(&mut self.links, cx);
+    }
+
+    fn alarms_changed(&mut self, alarms: Alarms, _: &mut Context<'_>) {
+        self.links.alarms_changed(alarms);
+    }
+
+    fn stopping(&mut self, cx: &mut Context<'_>) {
+        self.phase = Phase::Stopped;
+        self.links.stopping(cx);
+    }
+
+    fn take_log_lines(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.links.shared.log_lines)
+    }
+}
+
+impl OperatedFrontend for BridgeFrontend {
+    fn link_reports(&self, last: Option<&LinkId>, count_max: usize) -> Vec<LinkStatus> {
+        self.links.reports(last, count_max)
+    }
+
+    fn order_link(&mut self, id: &LinkId, order: LinkOrder, cx: &mut Context<'_>) -> OrderOutcome {
+        self.links.order(id, order, cx.now)
+    }
+}

@@ -1,0 +1,156 @@
+//! The successive attempts of one end of a link.
+
+use broker::id::Millis;
+use gateway::dial::Backoff;
+use gateway::frontend::Context;
+
+use crate::end::{EndResult, EndState, LinkEnd, LinkFault, START_MS_MAX, Side};
+use crate::end_context::{AttemptState, EndContext, LinkCore, SharedState};
+
+/// What a link needs from outside during a call.
+pub(crate) struct LinkScope<'a, 'c> {
+    pub cx: &'a mut Context<'c>,
+    pub shared: &'a mut SharedState,
+}
+
+pub(super) struct Attempts<E: ?Sized> {
+    side: Side,
+    /// `None` between two attempts.
+    pub end: Option<Box<E>>,
+    pub state: AttemptState,
+    /// Of the current or the next attempt.
+    pub number: usize,
+    /// Attempts that have failed at once since the last pause.
+    misses: usize,
+    backoff: Backoff,
+    /// When the next attempt begins. `None`: only after a restart.
+    pub due: Option<Millis>,
+    /// Set until the end is ready for the first time.
+    pub start_limit: Option<Millis>,
+    /// Why the last attempt has ended; kept until another one is ready.
+    pub fault: Option<LinkFault>,
+}
+
+impl<E: LinkEnd + ?Sized> Attempts<E> {
+    pub fn new(side: Side, link: &LinkCore) -> Attempts<E> {
+        Attempts {
+            side,
+            end: None,
+            state: AttemptState::default(),
+            number: 0,
+            misses: 0,
+            backoff: Backoff::new(link.options.reconnect_delay_ms),
+            due: Some(Millis(0)),
+            start_limit: None,
+            fault: None,
+        }
+    }
+
+    /// `None` between two attempts.
+    pub fn call<T>(
+        &mut self,
+        link: &mut LinkCore,
+        scope: &mut LinkScope<'_, '_>,
+        act: impl FnOnce(&mut E, &mut EndContext<'_, '_>) -> T,
+    ) -> Option<T> {
+        let mut cx = EndContext {
+            cx: scope.cx,
+            side: self.side,
+            shared: scope.shared,
+            link,
+            attempt: &mut self.state,
+        };
+        Some(act(self.end.as_deref_mut()?, &mut cx))
+    }
+
+    pub fn end_state(&self) -> Option<EndState<'_>> {
+        self.end.as_deref().map(LinkEnd::state)
+    }
+
+    pub fn is_up(&self) -> bool {
+        self.end.is_some() && self.start_limit.is_none()
+    }
+
+    pub fn is_due(&self, now: Millis) -> bool {
+        self.end.is_none() && self.due.is_some_and(|due| due <= now)
+    }
+
+    pub fn begin(
+        &mut self,
+        end: EndResult<Box<E>>,
+        link: &mut LinkCore,
+        scope: &mut LinkScope<'_, '_>,
+    ) -> EndResult {
+        link.counters.reconnects += u64::from(self.fault.is_some());
+        self.start_limit = Some(scope.cx.now.plus(START_MS_MAX));
+        self.end = Some(end?);
+        self.call(link, scope, E::start).unwrap_or(Ok(()))
+    }
+
+    /// Calls what is due, and notes when the end has become ready.
+    pub fn poll(&mut self, link: &mut LinkCore, scope: &mut LinkScope<'_, '_>) -> EndResult {
+        let now = scope.cx.now;
+        let deadline = self.end.as_deref().and_then(LinkEnd::deadline);
+        if deadline.is_some_and(|at| at <= now) {
+            self.call(link, scope, E::tick).transpose()?;
+        }
+        let (Some(state), Some(limit)) = (self.end_state(), self.start_limit) else {
+            return Ok(());
+        };
+        if state != EndState::Starting {
+            (self.start_limit, self.fault, self.misses) = (None, None, 0);
+            self.backoff.succeeded(now);
+        } else if limit <= now {
+            let seconds = START_MS_MAX / 1000;
+            return Err(LinkFault(format!("not ready after {seconds} s")));
+        }
+        Ok(())
+    }
+
+    /// Of a running attempt.
+    pub fn deadline(&self) -> Option<Millis> {
+        let own = self.end.as_deref()?.deadline();
+        own.into_iter().chain(self.start_limit).min()
+    }
+
+    pub fn time_skipped(&mut self, ms: u64) {
+        self.start_limit = self.start_limit.map(|limit| limit.plus(ms));
+        if let Some(end) = &mut self.end {
+            end.time_skipped(ms);
+        }
+    }
+
+    /// Ends the attempt. The next one is due at once.
+    pub fn stop(&mut self, link: &mut LinkCore, scope: &mut LinkScope<'_, '_>) {
+        self.call(link, scope, |end, cx| {
+            end.stop(cx);
+            while let Some((session, _)) = cx.attempt.sessions.last() {
+                cx.close(*session);
+            }
+        });
+        self.end = None;
+        self.state = AttemptState::default();
+        self.due = Some(Millis(0));
+    }
+
+    /// Forgets earlier faults.
+    pub fn reset(&mut self) {
+        self.backoff.reset();
+        (self.fault, self.misses) = (None, 0);
+    }
+
+    /// Plans the attempt after one that was stopped for a fault.
+    pub fn retry_after(&mut self, fault: LinkFault, link: &LinkCore, cx: &mut Context<'_>) {
+        self.fault = Some(fault);
+        self.number += 1;
+        self.misses += 1;
+        let was_ready = self.start_limit.is_none();
+        if !was_ready && self.misses < link.plan.uri_count(self.side) {
+            self.due = Some(cx.now);
+            return;
+        }
+        self.misses = 0;
+        let retries = link.options.reconnect_delay_ms > 0;
+        self.due = retries.then(|| self.backoff.failed(cx.now, (cx.entropy)()));
+    }
+}

@@ -1,0 +1,9 @@
+//! Ends in this broker. They have no connection and no user: the creator's permissions are checked when a
+//! bridge is defined.
+
+mod session;
+mod source;
+mod target;
+
+pub use source::LocalSource;
+pub use target::LocalTarget;

@@ -1,0 +1,248 @@
+//! A consumer of a queue of this broker.
+
+use amqp::{PropertiesRef, TableRef};
+use broker::command_batch::{Command, Credit, DeliveryOutcome, Positions};
+use broker::event::{Delivery, Event};
+use broker::id::{ConsumerId, Position, QueueId, Token};
+use broker::topology::QueueType;
+use gateway::amqp::bridged::{self, BridgedError};
+use gateway::language::StoredLanguage;
+
+use super::session::LocalSession;
+use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
+use crate::end_context::{CALL_TOKEN, EndContext};
+use crate::plan::AmqpMessage;
+
+const ATTACH: Token = Token(1);
+const DETACH: Token = Token(2);
+
+pub struct LocalSource {
+    vhost: String,
+    session: Option<LocalSession>,
+    is_ready: bool,
+    queue: Option<(QueueId, QueueType)>,
+    consumer: Option<ConsumerId>,
+    /// An attachment or a detachment is not answered yet.
+    is_changing: bool,
+    /// What the consumer may still receive.
+    credit: usize,
+    is_paused: bool,
+    accepted: Vec<Position>,
+    rejected: Vec<Position>,
+    backlog: Option<u64>,
+}
+
+impl LocalSource {
+    pub fn new(vhost: &str) -> LocalSource {
+        LocalSource {
+            vhost: vhost.into(),
+            session: None,
+            is_ready: false,
+            queue: None,
+            consumer: None,
+            is_changing: false,
+            credit: 0,
+            is_paused: false,
+            accepted: Vec::new(),
+            rejected: Vec::new(),
+            backlog: None,
+        }
+    }
+
+    fn session(&mut self) -> &mut LocalSession {
+        self.session.as_mut().expect("opened at the start")
+    }
+
+    fn command(&mut self, command: Command, cx: &mut EndContext<'_, '_>) {
+        cx.cx.commands.push(self.session().id, command);
+    }
+
+    fn deliver(&mut self, delivery: &Delivery, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.credit = self.credit.saturating_sub(1);
+        let (Some(record), Some((_, queue_type))) = (cx.cx.record(delivery.message), self.queue)
+        else {
+            return Err(LinkFault::new("a stored message cannot be read"));
+        };
+        let (lane, number) = (0, delivery.position.0);
+        let receipt = SourceReceipt { lane, number };
+        if StoredLanguage::of(&record) != StoredLanguage::Amqp {
+            cx.take_record(receipt, &record, delivery.redelivered);
+            return Ok(());
+        }
+        bridged::with_delivered(&record, delivery, queue_type, |properties, body| {
+            let message = AmqpMessage {
+                exchange: record.envelope.address,
+                key: record.envelope.key,
+                redelivered: delivery.redelivered,
+                properties: PropertiesRef::trusted(properties),
+                body,
+            };
+            cx.take_amqp(receipt, &message);
+        });
+        Ok(())
+    }
+
+    fn send_settlements(&mut self, cx: &mut EndContext<'_, '_>) {
+        let reject = DeliveryOutcome::Reject {
+            fallback: None,
+            cause: None,
+        };
+        for (positions, outcome) in [
+            (std::mem::take(&mut self.accepted), DeliveryOutcome::Accept),
+            (std::mem::take(&mut self.rejected), reject),
+        ] {
+            self.settle_positions(positions, outcome, cx);
+        }
+    }
+
+    fn settle_positions(
+        &mut self,
+        positions: Vec<Position>,
+        outcome: DeliveryOutcome,
+        cx: &mut EndContext<'_, '_>,
+    ) {
+        if let Some((queue, _)) = self.queue.filter(|_| !positions.is_empty()) {
+            (cx.cx).settle(
+                self.session().id,
+                queue,
+                Positions::Many(positions),
+                outcome,
+            );
+        }
+    }
+
+    /// Attaches or detaches the consumer, as the plan wants it.
+    fn follow_plan(&mut self, cx: &mut EndContext<'_, '_>) -> Result<(), BridgedError> {
+        let command = match (&cx.attempt.calls.consumer, self.consumer) {
+            (Some(wanted), None) => {
+                let queue = bridged::queue(cx.cx.names, &wanted.queue, self.session().id)?;
+                let arguments = TableRef::parse(&wanted.arguments).unwrap_or_default();
+                let options = bridged::consumer_options(queue, arguments, cx.cx.now)?;
+                self.queue = Some((queue.id, queue.spec.queue_type));
+                Command::Attach {
+                    token: ATTACH,
+                    consumer: *self.consumer.insert(cx.cx.new_consumer()),
+                    queue: queue.id,
+                    options,
+                }
+            }
+            (None, Some(consumer)) => {
+                (self.consumer, self.credit) = (None, 0);
+                let token = DETACH;
+                Command::Detach { token, consumer }
+            }
+            (Some(_), Some(_)) | (None, None) => {
+                self.is_ready = cx.attempt.calls.is_ready;
+                return Ok(());
+            }
+        };
+        self.is_changing = true;
+        self.command(command, cx);
+        Ok(())
+    }
+
+    /// Credit counts messages. Their bytes are limited by pausing the session.
+    fn ask_for_more(&mut self, cx: &mut EndContext<'_, '_>) {
+        let must_pause = cx.is_overfull() || cx.link.is_draining;
+        if std::mem::replace(&mut self.is_paused, must_pause) != must_pause {
+            let command = match must_pause {
+                true => Command::Pause,
+                false => Command::Resume,
+            };
+            self.command(command, cx);
+        }
+        let more = cx.room().saturating_sub(self.credit);
+        if let Some(consumer) = self.consumer.filter(|_| more > 0) {
+            self.credit += more;
+            let credit = Credit::Add(more as u32);
+            self.command(Command::Credit { consumer, credit }, cx);
+        }
+    }
+}
+
+impl LinkEnd for LocalSource {
+    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.session = Some(LocalSession::open(&self.vhost, cx)?);
+        Ok(())
+    }
+
+    fn state(&self) -> EndState<'_> {
+        match self.is_ready {
+            true => EndState::Ready,
+            false => EndState::Starting,
+        }
+    }
+
+    fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
+        match event {
+            Event::Deliver(delivery) => self.deliver(&delivery, cx),
+            Event::Done { token, result, .. } if token == CALL_TOKEN => {
+                self.session().executed(result, cx)
+            }
+            Event::Done { result, .. } => {
+                self.is_changing = false;
+                self.session().enter(cx);
+                let fault = |refusal| LinkFault(BridgedError::from(refusal).text(cx.cx.names));
+                result.map(|_| ()).map_err(fault)
+            }
+            Event::Cancelled { .. } => Err(LinkFault::new("the queue was deleted")),
+            Event::TimedOut { .. } => Err(LinkFault::new("deliveries were not settled in time")),
+            Event::Stored { .. }
+            | Event::Unroutable { .. }
+            | Event::Got { .. }
+            | Event::Ready { .. }
+            | Event::BrowseEnded { .. }
+            | Event::Read { .. }
+            | Event::Removed { .. }
+            | Event::Changed(_) => Ok(()),
+        }
+    }
+
+    fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if self.session().is_busy() {
+            return Ok(());
+        }
+        self.send_settlements(cx);
+        self.ask_for_more(cx);
+        let report = self.queue.and_then(|(id, _)| (cx.cx.queue_report)(id));
+        self.backlog = report.map(|report| report.status.ready);
+        self.session().execute_calls(cx)?;
+        if self.is_changing || self.session().is_busy() {
+            return Ok(());
+        }
+        self.session().enter(cx);
+        (self.follow_plan(cx)).map_err(|error| LinkFault(error.text(cx.cx.names)))
+    }
+
+    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.send_settlements(cx);
+    }
+}
+
+impl Source for LocalSource {
+    fn settle(
+        &mut self,
+        receipt: SourceReceipt,
+        outcome: SourceOutcome,
+        _: &mut EndContext<'_, '_>,
+    ) {
+        match outcome {
+            SourceOutcome::Accepted => self.accepted.push(Position(receipt.number)),
+            SourceOutcome::Rejected => self.rejected.push(Position(receipt.number)),
+            SourceOutcome::Committed => {}
+        }
+    }
+
+    fn can_stage(&self) -> bool {
+        true
+    }
+
+    fn stage(&mut self, receipts: &[SourceReceipt], cx: &mut EndContext<'_, '_>) {
+        let positions = receipts.iter().map(|receipt| Position(receipt.number));
+        self.settle_positions(positions.collect(), DeliveryOutcome::Accept, cx);
+    }
+
+    fn backlog(&self) -> Option<u64> {
+        self.backlog
+    }
+}

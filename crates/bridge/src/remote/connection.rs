@@ -1,0 +1,168 @@
+//! What a source and a target share: the dialled connection with its heartbeats, and the plan's calls.
+
+use amqp::{Method, encode};
+use broker::event::Event;
+use broker::id::{Millis, SessionId};
+
+use super::call_channel::CallChannel;
+use super::client::{PeerClient, PeerEvent};
+use super::{AmqpPeer, CALLS, MESSAGES};
+use crate::end::{EndResult, LinkFault};
+use crate::end_context::EndContext;
+
+/// Heartbeats are sent twice per interval. The peer is given up after two intervals of silence.
+const SILENT_TICKS_MAX: u32 = 4;
+
+/// What an end does with channel 1.
+pub(super) trait MessageChannel {
+    /// Gets [`PeerEvent::Opened`], and the events of channel 1.
+    fn handle(
+        &mut self,
+        event: PeerEvent<'_>,
+        out: ChannelOutput,
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult;
+
+    /// Whether the socket must not be read now.
+    fn is_full(&self, _cx: &EndContext<'_, '_>) -> bool {
+        false
+    }
+}
+
+/// Writes to channel 1.
+#[derive(Clone, Copy)]
+pub(super) struct ChannelOutput(pub SessionId);
+
+impl ChannelOutput {
+    pub fn send(self, method: &Method<'_>, cx: &mut EndContext<'_, '_>) {
+        encode::method(cx.cx.connections.out(self.0), MESSAGES, method);
+    }
+}
+
+pub(super) struct PeerConnection {
+    peer: AmqpPeer,
+    /// From the start on.
+    dialled: Option<(SessionId, PeerClient)>,
+    calls: CallChannel,
+    /// The end of the time for the handshake, then the next heartbeat.
+    due: Option<Millis>,
+    silent_ticks: u32,
+    is_paused: bool,
+}
+
+impl PeerConnection {
+    pub fn new(peer: AmqpPeer) -> PeerConnection {
+        PeerConnection {
+            peer,
+            dialled: None,
+            calls: CallChannel::default(),
+            due: None,
+            silent_ticks: 0,
+            is_paused: false,
+        }
+    }
+
+    pub fn start(&mut self, cx: &mut EndContext<'_, '_>) {
+        let client = PeerClient::new(self.peer.login.clone(), cx.message_bytes_max());
+        self.dialled = Some((cx.dial(&self.peer.endpoint), client));
+        self.due = self.peer.login.timeout_ms.map(|ms| cx.cx.now.plus(ms));
+    }
+
+    /// `None` unless the handshake is complete.
+    pub fn open(&self) -> Option<(ChannelOutput, &PeerClient)> {
+        let (session, client) = self.dialled.as_ref()?;
+        (client.is_open()).then_some((ChannelOutput(*session), client))
+    }
+
+    pub fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) {
+        encode::protocol_header(cx.cx.connections.out(session));
+    }
+
+    pub fn received(
+        &mut self,
+        bytes: &[u8],
+        channel: &mut impl MessageChannel,
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult<usize> {
+        let (session, client) = self.dialled.as_mut().expect("dialled at the start");
+        let (session, mut done) = (*session, 0);
+        self.silent_ticks = 0;
+        while !channel.is_full(cx) {
+            let (consumed, event) = client.step(&bytes[done..], cx.cx.connections.out(session))?;
+            done += consumed;
+            match event {
+                None => return Ok(done),
+                Some(PeerEvent::Handled) => {}
+                Some(PeerEvent::Opened) => {
+                    self.due = next_heartbeat(client, cx.cx.now);
+                    channel.handle(PeerEvent::Opened, ChannelOutput(session), cx)?;
+                    cx.connected(client.cluster_name().map(str::to_owned))?;
+                }
+                Some(PeerEvent::Method(CALLS, method)) => self.calls.answered(method, cx)?,
+                Some(PeerEvent::ChannelClosed(CALLS, error)) => self.calls.closed(&error, cx)?,
+                Some(PeerEvent::Closed(error)) => {
+                    self.calls.closed(&error, cx)?;
+                    return Err(error.into());
+                }
+                Some(event) => channel.handle(event, ChannelOutput(session), cx)?,
+            }
+        }
+        self.is_paused = true;
+        cx.cx.connections.pause_reading(session);
+        Ok(done)
+    }
+
+    pub fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.calls.event(event, cx)
+    }
+
+    pub fn finish(&mut self, channel: &impl MessageChannel, cx: &mut EndContext<'_, '_>) {
+        let Some((session, client)) = &self.dialled else {
+            return;
+        };
+        if self.is_paused && !channel.is_full(cx) {
+            self.is_paused = false;
+            cx.cx.connections.resume_reading(*session);
+        }
+        if client.is_open() {
+            self.calls.send(*session, cx);
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        self.due
+    }
+
+    pub fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let endpoint = &self.peer.endpoint;
+        let Some((ChannelOutput(session), client)) = self.open() else {
+            let text = format!("{endpoint} has not answered within the connection_timeout");
+            return Err(LinkFault(text));
+        };
+        if self.silent_ticks >= SILENT_TICKS_MAX {
+            let seconds = client.heartbeat_ms() * 2 / 1000;
+            let text = format!("{endpoint} has sent no heartbeat for {seconds} s");
+            return Err(LinkFault(text));
+        }
+        self.due = next_heartbeat(client, cx.cx.now);
+        self.silent_ticks += u32::from(!self.is_paused);
+        if cx.cx.connections.unsent(session) == 0 {
+            encode::heartbeat(cx.cx.connections.out(session));
+        }
+        Ok(())
+    }
+
+    pub fn time_skipped(&mut self, ms: u64) {
+        self.due = self.due.map(|due| due.plus(ms));
+    }
+
+    pub fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
+        if let Some((session, client)) = &mut self.dialled {
+            client.close(cx.cx.connections.out(*session));
+        }
+    }
+}
+
+fn next_heartbeat(client: &PeerClient, now: Millis) -> Option<Millis> {
+    (client.heartbeat_ms() > 0).then(|| now.plus(client.heartbeat_ms() / 2))
+}

@@ -1,0 +1,254 @@
+//! A publisher with confirms in another broker.
+//!
+//! Every message is mandatory. A return from a named queue ends the attempt, and the next one declares the queue
+//! again. Other returns are only counted.
+
+use std::collections::VecDeque;
+
+use amqp::error::SHORT_STRING_MAX;
+use amqp::{DeliveryTag, Method, encode};
+use broker::event::Event;
+use broker::id::{Millis, SessionId};
+use broker::record::Record;
+use gateway::amqp::with_native;
+
+use super::client::{PeerEvent, unexpected};
+use super::connection::{ChannelOutput, MessageChannel, PeerConnection};
+use super::{AmqpPeer, MESSAGES};
+use crate::calls::CallError;
+use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
+use crate::end_context::EndContext;
+use crate::route::TargetRoute;
+
+/// Beyond it, further messages wait in the window for the next confirm.
+const UNSENT_BYTES_MAX: usize = 1 << 20;
+/// Of a content header, before its properties.
+const HEADER_BYTES: usize = 12;
+
+pub(crate) struct AmqpTarget {
+    connection: PeerConnection,
+    channel: Publishing,
+}
+
+struct Publishing {
+    route: TargetRoute,
+    is_ready: bool,
+    /// Whether the peer has ever answered `confirm.select`.
+    has_confirms: bool,
+    /// By delivery tag; `None` if it is answered. The first one is not answered.
+    unconfirmed: VecDeque<Option<MessageNumber>>,
+    first_tag: u64,
+}
+
+impl AmqpTarget {
+    pub fn new(peer: AmqpPeer, route: TargetRoute) -> AmqpTarget {
+        AmqpTarget {
+            connection: PeerConnection::new(peer),
+            channel: Publishing {
+                route,
+                is_ready: false,
+                has_confirms: false,
+                unconfirmed: VecDeque::new(),
+                first_tag: 1,
+            },
+        }
+    }
+}
+
+impl MessageChannel for Publishing {
+    fn handle(
+        &mut self,
+        event: PeerEvent<'_>,
+        out: ChannelOutput,
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult {
+        match event {
+            PeerEvent::Opened => self.open(out, cx),
+            PeerEvent::Method(_, method) => self.method(&method, cx)?,
+            PeerEvent::Content(content) => match content.method {
+                Method::BasicReturn { .. } => self.returned(cx)?,
+                method => return Err(unexpected(&method)),
+            },
+            PeerEvent::TooLarge(_) => self.returned(cx)?,
+            PeerEvent::ChannelClosed(_, error) if !self.unconfirmed.is_empty() => {
+                self.refused_with_channel(&error, cx);
+                self.open(out, cx);
+            }
+            PeerEvent::ChannelClosed(_, error) | PeerEvent::Closed(error) => {
+                return Err(error.into());
+            }
+            PeerEvent::Handled => {}
+        }
+        Ok(())
+    }
+}
+
+impl Publishing {
+    fn open(&mut self, out: ChannelOutput, cx: &mut EndContext<'_, '_>) {
+        self.first_tag = 1;
+        out.send(&Method::ChannelOpen, cx);
+        out.send(&Method::ConfirmSelect { nowait: false }, cx);
+    }
+
+    fn method(&mut self, method: &Method<'_>, cx: &mut EndContext<'_, '_>) -> EndResult {
+        match *method {
+            Method::ConfirmSelectOk => self.has_confirms = true,
+            Method::BasicAck {
+                delivery_tag,
+                multiple,
+            } => self.answered(delivery_tag, multiple, |number| cx.confirm(number))?,
+            Method::BasicNack {
+                delivery_tag,
+                multiple,
+                ..
+            } => {
+                let reason = "the peer refuses a message: its queue is full or unavailable";
+                self.answered(delivery_tag, multiple, |number| cx.refuse(number, reason))?;
+            }
+            _ => return Err(unexpected(method)),
+        }
+        Ok(())
+    }
+
+    fn answered(
+        &mut self,
+        DeliveryTag(tag): DeliveryTag,
+        multiple: bool,
+        act: impl FnMut(MessageNumber),
+    ) -> EndResult {
+        let count = self.unconfirmed.len() as u64;
+        let end = match (tag, multiple) {
+            (0, true) => count,
+            _ => tag.saturating_sub(self.first_tag - 1),
+        };
+        if end > count {
+            return Err(LinkFault::new(
+                "the peer has confirmed a message that was not sent",
+            ));
+        }
+        let start = if multiple { 0 } else { end.saturating_sub(1) };
+        let answered = self.unconfirmed.range_mut(start as usize..end as usize);
+        answered.filter_map(Option::take).for_each(act);
+        while self.unconfirmed.pop_front_if(|it| it.is_none()).is_some() {
+            self.first_tag += 1;
+        }
+        Ok(())
+    }
+
+    /// The confirm of this message follows.
+    fn returned(&self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if let Some(queue) = self.route.queue() {
+            return Err(LinkFault(format!("queue '{queue}' was deleted")));
+        }
+        cx.counters().unroutable += 1;
+        Ok(())
+    }
+
+    /// The error does not say which message has caused it. Sending them one at a time shows that.
+    fn refused_with_channel(&mut self, error: &CallError, cx: &mut EndContext<'_, '_>) {
+        let numbers = Vec::from_iter(self.unconfirmed.drain(..).flatten());
+        match numbers[..] {
+            [only] => cx.refuse(only, &error.text),
+            _ => numbers.into_iter().for_each(|number| cx.repeat(number)),
+        }
+    }
+}
+
+impl LinkEnd for AmqpTarget {
+    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.connection.start(cx);
+        Ok(())
+    }
+
+    fn state(&self) -> EndState<'_> {
+        match self.connection.open().filter(|_| self.channel.is_ready) {
+            None => EndState::Starting,
+            Some((_, client)) => client.blockage().map_or(EndState::Ready, EndState::Blocked),
+        }
+    }
+
+    fn opened(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.connection.opened(session, cx);
+        Ok(())
+    }
+
+    fn received(
+        &mut self,
+        _: SessionId,
+        bytes: &[u8],
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult<usize> {
+        self.connection.received(bytes, &mut self.channel, cx)
+    }
+
+    fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.connection.event(event, cx)
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        self.connection.deadline()
+    }
+
+    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.connection.tick(cx)
+    }
+
+    fn time_skipped(&mut self, ms: u64) {
+        self.connection.time_skipped(ms);
+    }
+
+    fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.connection.finish(&self.channel, cx);
+        self.channel.is_ready = self.channel.has_confirms && cx.attempt.calls.is_ready;
+        Ok(())
+    }
+
+    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.connection.stop(cx);
+    }
+}
+
+impl Target for AmqpTarget {
+    fn has_room(&self, _: &Record<'_>, cx: &EndContext<'_, '_>) -> bool {
+        self.connection.open().is_some_and(|(out, _)| {
+            self.channel.unconfirmed.is_empty()
+                || cx.cx.connections.unsent(out.0) < UNSENT_BYTES_MAX
+        })
+    }
+
+    fn send(
+        &mut self,
+        number: MessageNumber,
+        record: &Record<'_>,
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult {
+        let (ChannelOutput(session), client) = self.connection.open().expect("it has room");
+        let frame_max = client.frame_max();
+        let (exchange, routing_key) = self.channel.route.of(record);
+        let publish = Method::BasicPublish {
+            exchange,
+            routing_key,
+            mandatory: true,
+            immediate: false,
+        };
+        with_native(record, |properties, body| {
+            if exchange.len().max(routing_key.len()) > SHORT_STRING_MAX {
+                cx.refuse(
+                    number,
+                    "the exchange or the routing key has more than 255 bytes",
+                );
+            } else if HEADER_BYTES + properties.len() > frame_max.payload_max() as usize {
+                // The peer would close the connection, and name no message.
+                cx.refuse(
+                    number,
+                    "the properties of a message are larger than frame_max",
+                );
+            } else {
+                let out = cx.cx.connections.out(session);
+                encode::content(out, MESSAGES, &publish, properties, body, frame_max);
+                self.channel.unconfirmed.push_back(Some(number));
+            }
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,230 @@
+//! The value of a shovel's parameter, with RabbitMQ's keys.
+
+use gateway::bridges::BridgeUri;
+use serde_json::Value;
+
+use super::keys::Keys;
+use super::properties::PublishProperties;
+use crate::plan::LinkAckMode;
+use crate::route::TargetRoute;
+use crate::uris::amqp_uris;
+
+const PREFETCH: u64 = 1000;
+const RECONNECT_DELAY_S: f64 = 5.0;
+const DURATION_S_MIN: u64 = 60;
+/// Ten years.
+const SECONDS_MAX: u64 = 315_360_000;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum EndProtocol {
+    /// Local, too, if the URI has no host.
+    Amqp,
+    Local,
+}
+
+impl EndProtocol {
+    const ALL: [EndProtocol; 2] = [EndProtocol::Amqp, EndProtocol::Local];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            EndProtocol::Amqp => "amqp091",
+            EndProtocol::Local => "local",
+        }
+    }
+}
+
+/// The keys that begin with `src-` or `dest-`, as far as both ends have them.
+#[derive(Debug)]
+pub(super) struct EndDefinition {
+    pub protocol: EndProtocol,
+    /// Not empty.
+    pub uris: Vec<BridgeUri>,
+    pub queue: Option<String>,
+    pub exchange: Option<String>,
+    pub key: Option<String>,
+    /// An encoded table, for a queue that is missing.
+    pub queue_arguments: Vec<u8>,
+    /// A missing queue is not declared.
+    pub is_predeclared: bool,
+}
+
+/// When a shovel deletes itself.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum DeleteAfter {
+    Never,
+    QueueLength,
+    Count(u64),
+}
+
+#[derive(Debug)]
+pub(super) struct ShovelDefinition {
+    pub source: EndDefinition,
+    pub target: EndDefinition,
+    /// An encoded table.
+    pub consumer_arguments: Vec<u8>,
+    pub consumer_tag: Option<String>,
+    pub prefetch: u16,
+    pub ack_mode: LinkAckMode,
+    pub delete_after: DeleteAfter,
+    pub delete_after_ms: Option<u64>,
+    pub reconnect_delay_ms: u64,
+    pub properties: Option<PublishProperties>,
+    pub adds_forward_headers: bool,
+    pub adds_timestamp_header: bool,
+}
+
+impl ShovelDefinition {
+    pub fn parse(value: &Value) -> Result<ShovelDefinition, String> {
+        let mut keys = Keys::of("a shovel", value)?;
+        let [prefetch, properties, forward_headers, timestamp_header] = [
+            "src-prefetch-count",
+            "dest-publish-properties",
+            "dest-add-forward-headers",
+            "dest-add-timestamp-header",
+        ]
+        .map(|key| keys.or_older(key));
+        let duration_s = keys.number("src-delete-after-duration", DURATION_S_MIN, SECONDS_MAX)?;
+        let properties =
+            (keys.value(properties)).map(|it| PublishProperties::parse(properties, it));
+        let definition = ShovelDefinition {
+            source: EndDefinition::parse("src", &mut keys)?,
+            target: EndDefinition::parse("dest", &mut keys)?,
+            consumer_arguments: keys.table("src-consumer-args")?,
+            consumer_tag: keys.name("src-consumer-name")?,
+            prefetch: keys.number(prefetch, 0, 65_535)?.unwrap_or(PREFETCH) as u16,
+            ack_mode: ack_mode(&mut keys)?,
+            delete_after: delete_after(&mut keys)?,
+            delete_after_ms: duration_s.map(|seconds| seconds * 1000),
+            reconnect_delay_ms: reconnect_delay_ms(&mut keys)?,
+            properties: properties.transpose()?.filter(|it| !it.is_empty()),
+            adds_forward_headers: keys.flag(forward_headers)?,
+            adds_timestamp_header: keys.flag(timestamp_header)?,
+        };
+        // They only protect the parameter from deletion.
+        keys.flag("internal")?;
+        keys.typed("internal_owner", "an object", Value::as_object)?;
+        keys.finish()?;
+        definition.check()?;
+        Ok(definition)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let (source, route) = (&self.source, self.target.route());
+        if source.queue.is_none() && source.exchange.is_none() {
+            return Err("Must specify 'src-exchange' or 'src-queue'".into());
+        }
+        if matches!(self.delete_after, DeleteAfter::Count(_)) && self.ack_mode == LinkAckMode::NoAck
+        {
+            return Err("Cannot specify 'no-ack' and numerical 'delete-after'".into());
+        }
+        let is_shared = |vhost| self.target.local_vhosts().any(|other| other == vhost);
+        if source.queue.is_some()
+            && source.queue.as_deref() == route.queue()
+            && source.local_vhosts().any(is_shared)
+        {
+            return Err("a shovel cannot move the messages of a queue into the same queue".into());
+        }
+        Ok(())
+    }
+}
+
+impl EndDefinition {
+    fn parse(side: &str, keys: &mut Keys<'_>) -> Result<EndDefinition, String> {
+        let key = |name: &str| format!("{side}-{name}");
+        let protocols = EndProtocol::ALL.map(|protocol| (protocol.name(), protocol));
+        let protocol = keys.choice(&key("protocol"), &protocols)?;
+        let protocol = protocol.unwrap_or(EndProtocol::Amqp);
+        let uris = keys.value(&key("uri"));
+        let uris = uris.ok_or_else(|| format!("Key \"{side}-uri\" not found"))?;
+        let end = EndDefinition {
+            protocol,
+            uris: amqp_uris(&key("uri"), uris)?,
+            // RabbitMQ's console sends an empty name for none.
+            queue: keys.name(&key("queue"))?.filter(|name| !name.is_empty()),
+            exchange: keys.name(&key("exchange"))?,
+            key: keys.name(&key("exchange-key"))?,
+            queue_arguments: keys.table(&key("queue-args"))?,
+            is_predeclared: keys.flag(&key("predeclared"))?,
+        };
+        if end.queue.is_some() && end.exchange.is_some() {
+            return Err(format!(
+                "Cannot specify '{side}-exchange' and '{side}-queue'"
+            ));
+        }
+        match protocol {
+            EndProtocol::Amqp => Ok(end),
+            EndProtocol::Local => end.without_hosts(side),
+        }
+    }
+
+    /// RabbitMQ ignores the host of a local end. Only one that cannot mean another broker is accepted.
+    fn without_hosts(mut self, side: &str) -> Result<EndDefinition, String> {
+        for uri in &mut self.uris {
+            if !matches!(uri.host(), None | Some("localhost" | "127.0.0.1" | "::1")) {
+                return Err(format!(
+                    "{side}-uri names another host, but {side}-protocol is local"
+                ));
+            }
+            let written = uri.without_login();
+            let place = written.split('?').next().unwrap_or_default();
+            let path = place.splitn(4, '/').nth(3).map(|path| format!("/{path}"));
+            let local = BridgeUri::parse(&format!("amqp://{}", path.unwrap_or_default()));
+            *uri = local.map_err(|error| error.to_string())?;
+        }
+        Ok(self)
+    }
+
+    /// The URI of an attempt.
+    pub fn uri(&self, attempt: usize) -> &BridgeUri {
+        &self.uris[attempt % self.uris.len()]
+    }
+
+    pub fn local_vhosts(&self) -> impl Iterator<Item = &str> {
+        let local = self.uris.iter().filter(|uri| uri.host().is_none());
+        local.map(vhost_of)
+    }
+
+    /// Of a target.
+    pub fn route(&self) -> TargetRoute {
+        match &self.queue {
+            Some(queue) => TargetRoute::to_queue(queue),
+            None => TargetRoute {
+                exchange: self.exchange.clone(),
+                key: self.key.clone(),
+            },
+        }
+    }
+}
+
+/// As in RabbitMQ, the default is not the virtual host of the shovel.
+pub(super) fn vhost_of(uri: &BridgeUri) -> &str {
+    uri.path().unwrap_or("/")
+}
+
+pub(crate) fn ack_mode(keys: &mut Keys<'_>) -> Result<LinkAckMode, String> {
+    let modes = [
+        ("no-ack", LinkAckMode::NoAck),
+        ("on-publish", LinkAckMode::OnPublish),
+        ("on-confirm", LinkAckMode::OnConfirm),
+    ];
+    keys.choice("ack-mode", &modes)
+        .map(Option::unwrap_or_default)
+}
+
+pub(crate) fn reconnect_delay_ms(keys: &mut Keys<'_>) -> Result<u64, String> {
+    let seconds = keys.typed("reconnect-delay", "a number of seconds", |value| {
+        (value.as_f64()).filter(|seconds| (0.0..=SECONDS_MAX as f64).contains(seconds))
+    })?;
+    Ok((seconds.unwrap_or(RECONNECT_DELAY_S) * 1000.0).ceil() as u64)
+}
+
+fn delete_after(keys: &mut Keys<'_>) -> Result<DeleteAfter, String> {
+    let key = keys.or_older("src-delete-after");
+    let expected = "a number greater than or equal to 0, \"never\" or \"queue-length\"";
+    let after = keys.typed(key, expected, |value| match value.as_str() {
+        Some("never") => Some(DeleteAfter::Never),
+        Some("queue-length") => Some(DeleteAfter::QueueLength),
+        _ => value.as_u64().map(DeleteAfter::Count),
+    });
+    Ok(after?.unwrap_or(DeleteAfter::Never))
+}

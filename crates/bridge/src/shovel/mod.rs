@@ -1,0 +1,264 @@
+//! RabbitMQ's dynamic shovels: one link for each parameter of the component `shovel`.
+//!
+//! Caveat: the count of `src-delete-after` is logged after its messages. If the lead ends in between, the next one
+//! moves that many more.
+
+mod definition;
+mod ends;
+pub(crate) mod keys;
+mod needs;
+mod plan;
+mod progress;
+mod properties;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use broker::command_batch::Command;
+use broker::event::Event;
+use broker::id::{Millis, NamespaceId, SessionId, Token};
+use broker::topology::{
+    ComponentChange, ComponentParameter, TopologyChange, TopologyFact, progress_component,
+};
+use gateway::bridges::{LinkId, LinkKind, SHOVEL};
+use gateway::frontend::Context;
+
+use crate::links::Links;
+use crate::plan::LinkOptions;
+use definition::{DeleteAfter, ShovelDefinition};
+pub use needs::check;
+use plan::ShovelPlan;
+use progress::ShovelProgress;
+
+/// The pause after the broker has refused to log a count or a deletion.
+const RETRY_MS: u64 = 5_000;
+
+struct RunningShovel {
+    parameter: Arc<ComponentParameter>,
+    progress: ShovelProgress,
+    /// Whether `unlogged` contains it.
+    is_unlogged: bool,
+}
+
+pub(crate) struct Shovels {
+    /// It logs counts and deletions, one at a time.
+    session: SessionId,
+    running: BTreeMap<LinkId, RunningShovel>,
+    /// When shovels with a duration end.
+    ends: BTreeSet<(Millis, LinkId)>,
+    unlogged: VecDeque<LinkId>,
+    logging: Option<LinkId>,
+    retry_at: Option<Millis>,
+}
+
+fn link_id(namespace: NamespaceId, name: &Arc<str>) -> LinkId {
+    LinkId {
+        kind: LinkKind::Shovel,
+        namespace,
+        bridge: Arc::clone(name),
+        link: Arc::default(),
+    }
+}
+
+impl Shovels {
+    pub fn new(session: SessionId) -> Shovels {
+        Shovels {
+            session,
+            running: BTreeMap::new(),
+            ends: BTreeSet::new(),
+            unlogged: VecDeque::new(),
+            logging: None,
+            retry_at: None,
+        }
+    }
+
+    pub fn session(&self) -> SessionId {
+        self.session
+    }
+
+    pub fn start(&mut self, links: &mut Links, cx: &Context<'_>) {
+        for namespace in cx.topology.namespaces() {
+            for parameter in cx.topology.scope(namespace.id).parameters_of(SHOVEL) {
+                self.set(namespace.id, Arc::clone(parameter), links, cx);
+            }
+        }
+    }
+
+    pub fn topology_changed(&mut self, fact: &TopologyFact, links: &mut Links, cx: &Context<'_>) {
+        if let TopologyFact::ComponentParameterSet {
+            namespace,
+            parameter,
+        } = fact
+        {
+            let id = || link_id(*namespace, &parameter.name);
+            if *parameter.component == *SHOVEL {
+                self.set(*namespace, Arc::new(parameter.clone()), links, cx);
+            } else if *parameter.component == progress_component(SHOVEL)
+                && !self.running.contains_key(&id())
+            {
+                // An operator has deleted the shovel while its count was being logged.
+                self.unlogged.push_back(id());
+            }
+        } else if let TopologyFact::ComponentParameterRemoved {
+            namespace,
+            component,
+            name,
+        } = fact
+            && **component == *SHOVEL
+        {
+            self.remove(&link_id(*namespace, name), links, cx.now);
+        } else if let TopologyFact::NamespaceClosed { id: namespace } = fact {
+            let ids = self.running.keys().filter(|id| id.namespace == *namespace);
+            for id in Vec::from_iter(ids.cloned()) {
+                self.remove(&id, links, cx.now);
+            }
+        }
+    }
+
+    fn set(
+        &mut self,
+        namespace: NamespaceId,
+        parameter: Arc<ComponentParameter>,
+        links: &mut Links,
+        cx: &Context<'_>,
+    ) {
+        let (id, is_paused) = (link_id(namespace, &parameter.name), parameter.paused);
+        let known = self.running.get(&id).map(|it| &it.parameter);
+        if known.is_none_or(|it| it.value != parameter.value || it.creator != parameter.creator) {
+            self.remove(&id, links, cx.now);
+            self.add(id.clone(), parameter, links, cx);
+        }
+        links.set_paused(&id, is_paused, cx.now);
+    }
+
+    fn add(
+        &mut self,
+        id: LinkId,
+        parameter: Arc<ComponentParameter>,
+        links: &mut Links,
+        cx: &Context<'_>,
+    ) {
+        let vhost = cx.topology.namespace_name(id.namespace);
+        let label = format!("shovel {:?} in vhost {vhost:?}", parameter.name);
+        let value = serde_json::from_str(parameter.value.expose()).unwrap_or_default();
+        let definition = match ShovelDefinition::parse(&value) {
+            Ok(definition) => definition,
+            Err(reason) => {
+                let line = format!("{label} does not run: {}", reason.escape_debug());
+                return links.shared.log_lines.push(line);
+            }
+        };
+        let logged = ShovelProgress::logged(&parameter, cx.topology.scope(id.namespace));
+        let progress = logged.unwrap_or(ShovelProgress {
+            remaining: match definition.delete_after {
+                DeleteAfter::Count(count) => Some(count),
+                DeleteAfter::Never | DeleteAfter::QueueLength => None,
+            },
+            until: definition.delete_after_ms.map(|ms| cx.now.plus(ms)),
+        });
+        let options = LinkOptions {
+            label,
+            ack_mode: definition.ack_mode,
+            prefetch: definition.prefetch,
+            reconnect_delay_ms: definition.reconnect_delay_ms,
+        };
+        let plan = ShovelPlan::new(
+            definition,
+            Arc::clone(&parameter),
+            vhost,
+            progress.remaining,
+        );
+        links.add(id.clone(), options, Box::new(plan), cx.now);
+        let shovel = RunningShovel {
+            parameter,
+            progress,
+            is_unlogged: false,
+        };
+        self.running.insert(id.clone(), shovel);
+        if let Some(until) = progress.until {
+            self.ends.insert((until, id.clone()));
+            self.mark_unlogged(id);
+        }
+    }
+
+    fn remove(&mut self, id: &LinkId, links: &mut Links, now: Millis) {
+        let Some(shovel) = self.running.remove(id) else {
+            return;
+        };
+        links.remove(id, now);
+        if let Some(until) = shovel.progress.until {
+            self.ends.remove(&(until, id.clone()));
+        }
+        if shovel.is_unlogged {
+            self.unlogged.retain(|other| other != id);
+        }
+    }
+
+    fn mark_unlogged(&mut self, id: LinkId) {
+        let shovel = self.running.get_mut(&id);
+        if shovel.is_some_and(|it| !std::mem::replace(&mut it.is_unlogged, true)) {
+            self.unlogged.push_back(id);
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        let end = self.ends.first().map(|(at, _)| *at);
+        end.into_iter().chain(self.retry_at).min()
+    }
+
+    pub fn tick(&mut self, now: Millis) {
+        self.retry_at.take_if(|at| *at <= now);
+        while self.ends.first().is_some_and(|(at, _)| *at <= now) {
+            let (_, id) = self.ends.pop_first().expect("just found");
+            self.mark_unlogged(id);
+        }
+    }
+
+    pub fn event(&mut self, event: &Event, links: &mut Links, cx: &Context<'_>) {
+        if let Event::Done { result, .. } = event
+            && let Some(id) = self.logging.take()
+            && let Err(refusal) = result
+            && self.running.contains_key(&id)
+        {
+            let line = format!("shovel {:?} cannot log its progress: {refusal}", id.bridge);
+            links.shared.log_lines.push(line);
+            self.retry_at = Some(cx.now.plus(RETRY_MS));
+            self.mark_unlogged(id);
+        }
+    }
+
+    pub fn finish(&mut self, links: &mut Links, cx: &mut Context<'_>) {
+        for (id, remaining) in links.take_progress() {
+            if let Some(shovel) = self.running.get_mut(&id) {
+                shovel.progress.remaining = Some(remaining);
+                self.mark_unlogged(id);
+            }
+        }
+        if self.logging.is_none()
+            && self.retry_at.is_none()
+            && let Some(id) = self.unlogged.pop_front()
+        {
+            let change = TopologyChange::Component(self.change_of(&id, cx.now));
+            (cx.commands).push(
+                self.session,
+                Command::change(Token(0), id.namespace, change),
+            );
+            self.logging = Some(id);
+        }
+    }
+
+    fn change_of(&mut self, id: &LinkId, now: Millis) -> ComponentChange {
+        let delete = |component: &str| ComponentChange::Delete {
+            component: component.into(),
+            name: Arc::clone(&id.bridge),
+        };
+        let Some(shovel) = self.running.get_mut(id) else {
+            return delete(&progress_component(SHOVEL));
+        };
+        shovel.is_unlogged = false;
+        match shovel.progress.is_complete(now) {
+            true => delete(SHOVEL),
+            false => ComponentChange::Set(shovel.progress.to_parameter(&shovel.parameter)),
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! What the creator of a shovel must be allowed to do: all that a client would need in its place.
+
+use amqp::TableRef;
+use broker::topology::Action;
+use gateway::bridges::{BridgeNeeds, LocalAccess};
+use serde_json::Value;
+
+use super::definition::{EndDefinition, ShovelDefinition};
+
+/// Checks the value of a shovel's parameter. An error quotes no URI.
+pub fn check(value: &Value) -> Result<BridgeNeeds, String> {
+    let ShovelDefinition { source, target, .. } = ShovelDefinition::parse(value)?;
+    let read = (
+        Action::Read,
+        source.queue.clone().or(source.exchange.clone()),
+    );
+    let write = (Action::Write, target.route().exchange);
+    let mut needs = BridgeNeeds::default();
+    for (end, access) in [(&source, read), (&target, write)] {
+        let mut accesses = to_declare(end);
+        accesses.push(access);
+        for vhost in end.local_vhosts() {
+            let local = accesses.iter().cloned().map(|(action, name)| LocalAccess {
+                vhost: vhost.into(),
+                action,
+                name,
+            });
+            needs.local.extend(local);
+        }
+        let remote = end.uris.iter().filter(|uri| uri.host().is_some());
+        needs.remote.extend(remote.cloned());
+    }
+    Ok(needs)
+}
+
+fn to_declare(end: &EndDefinition) -> Vec<(Action, Option<String>)> {
+    if end.queue.is_none() || end.is_predeclared {
+        return Vec::new();
+    }
+    let mut accesses = vec![(Action::Configure, end.queue.clone())];
+    let arguments = TableRef::parse(&end.queue_arguments).unwrap_or_default();
+    let dead_letters = arguments.find("x-dead-letter-exchange");
+    if let Some(exchange) = dead_letters.and_then(|value| value.as_long_string()) {
+        accesses.push((Action::Read, end.queue.clone()));
+        accesses.push((
+            Action::Write,
+            Some(String::from_utf8_lossy(exchange).into()),
+        ));
+    }
+    accesses
+}

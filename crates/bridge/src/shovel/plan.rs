@@ -1,0 +1,234 @@
+//! What a shovel declares at its ends, and how it changes messages.
+
+use std::sync::Arc;
+
+use amqp::client::{bind, declare_with, exclusive, passive};
+use amqp::{AmqpValueRef, Method, ReplyCode, Table, TableRef};
+use broker::id::Millis;
+use broker::topology::ComponentParameter;
+use gateway::amqp::{DEFAULT_CLUSTER_NAME, given_cluster_name};
+use gateway::bridges::{EndStatus, LinkStatus};
+use gateway::frontend::Context;
+
+use super::definition::{DeleteAfter, EndDefinition, ShovelDefinition};
+use crate::calls::{CallAnswer, Calls, SourceConsumer};
+use crate::edit::{prepend_to_header, with_header};
+use crate::end::{EndResult, LinkFault, Side, Source, Target};
+use crate::plan::{AmqpMessage, LinkPlan, MessageEdit};
+
+pub(super) struct ShovelPlan {
+    pub definition: ShovelDefinition,
+    pub parameter: Arc<ComponentParameter>,
+    pub vhost: String,
+    pub connection_name: String,
+    /// The messages that this link may still move, as of its start.
+    quota: Option<u64>,
+    /// These two are by [`Side`].
+    attempts: [usize; 2],
+    has_declared: [bool; 2],
+    /// The queue through which an exchange is read.
+    own_queue: String,
+    /// The encoded entry for `x-shovelled`.
+    forward_entry: Vec<u8>,
+}
+
+impl ShovelPlan {
+    pub fn new(
+        definition: ShovelDefinition,
+        parameter: Arc<ComponentParameter>,
+        vhost: &str,
+        quota: Option<u64>,
+    ) -> ShovelPlan {
+        ShovelPlan {
+            definition,
+            connection_name: format!("Shovel {}", parameter.name),
+            parameter,
+            vhost: vhost.into(),
+            quota,
+            attempts: [0; 2],
+            has_declared: [false; 2],
+            own_queue: String::new(),
+            forward_entry: Vec::new(),
+        }
+    }
+
+    fn end(&self, side: Side) -> &EndDefinition {
+        match side {
+            Side::Source => &self.definition.source,
+            Side::Target => &self.definition.target,
+        }
+    }
+
+    fn begin_attempt(&mut self, side: Side, attempt: usize, cx: &Context<'_>) {
+        self.attempts[side as usize] = attempt;
+        self.has_declared[side as usize] = false;
+        if !self.definition.adds_forward_headers {
+            return;
+        }
+        let (source, target) = (&self.definition.source, &self.definition.target);
+        let cluster = given_cluster_name(cx.topology);
+        let mut entry = Table::new()
+            .with(
+                "shovelled-by",
+                cluster.as_deref().unwrap_or(DEFAULT_CLUSTER_NAME),
+            )
+            .with("shovel-type", "dynamic")
+            .with("shovel-name", &*self.parameter.name)
+            .with("shovel-vhost", &*self.vhost)
+            .with("src-uri", source.uri(self.attempts[0]).without_login())
+            .with("dest-uri", target.uri(self.attempts[1]).without_login());
+        let source_key = (source.exchange.as_ref()).map(|_| source.key.as_deref().unwrap_or(""));
+        for (key, name) in [
+            ("src-queue", source.queue.as_deref()),
+            ("src-exchange", source.exchange.as_deref()),
+            ("src-exchange-key", source_key),
+            ("dest-exchange", target.exchange.as_deref()),
+            ("dest-exchange-key", target.key.as_deref()),
+            ("dest-queue", target.queue.as_deref()),
+        ] {
+            if let Some(name) = name {
+                entry = entry.with(key, name);
+            }
+        }
+        self.forward_entry = entry.to_bytes();
+    }
+
+    fn source_answered(&mut self, answer: Option<Method<'_>>, calls: &mut Calls) -> EndResult {
+        let source = &self.definition.source;
+        let (queue, length) = match (answer, &source.exchange) {
+            (Some(Method::QueueDeclareOk { queue, .. }), Some(exchange)) => {
+                self.own_queue = queue.into();
+                calls.call(&bind(queue, exchange, source.key.as_deref().unwrap_or("")));
+                return Ok(());
+            }
+            (Some(Method::QueueBindOk), Some(_)) => (self.own_queue.clone(), 0),
+            (Some(Method::QueueDeclareOk { message_count, .. }), None) => {
+                (source.queue.clone().unwrap_or_default(), message_count)
+            }
+            _ => {
+                return Err(LinkFault::new(
+                    "the peer has given a wrong answer to a declaration",
+                ));
+            }
+        };
+        if self.definition.delete_after == DeleteAfter::QueueLength {
+            self.quota.get_or_insert(length.into());
+        }
+        calls.consume(SourceConsumer {
+            queue,
+            tag: self.definition.consumer_tag.clone().unwrap_or_default(),
+            arguments: self.definition.consumer_arguments.clone(),
+        });
+        Ok(())
+    }
+
+    fn end_status(&self, side: Side) -> EndStatus {
+        let end = self.end(side);
+        let shared = |name: &Option<String>| name.as_deref().map(Arc::from);
+        EndStatus {
+            protocol: end.protocol.name(),
+            uri: Some(end.uri(self.attempts[side as usize]).clone()),
+            queue: shared(&end.queue),
+            exchange: shared(&end.exchange),
+            routing_key: shared(&end.key),
+            topic: None,
+            consumer_tag: shared(&self.definition.consumer_tag).filter(|_| side == Side::Source),
+        }
+    }
+}
+
+impl LinkPlan for ShovelPlan {
+    fn source(&mut self, attempt: usize, cx: &Context<'_>) -> EndResult<Box<dyn Source>> {
+        self.begin_attempt(Side::Source, attempt, cx);
+        self.new_source(attempt, cx)
+    }
+
+    fn target(&mut self, attempt: usize, cx: &Context<'_>) -> EndResult<Box<dyn Target>> {
+        self.begin_attempt(Side::Target, attempt, cx);
+        self.new_target(attempt, cx)
+    }
+
+    fn uri_count(&self, side: Side) -> usize {
+        self.end(side).uris.len()
+    }
+
+    fn describe(&self, status: &mut LinkStatus) {
+        status.source = self.end_status(Side::Source);
+        status.target = self.end_status(Side::Target);
+    }
+
+    fn connected(&mut self, side: Side, calls: &mut Calls, _: &mut Context<'_>) -> EndResult {
+        let end = self.end(side);
+        match (side, &end.queue, end.exchange.as_deref()) {
+            (_, Some(queue), _) => calls.call(&passive(queue)),
+            (Side::Source, None, _) => calls.call(&exclusive("")),
+            (Side::Target, None, None | Some("")) => calls.ready(),
+            (Side::Target, None, Some(exchange)) => calls.call(&Method::ExchangeDeclare {
+                exchange,
+                kind: "direct",
+                passive: true,
+                durable: false,
+                auto_delete: false,
+                internal: false,
+                nowait: false,
+                arguments: TableRef::EMPTY,
+            }),
+        }
+        Ok(())
+    }
+
+    fn answered(
+        &mut self,
+        side: Side,
+        answer: CallAnswer<'_>,
+        calls: &mut Calls,
+        _: &mut Context<'_>,
+    ) -> EndResult {
+        let is_first = !std::mem::replace(&mut self.has_declared[side as usize], true);
+        let end = self.end(side);
+        if let (Err(error), Some(queue)) = (&answer, &end.queue)
+            && error.is(ReplyCode::NotFound)
+            && is_first
+            && !end.is_predeclared
+        {
+            let arguments = TableRef::parse(&end.queue_arguments).unwrap_or_default();
+            calls.call(&declare_with(queue, arguments));
+            return Ok(());
+        }
+        match side {
+            Side::Source => self.source_answered(answer?, calls),
+            Side::Target => answer.map(|_| calls.ready()).map_err(Into::into),
+        }
+    }
+
+    fn edits(&self) -> bool {
+        let it = &self.definition;
+        it.properties.is_some() || it.adds_forward_headers || it.adds_timestamp_header
+    }
+
+    fn edit(&mut self, message: &AmqpMessage<'_>, out: &mut Vec<u8>, now: Millis) -> MessageEdit {
+        let mut properties = message.properties.to_properties();
+        if let Some(replacements) = &self.definition.properties {
+            properties = replacements.applied_to(properties);
+        }
+        let (with_path, with_time);
+        if self.definition.adds_forward_headers {
+            let entry = TableRef::parse(&self.forward_entry).expect("encoded by the plan");
+            let headers = properties.headers.unwrap_or_default();
+            with_path = prepend_to_header(headers, "x-shovelled", entry);
+            properties.headers = Some(with_path.as_table());
+        }
+        if self.definition.adds_timestamp_header {
+            let seconds = AmqpValueRef::I64((now.0 / 1000).cast_signed());
+            let headers = properties.headers.unwrap_or_default();
+            with_time = with_header(headers, "x-shovelled-timestamp", seconds);
+            properties.headers = Some(with_time.as_table());
+        }
+        properties.encode(out).expect("all were short strings");
+        MessageEdit::Properties
+    }
+
+    fn quota(&self) -> Option<u64> {
+        self.quota
+    }
+}

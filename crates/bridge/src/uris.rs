@@ -1,0 +1,138 @@
+//! From the URIs of a definition to its ends. No error quotes a URI.
+
+use broker::topology::Topology;
+use gateway::bridges::{BridgeUri, UriScheme};
+use gateway::dial::{Endpoint, EndpointTls};
+use gateway::frontend::{Context, Protocol};
+use serde_json::Value;
+
+use crate::end::{EndResult, LinkFault, Source, Target};
+use crate::local::{LocalSource, LocalTarget};
+use crate::remote::{AmqpLogin, AmqpPeer, AmqpSource, AmqpTarget};
+use crate::route::TargetRoute;
+
+/// Of one end.
+const URIS_MAX: usize = 16;
+
+/// The options that [`endpoint`] reads. `fail_if_no_peer_cert` is usual in RabbitMQ's URIs, and always holds
+/// for a client.
+pub(crate) const TLS_OPTIONS: [&str; 6] = [
+    "cacertfile",
+    "certfile",
+    "keyfile",
+    "server_name_indication",
+    "verify",
+    "fail_if_no_peer_cert",
+];
+
+/// One URI or a list of them, under `key`.
+pub(crate) fn parse_uris(key: &str, value: &Value) -> Result<Vec<BridgeUri>, String> {
+    let listed = match value {
+        Value::Array(listed) => listed.as_slice(),
+        single => std::slice::from_ref(single),
+    };
+    if listed.is_empty() || listed.len() > URIS_MAX {
+        return Err(format!("{key} should have 1 to {URIS_MAX} URIs"));
+    }
+    let parse = |value: &Value| match value.as_str().map(BridgeUri::parse) {
+        None => Err(format!("{key} should be a URI or a list of URIs")),
+        Some(parsed) => parsed.map_err(|error| format!("{key} is not a valid URI: {error}")),
+    };
+    listed.iter().map(parse).collect()
+}
+
+/// The same for ends that are local or speak AMQP, with their options checked.
+pub(crate) fn amqp_uris(key: &str, value: &Value) -> Result<Vec<BridgeUri>, String> {
+    let uris = parse_uris(key, value)?;
+    let checked = uris.iter().try_for_each(check_amqp);
+    checked.map_err(|reason| format!("{key} is not a valid URI: {reason}"))?;
+    Ok(uris)
+}
+
+fn check_amqp(uri: &BridgeUri) -> Result<(), String> {
+    if !matches!(uri.scheme(), UriScheme::Amqp | UriScheme::Amqps) {
+        return Err("an AMQP end begins with amqp:// or amqps://".into());
+    }
+    if uri.host().is_none() {
+        return match uri.options().next() {
+            Some(_) => Err("a URI without a host has no options".into()),
+            None => Ok(()),
+        };
+    }
+    endpoint(uri)?;
+    AmqpLogin::of(uri, uri.path().unwrap_or("/"), "").map(|_| ())
+}
+
+/// Where a URI with a host is dialled, for an administrator. Other options than those of TLS are not checked.
+pub fn endpoint(uri: &BridgeUri) -> Result<Endpoint, String> {
+    let protocol = match uri.scheme() {
+        UriScheme::Amqp | UriScheme::Amqps => Protocol::Amqp,
+        UriScheme::Tcp | UriScheme::Ssl => Protocol::Openwire,
+        UriScheme::Rocketmq | UriScheme::Rocketmqs => Protocol::Rocketmq,
+    };
+    let host = uri.host().ok_or("it has no host")?;
+    let mut endpoint = Endpoint::new(protocol, host, uri.port());
+    if !uri.scheme().uses_tls() {
+        return match TLS_OPTIONS.iter().find(|name| uri.option(name).is_some()) {
+            Some(name) => Err(format!("the option {name} needs a scheme with TLS")),
+            None => Ok(endpoint),
+        };
+    }
+    let text = |name| uri.option(name).map(Box::from);
+    endpoint.tls = Some(EndpointTls {
+        ca_file: text("cacertfile"),
+        certificate_file: text("certfile"),
+        key_file: text("keyfile"),
+        server_name: text("server_name_indication"),
+        skips_verification: match uri.option("verify") {
+            None | Some("verify_peer") => false,
+            Some("verify_none") => true,
+            Some(_) => return Err("the option verify is verify_peer or verify_none".into()),
+        },
+    });
+    Ok(endpoint)
+}
+
+/// Whether the creator of a definition is a user who is no administrator. A bridge outlives its creator.
+pub(crate) fn needs_allow_list(creator: Option<&str>, topology: &Topology) -> bool {
+    let user = creator.and_then(|name| topology.user(name));
+    user.is_some_and(|user| !user.tags.iter().any(|tag| &**tag == "administrator"))
+}
+
+/// A virtual host of this broker, or of one that speaks AMQP.
+pub struct EndPlace<'a> {
+    /// Without a host it is local.
+    pub uri: &'a BridgeUri,
+    /// Replaces the path of the URI.
+    pub vhost: &'a str,
+    /// Of the definition.
+    pub creator: Option<&'a str>,
+    /// What the peer shows to its operators.
+    pub connection_name: &'a str,
+}
+
+impl EndPlace<'_> {
+    pub fn source(&self, cx: &Context<'_>) -> EndResult<Box<dyn Source>> {
+        Ok(match self.uri.host() {
+            None => Box::new(LocalSource::new(self.vhost)),
+            Some(_) => Box::new(AmqpSource::new(self.peer(cx).map_err(LinkFault)?)),
+        })
+    }
+
+    pub fn target(&self, route: TargetRoute, cx: &Context<'_>) -> EndResult<Box<dyn Target>> {
+        Ok(match self.uri.host() {
+            None => Box::new(LocalTarget::new(self.vhost, route)),
+            Some(_) => Box::new(AmqpTarget::new(self.peer(cx).map_err(LinkFault)?, route)),
+        })
+    }
+
+    fn peer(&self, cx: &Context<'_>) -> Result<AmqpPeer, String> {
+        Ok(AmqpPeer {
+            endpoint: Endpoint {
+                needs_allow_list: needs_allow_list(self.creator, cx.topology),
+                ..endpoint(self.uri)?
+            },
+            login: AmqpLogin::of(self.uri, self.vhost, self.connection_name)?,
+        })
+    }
+}
