@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use api::answer::{DeathRow, MessageRow, PayloadEncoding};
+use api::answer::{DeathRow, MessageRow, PayloadEncoding, RocketmqFields};
 use api::message_request::{DeadLetterReason, MessageSelection, PeekRequest, SelectedMessages};
 use api::question;
 use api::request::ChangeRequest;
@@ -194,11 +194,20 @@ pub fn print_message(row: &MessageRow, format: OutputFormat) {
     // A message that is passing has no id yet.
     let mut place = Vec::from_iter(row.id.clone());
     place.push(format!("received {}", at(Some(row.received_ms))));
-    if !row.exchange.is_empty() {
-        place.push(format!("exchange {}", shown_text(&row.exchange)));
+    // In a queue, a RocketMQ client's message is shown as the consumers there get it.
+    let in_topic = row.rocketmq.as_ref().filter(|it| it.queue_id.is_some());
+    if in_topic.is_none() {
+        if !row.exchange.is_empty() {
+            place.push(format!("exchange {}", shown_text(&row.exchange)));
+        }
+        place.push(format!("key {}", shown_text(&row.routing_key)));
     }
-    place.push(format!("key {}", shown_text(&row.routing_key)));
-    if let Some(fields) = &row.rocketmq {
+    if let Some(fields) = in_topic {
+        let tag = fields.tag.as_deref();
+        place.extend(tag.map(|tag| format!("tag {}", shown_text(tag))));
+        if !fields.keys.is_empty() {
+            place.push(format!("keys {}", shown_text(&fields.keys.join(" "))));
+        }
         place.extend(fields.queue_id.map(|queue| format!("queue {queue}")));
         place.extend(fields.queue_offset.map(|offset| format!("offset {offset}")));
     }
@@ -207,6 +216,32 @@ pub fn print_message(row: &MessageRow, format: OutputFormat) {
     }
     say!("{}", place.join("  "));
     row.dead_lettered.iter().for_each(print_death);
+    let is_native = row.protocol.as_deref() == Some("RocketMQ");
+    match in_topic {
+        Some(fields) if is_native && format != OutputFormat::Wide => {
+            print_rocketmq_properties(fields)
+        }
+        _ => print_amqp_properties(row, format),
+    }
+    print_body(row, format);
+}
+
+fn print_rocketmq_properties(fields: &RocketmqFields) {
+    if let Some(id) = &fields.message_id {
+        say!("  message id: {}", shown_text(id));
+    }
+    if let Some(group) = &fields.message_group {
+        say!("  message group: {}", shown_text(group));
+    }
+    if fields.reconsume_times > 0 {
+        say!("  reconsume times: {}", fields.reconsume_times);
+    }
+    for (name, value) in &fields.properties {
+        say!("  property {}: {}", printable(name, &[]), shown_text(value));
+    }
+}
+
+fn print_amqp_properties(row: &MessageRow, format: OutputFormat) {
     let properties = api::json::to_json(&row.properties);
     let properties = properties.as_object().into_iter().flatten();
     let headers = api::field!(api::rabbitmq::RabbitProperties, headers);
@@ -220,7 +255,6 @@ pub fn print_message(row: &MessageRow, format: OutputFormat) {
             say!("  header {}: {}", printable(name, &[]), shown(value));
         }
     }
-    print_body(row, format);
 }
 
 fn print_body(row: &MessageRow, format: OutputFormat) {

@@ -92,6 +92,7 @@ pub struct MqshutdownOptions {
 enum MqshutdownTarget {
     Broker,
     Namesrv,
+    Proxy,
 }
 
 /// Adds the command if the program has its name, and spells `-pc` as an option.
@@ -277,6 +278,12 @@ pub fn shut_down(options: &MqshutdownOptions) -> Result<ExitCode, String> {
     let part = match options.part {
         MqshutdownTarget::Broker => RocketmqPart::Broker,
         MqshutdownTarget::Namesrv => RocketmqPart::NameServer,
+        MqshutdownTarget::Proxy => {
+            say!(
+                "No mqproxy running. The proxy is part of the broker: `mqshutdown broker` stops both."
+            );
+            return Ok(ExitCode::FAILURE);
+        }
     };
     let name = part.command();
     let processes =

@@ -526,6 +526,21 @@ fn a_group_reads_messages_again() {
     let resent = shown(dir, "queue peek %RETRY%bench-consumers");
     assert_eq!(resent.as_array().unwrap().len(), 3);
     assert_eq!(resent[0]["id"], "@0.0");
+
+    let native = done(dir, "trace --queue orders");
+    assert!(
+        native.contains("  offset 0\n") && !native.contains("delivery_mode"),
+        "{native}"
+    );
+    done(dir, "topic declare Shop --queues 1");
+    done(dir, "send Shop paid -H region=eu --body hello");
+    let found = done(dir, "trace --queue Shop");
+    for words in [
+        "Z  tag paid  queue 0  offset 0\n",
+        "\n  header region: eu\n",
+    ] {
+        assert!(found.contains(words), "{found}");
+    }
     server.process.end();
 }
 

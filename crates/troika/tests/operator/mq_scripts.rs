@@ -172,6 +172,11 @@ fn a_name_server_and_two_brokers_start_in_any_order_and_are_shut_down() {
         ScriptHome::new().run("mqshutdown broker"),
         (1, "No mqbroker running.\n".into())
     );
+    let (code, said) = home.run("mqshutdown proxy");
+    assert!(
+        code == 1 && said.starts_with("No mqproxy running."),
+        "{said}"
+    );
     let (code, said) = home.run("mqshutdown broker");
     for broker in [&mut first, &mut second] {
         let line = format!(
