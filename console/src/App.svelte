@@ -9,6 +9,8 @@
   import { logOut, resume, session } from './lib/session.svelte';
   import { language, t } from './lib/words.svelte';
   import Access from './pages/Access.svelte';
+  import Bridge from './pages/Bridge.svelte';
+  import Bridges from './pages/Bridges.svelte';
   import Cluster from './pages/Cluster.svelte';
   import Connection from './pages/Connection.svelte';
   import Connections from './pages/Connections.svelte';
@@ -47,6 +49,8 @@
     'users/': [User, 'name'],
     'vhosts/': [Vhost, 'name'],
     policies: [Policies],
+    bridges: [Bridges],
+    'bridges/': [Bridge, 'vhost', 'kind', 'name'],
     cluster: [Cluster],
     start: [Start],
     settings: [Settings],
@@ -59,6 +63,8 @@
     vhosts: to(['users']),
     limits: to(['users']),
     nodes: to(['cluster']),
+    shovels: to(['bridges']),
+    'dynamic-shovels': to(['bridges']),
   };
 
   const first = $derived(route.path[0] ?? '');

@@ -78,3 +78,28 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "The disk of a will be full in about four hours"
+
+  - name: a shovel that keeps failing, a paused one, and a connector to a pair
+    interval: 1m
+    input_series:
+      - series: 'troika_bridge_state{instance="a", kind="shovel", bridge="down", state="retrying"}'
+        values: "1 1 1 stale 1 1 1 1"
+      - series: 'troika_bridge_state{instance="a", kind="shovel", bridge="down", state="starting"}'
+        values: "_ _ _ 1 stale"
+      - series: 'troika_bridge_state{instance="a", kind="shovel", bridge="idle", state="paused"}'
+        values: "1x7"
+      - series: 'troika_bridge_state{instance="a", kind="network", bridge="pair", link="b", state="running"}'
+        values: "1x7"
+      - series: 'troika_bridge_state{instance="a", kind="network", bridge="pair", link="c", state="retrying"}'
+        values: "1x7"
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: TroikaBridgeFails
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: TroikaBridgeFails
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: shovel, bridge: down}
+            exp_annotations:
+              summary: "Bridge down of a forwards no messages"
+              description: "`troika bridge list` shows the reason."

@@ -106,3 +106,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value }} messages behind in {{ $labels.topic }}"
+
+  - name: troika-bridges
+    rules:
+      # A connector to a broker and its standby always has one link that retries.
+      - alert: TroikaBridgeFails
+        expr: >-
+          max without (state) (troika_bridge_state{state!~"running|paused"})
+          unless ignoring (link, state) troika_bridge_state{kind="network", state="running"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Bridge {{ $labels.bridge }} of {{ $labels.instance }} forwards no messages"
+          description: "`troika bridge list` shows the reason."

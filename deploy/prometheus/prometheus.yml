@@ -25,3 +25,9 @@ scrape_configs:
     metrics_path: /metrics/rocketmq
     static_configs:
       - targets: ["127.0.0.1:15692"]
+
+  # Each link of shovels and other bridges.
+  - job_name: troika-bridges
+    metrics_path: /metrics/bridges
+    static_configs:
+      - targets: ["127.0.0.1:15692"]

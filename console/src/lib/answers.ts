@@ -55,6 +55,29 @@ export interface BindingRow {
 
 export type BindingTargetKind = "queue" | "exchange";
 
+export type BridgeKind = "shovel" | "federation-upstream" | "federation-upstream-set" | "network";
+
+/** A shovel, an upstream, a set of upstreams or a network connector. */
+export interface BridgeRow {
+  /** `null`: an operator on the machine, an import, or the settings. */
+  creator: string | null;
+  /** With `****` for each password. `null` for a network. */
+  definition: unknown;
+  /** The sum of its links. */
+  forwarded: number;
+  kind: BridgeKind;
+  links: LinkRow[];
+  name: string;
+  reason: string | null;
+  /** The worst state of its links. */
+  state: BridgeState;
+  unconfirmed: number;
+  vhost: string;
+}
+
+/** From the best to the worst. */
+export type BridgeState = "paused" | "running" | "starting" | "blocked" | "retrying" | "idle" | "stopped";
+
 /** The times are unknown if the file cannot be read. */
 export interface CertificateExpiry {
   expires: string | null;
@@ -579,7 +602,7 @@ export interface Finding {
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "other";
 
 /** Sums over the groups of a RocketMQ topic, or over the topics of a group. */
 export interface FlowRates {
@@ -716,6 +739,49 @@ export interface LeaderChangeRow {
   reason_code: string;
   seconds_ago: number;
   term: number;
+}
+
+export interface LinkEnd {
+  consumer_tag: string | null;
+  exchange: string | null;
+  protocol: string;
+  queue: string | null;
+  routing_key: string | null;
+  topic: string | null;
+  /** Without user and password. `null`: this broker. */
+  uri: string | null;
+}
+
+/** Counters begin when the link is defined, or with the lead. */
+export interface LinkRow {
+  /** Messages that wait at the source, if it is known. */
+  backlog: number | null;
+  duplicates: number;
+  /** Messages that the target has confirmed. */
+  forwarded: number;
+  forwarded_bytes: number;
+  /** Stays the same across reconnects and restarts. */
+  id: string;
+  /** `shovel`, `federated-exchange`, `federated-queue` or `network`. */
+  kind: string;
+  /** The federated exchange or queue, or the peer of a network. Empty for a shovel. */
+  name: string;
+  next_attempt_ms: number | null;
+  /** When the oldest of them was taken. */
+  oldest_unconfirmed_ms: number | null;
+  reason: string | null;
+  reconnects: number;
+  /** The message that the target refuses, and that a skip would reject. */
+  refused_message: string | null;
+  /** Messages until a shovel deletes itself. */
+  remaining: number | null;
+  since_ms: number;
+  source: LinkEnd;
+  state: BridgeState;
+  target: LinkEnd;
+  /** Messages that are taken, but not confirmed. */
+  unconfirmed: number;
+  unroutable: number;
 }
 
 export interface ListenerStatus {
@@ -1687,6 +1753,40 @@ export interface RabbitReplica {
   "Raft State": string;
 }
 
+export interface RabbitShovel {
+  /** `running` or `blocked`. */
+  blocked_status?: string;
+  dest_exchange?: string;
+  dest_exchange_key?: string;
+  dest_protocol?: string;
+  dest_queue?: string;
+  dest_topic?: string;
+  dest_uri?: string;
+  forwarded?: number;
+  name: string;
+  node: string;
+  /** Messages that are taken, but not confirmed. */
+  pending?: number;
+  reason?: string;
+  /** Messages that it has yet to take before it deletes itself. */
+  remaining?: RemainingMessages;
+  /** The same, with those that are not confirmed. */
+  remaining_unacked?: RemainingMessages;
+  src_exchange?: string;
+  src_exchange_key?: string;
+  src_protocol?: string;
+  src_queue?: string;
+  src_topic?: string;
+  src_uri?: string;
+  /** `starting`, `running` or `terminated`. */
+  state: string;
+  /** When the state began, in UTC. */
+  timestamp?: string;
+  /** Always `dynamic`. */
+  type: string;
+  vhost: string;
+}
+
 /** Regular expressions for the routing keys of an exchange. */
 export interface RabbitTopicPermission {
   exchange: string;
@@ -1808,6 +1908,8 @@ export interface ReleasedObjects {
   exchanges: PreviewedNames;
   queues: PreviewedNames;
 }
+
+export type RemainingMessages = number | string;
 
 /** What a user may do with one object. */
 export interface RightsRow {

@@ -26,6 +26,7 @@ export const NAVIGATION: readonly Place[] = [
   { word: 'page.connections', icon: 'connection', path: ['connections'], holds: ['connections', 'channels'] },
   { word: 'page.access', icon: 'access', path: ['users'], holds: ['users', 'vhosts'], isFirst: true },
   { word: 'page.policies', icon: 'policy', path: ['policies'], holds: ['policies'] },
+  { word: 'page.bridges', icon: 'bridge', path: ['bridges'], holds: ['bridges'] },
   { word: 'page.cluster', icon: 'cluster', path: ['cluster'], holds: ['cluster'] },
   { word: 'page.settings', icon: 'settings', path: ['settings'], holds: ['settings'] },
   { word: 'page.start', icon: 'code', path: ['start'], holds: ['start'], isFirst: true },

@@ -13,6 +13,7 @@
     connection: 'M9 7V3M15 7V3M7 7h10v4a5 5 0 0 1-10 0zM12 16v5',
     access: 'M14 11a4 4 0 1 0-3-3L3 16v4h4v-3h3v-3z',
     policy: 'M4 7h9M17 7h3M4 17h3M11 17h9M15 5v4M9 15v4',
+    bridge: 'M2 15h20M6 19V6M18 19V6M6 7c3 6 9 6 12 0M12 12v3',
     settings:
       'M12 15a3 3 0 1 0 0-6 3 3 0 0 0 0 6M12 3v3M12 18v3M3 12h3M18 12h3M5.6 5.6l2.2 2.2M16.2 16.2l2.2 2.2M18.4 5.6l-2.2 2.2M7.8 16.2l-2.2 2.2',
     cluster:

@@ -15,7 +15,7 @@ use std::marker::PhantomData;
 
 use crate::rabbitmq::NoItems;
 use crate::{
-    answer, bodies, cluster, definitions, message_request, object_request, rabbitmq, report,
+    answer, bodies, bridge, cluster, definitions, message_request, object_request, rabbitmq, report,
 };
 
 /// An object with the schema of each type, by name.
@@ -108,6 +108,9 @@ named! {
         Explanation, FoundMessages, GroupRow, LogExcerpt, MessageRow, PolicyPreview, RightsRow,
         SettingRow, RatedGroup, RatedTopic, TopicRow, TransferOutcome,
     }
+    bridge::{
+        BridgeRow,
+    }
     cluster::{
         ClusterStatus,
     }
@@ -121,7 +124,7 @@ named! {
         RabbitFeatureFlag, RabbitIdentity, RabbitLogin, RabbitLoginAttempts, RabbitMemory,
         RabbitMember, RabbitMessage, RabbitOverview, RabbitPage, RabbitParameter,
         RabbitPasswordHash, RabbitPermission, RabbitPolicy, RabbitPublished, RabbitQueue,
-        RabbitQueueDetails, RabbitReplica, RabbitTopicPermission, RabbitUser,
+        RabbitQueueDetails, RabbitReplica, RabbitShovel, RabbitTopicPermission, RabbitUser,
         RabbitUserConnection, RabbitUserLimits, RabbitVhostLimits,
         RabbitVhostParameter, RabbitVhostTotals, SecretKeyState,
     }

@@ -177,6 +177,44 @@ async function preview_a_policy() {
   check();
 }
 
+async function operate_a_shovel() {
+  const [shovel, source, target] = ['shovel', 'shovel-source', 'shovel-target'].map((one) => name(`console-${one}`));
+  const channel = await connection.createConfirmChannel();
+  await channel.assertQueue(source);
+  await channel.assertQueue(target);
+  const send = async () => {
+    channel.sendToQueue(source, Buffer.from('moved'));
+    await channel.waitForConfirms();
+  };
+  const shows = (text) => page.getByRole('main').getByText(text, { exact: true }).first().waitFor();
+  await send();
+  await page.goto(at('bridges'));
+  await button('New bridge').click();
+  await field('Name').first().fill(shovel);
+  const definition = { 'src-uri': 'amqp://', 'src-queue': source, 'dest-uri': 'amqp://', 'dest-queue': target };
+  await dialog().getByLabel('Definition').fill(JSON.stringify(definition));
+  await button('Create').click();
+  await page.getByRole('heading', { name: shovel }).waitFor();
+  await shows('Running');
+  while ((await channel.checkQueue(target)).messageCount < 1);
+  await button('Pause').click();
+  await shows('Paused');
+  await send();
+  assert.equal((await channel.checkQueue(source)).messageCount, 1);
+  await button('Resume').click();
+  while ((await channel.checkQueue(target)).messageCount < 2);
+  await button('Change').click();
+  await button('Save').click();
+  await dialog().waitFor({ state: 'detached' });
+  assert.deepEqual((await (await call('GET', ['parameters', 'shovel', '/', shovel])).json()).value, definition);
+  await button('Delete').click();
+  await dialog().getByRole('textbox').fill(shovel);
+  await dialog().getByRole('button', { name: 'Delete', exact: true }).click();
+  await page.getByText(`${shovel} was deleted`).waitFor();
+  await channel.close();
+  check();
+}
+
 async function save_forms_unchanged() {
   const policy = name('console-unchanged');
   const definition = '{"dead-letter-exchange":"","dead-letter-routing-key":" 1","max-length":9007199254740993}';
@@ -536,6 +574,8 @@ async function create_others_with_this_name() {
   await put(['vhosts', hostile], { description: hostile });
   await put(['permissions', '/', hostile], { configure: '', write: '', read: '.*' });
   await put(['policies', '/', hostile], { pattern: hostile, definition: { 'dead-letter-exchange': hostile } });
+  const ends = { 'src-uri': 'amqp://', 'src-queue': `${hostile}1`, 'dest-uri': 'amqp://', 'dest-queue': `${hostile}2` };
+  await put(['parameters', 'shovel', '/', hostile], { value: ends });
   connection = await amqp.connect(broker, { clientProperties: { connection_name: hostile, [hostile]: hostile } });
   const channel = await connection.createChannel();
   await channel.assertExchange(hostile, 'topic');
@@ -587,6 +627,8 @@ const PAGES = [
   ['vhosts', '/'],
   ['vhosts', hostile],
   ['policies'],
+  ['bridges'],
+  ['bridges', '/', 'shovel', hostile],
   ['cluster'],
   ['start'],
   ['settings'],
@@ -651,6 +693,7 @@ run(
   move_the_message,
   watch_a_chart_move,
   preview_a_policy,
+  operate_a_shovel,
   save_forms_unchanged,
   retry_a_dead_letter,
   cancel_a_scheduled_message,

@@ -115,7 +115,7 @@ def targets(s, prometheus):
         found = found["activeTargets"] if found else []
         for target in found:
             s.equal("", target["lastError"], target["scrapeUrl"])
-        return [target["health"] for target in found] == ["up"] * 3
+        return [target["health"] for target in found] == ["up"] * 4
 
     s.until("all targets are up", WAIT, are_up)
     s.ok("targets")

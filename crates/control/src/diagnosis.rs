@@ -1,8 +1,9 @@
 //! Says whether a server is healthy, and if not, what is wrong.
 //!
 //! The most harmful findings are the first, and among them those with the most messages. At most
-//! [`FINDINGS_MAX`] queues and groups are named.
+//! [`FINDINGS_MAX`] queues, groups and bridges are named.
 
+mod bridges;
 pub(crate) mod group_progress;
 mod name_servers;
 pub(crate) mod pauses;
@@ -116,6 +117,7 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     let topology = handle.ask(TakeTopology)?;
     let (mut found, unnamed) = queues::find(handle, &topology, pauses)?;
     found.extend(groups(state, &topology)?);
+    found.extend(bridges::failing(handle, &topology)?);
     sort(&mut found);
     let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
     found.truncate(FINDINGS_MAX);

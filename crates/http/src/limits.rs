@@ -122,7 +122,10 @@ pub(super) fn delete_of_user(request: &ApiRequest) -> ApiResult {
 }
 
 /// All parameters of the virtual hosts that the user may enter, or of one component.
-fn parameter_rows(request: &ApiRequest) -> Result<Vec<RabbitVhostParameter>, ApiError> {
+fn parameter_rows(
+    request: &ApiRequest,
+    component: Option<&str>,
+) -> Result<Vec<RabbitVhostParameter>, ApiError> {
     let mut rows = Vec::new();
     for scope in request.scopes()? {
         if let Some(namespace) = request.topology.namespace_by_id(scope.namespace()) {
@@ -132,23 +135,27 @@ fn parameter_rows(request: &ApiRequest) -> Result<Vec<RabbitVhostParameter>, Api
     }
     // Of two parameters with one name, the limits are the first.
     rows.sort_by_key(|row| row.component != LIMITS_COMPONENT);
-    let component = request.head.path("component");
     rows.retain(|row| component.is_none_or(|wanted| row.component == wanted));
     Ok(rows)
 }
 
 pub(super) fn parameters(request: &ApiRequest) -> ApiResult<RowList<RabbitVhostParameter>> {
-    list::reply_rows(request, parameter_rows(request)?)
+    let component = request.head.path("component");
+    list::reply_rows(request, parameter_rows(request, component)?)
 }
 
-fn find_parameter(request: &ApiRequest) -> Result<RabbitVhostParameter, ApiError> {
-    let mut rows = parameter_rows(request)?.into_iter();
+/// The one whose virtual host and name are in the path.
+pub(super) fn find_parameter(
+    request: &ApiRequest,
+    component: &str,
+) -> Result<RabbitVhostParameter, ApiError> {
+    let mut rows = parameter_rows(request, Some(component))?.into_iter();
     let found = rows.find(|row| row.name == request.path("name"));
     found.ok_or_else(ApiError::no_object)
 }
 
 pub(super) fn parameter(request: &ApiRequest) -> ApiResult<RabbitVhostParameter> {
-    list::reply_one(request, find_parameter(request)?)
+    list::reply_one(request, find_parameter(request, request.path("component"))?)
 }
 
 /// The kind of bridge in the path. Policymakers may change no other parameters.
@@ -207,7 +214,7 @@ pub(super) fn put_parameter(request: &ApiRequest) -> ApiResult {
 
 pub(super) fn delete_parameter(request: &ApiRequest) -> ApiResult {
     let bridge = changed_bridge(request)?;
-    find_parameter(request)?;
+    find_parameter(request, request.path("component"))?;
     let vhost = request.path("vhost").to_owned();
     request.change(match (bridge, request.path("component")) {
         (Some(kind), _) => BridgeAction::Delete.of(kind, &vhost, request.path("name")),

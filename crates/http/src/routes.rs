@@ -5,9 +5,9 @@ use super::login::Permitted::{
 };
 use super::operation::{RunOperation, TypedOperation};
 use super::{
-    administration, bindings, connections, definitions, destinations, events, exchanges, features,
-    health, limits, members, messages, openapi, overview, parameters, policies, queues, quorum,
-    rights, sessions, topics, troika, users, vhosts,
+    administration, bindings, bridges, connections, definitions, destinations, events, exchanges,
+    features, health, limits, members, messages, openapi, overview, parameters, policies, queues,
+    quorum, rights, sessions, shovels, topics, troika, users, vhosts,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -296,6 +296,14 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         put(Administrator, limits::put_of_user, "Sets a limit of a user"),
         delete(Administrator, limits::delete_of_user, "Removes a limit of a user");
 
+    "/shovels": get(Monitoring, shovels::list, "The status of all shovels");
+    "/shovels/{vhost}": get(Monitoring, shovels::list, "The status of the shovels of a virtual host");
+    "/shovels/vhost/{vhost}/{name}":
+        get(VhostPolicymaker, shovels::show, "The definition of a shovel"),
+        delete(VhostPolicymaker, shovels::delete, "Deletes a shovel, unless it is internal");
+    "/shovels/vhost/{vhost}/{name}/restart":
+        delete(VhostPolicymaker, shovels::restart, "Restarts a shovel");
+
     "/feature-flags": get(Management, features::flags, "Features, all enabled");
     "/feature-flags/{name}/enable":
         put(Administrator, features::enable_flag, "Enables a feature");
@@ -364,6 +372,13 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         delete(Vhost, topics::delete_group, "Deletes a consumer group with its offsets");
     "/troika/groups/{vhost}/{name}/reset":
         post(Vhost, topics::reset_group, "Resets a group's offsets in a topic");
+    "/troika/bridges": get(VhostPolicymaker, bridges::list, "Bridges to other brokers, with their links");
+    "/troika/bridges/{vhost}": get(VhostPolicymaker, bridges::list, "The bridges of a virtual host");
+    "/troika/bridges/{vhost}/{kind}/{name}":
+        get(VhostPolicymaker, bridges::show, "A bridge with its links"),
+        delete(VhostPolicymaker, bridges::delete, "Deletes a bridge; an internal shovel only with force=true");
+    "/troika/bridges/{vhost}/{kind}/{name}/{action}":
+        post(VhostPolicymaker, bridges::act, "The action is pause, resume, restart or skip");
     "/troika/users/{user}/secret-key":
         get(Administrator, users::secret_key, "Whether a user has a key for the requests of RocketMQ clients"),
         put(Administrator, users::put_secret_key, "Sets this key"),

@@ -46,6 +46,7 @@ mod replicas;
 mod report;
 mod resources;
 mod runtime;
+mod shovels;
 mod single_node;
 mod status;
 mod tls;

@@ -78,6 +78,22 @@ impl Answer {
         Answer::report(text, &CtlVerdict::OK.of_node(call).with_value(text))
     }
 
+    /// `columns` has the name of each column, and that of its field in a row.
+    pub fn renamed<T: Serialize>(
+        columns: &[(&'static str, &str)],
+        rows: impl Iterator<Item = T>,
+    ) -> Answer {
+        let cells = |row: T| {
+            let row = to_json(&row);
+            let cell = |(_, field): &(&str, &str)| Cell::Value(row[*field].clone());
+            columns.iter().map(cell).collect()
+        };
+        Answer::Rows {
+            columns: columns.iter().map(|(name, _)| *name).collect(),
+            rows: rows.map(cells).collect(),
+        }
+    }
+
     /// People see an empty line instead of an empty table.
     pub fn rows_or_blank(call: &Call, columns: &[&'static str], rows: Vec<Vec<Cell>>) -> Answer {
         if rows.is_empty() && !call.format.is_machine_readable() {

@@ -9,7 +9,7 @@ use super::output::{Answer, Format};
 use super::{
     RabbitmqTool, clustering, connections, definitions, diagnostics, eval, features, lifecycle,
     lists, log, node, parameters, peek, permissions, plugins, policies, queues, refused, replicas,
-    report, resources, runtime, single_node, upgrade, users, vhosts,
+    report, resources, runtime, shovels, single_node, upgrade, users, vhosts,
 };
 
 pub(super) struct CtlVerb {
@@ -31,13 +31,14 @@ pub(super) struct CtlVerb {
     pub run: fn(&Call) -> Result<Answer, CtlError>,
 }
 
-static CTL: [&[CtlVerb]; 19] = [
+static CTL: [&[CtlVerb]; 20] = [
     &lists::VERBS,
     &queues::VERBS,
     &connections::VERBS,
     &vhosts::VERBS,
     &policies::VERBS,
     &parameters::VERBS,
+    &shovels::VERBS,
     &features::VERBS,
     &resources::VERBS,
     &eval::VERBS,

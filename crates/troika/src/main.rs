@@ -81,7 +81,6 @@ enum Verb {
     #[command(subcommand)]
     Connection(cli::ConnectionVerb),
     #[command(subcommand)]
-    #[command(hide = true)]
     Bridge(cli::BridgeVerb),
     #[command(subcommand)]
     Transaction(cli::TransactionVerb),

@@ -105,6 +105,7 @@ pub enum FindingCode {
     MemberLags,
     MemberAlarm,
     NameServerFault,
+    BridgeFails,
     /// A code of a newer server.
     #[default]
     #[serde(other)]

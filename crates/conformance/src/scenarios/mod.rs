@@ -33,6 +33,7 @@ const GUIDES: &[&str] = &[
     "docs/from-rocketmq.md",
     "docs/deploy.md",
     "docs/cluster.md",
+    "docs/bridges.md",
     "docs/secure.md",
     "docs/watch.md",
     "docs/backup.md",

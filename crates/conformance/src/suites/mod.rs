@@ -113,10 +113,10 @@ pub const ALL: &[PackageSuite] = &[
             "--skip=stream_consumer",
             "--skip=stream_publisher",
             "--skip=protocol_listener_succeeds",
-            "--skip=shovel",
+            "--skip=amqp10_shovel",
             "--skip=federation",
         ],
-        tests: 239,
+        tests: 251,
     },
     // RabbitMQ's command line for the HTTP API, version 2. Its tests run the program, which uses the
     // library above.
@@ -128,14 +128,16 @@ pub const ALL: &[PackageSuite] = &[
         selection: &[
             "--test-threads=1",
             "--skip=tls",
-            "--skip=shovel",
+            "--skip=amqp10_shovel",
+            // These give URIs unknown options, or those of TLS without TLS. Troika refuses both.
+            "--skip=uri_modification",
             "--skip=federation",
             // These set parameters of the federation plugin.
             "--skip=test_parameters_clear_idempotently",
             "--skip=test_runtime_parameters_across_groups",
             "--skip=test_runtime_parameters_cmd_group",
         ],
-        tests: 231,
+        tests: 236,
     },
     PackageSuite {
         package: "amqprs",

@@ -112,10 +112,14 @@ impl<'a> NamedBridge<'a> {
             (planned.needs.local.iter().try_for_each(check)).map_err(ControlError::Invalid)?;
             planned.parameter.creator = Some(author.user.as_str().into());
         }
-        if self.restricted_user().is_some() && !planned.needs.remote.is_empty() {
-            let text = "only an administrator may connect to another broker";
-            return Err(ControlError::Invalid(text.to_owned()));
-        }
+        let needs_allow_list = self.restricted_user().is_some();
+        let peers = planned.needs.remote.iter();
+        let peers = peers.map(|uri| rights::endpoint(uri, needs_allow_list));
+        let peers = peers
+            .collect::<Result<_, _>>()
+            .map_err(ControlError::Invalid)?;
+        let checked = self.handle.ask(rights::CheckPeers(peers))?;
+        checked.map_err(ControlError::Invalid)?;
         self.log(
             self.scope.namespace(),
             ComponentChange::Set(planned.parameter),
@@ -127,8 +131,12 @@ impl<'a> NamedBridge<'a> {
         let BridgeChange {
             kind: wanted, name, ..
         } = self.change;
-        let mut links = status::links(self.handle)?;
-        links.retain(|it| it.id.namespace == self.scope.namespace() && *it.id.bridge == **name);
+        let mut links = Vec::new();
+        status::each_status(self.handle, &mut |link| {
+            if link.id.namespace == self.scope.namespace() && *link.id.bridge == **name {
+                links.push(link);
+            }
+        })?;
         let kinds = BridgeKind::COMPONENTS
             .into_iter()
             .chain([BridgeKind::Network]);

@@ -1,8 +1,11 @@
-//! Who may create a bridge. Its local ends need the permissions of its creator.
+//! Who may create a bridge. Its local ends need the permissions of its creator, and `[bridges]` must allow its peers.
 
 use broker::topology::{Action, NamespaceAccess, Topology};
 use gateway::access::DEFAULT_EXCHANGE;
-use gateway::bridges::LocalAccess;
+use gateway::bridges::{BridgeUri, LocalAccess};
+use gateway::dial::Endpoint;
+use gateway::frontend::Connections;
+use server::mailbox::{LoopQuery, LoopView};
 
 /// The patterns that are known to match every name.
 const EVERY_NAME: [&str; 4] = [".*", "^.*", ".*$", "^.*$"];
@@ -10,6 +13,25 @@ const EVERY_NAME: [&str; 4] = [".*", "^.*", ".*$", "^.*$"];
 pub(super) fn is_administrator(topology: &Topology, user: &str) -> bool {
     let user = topology.user(user);
     user.is_some_and(|user| user.tags.iter().any(|tag| &**tag == "administrator"))
+}
+
+pub(super) fn endpoint(uri: &BridgeUri, needs_allow_list: bool) -> Result<Endpoint, String> {
+    Ok(Endpoint {
+        needs_allow_list,
+        ..bridge::endpoint(uri)?
+    })
+}
+
+/// Fails if the settings in effect forbid one of them. The size of a definition limits their number.
+pub(super) struct CheckPeers(pub Vec<Endpoint>);
+
+impl LoopQuery for CheckPeers {
+    type Answer = Result<(), String>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Result<(), String> {
+        let check = |peer| view.event_loop.connections.check_dial(peer);
+        (self.0.iter().try_for_each(check)).map_err(|failure| failure.reason)
+    }
 }
 
 pub(super) fn check_local(

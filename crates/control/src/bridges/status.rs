@@ -1,10 +1,11 @@
 //! The rows of bridges: their definitions from the topology, and their links from the front ends.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use api::bridge::{BridgeKind, BridgeRow, BridgeState, LinkEnd, LinkRow};
 use api::request::ListRequest;
-use broker::topology::{ComponentParameter, Topology};
+use broker::topology::{ComponentParameter, Topology, TopologyScope};
 use gateway::bridges::{BridgeUri, EndStatus, LinkId, LinkKind, LinkState, LinkStatus};
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 use sha2::{Digest, Sha256};
@@ -34,17 +35,47 @@ impl LoopQuery for ReportLinks {
     }
 }
 
-/// All links, sorted by id.
-pub(super) fn links(handle: &ControlHandle) -> Result<Vec<LinkStatus>, LoopEnded> {
-    let mut links: Vec<LinkStatus> = Vec::new();
+/// Visits all links, sorted by id.
+pub(super) fn each_status(
+    handle: &ControlHandle,
+    visit: &mut dyn FnMut(LinkStatus),
+) -> Result<(), LoopEnded> {
+    let mut last = None;
     loop {
-        let next = handle.ask(ReportLinks(links.last().map(|link| link.id.clone())))?;
-        let is_last = next.len() < LINKS_PER_QUERY;
-        links.extend(next);
-        if is_last {
-            return Ok(links);
+        let links = handle.ask(ReportLinks(last))?;
+        last = links.get(LINKS_PER_QUERY - 1).map(|link| link.id.clone());
+        links.into_iter().for_each(&mut *visit);
+        if last.is_none() {
+            return Ok(());
         }
     }
+}
+
+/// Rows are sorted by it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct BridgeName<'t> {
+    pub vhost: &'t str,
+    pub name: Arc<str>,
+    pub kind: BridgeKind,
+}
+
+/// Visits all links with their bridges. Only a few are in memory at a time.
+pub fn each_link<'t>(
+    handle: &ControlHandle,
+    topology: &'t Topology,
+    visit: &mut dyn FnMut(BridgeName<'t>, LinkRow),
+) -> Result<(), LoopEnded> {
+    each_status(handle, &mut |link| {
+        // A virtual host can be created or deleted meanwhile.
+        if let Some(namespace) = topology.namespace_by_id(link.id.namespace) {
+            let bridge = BridgeName {
+                vhost: &namespace.spec.name,
+                name: link.id.bridge.clone(),
+                kind: bridge_kind(link.id.kind),
+            };
+            visit(bridge, link_row(topology, link));
+        }
+    })
 }
 
 /// Without a virtual host in the request, those of all.
@@ -54,47 +85,53 @@ pub(crate) fn list(
     emit: EmitRow<'_>,
 ) -> Result<usize, ControlError> {
     let topology = handle.ask(TakeTopology)?;
-    let mut rows = rows(handle, &topology)?;
-    if let Some(vhost) = &request.vhost {
-        scope(&topology, vhost)?;
-        rows.retain(|row| row.vhost == *vhost);
-    }
+    let mut rows = match &request.vhost {
+        Some(vhost) => rows(handle, &topology, vec![scope(&topology, vhost)?])?,
+        None => all_rows(handle, &topology)?,
+    };
     rows.retain(|row| request.matches(&[&row.name]));
     emit_page(request, &rows, emit, |slice| {
         Ok(slice.iter().copied().cloned().collect())
     })
 }
 
-/// All bridges, sorted by virtual host, name and kind.
-pub fn rows(handle: &ControlHandle, topology: &Topology) -> Result<Vec<BridgeRow>, LoopEnded> {
-    let mut rows = BTreeMap::new();
-    for namespace in topology.namespaces() {
-        let vhost = &*namespace.spec.name;
+pub(crate) fn all_rows(
+    handle: &ControlHandle,
+    topology: &Topology,
+) -> Result<Vec<BridgeRow>, LoopEnded> {
+    let scopes = topology.namespaces().map(|it| topology.scope(it.id));
+    rows(handle, topology, scopes.collect())
+}
+
+/// The bridges of these virtual hosts, sorted by virtual host, name and kind.
+pub fn rows(
+    handle: &ControlHandle,
+    topology: &Topology,
+    scopes: Vec<TopologyScope<'_>>,
+) -> Result<Vec<BridgeRow>, LoopEnded> {
+    let (mut rows, mut vhosts) = (BTreeMap::new(), BTreeSet::new());
+    for scope in scopes {
+        let vhost = topology.namespace_name(scope.namespace());
+        vhosts.insert(vhost);
         for kind in BridgeKind::COMPONENTS {
-            for parameter in topology.scope(namespace.id).parameters_of(kind.name()) {
-                let row = defined_row(vhost, kind, parameter);
-                rows.insert((vhost, parameter.name.clone(), kind), row);
+            for parameter in scope.parameters_of(kind.name()) {
+                let (name, row) = (parameter.name.clone(), defined_row(vhost, kind, parameter));
+                rows.insert(BridgeName { vhost, name, kind }, row);
             }
         }
     }
-    for link in links(handle)? {
-        let (vhost, kind) = (
-            topology.namespace_name(link.id.namespace),
-            bridge_kind(link.id.kind),
-        );
-        let key = (vhost, link.id.bridge.clone(), kind);
-        let row = match kind {
-            BridgeKind::Network => Some(
-                rows.entry(key)
-                    .or_insert_with(|| idle_row(vhost, kind, &link.id.bridge)),
+    each_link(handle, topology, &mut |bridge, link| {
+        let row = match bridge.kind == BridgeKind::Network && vhosts.contains(bridge.vhost) {
+            true => Some(
+                (rows.entry(bridge)).or_insert_with_key(|it| idle_row(it.vhost, it.kind, &it.name)),
             ),
-            // The link of a deleted definition is ending.
-            _ => rows.get_mut(&key),
+            // The link of a deleted definition may still be ending.
+            false => rows.get_mut(&bridge),
         };
         if let Some(row) = row {
-            add_link(row, link_row(topology, link));
+            add_link(row, link);
         }
-    }
+    })?;
     Ok(rows.into_values().collect())
 }
 
@@ -132,6 +169,8 @@ fn defined_row(vhost: &str, kind: BridgeKind, parameter: &ComponentParameter) ->
 fn add_link(row: &mut BridgeRow, link: LinkRow) {
     if link.state > row.state {
         (row.state, row.reason) = (link.state, link.reason.clone());
+    } else if link.state == row.state && row.reason.is_none() {
+        row.reason = link.reason.clone();
     }
     row.forwarded += link.forwarded;
     row.unconfirmed += link.unconfirmed;

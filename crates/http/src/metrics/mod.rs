@@ -4,6 +4,7 @@
 //!   [`rabbitmq`]'s plugin; [`catalog`] lists them by family, a [`selection`] chooses some.
 //! - `/metrics/activemq`, `/metrics/rocketmq`: with the names of the usual exporters for
 //!   [`activemq`] and [`rocketmq`].
+//! - `/metrics/bridges`: each link of the [`bridges`].
 //! - [`cluster`] adds those of a member. Only the leader reports queues and clients, so sums over nodes are right.
 //! - [`reading`] asks the event loop. [`text`] writes the format while it does.
 //!
@@ -15,6 +16,7 @@
 //! a queue, because the format wants all samples of a metric together.
 
 mod activemq;
+mod bridges;
 mod catalog;
 mod cluster;
 mod family;
@@ -64,6 +66,7 @@ enum MetricsPage {
     MemoryBreakdown,
     Activemq,
     Rocketmq,
+    Bridges,
 }
 
 /// What scrapes share.
@@ -119,6 +122,7 @@ impl MetricsPage {
             "/memory-breakdown" => MetricsPage::MemoryBreakdown,
             "/activemq" => MetricsPage::Activemq,
             "/rocketmq" => MetricsPage::Rocketmq,
+            "/bridges" => MetricsPage::Bridges,
             _ => return Ok(None),
         }))
     }
@@ -191,13 +195,18 @@ impl Metrics {
             MetricsPage::PerObject if !scrape.serves => {
                 rabbitmq::of_node("per-object", scrape, out)
             }
-            MetricsPage::Activemq | MetricsPage::Rocketmq if !scrape.serves => Ok(()),
+            MetricsPage::Activemq | MetricsPage::Rocketmq | MetricsPage::Bridges
+                if !scrape.serves =>
+            {
+                Ok(())
+            }
             MetricsPage::Aggregated => rabbitmq::aggregated(scrape, out),
             MetricsPage::PerObject => rabbitmq::per_object(scrape, out),
             MetricsPage::Detailed(selection) => rabbitmq::detailed(selection, scrape, out),
             MetricsPage::MemoryBreakdown => rabbitmq::memory_breakdown(scrape, out),
             MetricsPage::Activemq => activemq::write(scrape, out),
             MetricsPage::Rocketmq => rocketmq::write(scrape, &self.rates, out),
+            MetricsPage::Bridges => bridges::write_links(scrape, out),
         }?;
         out.flush()
     }

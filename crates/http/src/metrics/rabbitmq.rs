@@ -14,6 +14,7 @@ use gateway::amqp::exchange_type;
 use gateway::frontend::Protocol;
 use server::connection_table::TransferredBytes;
 
+use super::bridges;
 use super::catalog::{
     CHANNEL_MESSAGES, CHANNELS, CHURN, CONNECTION_BYTES, CONNECTIONS, EXCHANGES, LOGINS, NODE,
     QUEUE_CONSUMERS, QUEUES, REMOVALS,
@@ -38,6 +39,7 @@ pub(super) fn aggregated(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     write_queue_sums(deleted_queues, scrape, out)?;
     let totals = write_client_sums(&closed_connections, scrape, out)?;
     write_totals(&totals, scrape, out)?;
+    bridges::write_counts(scrape, out)?;
     write_identity("aggregated", scrape, out)
 }
 
@@ -118,6 +120,7 @@ pub(super) fn per_object(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Scra
     })?;
     write_clients(scrape.node.identity(), PREFIX, all, &connections, out)?;
     write_totals(&totals, scrape, out)?;
+    bridges::write_counts(scrape, out)?;
     write_queue_info(PREFIX, all, scrape, out)?;
     write_identity("per-object", scrape, out)
 }

@@ -22,6 +22,7 @@ PUT /policies/{vhost}/{name} {"pattern":"^s","definition":{"max-age":"1D"}}
 PUT /operator-policies/{vhost}/{name} {"pattern":"^q","definition":{"max-length":99}}
 PUT /global-parameters/{name} {"value":[1]}
 PUT /parameters/vhost-limits/{vhost}/limits {"value":{"max-queues":99}}
+PUT /parameters/shovel/{vhost}/{name} {"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp://","dest-queue":"to"}}
 PUT /user-limits/{user}/max-channels {"value":99}
 PUT /topic-permissions/{vhost}/{user} {"exchange":"x","write":".*","read":".*"}
 PUT /troika/topics/{vhost}/t {"queues":2}
@@ -61,6 +62,7 @@ impl DescribedApi {
         let part = |part| match part {
             "{vhost}" => "%2F",
             "{node}" => "rabbit@localhost",
+            "{kind}" if route.starts_with("/troika/bridges") => "shovel",
             "{kind}" | "{queue}" | "{destination}" => "q",
             "{exchange}" | "{source}" => "x",
             "{user}" | "{username}" => "guest",

@@ -9,6 +9,7 @@ mod affiliation;
 mod answers;
 mod backup;
 mod bench;
+mod bridges;
 mod broker_conf;
 mod cluster;
 mod console;

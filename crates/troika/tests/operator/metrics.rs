@@ -309,6 +309,7 @@ fn the_dashboard_and_the_alerts_use_names_that_exist() {
         "/metrics",
         &format!("/metrics/detailed?{families}"),
         "/metrics/rocketmq",
+        "/metrics/bridges",
     ];
     let pages = pages.map(|path| Samples::get(metrics, path).metrics);
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy");

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api::bridge::BridgeKind;
 use api::definitions::{DefinitionNote, DefinitionOutcome, ImportTotals};
 use broker::topology::Topology;
 use serde_json::{Map, Value};
@@ -15,6 +16,7 @@ use crate::rabbitmq::users;
 
 /// Changes that are in progress at the same time.
 const CHANGES_MAX: usize = 256;
+const PARAMETERS: &str = "parameters";
 
 /// A document whose structure was checked.
 pub struct Definitions<'a> {
@@ -121,10 +123,14 @@ impl<'a> Definitions<'a> {
                 report.add("definitions", &Value::Null, Some(difference));
             }
         }
-        for category in &plan::CATEGORIES {
+        // Bridges come last: a running one would declare a missing queue, without its defined arguments.
+        let passes = plan::CATEGORIES.iter().map(|category| (category, false));
+        let bridges = plan::CATEGORIES.iter().filter(|it| it.name == PARAMETERS);
+        for (category, of_bridges) in passes.chain(bridges.map(|category| (category, true))) {
             let objects = self.categories.get(category.name).and_then(Value::as_array);
             let of_table = rocketmq::of_table(self.categories, category.name, &self.rocketmq);
-            let objects: Vec<&Value> = objects.into_iter().flatten().chain(&of_table).collect();
+            let mut objects: Vec<&Value> = objects.into_iter().flatten().chain(&of_table).collect();
+            objects.retain(|object| is_bridge(category.name, object) == of_bridges);
             if !objects.is_empty() && !self.takes(category.name) {
                 let reason = format!(
                     "\"{}\" are left out: an import into one virtual host takes only {}",
@@ -206,6 +212,11 @@ impl<'a> Definitions<'a> {
         }
         Ok(())
     }
+}
+
+fn is_bridge(category: &str, object: &Value) -> bool {
+    let component = object["component"].as_str();
+    category == PARAMETERS && component.and_then(BridgeKind::of_component).is_some()
 }
 
 impl ImportReport {
