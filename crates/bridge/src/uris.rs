@@ -93,10 +93,12 @@ pub fn endpoint(uri: &BridgeUri) -> Result<Endpoint, String> {
     Ok(endpoint)
 }
 
-/// Whether the creator of a definition is a user who is no administrator. A bridge outlives its creator.
+/// Whether the creator of a definition is a user who is no administrator now, or who was deleted.
 pub(crate) fn needs_allow_list(creator: Option<&str>, topology: &Topology) -> bool {
-    let user = creator.and_then(|name| topology.user(name));
-    user.is_some_and(|user| !user.tags.iter().any(|tag| &**tag == "administrator"))
+    creator.is_some_and(|name| {
+        let user = topology.user(name);
+        user.is_none_or(|user| !user.tags.iter().any(|tag| &**tag == "administrator"))
+    })
 }
 
 /// A virtual host of this broker, or of one that speaks AMQP.

@@ -11,7 +11,7 @@ use broker::id::Millis;
 use gateway::bridges::{LinkCounters, LinkId, LinkState};
 use gateway::dial::Backoff;
 
-use crate::end::{EndResult, LinkEnd, Side, Source, Target};
+use crate::end::{EndResult, EndState, LinkEnd, Side, Source, Target};
 use crate::end_context::{EndContext, LinkCore};
 use crate::plan::{LinkOptions, LinkPlan};
 use crate::window::Window;
@@ -204,7 +204,8 @@ impl Link {
             (source.end.is_some(), source.is_up(), source.number),
             (target.end.is_some(), target.is_up(), target.number),
             (core.is_draining, self.has_left),
-            self.source.state.calls.unanswered(),
+            source.state.calls.unanswered(),
+            target.end_state() == Some(EndState::Ready),
         )
     }
 
@@ -287,7 +288,8 @@ impl Link {
             LinkState::Retrying | LinkState::Stopped => {
                 let reason = self.reason();
                 if self.logged != reason {
-                    let shown = reason.as_deref().unwrap_or_default().escape_debug();
+                    let shown = reason.as_deref().unwrap_or_default();
+                    let shown = shown.replace(char::is_control, " ");
                     lines.push(format!("{label} is {}: {shown}", state.name()));
                     self.logged = reason;
                 }

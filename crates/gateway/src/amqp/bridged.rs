@@ -205,7 +205,7 @@ fn declare_queue(
         let (command, answer) = (None, LocalAnswer::Queue(name.into()));
         return Ok(LocalMethod { command, answer });
     }
-    if is_reserved_name(name) {
+    if !name.is_empty() && is_reserved_name(name) {
         return Err(AmqpError::reserved_prefix("queue", name));
     }
     let declaration = QueueDeclaration {
