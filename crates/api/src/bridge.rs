@@ -154,8 +154,8 @@ pub struct LinkRow {
     pub since_ms: u64,
     pub reason: Option<String>,
     pub next_attempt_ms: Option<u64>,
-    pub source: LinkEnd,
-    pub target: LinkEnd,
+    pub source: LinkEndReport,
+    pub target: LinkEndReport,
     /// Messages that the target has confirmed.
     pub forwarded: u64,
     pub forwarded_bytes: u64,
@@ -176,7 +176,7 @@ pub struct LinkRow {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct LinkEnd {
+pub struct LinkEndReport {
     pub protocol: String,
     /// Without user and password. `null`: this broker.
     pub uri: Option<String>,

@@ -45,7 +45,7 @@ pub struct SourceConsumer {
     pub arguments: Vec<u8>,
 }
 
-pub(crate) enum Call {
+pub(crate) enum EndCall {
     /// The payload of a method frame.
     Method(Vec<u8>),
     Change(NamespaceId, Box<TopologyChange>),
@@ -55,7 +55,7 @@ pub(crate) enum Call {
 #[derive(Default)]
 pub struct Calls {
     /// Not answered yet, oldest first.
-    pub(crate) waiting: VecDeque<Call>,
+    pub(crate) waiting: VecDeque<EndCall>,
     pub(crate) is_ready: bool,
     pub(crate) consumer: Option<SourceConsumer>,
     pub(crate) wake_at: Option<Millis>,
@@ -66,14 +66,14 @@ impl Calls {
     pub fn call(&mut self, method: &Method<'_>) {
         let mut payload = Vec::new();
         method.encode(&mut payload);
-        self.waiting.push_back(Call::Method(payload));
+        self.waiting.push_back(EndCall::Method(payload));
     }
 
     /// Changes the topology of this broker after the earlier calls are answered. Later calls wait until
     /// the change is durable.
     pub fn change(&mut self, namespace: NamespaceId, change: TopologyChange) {
         self.waiting
-            .push_back(Call::Change(namespace, Box::new(change)));
+            .push_back(EndCall::Change(namespace, Box::new(change)));
     }
 
     /// The calls that are not answered yet.

@@ -13,9 +13,9 @@ use gateway::frontend::{Alarms, CloseMode, Context};
 use gateway::language::StoredLanguage;
 use gateway::partition::PartitionChooser;
 
-use crate::calls::{Call, CallAnswer, Calls};
+use crate::calls::{CallAnswer, Calls, EndCall};
 use crate::end::{EndResult, MessageNumber, Side, SourceReceipt};
-use crate::plan::{AmqpMessage, LinkOptions, LinkPlan, MessageEdit};
+use crate::plan::{LinkOptions, LinkPlan, MessageEdit, SourceMessage};
 use crate::window::Window;
 
 /// A source stops when its window has this many bytes.
@@ -26,7 +26,7 @@ const WINDOW_SLOTS_MAX: u64 = 1 << 17;
 const ALL_WINDOWS_BYTES_MAX: usize = 256 << 20;
 /// The time that a peer has to read the last bytes.
 const CLOSE_MS_MAX: u64 = 2_000;
-/// The token of the commands that execute a [`Call`].
+/// The token of the commands that execute a [`EndCall`].
 pub(crate) const CALL_TOKEN: Token = Token(u64::MAX);
 
 /// What all links share.
@@ -187,7 +187,7 @@ impl EndContext<'_, '_> {
     pub fn take_record(&mut self, receipt: SourceReceipt, record: &Record<'_>, redelivered: bool) {
         if self.link.plan.edits() {
             return with_native(record, |properties, body| {
-                let message = AmqpMessage {
+                let message = SourceMessage {
                     exchange: record.envelope.address,
                     key: record.envelope.key,
                     redelivered,
@@ -203,7 +203,7 @@ impl EndContext<'_, '_> {
     }
 
     /// The same for a message that is no record yet.
-    pub fn take_amqp(&mut self, receipt: SourceReceipt, message: &AmqpMessage<'_>) {
+    pub fn take_amqp(&mut self, receipt: SourceReceipt, message: &SourceMessage<'_>) {
         if self.link.allowance() == Some(0) {
             return;
         }
@@ -277,10 +277,10 @@ impl EndContext<'_, '_> {
     /// The command of the oldest call, if that changes the topology.
     pub(crate) fn called_change(&self) -> Option<Command> {
         match self.attempt.calls.waiting.front()? {
-            Call::Change(namespace, change) => {
+            EndCall::Change(namespace, change) => {
                 Some(Command::change(CALL_TOKEN, *namespace, (**change).clone()))
             }
-            Call::Method(_) => None,
+            EndCall::Method(_) => None,
         }
     }
 }

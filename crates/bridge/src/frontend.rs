@@ -9,17 +9,17 @@ use gateway::frontend::{Alarms, Context, Frontend, Peer};
 use gateway::operated::OperatedFrontend;
 
 use crate::end::LinkFault;
-use crate::links::Links;
+use crate::links::BridgeLinks;
 use crate::shovel::Shovels;
 
 pub struct BridgeFrontend {
-    phase: Phase,
-    links: Links,
+    phase: FrontendPhase,
+    links: BridgeLinks,
     shovels: Shovels,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum FrontendPhase {
     /// The first tick reads the definitions.
     New,
     Running,
@@ -29,10 +29,10 @@ enum Phase {
 impl BridgeFrontend {
     /// `message_bytes_max` limits the bodies that remote sources take.
     pub fn new(message_bytes_max: u64) -> BridgeFrontend {
-        let mut links = Links::default();
+        let mut links = BridgeLinks::default();
         links.shared.message_bytes_max = message_bytes_max;
         BridgeFrontend {
-            phase: Phase::New,
+            phase: FrontendPhase::New,
             shovels: Shovels::new(links.shared.new_session()),
             links,
         }
@@ -73,7 +73,7 @@ impl Frontend for BridgeFrontend {
     }
 
     fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
-        if self.phase == Phase::Running {
+        if self.phase == FrontendPhase::Running {
             self.shovels.topology_changed(fact, &mut self.links, cx);
         }
     }
@@ -85,8 +85,8 @@ impl Frontend for BridgeFrontend {
     }
 
     fn tick(&mut self, cx: &mut Context<'_>) {
-        if self.phase == Phase::New {
-            self.phase = Phase::Running;
+        if self.phase == FrontendPhase::New {
+            self.phase = FrontendPhase::Running;
             self.shovels.start(&mut self.links, cx);
         }
         self.shovels.tick(cx.now);
@@ -95,12 +95,12 @@ impl Frontend for BridgeFrontend {
 
     fn deadline(&self) -> Option<Millis> {
         match self.phase {
-            Phase::New => Some(Millis(0)),
-            Phase::Running => {
+            FrontendPhase::New => Some(Millis(0)),
+            FrontendPhase::Running => {
                 let deadlines = [self.links.deadline(), self.shovels.deadline()];
                 deadlines.into_iter().flatten().min()
             }
-            Phase::Stopped => None,
+            FrontendPhase::Stopped => None,
         }
     }
 
@@ -118,7 +118,7 @@ impl Frontend for BridgeFrontend {
     }
 
     fn stopping(&mut self, cx: &mut Context<'_>) {
-        self.phase = Phase::Stopped;
+        self.phase = FrontendPhase::Stopped;
         self.links.stopping(cx);
     }
 

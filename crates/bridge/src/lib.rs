@@ -7,7 +7,7 @@
 //! ```
 //!
 //! [`BridgeFrontend`] is a front end like those of the protocols: it opens no socket and reads no clock. It
-//! follows the definitions in the topology, and keeps a link for each in [`Links`]. A [`LinkPlan`] makes the
+//! follows the definitions in the topology, and keeps a link for each in [`BridgeLinks`]. A [`LinkPlan`] makes the
 //! link's ends and tells them what to declare.
 //!
 //! Invariants:
@@ -43,8 +43,8 @@ pub use end::{
 };
 pub use end_context::EndContext;
 pub use frontend::BridgeFrontend;
-pub use links::Links;
+pub use links::BridgeLinks;
 pub use local::{LocalSource, LocalTarget};
-pub use plan::{AmqpMessage, LinkAckMode, LinkOptions, LinkPlan, MessageEdit};
+pub use plan::{LinkAckMode, LinkOptions, LinkPlan, MessageEdit, SourceMessage};
 pub use route::TargetRoute;
 pub use uris::{EndPlace, endpoint};

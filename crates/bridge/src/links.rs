@@ -23,12 +23,12 @@ struct LinkEntry {
     timer: Option<Millis>,
     /// Whether `touched` contains it.
     is_touched: bool,
-    /// What [`Links::take_progress`] has last been given.
+    /// What [`BridgeLinks::take_progress`] has last been given.
     remaining: Option<u64>,
 }
 
 #[derive(Default)]
-pub struct Links {
+pub struct BridgeLinks {
     keys: BTreeMap<LinkId, u64>,
     entries: IdMap<u64, LinkEntry>,
     last_key: u64,
@@ -39,7 +39,7 @@ pub struct Links {
     pub(crate) shared: SharedState,
 }
 
-impl Links {
+impl BridgeLinks {
     /// Starts a link in one of the next turns. A link with the same id first stops in order.
     pub fn add(&mut self, id: LinkId, options: LinkOptions, plan: Box<dyn LinkPlan>, now: Millis) {
         if let Some(key) = self.keys.get(&id).copied() {
@@ -145,7 +145,7 @@ impl Links {
 }
 
 /// For the front end.
-impl Links {
+impl BridgeLinks {
     pub(crate) fn reports(&self, last: Option<&LinkId>, count_max: usize) -> Vec<LinkStatus> {
         let from = last.map_or(Bound::Unbounded, Bound::Excluded);
         let ids = self.keys.range((from, Bound::Unbounded));

@@ -37,7 +37,7 @@ pub struct LinkOptions {
 
 /// A message as an AMQP consumer sees it.
 #[derive(Clone, Copy, Debug)]
-pub struct AmqpMessage<'a> {
+pub struct SourceMessage<'a> {
     pub exchange: &'a str,
     pub key: &'a str,
     pub redelivered: bool,
@@ -90,7 +90,7 @@ pub trait LinkPlan: Any {
         answer.map(|_| ()).map_err(Into::into)
     }
 
-    /// Called with the calls of the source after [`Links::wake`](crate::Links::wake), and at the time of
+    /// Called with the calls of the source after [`BridgeLinks::wake`](crate::BridgeLinks::wake), and at the time of
     /// [`Calls::wake_at`]. Not called before [`LinkPlan::connected`].
     fn woken(&mut self, _calls: &mut Calls, _cx: &mut Context<'_>) -> EndResult {
         Ok(())
@@ -107,7 +107,7 @@ pub trait LinkPlan: Any {
     /// Called once for each message that is taken. `properties` is empty.
     fn edit(
         &mut self,
-        _message: &AmqpMessage<'_>,
+        _message: &SourceMessage<'_>,
         _properties: &mut Vec<u8>,
         _now: Millis,
     ) -> MessageEdit {

@@ -17,7 +17,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 const IDLE_SLOTS_MAX: usize = 16;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum SlotState {
+pub(crate) enum WindowSlotState {
     Waiting,
     Sent,
     /// The link has yet to tell the source.
@@ -34,7 +34,7 @@ pub(crate) enum Decision {
 
 pub(crate) struct Slot {
     pub receipt: SourceReceipt,
-    pub state: SlotState,
+    pub state: WindowSlotState,
     pub body_bytes: u32,
     pub taken: Millis,
     chunk: u64,
@@ -42,7 +42,7 @@ pub(crate) struct Slot {
 }
 
 /// The oldest message that the target has refused.
-pub(crate) struct RefusedMessage {
+pub(crate) struct RefusedSlot {
     pub number: u64,
     pub reason: String,
     /// An operator has skipped it while it was being sent again.
@@ -103,7 +103,7 @@ pub(crate) struct Window {
     /// Messages before it are sent one at a time, so that none overtakes one that is refused again.
     careful_before: u64,
     decided: Vec<u64>,
-    refused: Option<RefusedMessage>,
+    refused: Option<RefusedSlot>,
     /// Nothing is sent from a refusal until [`Window::retry`].
     is_held: bool,
 }
@@ -134,7 +134,7 @@ impl Window {
         self.is_held
     }
 
-    pub fn refused(&self) -> Option<&RefusedMessage> {
+    pub fn refused(&self) -> Option<&RefusedSlot> {
         self.refused.as_ref()
     }
 
@@ -158,7 +158,7 @@ impl Window {
         self.open += 1;
         self.slots.push_back(Slot {
             receipt,
-            state: SlotState::Waiting,
+            state: WindowSlotState::Waiting,
             body_bytes: envelope.body.len() as u32,
             taken: now,
             chunk,
@@ -172,7 +172,7 @@ impl Window {
         self.decided.push(self.end());
         self.slots.push_back(Slot {
             receipt,
-            state: SlotState::Decided(Decision::Discarded),
+            state: WindowSlotState::Decided(Decision::Discarded),
             body_bytes: 0,
             taken: now,
             chunk: self.slots.back().map_or(self.chunks.first, |it| it.chunk),
@@ -183,7 +183,7 @@ impl Window {
     /// The message that may be sent now.
     pub fn sendable(&mut self) -> Option<u64> {
         self.next_waiting = self.next_waiting.max(self.first);
-        while self.slot(self.next_waiting)?.state != SlotState::Waiting {
+        while self.slot(self.next_waiting)?.state != WindowSlotState::Waiting {
             self.next_waiting += 1;
         }
         let must_wait = self.next_waiting < self.careful_before && self.in_flight > 0;
@@ -191,7 +191,7 @@ impl Window {
     }
 
     pub fn mark_sent(&mut self, number: u64) {
-        self.slot_mut(number).expect("it is sendable").state = SlotState::Sent;
+        self.slot_mut(number).expect("it is sendable").state = WindowSlotState::Sent;
         self.in_flight += 1;
     }
 
@@ -212,7 +212,7 @@ impl Window {
             }
             Some(known) if known.number < number => {}
             Some(_) | None => {
-                self.refused = Some(RefusedMessage {
+                self.refused = Some(RefusedSlot {
                     number,
                     reason: reason.into(),
                     is_skipped: false,
@@ -233,16 +233,16 @@ impl Window {
 
     fn end_flight(&mut self, number: u64) -> bool {
         let sent = self.slot_mut(number);
-        let Some(slot) = sent.filter(|slot| slot.state == SlotState::Sent) else {
+        let Some(slot) = sent.filter(|slot| slot.state == WindowSlotState::Sent) else {
             return false;
         };
-        slot.state = SlotState::Waiting;
+        slot.state = WindowSlotState::Waiting;
         self.in_flight -= 1;
         true
     }
 
     fn decide(&mut self, number: u64, decision: Decision) {
-        self.slot_mut(number).expect("it is open").state = SlotState::Decided(decision);
+        self.slot_mut(number).expect("it is open").state = WindowSlotState::Decided(decision);
         self.decided.push(number);
         self.refused.take_if(|refused| refused.number == number);
     }
@@ -258,7 +258,7 @@ impl Window {
         };
         refused.is_skipped = true;
         let number = refused.number;
-        if self.slot(number).map(|slot| slot.state) == Some(SlotState::Waiting) {
+        if self.slot(number).map(|slot| slot.state) == Some(WindowSlotState::Waiting) {
             self.decide(number, Decision::Skipped);
             self.retry();
         }
@@ -278,8 +278,8 @@ impl Window {
         for number in number.max(self.first)..self.end() {
             self.end_flight(number);
             let slot = self.slot_mut(number).expect("it is in the window");
-            let was = std::mem::replace(&mut slot.state, SlotState::Done);
-            self.open -= usize::from(was != SlotState::Done);
+            let was = std::mem::replace(&mut slot.state, WindowSlotState::Done);
+            self.open -= usize::from(was != WindowSlotState::Done);
         }
         self.decided.retain(|decided| *decided < number);
         self.refused.take_if(|refused| refused.number >= number);
@@ -292,13 +292,13 @@ impl Window {
     }
 
     pub fn mark_done(&mut self, number: u64) {
-        self.slot_mut(number).expect("it is decided").state = SlotState::Done;
+        self.slot_mut(number).expect("it is decided").state = WindowSlotState::Done;
         self.open -= 1;
     }
 
     /// Removes the oldest message if it is done. [`Window::free`] must follow.
     pub fn pop_done(&mut self) -> Option<(u64, SourceReceipt)> {
-        let slot = (self.slots).pop_front_if(|slot| slot.state == SlotState::Done)?;
+        let slot = (self.slots).pop_front_if(|slot| slot.state == WindowSlotState::Done)?;
         self.bytes -= slot.range.len();
         self.first += 1;
         Some((self.first - 1, slot.receipt))

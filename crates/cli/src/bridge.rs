@@ -3,7 +3,7 @@
 use std::io::{read_to_string, stdin};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use api::bridge::{BridgeAction, BridgeChange, BridgeKind, BridgeRow, LinkEnd, LinkRow};
+use api::bridge::{BridgeAction, BridgeChange, BridgeKind, BridgeRow, LinkEndReport, LinkRow};
 use api::json::to_json;
 use api::question;
 use api::request::{ChangeRequest, ListRequest, ListedObjects, ParameterValue};
@@ -23,26 +23,27 @@ pub enum BridgeVerb {
     /// Create or replace a shovel, or with --kind an upstream
     Add {
         #[command(flatten)]
-        bridge: NamedBridge,
-        /// A JSON value with RabbitMQ's keys; - reads it from standard input, which keeps passwords out of the shell's history
+        bridge: BridgeArguments,
+        /// A JSON value with RabbitMQ's keys; - reads it from standard input, which keeps passwords out
+        /// of the shell's history
         definition: String,
     },
     /// List bridges with their state
     List(ListFilter),
     /// Show the definition of a bridge, and each of its links
-    Show(NamedBridge),
+    Show(BridgeArguments),
     /// Stop a bridge until it is resumed, also across restarts
-    Pause(NamedBridge),
+    Pause(BridgeArguments),
     /// Start a paused bridge
-    Resume(NamedBridge),
+    Resume(BridgeArguments),
     /// Connect again at once
-    Restart(NamedBridge),
+    Restart(BridgeArguments),
     /// Reject at the source the message that the target refuses
-    Skip(NamedBridge),
+    Skip(BridgeArguments),
     /// Delete a bridge; unconfirmed messages stay at the source
     Delete {
         #[command(flatten)]
-        bridge: NamedBridge,
+        bridge: BridgeArguments,
         /// Also delete a shovel that is marked as internal
         #[arg(long)]
         force: bool,
@@ -50,7 +51,7 @@ pub enum BridgeVerb {
 }
 
 #[derive(Args)]
-pub struct NamedBridge {
+pub struct BridgeArguments {
     /// The name of the bridge
     name: String,
     /// Needed only for a new bridge that is no shovel, and if two kinds have this name
@@ -89,7 +90,7 @@ pub fn change_bridge(verb: BridgeVerb) -> Result<(), CommandFailure> {
             force: true,
         } => (bridge, BridgeAction::ForceDelete),
     };
-    let NamedBridge {
+    let BridgeArguments {
         name,
         kind,
         vhost,
@@ -113,7 +114,7 @@ fn read(definition: String) -> Result<ParameterValue, String> {
     value.map_err(|error| format!("the definition is no JSON: {error}"))
 }
 
-fn show(bridge: &NamedBridge) -> Result<(), CommandFailure> {
+fn show(bridge: &BridgeArguments) -> Result<(), CommandFailure> {
     let request = ListRequest {
         vhost: Some(bridge.vhost.clone()),
         name: Some(bridge.name.clone()),
@@ -185,7 +186,7 @@ fn print_fields(fields: &[(&str, Option<String>)]) {
     table(&fields.iter().filter_map(line).collect::<Vec<_>>());
 }
 
-fn described(end: &LinkEnd) -> String {
+fn described(end: &LinkEndReport) -> String {
     let names = [
         ("queue", &end.queue),
         ("topic", &end.topic),

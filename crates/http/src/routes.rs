@@ -278,8 +278,10 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         get(VhostPolicymaker, limits::parameters, "The parameters of a component in a virtual host");
     "/parameters/{component}/{vhost}/{name}":
         get(VhostPolicymaker, limits::parameter, "A parameter"),
-        put(VhostPolicymaker, limits::put_parameter, "Sets a parameter; limits and operator policies need an administrator"),
-        delete(VhostPolicymaker, limits::delete_parameter, "Removes a parameter; limits and operator policies need an administrator");
+        put(VhostPolicymaker, limits::put_parameter,
+            "Sets a parameter; limits and operator policies need an administrator"),
+        delete(VhostPolicymaker, limits::delete_parameter,
+            "Removes a parameter; limits and operator policies need an administrator");
     "/global-parameters": get(Administrator, parameters::list, "Parameters for all virtual hosts");
     "/global-parameters/{name}":
         get(Administrator, parameters::show, "A global parameter"),

@@ -75,7 +75,7 @@ enum OutgoingPhase {
 }
 
 /// One connection with one session.
-pub struct OutgoingConnection {
+pub struct OpenWireClient {
     sender: OpenwireSender,
     decoder: OpenwireDecoder,
     phase: OutgoingPhase,
@@ -86,14 +86,14 @@ pub struct OutgoingConnection {
     keep_alive_ms: u64,
 }
 
-impl OutgoingConnection {
+impl OpenWireClient {
     /// Sends the first frame. `frame_bytes_max` limits the frames of both directions.
     pub fn open(
         login: OutgoingLogin,
         frame_bytes_max: u32,
         now_ms: u64,
         out: &mut Vec<u8>,
-    ) -> OutgoingConnection {
+    ) -> OpenWireClient {
         let options = WireFormatOptions {
             version: VERSION_MAX,
             tcp_no_delay_enabled: true,
@@ -104,7 +104,7 @@ impl OutgoingConnection {
             provider_name: Some("Troika".into()),
             ..WireFormatOptions::default()
         };
-        OutgoingConnection {
+        OpenWireClient {
             sender: OpenwireSender::greet(login.connection_id.as_str().into(), &options, out),
             decoder: OpenwireDecoder::new(OpenwireLimits::default()),
             phase: OutgoingPhase::Negotiating(Box::new((options, login))),
@@ -285,7 +285,7 @@ impl OutgoingConnection {
         self.heard_ms = self.heard_ms.saturating_add(ms);
     }
 
-    /// When [`OutgoingConnection::tick`] is due.
+    /// When [`OpenWireClient::tick`] is due.
     pub fn deadline_ms(&self) -> u64 {
         self.keep_alive_ms.min(self.silent_ms())
     }

@@ -31,7 +31,7 @@ pub struct AccessKeys {
 
 /// No text quotes bytes of a peer that speaks another protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum CallError {
+pub enum RequestFailure {
     NotRemoting,
     Malformed(FrameError),
     /// The request was not sent. The connection is still usable.
@@ -82,14 +82,14 @@ impl<T> OutgoingCalls<T> {
         purpose: T,
         now_ms: u64,
         out: &mut Vec<u8>,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), RequestFailure> {
         if self.open.len() >= CALLS_MAX {
-            return Err(CallError::TooManyCalls);
+            return Err(RequestFailure::TooManyCalls);
         }
         let opaque = Opaque(self.last.0.checked_add(1).unwrap_or(1));
         let prefix = Prefix::request(code, opaque, VERSION);
         self.write(prefix, header, body, out)
-            .map_err(CallError::Unwritable)?;
+            .map_err(RequestFailure::Unwritable)?;
         self.last = opaque;
         let deadline_ms = (now_ms.saturating_sub(self.skipped_ms)).saturating_add(RESPONSE_MS_MAX);
         self.open.insert(opaque, (deadline_ms, purpose));
@@ -125,11 +125,14 @@ impl<T> OutgoingCalls<T> {
     }
 
     /// Reads the first frame of `input`; `None` if it is incomplete.
-    pub fn read<'a>(&mut self, input: &'a [u8]) -> Result<Option<ReadFrame<'a, T>>, CallError> {
+    pub fn read<'a>(
+        &mut self,
+        input: &'a [u8],
+    ) -> Result<Option<ReadFrame<'a, T>>, RequestFailure> {
         let fed = RemotingDecoder::default().feed(input);
         let fed = fed.map_err(|error| match self.has_answered {
-            true => CallError::Malformed(error),
-            false => CallError::NotRemoting,
+            true => RequestFailure::Malformed(error),
+            false => RequestFailure::NotRemoting,
         })?;
         let Some((consumed, command)) = fed else {
             return Ok(None);
@@ -151,9 +154,9 @@ impl<T> OutgoingCalls<T> {
         Some(first_ms.saturating_add(self.skipped_ms))
     }
 
-    pub fn check_deadline(&self, now_ms: u64) -> Result<(), CallError> {
+    pub fn check_deadline(&self, now_ms: u64) -> Result<(), RequestFailure> {
         match self.deadline_ms().is_some_and(|at| at <= now_ms) {
-            true => Err(CallError::Unanswered),
+            true => Err(RequestFailure::Unanswered),
             false => Ok(()),
         }
     }
@@ -174,7 +177,7 @@ impl CommandRef<'_> {
     }
 }
 
-impl fmt::Display for CallError {
+impl fmt::Display for RequestFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotRemoting => write!(f, "the peer does not speak RocketMQ's protocol"),
@@ -186,4 +189,4 @@ impl fmt::Display for CallError {
     }
 }
 
-impl std::error::Error for CallError {}
+impl std::error::Error for RequestFailure {}

@@ -6,7 +6,7 @@ use super::{Link, LinkScope};
 use crate::end::{EndResult, EndState, MessageNumber, Side, SourceOutcome, Target};
 use crate::end_context::EndContext;
 use crate::plan::LinkAckMode;
-use crate::window::{Chunks, Decision, SlotState};
+use crate::window::{Chunks, Decision, WindowSlotState};
 
 /// The messages of one transaction, which is one log entry.
 const STAGED_MAX: u64 = 4096;
@@ -91,15 +91,15 @@ impl Link {
             let slot = core.window.slot(number).expect("it is decided");
             let receipt = slot.receipt;
             let outcome = match slot.state {
-                SlotState::Decided(Decision::Confirmed) => {
+                WindowSlotState::Decided(Decision::Confirmed) => {
                     core.counters.forwarded += 1;
                     core.counters.forwarded_bytes += u64::from(slot.body_bytes);
                     self.refusals.reset();
                     confirmed
                 }
-                SlotState::Decided(Decision::Discarded) => SourceOutcome::Accepted,
-                SlotState::Decided(Decision::Skipped) => SourceOutcome::Rejected,
-                SlotState::Waiting | SlotState::Sent | SlotState::Done => {
+                WindowSlotState::Decided(Decision::Discarded) => SourceOutcome::Accepted,
+                WindowSlotState::Decided(Decision::Skipped) => SourceOutcome::Rejected,
+                WindowSlotState::Waiting | WindowSlotState::Sent | WindowSlotState::Done => {
                     unreachable!("message {number} is listed as decided")
                 }
             };
@@ -129,7 +129,7 @@ impl Link {
         self.source.call(&mut self.core, scope, |source, cx| {
             for number in numbers {
                 let slot = cx.link.window.slot(number).expect("it is in the window");
-                let (receipt, is_done) = (slot.receipt, slot.state == SlotState::Done);
+                let (receipt, is_done) = (slot.receipt, slot.state == WindowSlotState::Done);
                 if !is_done {
                     source.settle(receipt, SourceOutcome::Accepted, cx);
                 }

@@ -7,7 +7,7 @@ use broker::refusal::Refusal;
 use gateway::amqp::bridged::{self, BridgedError, LocalAnswer, LocalMethod};
 use gateway::amqp::{DEFAULT_CLUSTER_NAME, given_cluster_name};
 
-use crate::calls::{Call, CallError};
+use crate::calls::{CallError, EndCall};
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::{CALL_TOKEN, EndContext};
 
@@ -56,13 +56,13 @@ impl LocalSession {
             self.enter(cx);
             let translated = match cx.attempt.calls.waiting.front() {
                 None => break,
-                Some(Call::Change(..)) => {
+                Some(EndCall::Change(..)) => {
                     let command = cx.called_change().expect("just matched");
                     cx.cx.commands.push(self.id, command);
                     self.executing = Some(None);
                     break;
                 }
-                Some(Call::Method(payload)) => {
+                Some(EndCall::Method(payload)) => {
                     let method = Method::decode(payload).expect("encoded by `Calls`");
                     bridged::local_method(&method, (self.id, CALL_TOKEN), cx.cx)
                 }

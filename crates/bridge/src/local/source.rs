@@ -11,7 +11,7 @@ use gateway::language::StoredLanguage;
 use super::session::LocalSession;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::{CALL_TOKEN, EndContext};
-use crate::plan::AmqpMessage;
+use crate::plan::SourceMessage;
 
 const ATTACH: Token = Token(1);
 const DETACH: Token = Token(2);
@@ -70,7 +70,7 @@ impl LocalSource {
             return Ok(());
         }
         bridged::with_delivered(&record, delivery, queue_type, |properties, body| {
-            let message = AmqpMessage {
+            let message = SourceMessage {
                 exchange: record.envelope.address,
                 key: record.envelope.key,
                 redelivered: delivery.redelivered,

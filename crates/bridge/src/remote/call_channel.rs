@@ -7,7 +7,7 @@ use broker::id::SessionId;
 
 use super::CALLS;
 use super::client::unexpected;
-use crate::calls::{Call, CallError};
+use crate::calls::{CallError, EndCall};
 use crate::end::EndResult;
 use crate::end_context::{CALL_TOKEN, EndContext};
 
@@ -26,7 +26,7 @@ pub(super) struct CallChannel {
 impl CallChannel {
     pub fn send(&mut self, session: SessionId, cx: &mut EndContext<'_, '_>) {
         while self.sent < UNANSWERED_MAX
-            && let Some(Call::Method(payload)) = cx.attempt.calls.waiting.get(self.sent)
+            && let Some(EndCall::Method(payload)) = cx.attempt.calls.waiting.get(self.sent)
         {
             let out = cx.cx.connections.out(session);
             if !std::mem::replace(&mut self.is_open, true) {

@@ -32,7 +32,7 @@ pub enum PeerEvent<'a> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Phase {
+enum ClientPhase {
     Greeting,
     LoggingIn,
     Opening,
@@ -48,7 +48,7 @@ pub struct PeerClient {
 /// Apart from the machine, from which events borrow.
 struct ClientState {
     login: AmqpLogin,
-    phase: Phase,
+    phase: ClientPhase,
     tuning: Tuning,
     cluster_name: Option<String>,
     blockage: Option<String>,
@@ -64,7 +64,7 @@ impl PeerClient {
             state: ClientState {
                 tuning: login.wanted,
                 login,
-                phase: Phase::Greeting,
+                phase: ClientPhase::Greeting,
                 cluster_name: None,
                 blockage: None,
             },
@@ -72,7 +72,7 @@ impl PeerClient {
     }
 
     pub fn is_open(&self) -> bool {
-        self.state.phase == Phase::Open
+        self.state.phase == ClientPhase::Open
     }
 
     pub fn frame_max(&self) -> FrameMax {
@@ -101,9 +101,9 @@ impl PeerClient {
         out: &mut Vec<u8>,
     ) -> EndResult<(usize, Option<PeerEvent<'a>>)> {
         match self.state.phase {
-            Phase::Opening => self.machine.tuned(&self.state.tuning),
-            Phase::Open => self.machine.opened(),
-            Phase::Greeting | Phase::LoggingIn | Phase::Closed => {}
+            ClientPhase::Opening => self.machine.tuned(&self.state.tuning),
+            ClientPhase::Open => self.machine.opened(),
+            ClientPhase::Greeting | ClientPhase::LoggingIn | ClientPhase::Closed => {}
         }
         match self.machine.step(input) {
             AmqpStep::NeedMore { consumed, .. } => Ok((consumed, None)),
@@ -115,7 +115,7 @@ impl PeerClient {
 
     /// The peer executes all earlier methods first.
     pub fn close(&mut self, out: &mut Vec<u8>) {
-        if std::mem::replace(&mut self.state.phase, Phase::Closed) == Phase::Open {
+        if std::mem::replace(&mut self.state.phase, ClientPhase::Closed) == ClientPhase::Open {
             let close = Method::ConnectionClose {
                 reply_code: 200,
                 reply_text: "the link stops",
@@ -133,7 +133,7 @@ impl ClientState {
             AmqpEvent::Method { channel, method } if channel == ChannelNumber::CONNECTION => {
                 self.connection_method(&method, out)
             }
-            _ if self.phase == Phase::Greeting => {
+            _ if self.phase == ClientPhase::Greeting => {
                 Err(LinkFault::new("the peer does not speak AMQP 0-9-1"))
             }
             AmqpEvent::Heartbeat => Ok(PeerEvent::Handled),
@@ -191,7 +191,7 @@ impl ClientState {
     ) -> EndResult<PeerEvent<'static>> {
         match (self.phase, *method) {
             (
-                Phase::Greeting,
+                ClientPhase::Greeting,
                 Method::ConnectionStart {
                     server_properties,
                     mechanisms,
@@ -199,21 +199,21 @@ impl ClientState {
                 },
             ) => self.log_in(server_properties, mechanisms, out)?,
             (
-                Phase::LoggingIn,
+                ClientPhase::LoggingIn,
                 Method::ConnectionTune {
                     channel_max,
                     frame_max,
                     ..
                 },
             ) => self.tune(channel_max, frame_max, out)?,
-            (Phase::Opening, Method::ConnectionOpenOk) => {
-                self.phase = Phase::Open;
+            (ClientPhase::Opening, Method::ConnectionOpenOk) => {
+                self.phase = ClientPhase::Open;
                 return Ok(PeerEvent::Opened);
             }
-            (Phase::Open, Method::ConnectionBlocked { reason }) => {
+            (ClientPhase::Open, Method::ConnectionBlocked { reason }) => {
                 self.blockage = Some(format!("the peer blocks: {}", self.login.shown(reason)));
             }
-            (Phase::Open, Method::ConnectionUnblocked) => self.blockage = None,
+            (ClientPhase::Open, Method::ConnectionUnblocked) => self.blockage = None,
             (
                 _,
                 Method::ConnectionClose {
@@ -222,7 +222,7 @@ impl ClientState {
                     ..
                 },
             ) => {
-                self.phase = Phase::Closed;
+                self.phase = ClientPhase::Closed;
                 encode::method(out, ChannelNumber::CONNECTION, &Method::ConnectionCloseOk);
                 return Ok(PeerEvent::Closed(self.error(reply_code, reply_text)));
             }
@@ -247,7 +247,7 @@ impl ClientState {
             locale: "en_US",
         };
         encode::method(out, ChannelNumber::CONNECTION, &start_ok);
-        self.phase = Phase::LoggingIn;
+        self.phase = ClientPhase::LoggingIn;
         Ok(())
     }
 
@@ -262,7 +262,7 @@ impl ClientState {
         for method in [self.tuning.tune_ok(), Method::ConnectionOpen { vhost }] {
             encode::method(out, ChannelNumber::CONNECTION, &method);
         }
-        self.phase = Phase::Opening;
+        self.phase = ClientPhase::Opening;
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use super::connection::{ChannelOutput, MessageChannel, PeerConnection};
 use super::{AmqpPeer, MESSAGES};
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
-use crate::plan::AmqpMessage;
+use crate::plan::SourceMessage;
 
 pub(crate) struct AmqpSource {
     connection: PeerConnection,
@@ -74,7 +74,7 @@ impl MessageChannel for Consuming {
                     return Err(LinkFault::new("the peer's delivery tags do not ascend"));
                 }
                 self.has_left_delivery |= cx.is_exhausted();
-                let message = AmqpMessage {
+                let message = SourceMessage {
                     exchange,
                     key,
                     redelivered,

@@ -23,7 +23,7 @@ use broker::topology::{
 use gateway::bridges::{LinkId, LinkKind, SHOVEL};
 use gateway::frontend::Context;
 
-use crate::links::Links;
+use crate::links::BridgeLinks;
 use crate::plan::LinkOptions;
 use definition::{DeleteAfter, ShovelDefinition};
 pub use needs::check;
@@ -76,7 +76,7 @@ impl Shovels {
         self.session
     }
 
-    pub fn start(&mut self, links: &mut Links, cx: &Context<'_>) {
+    pub fn start(&mut self, links: &mut BridgeLinks, cx: &Context<'_>) {
         for namespace in cx.topology.namespaces() {
             for parameter in cx.topology.scope(namespace.id).parameters_of(SHOVEL) {
                 self.set(namespace.id, Arc::clone(parameter), links, cx);
@@ -84,7 +84,12 @@ impl Shovels {
         }
     }
 
-    pub fn topology_changed(&mut self, fact: &TopologyFact, links: &mut Links, cx: &Context<'_>) {
+    pub fn topology_changed(
+        &mut self,
+        fact: &TopologyFact,
+        links: &mut BridgeLinks,
+        cx: &Context<'_>,
+    ) {
         if let TopologyFact::ComponentParameterSet {
             namespace,
             parameter,
@@ -119,7 +124,7 @@ impl Shovels {
         &mut self,
         namespace: NamespaceId,
         parameter: Arc<ComponentParameter>,
-        links: &mut Links,
+        links: &mut BridgeLinks,
         cx: &Context<'_>,
     ) {
         let (id, is_paused) = (link_id(namespace, &parameter.name), parameter.paused);
@@ -135,7 +140,7 @@ impl Shovels {
         &mut self,
         id: LinkId,
         parameter: Arc<ComponentParameter>,
-        links: &mut Links,
+        links: &mut BridgeLinks,
         cx: &Context<'_>,
     ) {
         let vhost = cx.topology.namespace_name(id.namespace);
@@ -181,7 +186,7 @@ impl Shovels {
         }
     }
 
-    fn remove(&mut self, id: &LinkId, links: &mut Links, now: Millis) {
+    fn remove(&mut self, id: &LinkId, links: &mut BridgeLinks, now: Millis) {
         let Some(shovel) = self.running.remove(id) else {
             return;
         };
@@ -214,7 +219,7 @@ impl Shovels {
         }
     }
 
-    pub fn event(&mut self, event: &Event, links: &mut Links, cx: &Context<'_>) {
+    pub fn event(&mut self, event: &Event, links: &mut BridgeLinks, cx: &Context<'_>) {
         if let Event::Done { result, .. } = event
             && let Some(id) = self.logging.take()
             && let Err(refusal) = result
@@ -227,7 +232,7 @@ impl Shovels {
         }
     }
 
-    pub fn finish(&mut self, links: &mut Links, cx: &mut Context<'_>) {
+    pub fn finish(&mut self, links: &mut BridgeLinks, cx: &mut Context<'_>) {
         for (id, remaining) in links.take_progress() {
             if let Some(shovel) = self.running.get_mut(&id) {
                 shovel.progress.remaining = Some(remaining);

@@ -14,7 +14,7 @@ use super::definition::{DeleteAfter, EndDefinition, ShovelDefinition};
 use crate::calls::{CallAnswer, Calls, SourceConsumer};
 use crate::edit::{prepend_to_header, with_header};
 use crate::end::{EndResult, LinkFault, Side, Source, Target};
-use crate::plan::{AmqpMessage, LinkPlan, MessageEdit};
+use crate::plan::{LinkPlan, MessageEdit, SourceMessage};
 
 pub(super) struct ShovelPlan {
     pub definition: ShovelDefinition,
@@ -206,7 +206,7 @@ impl LinkPlan for ShovelPlan {
         it.properties.is_some() || it.adds_forward_headers || it.adds_timestamp_header
     }
 
-    fn edit(&mut self, message: &AmqpMessage<'_>, out: &mut Vec<u8>, now: Millis) -> MessageEdit {
+    fn edit(&mut self, message: &SourceMessage<'_>, out: &mut Vec<u8>, now: Millis) -> MessageEdit {
         let mut properties = message.properties.to_properties();
         if let Some(replacements) = &self.definition.properties {
             properties = replacements.applied_to(properties);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::bridge::{BridgeKind, BridgeRow, BridgeState, LinkEnd, LinkRow};
+use api::bridge::{BridgeKind, BridgeRow, BridgeState, LinkEndReport, LinkRow};
 use api::request::ListRequest;
 use broker::topology::{ComponentParameter, Topology, TopologyScope};
 use gateway::bridges::{BridgeUri, EndStatus, LinkId, LinkKind, LinkState, LinkStatus};
@@ -226,7 +226,7 @@ fn link_row(topology: &Topology, link: LinkStatus) -> LinkRow {
     }
 }
 
-fn end_row(end: &EndStatus) -> LinkEnd {
+fn end_row(end: &EndStatus) -> LinkEndReport {
     let [queue, exchange, routing_key, topic, consumer_tag] = [
         &end.queue,
         &end.exchange,
@@ -235,7 +235,7 @@ fn end_row(end: &EndStatus) -> LinkEnd {
         &end.consumer_tag,
     ]
     .map(|name| name.as_deref().map(str::to_owned));
-    LinkEnd {
+    LinkEndReport {
         protocol: end.protocol.to_owned(),
         uri: end.uri.as_ref().map(BridgeUri::without_login),
         queue,

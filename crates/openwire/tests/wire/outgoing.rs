@@ -1,6 +1,6 @@
 //! The client's side of a connection, against the frames of a broker.
 
-use openwire::outgoing::{Incoming, OutgoingConnection, OutgoingError, OutgoingLogin};
+use openwire::outgoing::{Incoming, OpenWireClient, OutgoingError, OutgoingLogin};
 use openwire::{
     BaseCommand, ExceptionClass, ExceptionResponse, KeepAliveInfo, Message, OpenwireCommand,
     OpenwireEncoder, OpenwireMalformed, Response, Throwable, Unencodable, WireFormatOptions,
@@ -17,23 +17,23 @@ fn greeting() -> Vec<u8> {
     frame(OpenwireCommand::WireFormatInfo(options.to_info()))
 }
 
-fn opened() -> OutgoingConnection {
+fn opened() -> OpenWireClient {
     let login = OutgoingLogin {
         connection_id: "ID:1".into(),
         ..OutgoingLogin::default()
     };
-    OutgoingConnection::open(login, 10_000, 0, &mut Vec::new())
+    OpenWireClient::open(login, 10_000, 0, &mut Vec::new())
 }
 
 fn read<'a>(
-    connection: &mut OutgoingConnection,
+    connection: &mut OpenWireClient,
     bytes: &'a [u8],
 ) -> Result<Option<Incoming<'a>>, OutgoingError> {
     let read = connection.read(bytes, 0, &mut Vec::new())?;
     Ok(read.map(|(_, incoming)| incoming))
 }
 
-fn logged_in() -> OutgoingConnection {
+fn logged_in() -> OpenWireClient {
     let mut connection = opened();
     let response = |id| frame(OpenwireCommand::Response(Response::to(id)));
     for bytes in [greeting(), response(1)] {

@@ -2,12 +2,16 @@
 
 use remoting::frame::FRAME_BYTES_MAX;
 use remoting::header::directory::RouteInfo;
-use remoting::outgoing::{AccessKeys, CALLS_MAX, CallError, OutgoingCalls};
+use remoting::outgoing::{AccessKeys, CALLS_MAX, OutgoingCalls, RequestFailure};
 use remoting::{
     FrameWriter, Opaque, Prefix, RemotingDecoder, RequestCode, ResponseCode, Serialization, Version,
 };
 
-fn call(calls: &mut OutgoingCalls<u64>, body: &[u8], now_ms: u64) -> Result<Vec<u8>, CallError> {
+fn call(
+    calls: &mut OutgoingCalls<u64>,
+    body: &[u8],
+    now_ms: u64,
+) -> Result<Vec<u8>, RequestFailure> {
     let header = RouteInfo {
         topic: "a\"\u{1}é".into(),
         ..RouteInfo::default()
@@ -59,18 +63,21 @@ fn each_request_gets_one_response_in_time() {
     assert_eq!(answered(&response(1)), None);
     calls.skip(5);
     assert_eq!(calls.check_deadline(30_024), Ok(()));
-    assert_eq!(calls.check_deadline(30_025), Err(CallError::Unanswered));
+    assert_eq!(
+        calls.check_deadline(30_025),
+        Err(RequestFailure::Unanswered)
+    );
 }
 
 #[test]
 fn requests_are_limited_and_another_protocol_is_not_quoted() {
     let mut calls = OutgoingCalls::new(None);
     let large = call(&mut calls, &vec![0; FRAME_BYTES_MAX], 0);
-    assert!(matches!(large, Err(CallError::Unwritable(_))) && calls.is_idle());
+    assert!(matches!(large, Err(RequestFailure::Unwritable(_))) && calls.is_idle());
     assert!((0..CALLS_MAX).all(|_| call(&mut calls, b"", 0).is_ok()));
-    assert_eq!(call(&mut calls, b"", 0), Err(CallError::TooManyCalls));
+    assert_eq!(call(&mut calls, b"", 0), Err(RequestFailure::TooManyCalls));
     assert_eq!(
         calls.read(b"HTTP/1.1 400").err(),
-        Some(CallError::NotRemoting)
+        Some(RequestFailure::NotRemoting)
     );
 }
