@@ -741,7 +741,7 @@ export interface LeaderChangeRow {
   term: number;
 }
 
-export interface LinkEnd {
+export interface LinkEndReport {
   consumer_tag: string | null;
   exchange: string | null;
   protocol: string;
@@ -776,9 +776,9 @@ export interface LinkRow {
   /** Messages until a shovel deletes itself. */
   remaining: number | null;
   since_ms: number;
-  source: LinkEnd;
+  source: LinkEndReport;
   state: BridgeState;
-  target: LinkEnd;
+  target: LinkEndReport;
   /** Messages that are taken, but not confirmed. */
   unconfirmed: number;
   unroutable: number;

@@ -1,6 +1,6 @@
 // Bridges to other brokers.
 
-import type { BridgeRow, LinkEnd } from './answers';
+import type { BridgeRow, LinkEndReport } from './answers';
 import { path } from './api';
 import { t } from './words.svelte';
 
@@ -8,7 +8,7 @@ export const urlOf = ({ vhost, kind, name }: Pick<BridgeRow, 'vhost' | 'kind' | 
   `/troika/bridges${path(vhost, kind, name)}`;
 
 /** The broker of a source or target, and the names there. */
-export function described({ uri, queue, topic, exchange, routing_key }: LinkEnd): string {
+export function described({ uri, queue, topic, exchange, routing_key }: LinkEndReport): string {
   const parts = [uri ?? t('bridge.here'), queue, topic, exchange, routing_key];
   return parts.filter(Boolean).join(' · ');
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 
-use crate::bridge::{BridgeKind, BridgeRow, BridgeState, LinkEnd, LinkRow};
+use crate::bridge::{BridgeKind, BridgeRow, BridgeState, LinkEndReport, LinkRow};
 
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -132,7 +132,7 @@ fn reason(state: BridgeState, reason: &Option<String>) -> Option<String> {
     reason.clone().or(paused)
 }
 
-fn uri(end: &LinkEnd) -> String {
+fn uri(end: &LinkEndReport) -> String {
     end.uri.clone().unwrap_or_else(|| "amqp://".to_owned())
 }
 
