@@ -9,6 +9,7 @@ use gateway::frontend::{Alarms, Context, Frontend, Peer};
 use gateway::operated::OperatedFrontend;
 
 use crate::end::LinkFault;
+use crate::federation::Federation;
 use crate::links::BridgeLinks;
 use crate::shovel::Shovels;
 
@@ -16,6 +17,7 @@ pub struct BridgeFrontend {
     phase: FrontendPhase,
     links: BridgeLinks,
     shovels: Shovels,
+    federation: Federation,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,6 +36,7 @@ impl BridgeFrontend {
         BridgeFrontend {
             phase: FrontendPhase::New,
             shovels: Shovels::new(links.shared.new_session()),
+            federation: Federation::new(&mut links),
             links,
         }
     }
@@ -65,6 +68,9 @@ impl Frontend for BridgeFrontend {
             Some(session) if session == self.shovels.session() => {
                 self.shovels.event(&event, &mut self.links, cx);
             }
+            Some(session) if self.federation.owns(session) => {
+                self.federation.event(&event, &mut self.links, cx);
+            }
             Some(session) => {
                 self.links.call(session, cx, |end, cx| end.event(event, cx));
             }
@@ -75,6 +81,7 @@ impl Frontend for BridgeFrontend {
     fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
         if self.phase == FrontendPhase::Running {
             self.shovels.topology_changed(fact, &mut self.links, cx);
+            self.federation.topology_changed(fact, &mut self.links);
         }
     }
 
@@ -88,8 +95,10 @@ impl Frontend for BridgeFrontend {
         if self.phase == FrontendPhase::New {
             self.phase = FrontendPhase::Running;
             self.shovels.start(&mut self.links, cx);
+            self.federation.start(cx.topology);
         }
         self.shovels.tick(cx.now);
+        self.federation.tick(cx.now);
         self.links.tick(cx.now);
     }
 
@@ -97,7 +106,11 @@ impl Frontend for BridgeFrontend {
         match self.phase {
             FrontendPhase::New => Some(Millis(0)),
             FrontendPhase::Running => {
-                let deadlines = [self.links.deadline(), self.shovels.deadline()];
+                let deadlines = [
+                    self.links.deadline(),
+                    self.shovels.deadline(),
+                    self.federation.deadline(),
+                ];
                 deadlines.into_iter().flatten().min()
             }
             FrontendPhase::Stopped => None,
@@ -109,6 +122,9 @@ impl Frontend for BridgeFrontend {
     }
 
     fn finish(&mut self, cx: &mut Context<'_>) {
+        if self.phase == FrontendPhase::Running {
+            self.federation.finish(&mut self.links, cx);
+        }
         self.links.finish(cx);
         self.shovels.finish(&mut self.links, cx);
     }

@@ -1,4 +1,4 @@
-//! Bridges to other brokers: the links that move messages, and the shovels that run them.
+//! Bridges to other brokers: the links that move messages, and the shovels and federation that run them.
 //!
 //! ```text
 //!   Source ── take ──▶ window ── send ──▶ Target
@@ -25,6 +25,7 @@ mod calls;
 pub mod edit;
 mod end;
 mod end_context;
+pub mod federation;
 mod frontend;
 mod link;
 mod links;

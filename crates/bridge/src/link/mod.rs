@@ -282,6 +282,8 @@ impl Link {
         }
         let (label, lines) = (&self.core.options.label, &mut scope.shared.log_lines);
         match state {
+            // Its last calls may delete the queue that it consumes.
+            _ if self.has_left => {}
             LinkState::Running if self.logged.take().is_some() => {
                 lines.push(format!("{label} is running again"));
             }

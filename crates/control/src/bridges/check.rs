@@ -5,13 +5,11 @@ use gateway::bridges::BridgeNeeds;
 use serde_json::Value;
 
 /// `vhost` has the definition.
-pub(super) fn check(kind: BridgeKind, _vhost: &str, value: &Value) -> Result<BridgeNeeds, String> {
-    let not_found = || Err(format!("component {} not found", kind.name()));
+pub(super) fn check(kind: BridgeKind, vhost: &str, value: &Value) -> Result<BridgeNeeds, String> {
     match kind {
         BridgeKind::Shovel => bridge::shovel::check(value),
-
-        BridgeKind::FederationUpstream | BridgeKind::FederationUpstreamSet => not_found(),
-
+        BridgeKind::FederationUpstream => bridge::federation::check_upstream(vhost, value),
+        BridgeKind::FederationUpstreamSet => bridge::federation::check_upstream_set(value),
         BridgeKind::Network => Err("network connectors are defined in the settings".to_owned()),
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use api::rabbitmq::PolicyRule;
 use api::request::PolicyChange;
+use bridge::federation;
 use broker::topology::{
     Overflow, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets, QueueType, RetryDelay,
     compile_pattern,
@@ -13,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use server::stored_policy::StoredPolicy;
 
-use super::policy_keys::{DEDUPLICATION, KEYS, OF_PLUGINS};
+use super::policy_keys::{DEDUPLICATION, KEYS, UPSTREAM_PATTERN};
 use super::terms::{JsonTerm, Pairs};
 
 /// A policy as `rabbitmqctl`, the HTTP API and definitions have it.
@@ -91,18 +92,6 @@ impl PolicyDefinition {
         })
     }
 
-    /// Removes the keys of plugins, unless there are no others. Returns a warning that names them.
-    pub(super) fn remove_keys_of_plugins(&mut self) -> Option<String> {
-        let mut found = OF_PLUGINS.to_vec();
-        found.retain(|name| self.definition.contains_key(*name));
-        if found.is_empty() || found.len() == self.definition.len() {
-            return None;
-        }
-        self.definition.retain(|name, _| !found.contains(&&**name));
-        let names = found.join(", ");
-        Some(format!("kept without {names}: there is no federation"))
-    }
-
     pub fn of_spec(spec: &PolicySpec) -> PolicyDefinition {
         let stored = StoredPolicy::of(spec);
         PolicyDefinition {
@@ -176,6 +165,7 @@ impl PolicyDefinition {
         }
         self.check_mirroring()?;
         self.check_retry_delay()?;
+        self.check_federation()?;
         let number = |name| self.definition.get(name).and_then(Value::as_u64);
         let text = |name| self.definition.get(name).and_then(Value::as_str);
         if text("routing-key").is_some() && number("shards-per-node").is_none() {
@@ -210,6 +200,30 @@ impl PolicyDefinition {
             alternate: text("alternate-exchange").map(Arc::from),
             subqueues: number("shards-per-node")
                 .map(|count| sharded_queues(count, text("routing-key").unwrap_or_default())),
+        })
+    }
+
+    /// The bridges read these keys from the stored definition.
+    fn check_federation(&self) -> Result<(), String> {
+        let keys = federation::POLICY_KEYS.iter();
+        if keys
+            .filter(|key| self.definition.contains_key(**key))
+            .count()
+            > 1
+        {
+            let text = "cannot specify federation-upstream, federation-upstream-set or \
+                        federation-upstream-pattern together";
+            return Err(text.to_owned());
+        }
+        let Some(pattern) = self
+            .definition
+            .get(UPSTREAM_PATTERN)
+            .and_then(Value::as_str)
+        else {
+            return Ok(());
+        };
+        compile_pattern(pattern).map(|_| ()).map_err(|error| {
+            format!("could not compile pattern {pattern} to a regular expression. Error: {error}")
         })
     }
 
@@ -318,7 +332,8 @@ mod tests {
             if !["ha-mode", "ha-params"].contains(&key.name) {
                 required.definition.insert(key.name.into(), value.clone());
             }
-            let has_effect = required.options(PolicyLayer::User).unwrap() != before;
+            let has_effect = required.options(PolicyLayer::User).unwrap() != before
+                || federation::POLICY_KEYS.contains(&key.name);
             let is_named = warnings(&required.definition).concat().contains(key.name);
             assert_ne!(has_effect, is_named, "{}", key.name);
         }

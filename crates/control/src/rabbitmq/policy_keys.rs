@@ -24,14 +24,6 @@ pub(super) const ONE_COPY_PER_NODE: &str = "every queue has one copy on each nod
 const ONE_LEADER: &str = "one node leads all queues, and each node has a copy";
 const ONE_LOG: &str = "all queues and streams keep their messages in one log";
 
-/// The keys of RabbitMQ's plugin for federation. They are refused, as in RabbitMQ without
-/// the plugin, but an import keeps the rest of their policy.
-pub(super) const OF_PLUGINS: [&str; 3] = [
-    "federation-upstream",
-    "federation-upstream-pattern",
-    "federation-upstream-set",
-];
-
 const CLASSIC: QueueType = QueueType::Classic;
 const QUORUM: QueueType = QueueType::Quorum;
 const STREAM: QueueType = QueueType::Stream;
@@ -70,6 +62,7 @@ impl Key {
 const SEGMENT_BYTES_MAX: u64 = 3_000_000_000;
 /// A key of the plugin for message de-duplication.
 pub(super) const DEDUPLICATION: &str = "x-message-deduplication";
+pub(super) const UPSTREAM_PATTERN: &str = "federation-upstream-pattern";
 
 /// Sorted by name.
 pub(super) static KEYS: &[Key] = &[
@@ -119,6 +112,17 @@ pub(super) static KEYS: &[Key] = &[
     key("expires", is_positive, "queue expiry")
         .for_operators()
         .not_for(&[STREAM]),
+    key("federation-upstream", is_text, "federation upstream name"),
+    key(
+        UPSTREAM_PATTERN,
+        is_text,
+        "federation upstream pattern name",
+    ),
+    key(
+        "federation-upstream-set",
+        is_text,
+        "federation upstream set name",
+    ),
     key(
         "ha-mode",
         |value| is_one_of(value, &["all", "exactly", "nodes"]),

@@ -325,12 +325,11 @@ fn policy(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
 /// A misspelt key refuses the whole policy: `max-length` without its `overflow` would drop messages.
 fn plan_policy(
     scope: TopologyScope<'_>,
-    mut policy: PolicyDefinition,
+    policy: PolicyDefinition,
     layer: PolicyLayer,
 ) -> Result<Plan, String> {
-    let removed = policy.remove_keys_of_plugins();
     let change = TopologyChange::SetPolicy(policy.to_spec(layer)?);
-    let plan = Plan::change(scope.namespace(), change).losing(removed);
+    let plan = Plan::change(scope.namespace(), change);
     Ok(plan.losing(policy_keys::warnings(&policy.definition)))
 }
 

@@ -425,11 +425,6 @@ fn a_key_without_effect_does_not_lose_its_policy() {
             "min-masters",
             "no effect of queue-master-locator: one node leads all queues, and each node has a copy",
         ),
-        (
-            "federation-upstream-set",
-            "all",
-            "kept without federation-upstream-set",
-        ),
     ] {
         let mut topology = started();
         let document = json!({
