@@ -91,7 +91,7 @@ fn parse_hosts(text: &str) -> Option<HostPattern> {
         .next()?
         .bytes()
         .all(|it| it.is_ascii_digit());
-    (is_host_name(&name) && !name.ends_with('.') && !is_number).then(|| match domain {
+    (is_host_name(&name) && !name.ends_with('.') && !is_number).then_some(match domain {
         Some(_) => HostPattern::Domain(name),
         None => HostPattern::Name(name),
     })
