@@ -4,6 +4,7 @@
 //! `crates/conformance/python/differential`. [`same_xml`] compares what ActiveMQ's clients see, and
 //! [`rocketmq`] what RocketMQ's see.
 
+mod bridges;
 mod outcomes;
 mod rocketmq;
 mod same_xml;
@@ -19,13 +20,14 @@ use crate::root;
 pub const USAGE: &str =
     "       cargo xtask differential amqp|http|activemq [--record] [--only TEXT] [--troika FILE]
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
-       cargo xtask differential activemq-xml|rocketmq|several-brokers [--only TEXT] [--troika FILE]";
+       cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges [--only TEXT] [--troika FILE]";
 
 pub const HELP: &str =
     "differential  compares Troika's answers with those of the real RabbitMQ, as root, ActiveMQ or RocketMQ
         activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
         rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
         several-brokers  kills two Troikas and Apache's broker in turn, while they serve one topic
+        bridges      runs bridges from and to the originals, and kills, pauses and blocks each side
         --record     writes their answers to the scripts
         --only X     only the sections, or the programs and files, whose name contains X
         --random N   N random sequences of commands instead of the scripts, from seed S (1)
@@ -44,6 +46,8 @@ enum ComparedApi {
     Rocketmq,
     /// Registrations at name servers.
     SeveralBrokers,
+    /// Shovels and other bridges.
+    Bridges,
 }
 
 /// The arguments of the Python program, and the binary to test.
@@ -63,6 +67,7 @@ impl DifferentialPlan {
             Some((&"activemq-xml", rest)) => (ComparedApi::ActivemqXml, rest),
             Some((&"rocketmq", rest)) => (ComparedApi::Rocketmq, rest),
             Some((&"several-brokers", rest)) => (ComparedApi::SeveralBrokers, rest),
+            Some((&"bridges", rest)) => (ComparedApi::Bridges, rest),
             _ => return Err(USAGE.into()),
         };
         let mut plan = DifferentialPlan {
@@ -73,9 +78,9 @@ impl DifferentialPlan {
         while let Some((&word, more)) = rest.split_first() {
             rest = more;
             if word == "--record"
-                && !matches!(
+                && matches!(
                     api,
-                    ComparedApi::ActivemqXml | ComparedApi::Rocketmq | ComparedApi::SeveralBrokers
+                    ComparedApi::Amqp | ComparedApi::Http | ComparedApi::Activemq
                 )
             {
                 plan.arguments.push("record=true".into());
@@ -109,6 +114,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::ActivemqXml => return same_xml::run(only, troika),
         ComparedApi::Rocketmq => return rocketmq::run(only, troika),
         ComparedApi::SeveralBrokers => return several_brokers::run(only, troika),
+        ComparedApi::Bridges => return bridges::run(only, troika),
         ComparedApi::Amqp | ComparedApi::Http => {
             install::rabbitmq()?;
             ComparedBroker::RabbitMqWithPlugins
@@ -136,7 +142,10 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             .arg(format!("rabbitmq={}", original.ports.management()))
             .arg(format!("rabbitmq_amqp={}", original.ports.amqp()))
             .arg(format!("management={}", troika.ports.management())),
-        ComparedApi::ActivemqXml | ComparedApi::Rocketmq | ComparedApi::SeveralBrokers => {
+        ComparedApi::ActivemqXml
+        | ComparedApi::Rocketmq
+        | ComparedApi::SeveralBrokers
+        | ComparedApi::Bridges => {
             unreachable!("it has its own programs")
         }
         ComparedApi::Activemq => compare

@@ -396,6 +396,7 @@ fn by_subject() -> Vec<Case> {
         "amqp_definitions",
         "amqp_permissions",
         "amqp_policies",
+        "amqp_shovels",
     ] {
         cases.push(Case {
             setup: ServerSetup::Asked,

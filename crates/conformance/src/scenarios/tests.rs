@@ -10,6 +10,7 @@ use crate::{guides, paths};
 fn every_program_on_disk_is_run() {
     let mut run = BTreeSet::from([
         "scenario".to_string(),
+        "bridge_brokers".into(),
         "differential/client".into(),
         "differential/comparison".into(),
         "differential/language".into(),

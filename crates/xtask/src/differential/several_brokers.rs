@@ -60,7 +60,7 @@ pub fn run(only: &str, troika: Option<&Path>) -> Result<(), String> {
     Ok(())
 }
 
-fn play(launch: ProgramLaunch<'_>) -> Result<(), String> {
+pub(super) fn play(launch: ProgramLaunch<'_>) -> Result<(), String> {
     let mut running = launch.start()?;
     loop {
         match running.next_event() {

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::{RunningBroker, guarded};
+use super::{BrokerPorts, ComparedBroker, RunningBroker, guarded};
 use crate::peers::{install, paths};
 
 pub const PLUGINS: [&str; 7] = [
@@ -23,6 +23,23 @@ impl RunningBroker {
         self.prepare_rabbitmq(plugins)?;
         self.spawn_rabbitmq()?;
         self.wait_for(&[self.ports.amqp()])
+    }
+
+    /// A RabbitMQ that another program starts and kills, with the script `rabbitmq-server` in the returned
+    /// directory. It also has the script `rabbitmqctl`.
+    pub fn prepared_rabbitmq(plugins: &[&str]) -> Result<(RunningBroker, PathBuf), String> {
+        let mut broker = RunningBroker::new(ComparedBroker::RabbitMq, BrokerPorts::free())?;
+        broker.prepare_rabbitmq(plugins)?;
+        let (dir, server) = (
+            broker.dir.clone(),
+            install::rabbitmq_program("rabbitmq-server"),
+        );
+        let text = format!(
+            "#!/bin/sh\nexec '{}' {server}\n",
+            dir.join("inside").display()
+        );
+        broker.script("rabbitmq-server", &text)?;
+        Ok((broker, dir))
     }
 
     /// Writes its files. A single broker, or the first node of a cluster, starts Erlang's port mapper.
