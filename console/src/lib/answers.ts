@@ -1400,6 +1400,26 @@ export interface RabbitFeatureFlag {
   state: string;
 }
 
+export interface RabbitFederationLink {
+  consumer_tag?: string;
+  error?: string;
+  exchange?: string;
+  id: string;
+  node: string;
+  queue?: string;
+  /** `starting`, `running`, `error` or `shutdown`. */
+  status: string;
+  /** When the status began, in UTC. */
+  timestamp: string;
+  /** `exchange` or `queue`. */
+  type: string;
+  upstream: string;
+  upstream_exchange?: string;
+  upstream_queue?: string;
+  uri: string;
+  vhost: string;
+}
+
 /** The user of a request. */
 export interface RabbitIdentity {
   is_internal_user: boolean;

@@ -20,6 +20,8 @@
   /** The kinds that are parameters, each with the beginning of a definition. */
   const TEMPLATES: Partial<Record<BridgeKind, unknown>> = {
     shovel: { 'src-uri': 'amqp://', 'src-queue': '', 'dest-uri': 'amqp://', 'dest-queue': '' },
+    'federation-upstream': { uri: '' },
+    'federation-upstream-set': [{ upstream: '' }],
   };
   const KINDS = Object.keys(TEMPLATES) as BridgeKind[];
   const written = (definition: unknown) => JSON.stringify(definition, null, 2);

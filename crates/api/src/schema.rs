@@ -121,7 +121,7 @@ named! {
         ConsoleLogin, HealthCheck, RabbitBinding, RabbitChannel, RabbitChannelDetails,
         RabbitClusterName, RabbitConnection, RabbitConsumer, RabbitDefinitions,
         RabbitDeprecatedFeature, RabbitError, RabbitExchange, RabbitExchangeDetails,
-        RabbitFeatureFlag, RabbitIdentity, RabbitLogin, RabbitLoginAttempts, RabbitMemory,
+        RabbitFeatureFlag, RabbitFederationLink, RabbitIdentity, RabbitLogin, RabbitLoginAttempts, RabbitMemory,
         RabbitMember, RabbitMessage, RabbitOverview, RabbitPage, RabbitParameter,
         RabbitPasswordHash, RabbitPermission, RabbitPolicy, RabbitPublished, RabbitQueue,
         RabbitQueueDetails, RabbitReplica, RabbitShovel, RabbitTopicPermission, RabbitUser,

@@ -46,6 +46,7 @@ mod destinations;
 mod events;
 mod exchanges;
 mod features;
+mod federation;
 mod forwarding;
 mod guides;
 mod health;

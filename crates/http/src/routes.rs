@@ -6,8 +6,8 @@ use super::login::Permitted::{
 use super::operation::{RunOperation, TypedOperation};
 use super::{
     administration, bindings, bridges, connections, definitions, destinations, events, exchanges,
-    features, health, limits, members, messages, openapi, overview, parameters, policies, queues,
-    quorum, rights, sessions, shovels, topics, troika, users, vhosts,
+    features, federation, health, limits, members, messages, openapi, overview, parameters,
+    policies, queues, quorum, rights, sessions, shovels, topics, troika, users, vhosts,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -305,6 +305,15 @@ pub(super) static ROUTES: &[ApiRoute] = routes! {
         delete(VhostPolicymaker, shovels::delete, "Deletes a shovel, unless it is internal");
     "/shovels/vhost/{vhost}/{name}/restart":
         delete(VhostPolicymaker, shovels::restart, "Restarts a shovel");
+    "/federation-links": get(Monitoring, federation::list, "The status of all federation links");
+    "/federation-links/{vhost}":
+        get(Monitoring, federation::list, "The status of the federation links of a virtual host");
+    "/federation-links/state/down":
+        get(Monitoring, federation::list_down, "The federation links that have failed or are paused");
+    "/federation-links/{vhost}/state/down":
+        get(Monitoring, federation::list_down, "The same of a virtual host");
+    "/federation-links/vhost/{vhost}/{id}/{node}/restart":
+        delete(VhostPolicymaker, federation::restart, "Restarts a federation link");
 
     "/feature-flags": get(Management, features::flags, "Features, all enabled");
     "/feature-flags/{name}/enable":

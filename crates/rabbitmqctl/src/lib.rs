@@ -27,6 +27,7 @@ mod diagnostics;
 mod eval;
 mod failure;
 mod features;
+mod federation;
 mod lifecycle;
 mod listeners;
 mod lists;

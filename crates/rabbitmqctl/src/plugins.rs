@@ -29,16 +29,22 @@ const SWITCHES: [Switch; 3] = [
 ];
 
 /// The plugins whose functions this server has, sorted by name.
-const BUILT_IN: [&str; 18] = [
+const BUILT_IN: [&str; 24] = [
     "rabbitmq_auth_mechanism_ssl",
     "rabbitmq_consistent_hash_exchange",
     "rabbitmq_delayed_message_exchange",
     "rabbitmq_event_exchange",
+    "rabbitmq_exchange_federation",
+    "rabbitmq_federation",
+    "rabbitmq_federation_common",
+    "rabbitmq_federation_management",
+    "rabbitmq_federation_prometheus",
     "rabbitmq_jms_topic_exchange",
     "rabbitmq_management",
     "rabbitmq_management_agent",
     "rabbitmq_message_deduplication",
     "rabbitmq_prometheus",
+    "rabbitmq_queue_federation",
     "rabbitmq_random_exchange",
     "rabbitmq_recent_history_exchange",
     "rabbitmq_sharding",

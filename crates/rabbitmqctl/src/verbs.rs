@@ -7,9 +7,9 @@ use super::failure::{CtlError, UsageError};
 use super::options::Switch;
 use super::output::{Answer, Format};
 use super::{
-    RabbitmqTool, clustering, connections, definitions, diagnostics, eval, features, lifecycle,
-    lists, log, node, parameters, peek, permissions, plugins, policies, queues, refused, replicas,
-    report, resources, runtime, shovels, single_node, upgrade, users, vhosts,
+    RabbitmqTool, clustering, connections, definitions, diagnostics, eval, features, federation,
+    lifecycle, lists, log, node, parameters, peek, permissions, plugins, policies, queues, refused,
+    replicas, report, resources, runtime, shovels, single_node, upgrade, users, vhosts,
 };
 
 pub(super) struct CtlVerb {
@@ -31,7 +31,7 @@ pub(super) struct CtlVerb {
     pub run: fn(&Call) -> Result<Answer, CtlError>,
 }
 
-static CTL: [&[CtlVerb]; 20] = [
+static CTL: [&[CtlVerb]; 21] = [
     &lists::VERBS,
     &queues::VERBS,
     &connections::VERBS,
@@ -39,6 +39,7 @@ static CTL: [&[CtlVerb]; 20] = [
     &policies::VERBS,
     &parameters::VERBS,
     &shovels::VERBS,
+    &federation::VERBS,
     &features::VERBS,
     &resources::VERBS,
     &eval::VERBS,

@@ -1,5 +1,5 @@
-//! The status of shovels. RabbitMQ has fewer states: one that waits for its next attempt, has stopped or is paused
-//! is `terminated`.
+//! The status of shovels and federation links. RabbitMQ has fewer states: a link that waits for its next attempt,
+//! has stopped or is paused is `terminated` as a shovel, and `error` or `shutdown` in federation.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -124,6 +124,78 @@ impl ShovelLink {
             dest_exchange_key: target.routing_key,
             dest_topic: target.topic,
         }
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RabbitFederationLink {
+    pub node: String,
+    pub vhost: String,
+    pub upstream: String,
+    pub id: String,
+    /// `exchange` or `queue`.
+    pub r#type: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exchange: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upstream_exchange: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upstream_queue: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consumer_tag: Option<String>,
+    /// `starting`, `running`, `error` or `shutdown`.
+    pub status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    pub uri: String,
+    /// When the status began, in UTC.
+    pub timestamp: String,
+}
+
+impl RabbitFederationLink {
+    /// None for another kind of bridge.
+    pub fn all_of(bridge: &BridgeRow, node: &str) -> Vec<RabbitFederationLink> {
+        let of_link = |link: &LinkRow| {
+            let is_queue = link.kind == "federated-queue";
+            let of_queue = |name: Option<&String>| name.filter(|_| is_queue).cloned();
+            let of_exchange = |name: Option<&String>| name.filter(|_| !is_queue).cloned();
+            RabbitFederationLink {
+                node: node.to_owned(),
+                vhost: bridge.vhost.clone(),
+                upstream: bridge.name.clone(),
+                id: link.id.clone(),
+                r#type: if is_queue { "queue" } else { "exchange" },
+                exchange: of_exchange(link.target.exchange.as_ref()),
+                upstream_exchange: of_exchange(link.source.exchange.as_ref()),
+                queue: of_queue(link.target.queue.as_ref()),
+                upstream_queue: of_queue(link.source.queue.as_ref()),
+                consumer_tag: of_queue(link.source.consumer_tag.as_ref()),
+                status: RabbitFederationLink::status(link.state),
+                error: reason(link.state, &link.reason),
+                uri: uri(&link.source),
+                timestamp: timestamp(link),
+            }
+        };
+        match bridge.kind == BridgeKind::FederationUpstream {
+            true => bridge.links.iter().map(of_link).collect(),
+            false => Vec::new(),
+        }
+    }
+
+    pub const fn status(state: BridgeState) -> &'static str {
+        match state {
+            BridgeState::Idle | BridgeState::Starting => "starting",
+            BridgeState::Running | BridgeState::Blocked => "running",
+            BridgeState::Retrying | BridgeState::Stopped => "error",
+            BridgeState::Paused => "shutdown",
+        }
+    }
+
+    pub fn is_down(&self) -> bool {
+        !["running", "starting"].contains(&self.status)
     }
 }
 

@@ -4,7 +4,7 @@
 //! - `access`: virtual hosts, users, permissions and logins. `parameters`: policies, parameters and limits.
 //! - `statistics`: counters and their rates. `overview`: the node and its totals.
 //! - `checks`: health checks, features and errors. `messages`: published and fetched messages.
-//! - `definitions`: the export of everything that is declared. `bridges`: shovels.
+//! - `definitions`: the export of everything that is declared. `bridges`: shovels and federation links.
 //!
 //! A plain `Option` is `null` if it is `None`; a field with `skip_serializing_if` is absent. Clients
 //! tell the two apart. The rows of lists serve both readers: only the HTTP API has rates, and only

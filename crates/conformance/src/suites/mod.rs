@@ -114,9 +114,8 @@ pub const ALL: &[PackageSuite] = &[
             "--skip=stream_publisher",
             "--skip=protocol_listener_succeeds",
             "--skip=amqp10_shovel",
-            "--skip=federation",
         ],
-        tests: 251,
+        tests: 259,
     },
     // RabbitMQ's command line for the HTTP API, version 2. Its tests run the program, which uses the
     // library above.
@@ -131,13 +130,8 @@ pub const ALL: &[PackageSuite] = &[
             "--skip=amqp10_shovel",
             // These give URIs unknown options, or those of TLS without TLS. Troika refuses both.
             "--skip=uri_modification",
-            "--skip=federation",
-            // These set parameters of the federation plugin.
-            "--skip=test_parameters_clear_idempotently",
-            "--skip=test_runtime_parameters_across_groups",
-            "--skip=test_runtime_parameters_cmd_group",
         ],
-        tests: 236,
+        tests: 261,
     },
     PackageSuite {
         package: "amqprs",

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::bridge::{BridgeKind, BridgeState, LinkRow};
-use api::rabbitmq::RabbitShovel;
+use api::rabbitmq::{RabbitFederationLink, RabbitShovel};
 use control::bridges::status::{self, BridgeName};
 use control::queries::TakeTime;
 
@@ -123,6 +123,12 @@ pub(super) fn write_counts(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Sc
         out.begin((RABBITMQ, name), Gauge, help);
         (sums.into_iter()).try_for_each(|(status, sum)| out.sample(&[("status", status)], sum))
     };
+    write(
+        "federation_links",
+        "Links of federated exchanges and queues, by status",
+        BridgeKind::FederationUpstream,
+        RabbitFederationLink::status,
+    )?;
     write(
         "shovel_dynamic",
         "Shovels, by status",

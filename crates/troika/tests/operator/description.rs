@@ -23,6 +23,9 @@ PUT /operator-policies/{vhost}/{name} {"pattern":"^q","definition":{"max-length"
 PUT /global-parameters/{name} {"value":[1]}
 PUT /parameters/vhost-limits/{vhost}/limits {"value":{"max-queues":99}}
 PUT /parameters/shovel/{vhost}/{name} {"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp://","dest-queue":"to"}}
+PUT /parameters/federation-upstream/{vhost}/{name} {"value":{"uri":"amqp://","exchange":"far"}}
+PUT /exchanges/{vhost}/federated {"type":"topic"}
+PUT /policies/{vhost}/federated {"pattern":"^federated","definition":{"federation-upstream":"n"}}
 PUT /user-limits/{user}/max-channels {"value":99}
 PUT /topic-permissions/{vhost}/{user} {"exchange":"x","write":".*","read":".*"}
 PUT /troika/topics/{vhost}/t {"queues":2}

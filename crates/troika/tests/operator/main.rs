@@ -19,6 +19,7 @@ mod default_passwords;
 mod default_ports;
 mod deploy;
 mod description;
+mod federation_links;
 mod forwarding;
 mod grpc;
 mod holding_consumer;
