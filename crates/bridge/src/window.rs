@@ -4,6 +4,9 @@
 //! the source, which could count towards a delivery limit. Records lie back to back in chunks: a message
 //! costs one copy and no allocation, and an empty window has no chunks.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::VecDeque;
 use std::ops::Range;
 
