@@ -84,12 +84,13 @@ pub fn run_part(name: &str, troika: &str) -> Result<(), String> {
 }
 
 /// Randomized simulations: of a whole node on a simulated disk, of clients at its front ends, of the members
-/// of a cluster, and of all that together.
-const SIMULATIONS: [&str; 4] = [
+/// of a cluster, of all that together, and of bridges between two brokers.
+const SIMULATIONS: [&str; 5] = [
     "simulation::random::membership_changes_are_safe_during_random_faults",
     "testing::simulation::cluster::tests::random_scenarios",
     "testing::simulation::random_scenarios",
     "testing::simulation::frontends::random_scenarios",
+    "testing::simulation::bridges::shovels_lose_nothing",
 ];
 /// An ordinary test run covers the seeds before these.
 const LONG_SEEDS: &str = "48..4000";

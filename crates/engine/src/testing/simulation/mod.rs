@@ -4,7 +4,7 @@
 //! scenarios each read takes up to a second.
 //!
 //! [`frontends`] adds the protocols. [`cluster`] runs both kinds of scenarios on three members. [`jobs`] and
-//! [`leases`] have scenarios of their own.
+//! [`leases`] have scenarios of their own. [`bridges`] has two brokers.
 //!
 //! Both simulations report to the same [`judge`], which knows nothing of protocols, pages, log
 //! entries and checkpoints. This simulation sees more than clients do: the positions of messages,
@@ -32,6 +32,7 @@
 //! next start.
 
 mod access;
+mod bridges;
 mod checks;
 mod clients;
 mod cluster;

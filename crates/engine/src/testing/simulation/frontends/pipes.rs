@@ -69,6 +69,13 @@ impl SimPipe {
         }
     }
 
+    /// The sender is gone. Transfers a random part of its last bytes, and returns whether the front end has
+    /// seen all that it reads.
+    pub fn drain(&mut self, rng: &mut Rng) -> bool {
+        self.transfer(rng);
+        !self.has_input && (self.in_transit.is_empty() || self.read_paused)
+    }
+
     /// Whether no bytes can be transferred or read.
     pub fn is_quiet(&self) -> bool {
         self.out.is_empty() && (self.in_transit.is_empty() || self.read_paused)
