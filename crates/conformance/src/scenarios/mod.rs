@@ -204,6 +204,7 @@ const SLOW_DISK: &[(&str, &str)] = &[("FORGETFUL_SYNC_MS", "500")];
 /// The beginnings of the names of the longest cases, from a minute down to ten seconds.
 const LONGEST: &[&str] = &[
     "cluster rounds",
+    "amqp_shovel_rounds",
     "cluster faults",
     "console",
     "guides",
@@ -403,6 +404,11 @@ fn by_subject() -> Vec<Case> {
             ..plain(ProgramLanguage::Python, file)
         });
     }
+    cases.push(Case {
+        setup: ServerSetup::Asked,
+        is_long: true,
+        ..plain(ProgramLanguage::Python, "amqp_shovel_rounds")
+    });
     cases.push(Case {
         setup: ServerSetup::Asked,
         ..java("rocketmq.SeveralBrokers", "rocketmq-5.3")

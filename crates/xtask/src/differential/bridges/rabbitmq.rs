@@ -13,10 +13,14 @@ use crate::peers::install;
 /// A name, its program in `conformance/python`, and the plugins that it needs besides the HTTP API.
 const SUBJECTS: &[(&str, &str, &[&str])] = &[("shovels", "amqp_shovels", &["rabbitmq_shovel"])];
 
+/// It is long, so it runs only if it is named.
+const ROUNDS: (&str, &str, &[&str]) = ("rounds", "amqp_shovel_rounds", &["rabbitmq_shovel"]);
+
 /// `only` is a subject, or `SUBJECT:PART` for the parts of its program that have this in their name.
 pub fn run(only: &str, troika: &Path) -> Result<(), String> {
     let (only, part) = only.split_once(':').unwrap_or((only, ""));
-    for (name, program, plugins) in SUBJECTS.iter().filter(|it| it.0.contains(only)) {
+    let chosen = SUBJECTS.iter().filter(|it| it.0.contains(only));
+    for (name, program, plugins) in chosen.chain((only == ROUNDS.0).then_some(&ROUNDS)) {
         install::rabbitmq()?;
         let plugins = [&["rabbitmq_management"], *plugins].concat();
         let (original, dir) = RunningBroker::prepared_rabbitmq(&plugins)?;
