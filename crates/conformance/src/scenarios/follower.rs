@@ -18,6 +18,7 @@ pub const QUICK: &[&str] = &[
 /// The beginnings of the names of scenarios that assert what only a single server does, with the reason.
 pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("amqp_shovel", "start their own servers"),
+    ("amqp_federation", "start their own servers"),
     ("rocketmq.SeveralBrokers", "start their own servers"),
     ("differential http objects", ONE_NODE),
     ("differential http access", ONE_NODE),

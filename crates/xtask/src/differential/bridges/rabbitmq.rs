@@ -11,7 +11,14 @@ use crate::peers::brokers::RunningBroker;
 use crate::peers::install;
 
 /// A name, its program in `conformance/python`, and the plugins that it needs besides the HTTP API.
-const SUBJECTS: &[(&str, &str, &[&str])] = &[("shovels", "amqp_shovels", &["rabbitmq_shovel"])];
+const SUBJECTS: &[(&str, &str, &[&str])] = &[
+    ("shovels", "amqp_shovels", &["rabbitmq_shovel"]),
+    (
+        "federation",
+        "amqp_federation",
+        &["rabbitmq_federation", "rabbitmq_sharding"],
+    ),
+];
 
 /// It is long, so it runs only if it is named.
 const ROUNDS: (&str, &str, &[&str]) = ("rounds", "amqp_shovel_rounds", &["rabbitmq_shovel"]);
