@@ -19,6 +19,7 @@ pub const QUICK: &[&str] = &[
 pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("amqp_shovel", "start their own servers"),
     ("amqp_federation", "start their own servers"),
+    ("bridge_dialling", "start their own servers"),
     ("rocketmq.SeveralBrokers", "start their own servers"),
     ("differential http objects", ONE_NODE),
     ("differential http access", ONE_NODE),

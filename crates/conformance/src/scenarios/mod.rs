@@ -398,6 +398,7 @@ fn by_subject() -> Vec<Case> {
         "amqp_permissions",
         "amqp_policies",
         "amqp_shovels",
+        "bridge_dialling",
         "amqp_federation",
     ] {
         cases.push(Case {
