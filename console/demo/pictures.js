@@ -32,6 +32,7 @@ const PAGES = {
   users: 'users',
   user: 'users/shop',
   policies: 'policies',
+  bridges: 'bridges',
   cluster: 'cluster',
   start: 'start',
   settings: 'settings',

@@ -584,7 +584,7 @@ export const en = {
   'bridge.kind.federation-upstream': 'Federation upstream',
   'bridge.kind.federation-upstream-set': 'Set of upstreams',
   'bridge.kind.network': 'Network connector',
-  'bridge.state.idle': 'Not in use',
+  'bridge.state.idle': 'No link',
   'bridge.state.paused': 'Paused',
   'bridge.state.running': 'Running',
   'bridge.state.starting': 'Starting',

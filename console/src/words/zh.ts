@@ -528,7 +528,7 @@ export const zh: Record<keyof typeof en, string> = {
   'bridge.kind.federation-upstream': 'Federation 上游',
   'bridge.kind.federation-upstream-set': '上游集合',
   'bridge.kind.network': '网络连接器',
-  'bridge.state.idle': '未使用',
+  'bridge.state.idle': '没有链路',
   'bridge.state.paused': '已暂停',
   'bridge.state.running': '运行中',
   'bridge.state.starting': '启动中',
