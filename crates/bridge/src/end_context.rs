@@ -15,6 +15,7 @@ use gateway::partition::PartitionChooser;
 
 use crate::calls::{CallAnswer, Calls, EndCall};
 use crate::end::{EndResult, MessageNumber, Side, SourceReceipt};
+use crate::ends::LinkOrigin;
 use crate::plan::{LinkOptions, LinkPlan, MessageEdit, SourceMessage};
 use crate::window::Window;
 
@@ -67,6 +68,7 @@ pub(crate) struct LinkCore {
     pub sent_before: u64,
     /// The link is about to stop.
     pub is_draining: bool,
+    pub origin: Option<LinkOrigin>,
 }
 
 impl LinkCore {
@@ -245,6 +247,10 @@ impl EndContext<'_, '_> {
 
 /// For targets.
 impl EndContext<'_, '_> {
+    pub(crate) fn origin(&mut self) -> LinkOrigin {
+        *(self.link.origin).get_or_insert_with(|| LinkOrigin((self.cx.entropy)()))
+    }
+
     pub fn confirm(&mut self, number: MessageNumber) {
         self.link.window.confirm(number);
     }

@@ -25,6 +25,7 @@ mod calls;
 pub mod edit;
 mod end;
 mod end_context;
+mod ends;
 pub mod federation;
 mod frontend;
 mod link;

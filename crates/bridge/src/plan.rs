@@ -114,6 +114,9 @@ pub trait LinkPlan: Any {
         MessageEdit::Unchanged
     }
 
+    /// A source that executes no calls has found this many messages at its start.
+    fn measured(&mut self, _backlog: u64) {}
+
     /// How many messages the link may settle in its life; `None` for no limit. Asked in every batch.
     fn quota(&self) -> Option<u64> {
         None

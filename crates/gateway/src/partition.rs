@@ -20,6 +20,8 @@ pub fn tag_hash(key: &str) -> u32 {
 pub enum Order<'a> {
     /// Messages with this key keep their order: they share a partition.
     Key(&'a str),
+    /// Messages that come from the partition with this number, in another topic, keep their order.
+    Partition(u32),
     /// No order: round robin over the write partitions.
     Free,
 }
@@ -49,6 +51,7 @@ impl PartitionChooser {
         let number = match order {
             // Same as RocketMQ's SelectMessageQueueByHash.
             Order::Key(key) => java_string_hash(key).unsigned_abs() % write,
+            Order::Partition(number) => number % write,
             Order::Free => {
                 let next = self.next_partitions.entry(address).or_default();
                 *next = next.wrapping_add(1);
@@ -119,6 +122,7 @@ mod tests {
         assert_eq!(first, number(4, Order::Key("customer-1")));
         // This text's hash is the smallest i32, which has no absolute value in i32.
         assert_eq!(number(4, Order::Key("polygenelubricants")), Some(0));
+        assert_eq!(number(4, Order::Partition(6)), Some(2));
         let mut turns: Vec<_> = (0..4).map(|_| number(4, Order::Free)).collect();
         turns.sort_unstable();
         assert_eq!(turns, [Some(0), Some(1), Some(2), Some(3)]);

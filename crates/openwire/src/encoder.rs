@@ -4,7 +4,7 @@ use crate::Unencodable;
 use crate::cache::MarshalCache;
 use crate::canonical::{CanonicalMessageRef, CanonicalReader, Stamp};
 use crate::command::OpenwireCommand;
-use crate::commands::MessageDispatch;
+use crate::commands::{Message, MessageDispatch};
 use crate::frame::SIZE_PREFIX_BYTES;
 use crate::ids::{ConsumerId, Destination};
 use crate::loose::LooseWriter;
@@ -103,16 +103,30 @@ impl OpenwireEncoder {
         out: &mut Vec<u8>,
     ) -> Result<(), Unencodable> {
         if let Some(message) = &mut dispatch.message {
-            let (properties, content) = (&message.marshalled_properties, &message.content);
-            let rewritten = self.map_text.rewrite(
-                message.kind,
-                properties.as_deref(),
-                content.as_deref(),
-                message.compressed,
-            );
-            rewritten.apply(message);
+            self.rewrite_maps(message);
         }
         self.encode_structure(&dispatch, out)
+    }
+
+    /// Appends the frame of a message for another broker. Its maps are rewritten for this peer if necessary.
+    pub fn encode_message(
+        &mut self,
+        mut message: Message<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Unencodable> {
+        self.rewrite_maps(&mut message);
+        self.encode_structure(&message, out)
+    }
+
+    fn rewrite_maps(&self, message: &mut Message<'_>) {
+        let (properties, content) = (&message.marshalled_properties, &message.content);
+        let rewritten = self.map_text.rewrite(
+            message.kind,
+            properties.as_deref(),
+            content.as_deref(),
+            message.compressed,
+        );
+        rewritten.apply(message);
     }
 
     /// Delivers a stored record to a consumer, with the fields of `stamp` overridden.

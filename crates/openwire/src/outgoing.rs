@@ -256,7 +256,12 @@ impl OpenWireClient {
     ) -> Result<i32, Unencodable> {
         let id = self.sender.last_command.checked_add(1).unwrap_or(1);
         command.set_base_command(base(id));
-        self.sender.encoder.encode(&command, out)?;
+        match command {
+            OpenwireCommand::Message(message) => {
+                self.sender.encoder.encode_message(message, out)?
+            }
+            other => self.sender.encoder.encode(&other, out)?,
+        }
         self.sender.last_command = id;
         Ok(id)
     }

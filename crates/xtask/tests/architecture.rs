@@ -25,7 +25,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "gateway",
         &["amqp", "broker", "openwire", "remoting", "stomp"],
     ),
-    ("bridge", &["amqp", "broker", "gateway"]),
+    (
+        "bridge",
+        &["amqp", "broker", "gateway", "openwire", "remoting"],
+    ),
     ("cluster", &["store"]),
     ("links", &["store"]),
     ("joining", &["cluster", "links", "store"]),

@@ -65,6 +65,7 @@ impl Link {
             finished: 0,
             sent_before: 0,
             is_draining: false,
+            origin: None,
         };
         Link {
             id,

@@ -11,6 +11,7 @@ use gateway::language::StoredLanguage;
 use super::session::LocalSession;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::{CALL_TOKEN, EndContext};
+use crate::ends::{SourceIdentity, StreamOffset, is_of_bookmark};
 use crate::plan::SourceMessage;
 
 const ATTACH: Token = Token(1);
@@ -30,6 +31,9 @@ pub struct LocalSource {
     accepted: Vec<Position>,
     rejected: Vec<Position>,
     backlog: Option<u64>,
+    /// It becomes `stream` if the queue is one.
+    identity: Option<SourceIdentity>,
+    stream: Option<StreamOffset>,
 }
 
 impl LocalSource {
@@ -46,6 +50,16 @@ impl LocalSource {
             accepted: Vec::new(),
             rejected: Vec::new(),
             backlog: None,
+            identity: None,
+            stream: None,
+        }
+    }
+
+    /// In a stream, it continues where the last source with this identity has stopped.
+    pub(crate) fn with_bookmark(vhost: &str, identity: SourceIdentity) -> LocalSource {
+        LocalSource {
+            identity: Some(identity),
+            ..LocalSource::new(vhost)
         }
     }
 
@@ -65,6 +79,9 @@ impl LocalSource {
         };
         let (lane, number) = (0, delivery.position.0);
         let receipt = SourceReceipt { lane, number };
+        if let Some(stream) = &mut self.stream {
+            stream.take(delivery.position);
+        }
         if StoredLanguage::of(&record) != StoredLanguage::Amqp {
             cx.take_record(receipt, &record, delivery.redelivered);
             return Ok(());
@@ -83,6 +100,9 @@ impl LocalSource {
     }
 
     fn send_settlements(&mut self, cx: &mut EndContext<'_, '_>) {
+        if let Some(stream) = &mut self.stream {
+            stream.flush(cx);
+        }
         let reject = DeliveryOutcome::Reject {
             fallback: None,
             cause: None,
@@ -117,7 +137,18 @@ impl LocalSource {
             (Some(wanted), None) => {
                 let queue = bridged::queue(cx.cx.names, &wanted.queue, self.session().id)?;
                 let arguments = TableRef::parse(&wanted.arguments).unwrap_or_default();
-                let options = bridged::consumer_options(queue, arguments, cx.cx.now)?;
+                let mut options = bridged::consumer_options(queue, arguments, cx.cx.now)?;
+                if let Some(identity) = self
+                    .identity
+                    .take_if(|_| queue.spec.queue_type == QueueType::Stream)
+                {
+                    self.stream = Some(StreamOffset::open(identity, (queue.id, options.start), cx));
+                }
+                match self.stream.as_ref().map(StreamOffset::start) {
+                    Some(Some(start)) => options.start = start,
+                    Some(None) => return Ok(()),
+                    None => {}
+                }
                 self.queue = Some((queue.id, queue.spec.queue_type));
                 Command::Attach {
                     token: ATTACH,
@@ -174,6 +205,9 @@ impl LinkEnd for LocalSource {
     }
 
     fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if let Some(stream) = self.stream.as_mut().filter(|_| is_of_bookmark(&event)) {
+            return stream.event(event, cx);
+        }
         match event {
             Event::Deliver(delivery) => self.deliver(&delivery, cx),
             Event::Done { token, result, .. } if token == CALL_TOKEN => {
@@ -226,10 +260,19 @@ impl Source for LocalSource {
         outcome: SourceOutcome,
         _: &mut EndContext<'_, '_>,
     ) {
+        if let Some(stream) = &mut self.stream {
+            stream.settle(receipt, outcome);
+        }
         match outcome {
             SourceOutcome::Accepted => self.accepted.push(Position(receipt.number)),
             SourceOutcome::Rejected => self.rejected.push(Position(receipt.number)),
             SourceOutcome::Committed => {}
+        }
+    }
+
+    fn advance(&mut self, receipt: SourceReceipt) {
+        if let Some(stream) = &mut self.stream {
+            stream.advance(receipt);
         }
     }
 
@@ -238,6 +281,9 @@ impl Source for LocalSource {
     }
 
     fn stage(&mut self, receipts: &[SourceReceipt], cx: &mut EndContext<'_, '_>) {
+        if let Some(stream) = &mut self.stream {
+            stream.stage(receipts, cx);
+        }
         let positions = receipts.iter().map(|receipt| Position(receipt.number));
         self.settle_positions(positions.collect(), DeliveryOutcome::Accept, cx);
     }

@@ -16,6 +16,7 @@ use gateway::view::with_properties;
 use super::session::LocalSession;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
 use crate::end_context::{CALL_TOKEN, EndContext};
+use crate::ends::with_topic;
 use crate::route::TargetRoute;
 
 /// The token of a message outside a transaction is its number.
@@ -31,6 +32,8 @@ struct StagedMessages {
 pub struct LocalTarget {
     vhost: String,
     route: TargetRoute,
+    /// The exchange of its route is a topic, which must store every message.
+    is_topic: bool,
     session: Option<LocalSession>,
     state: EndState<'static>,
     staged: Option<StagedMessages>,
@@ -45,11 +48,19 @@ impl LocalTarget {
         LocalTarget {
             vhost: vhost.into(),
             route,
+            is_topic: false,
             session: None,
             state: EndState::Starting,
             staged: None,
             has_lost_queue: false,
             destinations: Vec::new(),
+        }
+    }
+
+    pub(crate) fn for_topic(vhost: &str, route: TargetRoute) -> LocalTarget {
+        LocalTarget {
+            is_topic: true,
+            ..LocalTarget::new(vhost, route)
         }
     }
 
@@ -73,9 +84,13 @@ impl LocalTarget {
         let address = bridged::exchange(cx.cx.names, exchange)?;
         let mut envelope = new_envelope(exchange, key, record, cx)?;
         envelope.namespace = cx.cx.names.namespace();
-        let native = record.native;
+        let moved = (address.spec.partitions.as_ref()).and_then(|_| with_topic(record, exchange));
+        let (native, partition) = (
+            moved.as_deref().unwrap_or(record.native),
+            record.envelope.partition,
+        );
         let record = Record { envelope, native };
-        let others = find_destinations(&record, address, &mut self.destinations, cx);
+        let others = find_destinations(&record, (address, partition), &mut self.destinations, cx);
         let is_routed = self.destinations.len() > others.histories().len();
         let is_routed = is_routed || !others.holds().is_empty();
         if self.destinations.is_empty() && !is_routed {
@@ -103,6 +118,8 @@ impl LocalTarget {
         if let Some(queue) = self.route.queue() {
             self.has_lost_queue = true;
             cx.refuse(number, &format!("no queue '{queue}'"));
+        } else if self.is_topic {
+            cx.refuse(number, "the topic has no queue for writing");
         } else if let Some(staged) = &mut self.staged {
             staged.numbers.push(number);
             staged.unroutable += 1;
@@ -150,7 +167,7 @@ fn new_envelope<'a>(
 
 fn find_destinations(
     record: &Record<'_>,
-    address: &Address,
+    (address, source_partition): (&Address, Option<u32>),
     destinations: &mut Vec<Destination>,
     cx: &mut EndContext<'_, '_>,
 ) -> OtherTargets {
@@ -165,6 +182,7 @@ fn find_destinations(
         let group = (!route.partitioned.is_empty()).then(|| portable(record).group);
         let group = group.flatten();
         let order = group.as_deref().map_or(Order::Free, Order::Key);
+        let order = source_partition.map_or(order, Order::Partition);
         (shared.chooser).add_destinations(route, topology, None, order, destinations);
         others = route.others.clone();
     });

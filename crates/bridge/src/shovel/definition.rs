@@ -4,6 +4,7 @@ use gateway::bridges::BridgeUri;
 use serde_json::Value;
 
 use super::keys::Keys;
+use super::other_ends;
 use super::properties::PublishProperties;
 use crate::plan::LinkAckMode;
 use crate::route::TargetRoute;
@@ -20,15 +21,24 @@ pub(super) enum EndProtocol {
     /// Local, too, if the URI has no host.
     Amqp,
     Local,
+    Openwire,
+    Rocketmq,
 }
 
 impl EndProtocol {
-    const ALL: [EndProtocol; 2] = [EndProtocol::Amqp, EndProtocol::Local];
+    const ALL: [EndProtocol; 4] = [
+        EndProtocol::Amqp,
+        EndProtocol::Local,
+        EndProtocol::Openwire,
+        EndProtocol::Rocketmq,
+    ];
 
     pub const fn name(self) -> &'static str {
         match self {
             EndProtocol::Amqp => "amqp091",
             EndProtocol::Local => "local",
+            EndProtocol::Openwire => "openwire",
+            EndProtocol::Rocketmq => "rocketmq",
         }
     }
 }
@@ -40,6 +50,7 @@ pub(super) struct EndDefinition {
     /// Not empty.
     pub uris: Vec<BridgeUri>,
     pub queue: Option<String>,
+    pub topic: Option<String>,
     pub exchange: Option<String>,
     pub key: Option<String>,
     /// An encoded table, for a queue that is missing.
@@ -110,7 +121,8 @@ impl ShovelDefinition {
 
     fn check(&self) -> Result<(), String> {
         let (source, route) = (&self.source, self.target.route());
-        if source.queue.is_none() && source.exchange.is_none() {
+        self.check_other_ends()?;
+        if source.queue.is_none() && source.exchange.is_none() && source.topic.is_none() {
             return Err("Must specify 'src-exchange' or 'src-queue'".into());
         }
         if matches!(self.delete_after, DeleteAfter::Count(_)) && self.ack_mode == LinkAckMode::NoAck
@@ -138,9 +150,15 @@ impl EndDefinition {
         let uris = uris.ok_or_else(|| format!("Key \"{side}-uri\" not found"))?;
         let end = EndDefinition {
             protocol,
-            uris: amqp_uris(&key("uri"), uris)?,
+            uris: match protocol {
+                EndProtocol::Amqp | EndProtocol::Local => amqp_uris(&key("uri"), uris)?,
+                EndProtocol::Openwire | EndProtocol::Rocketmq => {
+                    other_ends::uris(&key("uri"), uris, protocol)?
+                }
+            },
             // RabbitMQ's console sends an empty name for none.
             queue: keys.name(&key("queue"))?.filter(|name| !name.is_empty()),
+            topic: keys.name(&key("topic"))?.filter(|name| !name.is_empty()),
             exchange: keys.name(&key("exchange"))?,
             key: keys.name(&key("exchange-key"))?,
             queue_arguments: keys.table(&key("queue-args"))?,
@@ -152,7 +170,7 @@ impl EndDefinition {
             ));
         }
         match protocol {
-            EndProtocol::Amqp => Ok(end),
+            EndProtocol::Amqp | EndProtocol::Openwire | EndProtocol::Rocketmq => Ok(end),
             EndProtocol::Local => end.without_hosts(side),
         }
     }
@@ -189,7 +207,7 @@ impl EndDefinition {
         match &self.queue {
             Some(queue) => TargetRoute::to_queue(queue),
             None => TargetRoute {
-                exchange: self.exchange.clone(),
+                exchange: self.topic.clone().or(self.exchange.clone()),
                 key: self.key.clone(),
             },
         }

@@ -1,11 +1,24 @@
 //! Makes the ends of a shovel, by their protocol.
 
+use std::sync::Arc;
+
+use broker::bookmark::BookmarkOwner;
+use broker::id::NamespaceId;
+use gateway::bridges::BridgeUri;
+use gateway::dial::Endpoint;
 use gateway::frontend::Context;
+use gateway::rocketmq::declare_topic;
 
 use super::definition::{EndDefinition, EndProtocol, vhost_of};
 use super::plan::ShovelPlan;
-use crate::end::{EndResult, Source, Target};
-use crate::uris::EndPlace;
+use crate::calls::Calls;
+use crate::end::{EndResult, LinkFault, Source, Target};
+use crate::ends::{
+    JmsDestination, OpenwireSource, OpenwireTarget, PartitionSource, RemotePeer, RocketmqSource,
+    RocketmqTarget, SourceIdentity,
+};
+use crate::local::{LocalSource, LocalTarget};
+use crate::uris::{EndPlace, endpoint, needs_allow_list};
 
 impl ShovelPlan {
     pub(super) fn new_source(
@@ -13,10 +26,32 @@ impl ShovelPlan {
         attempt: usize,
         cx: &Context<'_>,
     ) -> EndResult<Box<dyn Source>> {
-        let end = &self.definition.source;
-        match end.protocol {
-            EndProtocol::Amqp | EndProtocol::Local => self.place(end, attempt).source(cx),
-        }
+        let (end, identity) = (&self.definition.source, self.identity(cx)?);
+        let (uri, name) = (end.uri(attempt), self.definition.consumer_tag.clone());
+        Ok(match (end.protocol, &end.topic) {
+            (EndProtocol::Openwire, _) => Box::new(OpenwireSource::new(
+                self.peer(uri, cx)?,
+                jms_destination(end),
+                name,
+                identity,
+            )),
+            (EndProtocol::Rocketmq, topic) => {
+                let name_servers = self.name_servers(end, attempt, cx)?;
+                Box::new(RocketmqSource::new(
+                    name_servers,
+                    topic.as_deref().unwrap_or_default(),
+                    name,
+                    identity,
+                ))
+            }
+            (EndProtocol::Amqp | EndProtocol::Local, Some(topic)) => Box::new(
+                PartitionSource::new(namespace(vhost_of(uri), cx)?, topic, identity),
+            ),
+            (EndProtocol::Amqp | EndProtocol::Local, None) => match uri.host() {
+                None => Box::new(LocalSource::with_bookmark(vhost_of(uri), identity)),
+                Some(_) => self.place(end, attempt).source(cx)?,
+            },
+        })
     }
 
     pub(super) fn new_target(
@@ -25,11 +60,26 @@ impl ShovelPlan {
         cx: &Context<'_>,
     ) -> EndResult<Box<dyn Target>> {
         let end = &self.definition.target;
-        match end.protocol {
-            EndProtocol::Amqp | EndProtocol::Local => {
-                self.place(end, attempt).target(end.route(), cx)
+        let uri = end.uri(attempt);
+        Ok(match (end.protocol, &end.topic) {
+            (EndProtocol::Openwire, _) => Box::new(OpenwireTarget::new(
+                self.peer(uri, cx)?,
+                &jms_destination(end),
+            )),
+            (EndProtocol::Rocketmq, topic) => {
+                let name_servers = self.name_servers(end, attempt, cx)?;
+                Box::new(RocketmqTarget::new(
+                    name_servers,
+                    topic.as_deref().unwrap_or_default(),
+                ))
             }
-        }
+            (EndProtocol::Amqp | EndProtocol::Local, Some(_)) => {
+                Box::new(LocalTarget::for_topic(vhost_of(uri), end.route()))
+            }
+            (EndProtocol::Amqp | EndProtocol::Local, None) => {
+                self.place(end, attempt).target(end.route(), cx)?
+            }
+        })
     }
 
     fn place<'a>(&'a self, end: &'a EndDefinition, attempt: usize) -> EndPlace<'a> {
@@ -41,4 +91,88 @@ impl ShovelPlan {
             connection_name: &self.connection_name,
         }
     }
+
+    fn peer(&self, uri: &BridgeUri, cx: &Context<'_>) -> EndResult<RemotePeer> {
+        Ok(RemotePeer {
+            endpoint: Endpoint {
+                needs_allow_list: needs_allow_list(self.parameter.creator.as_deref(), cx.topology),
+                ..endpoint(uri).map_err(LinkFault)?
+            },
+            user: uri.user().map(str::to_owned),
+            password: uri.password().cloned(),
+        })
+    }
+
+    /// All of them, from that of the attempt on.
+    fn name_servers(
+        &self,
+        end: &EndDefinition,
+        attempt: usize,
+        cx: &Context<'_>,
+    ) -> EndResult<Vec<RemotePeer>> {
+        (0..end.uris.len())
+            .map(|later| self.peer(end.uri(attempt + later), cx))
+            .collect()
+    }
+
+    /// Logins and options are no part of it.
+    fn identity(&self, cx: &Context<'_>) -> EndResult<SourceIdentity> {
+        let end = &self.definition.source;
+        let hosts = end
+            .uris
+            .iter()
+            .filter_map(|uri| Some(format!("{}:{}", uri.host()?, uri.port())));
+        let mut names = Vec::from_iter(hosts);
+        names.sort_unstable();
+        names.extend(end.topic.iter().map(|topic| format!("topic {topic}")));
+        names.extend(end.queue.iter().map(|queue| format!("queue {queue}")));
+        let owner = BookmarkOwner {
+            namespace: namespace(&self.vhost, cx)?,
+            component: Arc::clone(&self.parameter.component),
+            name: Arc::clone(&self.parameter.name),
+        };
+        Ok(SourceIdentity {
+            owner,
+            source: names.join(" "),
+        })
+    }
+}
+
+fn namespace(vhost: &str, cx: &Context<'_>) -> EndResult<NamespaceId> {
+    let found = cx.topology.namespace(vhost).map(|it| it.id);
+    found.ok_or_else(|| LinkFault(format!("no vhost '{vhost}'")))
+}
+
+fn jms_destination(end: &EndDefinition) -> JmsDestination {
+    match &end.topic {
+        Some(topic) => JmsDestination::Topic(topic.clone()),
+        None => JmsDestination::Queue(end.queue.clone().unwrap_or_default()),
+    }
+}
+
+/// Creates the topic of a local target, if it is missing.
+pub(super) fn prepare_topic(
+    end: &EndDefinition,
+    topic: &str,
+    attempt: usize,
+    calls: &mut Calls,
+    cx: &Context<'_>,
+) -> EndResult {
+    let names = cx
+        .topology
+        .scope(namespace(vhost_of(end.uri(attempt)), cx)?);
+    if names
+        .address(topic)
+        .is_some_and(|it| it.spec.partitions.is_some())
+    {
+        calls.ready();
+    } else if end.is_predeclared {
+        return Err(LinkFault(format!("there is no topic {topic:?}")));
+    } else {
+        calls.change(
+            names.namespace(),
+            declare_topic(names, topic, None, 1).map_err(LinkFault)?,
+        );
+    }
+    Ok(())
 }

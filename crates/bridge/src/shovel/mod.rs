@@ -7,6 +7,7 @@ mod definition;
 mod ends;
 pub(crate) mod keys;
 mod needs;
+mod other_ends;
 mod plan;
 mod progress;
 mod properties;

@@ -12,12 +12,19 @@ pub fn check(value: &Value) -> Result<BridgeNeeds, String> {
     let ShovelDefinition { source, target, .. } = ShovelDefinition::parse(value)?;
     let read = (
         Action::Read,
-        source.queue.clone().or(source.exchange.clone()),
+        source
+            .queue
+            .clone()
+            .or(source.exchange.clone())
+            .or(source.topic.clone()),
     );
     let write = (Action::Write, target.route().exchange);
     let mut needs = BridgeNeeds::default();
     for (end, access) in [(&source, read), (&target, write)] {
         let mut accesses = to_declare(end);
+        if access.0 == Action::Write && end.topic.is_some() && !end.is_predeclared {
+            accesses.push((Action::Configure, end.topic.clone()));
+        }
         accesses.push(access);
         for vhost in end.local_vhosts() {
             let local = accesses.iter().cloned().map(|(action, name)| LocalAccess {

@@ -11,6 +11,7 @@ use gateway::bridges::{EndStatus, LinkStatus};
 use gateway::frontend::Context;
 
 use super::definition::{DeleteAfter, EndDefinition, ShovelDefinition};
+use super::ends::prepare_topic;
 use crate::calls::{CallAnswer, Calls, SourceConsumer};
 use crate::edit::{prepend_to_header, with_header};
 use crate::end::{EndResult, LinkFault, Side, Source, Target};
@@ -80,6 +81,7 @@ impl ShovelPlan {
         let source_key = (source.exchange.as_ref()).map(|_| source.key.as_deref().unwrap_or(""));
         for (key, name) in [
             ("src-queue", source.queue.as_deref()),
+            ("src-topic", source.topic.as_deref()),
             ("src-exchange", source.exchange.as_deref()),
             ("src-exchange-key", source_key),
             ("dest-exchange", target.exchange.as_deref()),
@@ -131,7 +133,7 @@ impl ShovelPlan {
             queue: shared(&end.queue),
             exchange: shared(&end.exchange),
             routing_key: shared(&end.key),
-            topic: None,
+            topic: shared(&end.topic),
             consumer_tag: shared(&self.definition.consumer_tag).filter(|_| side == Side::Source),
         }
     }
@@ -157,8 +159,11 @@ impl LinkPlan for ShovelPlan {
         status.target = self.end_status(Side::Target);
     }
 
-    fn connected(&mut self, side: Side, calls: &mut Calls, _: &mut Context<'_>) -> EndResult {
+    fn connected(&mut self, side: Side, calls: &mut Calls, cx: &mut Context<'_>) -> EndResult {
         let end = self.end(side);
+        if let Some(topic) = &end.topic {
+            return prepare_topic(end, topic, self.attempts[side as usize], calls, cx);
+        }
         match (side, &end.queue, end.exchange.as_deref()) {
             (_, Some(queue), _) => calls.call(&passive(queue)),
             (Side::Source, None, _) => calls.call(&exclusive("")),
@@ -226,6 +231,12 @@ impl LinkPlan for ShovelPlan {
         }
         properties.encode(out).expect("all were short strings");
         MessageEdit::Properties
+    }
+
+    fn measured(&mut self, backlog: u64) {
+        if self.definition.delete_after == DeleteAfter::QueueLength {
+            self.quota.get_or_insert(backlog);
+        }
     }
 
     fn quota(&self) -> Option<u64> {

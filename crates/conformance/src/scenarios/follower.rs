@@ -21,6 +21,7 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("amqp_federation", "start their own servers"),
     ("bridge_dialling", "start their own servers"),
     ("rocketmq.SeveralBrokers", "start their own servers"),
+    ("shovels with OpenWire", "start their own servers"),
     ("differential http objects", ONE_NODE),
     ("differential http access", ONE_NODE),
     ("differential http node", ONE_NODE),

@@ -415,6 +415,13 @@ fn by_subject() -> Vec<Case> {
         setup: ServerSetup::Asked,
         ..java("rocketmq.SeveralBrokers", "rocketmq-5.3")
     });
+    // Only this set has the clients of all three protocols.
+    cases.push(Case {
+        name: "shovels with OpenWire and RocketMQ".into(),
+        setup: ServerSetup::Asked,
+        needs: &[ScenarioNeed::Tool(system::OPENSSL_COMMAND)],
+        ..java("ends.ForeignEnds", "compile")
+    });
     cases.push(Case {
         needs: &[ScenarioNeed::Tool(system::AMQP_TOOLS)],
         ..plain(ProgramLanguage::Python, "amqp_tools")

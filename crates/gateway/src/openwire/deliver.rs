@@ -263,7 +263,7 @@ pub(super) fn readdress(message: &mut Message<'_>, destination: &Destination) {
 
 /// Adds the original destination and the cause of a dead letter, as ActiveMQ's dead-letter strategy
 /// does.
-pub(super) fn add_dead_letter_properties(message: &mut Message<'_>, envelope: &Envelope<'_>) {
+pub fn add_dead_letter_properties(message: &mut Message<'_>, envelope: &Envelope<'_>) {
     let Some(death) = envelope.deaths.first() else {
         return;
     };

@@ -3,7 +3,7 @@
 use broker::topology::{DeadLetter, QueueOptions};
 
 /// The address that has JMS topics as keys.
-pub(super) const TOPICS: &str = "amq.topic";
+pub const TOPICS: &str = "amq.topic";
 /// The dead-letter queue of JMS queues.
 pub(super) const DEAD_LETTERS: &str = "ActiveMQ.DLQ";
 /// Prefix of queues behind durable subscriptions; queue wildcards do not match them.

@@ -66,7 +66,7 @@ impl DestinationName {
 
 /// The message group. Sequence number 1 assigns the group to a new consumer; a negative one closes
 /// the group.
-fn message_group(message: &Message<'_>) -> Option<MessageGroup> {
+pub fn message_group(message: &Message<'_>) -> Option<MessageGroup> {
     let group = message.group_id.as_ref()?;
     Some(MessageGroup {
         key: MessageGroupKey::of(group.as_bytes()),

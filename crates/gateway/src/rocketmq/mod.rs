@@ -125,10 +125,12 @@ use broker::topology::TopologyFact;
 pub use acl::{denies, denies_topic, entry_line, entry_of_line, ruled_topic};
 pub use attributes::reserved_ms;
 pub use group::{declare as declare_group, is_internal_group, retries as group_retries};
+pub use message::body_range;
 pub use resend::ResentMessage;
 pub use settings::{RocketmqSettings, TransactionSettings, configured_topics, predeclared};
 pub use topic::{
-    DEAD_PREFIX, RETRY_PREFIX, dead_letter_group, declare as declare_topic, retry_topic,
+    DEAD_PREFIX, RETRY_PREFIX, dead_letter_group, declare as declare_topic,
+    is_legal as is_legal_name, retry_topic,
 };
 
 use crate::frontend::{Alarms, Context, DiskUsage, Frontend, Peer, Protocol};

@@ -9,14 +9,15 @@ import java.util.List;
 import troika.Scenario;
 
 /** A broker or a name server that a scenario starts itself: Troika, or Apache's. It ends with the main thread. */
-final class BrokerProcess {
+public final class BrokerProcess {
   /** A loopback address of this process alone, so that fixed ports are free. */
-  static final String HOST = host(ProcessHandle.current().pid());
+  public static final String HOST = host(ProcessHandle.current().pid());
 
-  final String name;
+  public final String name;
+  public final Path dir;
   final int port;
-  private final Path dir;
   private final List<String> command = new ArrayList<>(List.of("setpriv", "--pdeathsig", "KILL"));
+  private String host = HOST;
   private Process process;
 
   private BrokerProcess(String name, int port) throws IOException {
@@ -50,7 +51,16 @@ final class BrokerProcess {
     return made;
   }
 
-  static BrokerProcess apache(Scenario s, String name, int port, String main, String settings) throws IOException {
+  /** Any server. The command runs in {@link #dir}. */
+  public static BrokerProcess of(String name, String host, int port, List<String> command) throws IOException {
+    BrokerProcess made = new BrokerProcess(name, port);
+    made.host = host;
+    made.command.addAll(command);
+    return made;
+  }
+
+  public static BrokerProcess apache(Scenario s, String name, int port, String main, String settings)
+      throws IOException {
     BrokerProcess made = new BrokerProcess(name, port);
     Path conf = Files.createDirectories(made.dir.resolve("conf"));
     Files.writeString(conf.resolve("own.conf"), "listenPort=" + port + "\nbindAddress=" + HOST + "\n" + settings);
@@ -66,18 +76,23 @@ final class BrokerProcess {
     return made;
   }
 
-  String address() {
-    return HOST + ":" + port;
+  /** For a server in Java. */
+  public void addJvmOptions(String... options) {
+    command.addAll(command.indexOf("java") + 1, List.of(options));
+  }
+
+  public String address() {
+    return host + ":" + port;
   }
 
   /** Returns when it listens. */
-  void start(Scenario s) throws Exception {
+  public void start(Scenario s) throws Exception {
     ProcessBuilder builder = new ProcessBuilder(command).directory(dir.toFile()).redirectErrorStream(true);
     builder.environment().put("ROCKETMQ_HOME", dir.toString());
     process = builder.redirectOutput(ProcessBuilder.Redirect.appendTo(dir.resolve("out").toFile())).start();
     s.await(name + " listens", 90, () -> {
       s.check(process.isAlive(), name + " has ended: " + output());
-      try (Socket socket = new Socket(HOST, port)) {
+      try (Socket socket = new Socket(host, port)) {
         return socket.isConnected();
       } catch (IOException e) {
         return false;
@@ -85,13 +100,20 @@ final class BrokerProcess {
     });
   }
 
-  String output() throws IOException {
+  public String output() throws IOException {
     return process == null ? "" : Files.readString(dir.resolve("out"));
   }
 
-  void kill() throws InterruptedException {
+  public void kill() throws InterruptedException {
     if (process != null) {
       process.destroyForcibly().waitFor();
+    }
+  }
+
+  /** Such as {@code STOP} or {@code CONT}. */
+  public void signal(String signal) throws IOException, InterruptedException {
+    if (new ProcessBuilder("sh", "-c", "kill -" + signal + " " + process.pid()).start().waitFor() != 0) {
+      throw new IOException(name + " has ended");
     }
   }
 

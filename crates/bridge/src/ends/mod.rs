@@ -1,0 +1,48 @@
+//! The ends that do not speak AMQP: ActiveMQ, RocketMQ, and this broker's partitions and streams as sources.
+//!
+//! Each of these sources has a [bookmark](broker::bookmark). With a local target it is logged in the entry of the
+//! messages: an offset makes them arrive exactly once, and the keys of ActiveMQ's messages drop recent repeats.
+//!
+//! Caveat: a transient message in a volatile queue is lost in a restart, while its bookmark stays.
+
+mod bookmark;
+mod lanes;
+mod openwire;
+mod partitions;
+mod rocketmq;
+mod stream;
+
+use gateway::bridges::Password;
+use gateway::dial::Endpoint;
+
+use crate::end::LinkFault;
+
+pub use self::openwire::{JmsDestination, OpenwireSource, OpenwireTarget};
+pub use bookmark::SourceIdentity;
+pub(crate) use bookmark::is_of_bookmark;
+pub use partitions::PartitionSource;
+pub(crate) use rocketmq::with_topic;
+pub use rocketmq::{RocketmqSource, RocketmqTarget};
+pub(crate) use stream::StreamOffset;
+
+/// A broker or a name server, and how to log in there.
+#[derive(Clone, Debug)]
+pub struct RemotePeer {
+    pub endpoint: Endpoint,
+    pub user: Option<String>,
+    pub password: Option<Password>,
+}
+
+/// Adds the peer to the reason for a lost connection, unless that names it already.
+fn lost_at(endpoint: &Endpoint, fault: LinkFault) -> LinkFault {
+    let peer = endpoint.to_string();
+    match fault.0.contains(&peer) {
+        true => fault,
+        false => LinkFault(format!("{peer}: {fault}")),
+    }
+}
+
+/// A random number for the life of a link. With the number of a message it makes an id for a message that has
+/// none in the target's protocol. So a repeat after a reconnect has the same id, and no other message has it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LinkOrigin(pub u64);

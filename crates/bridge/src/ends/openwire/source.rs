@@ -1,0 +1,377 @@
+//! Consumes a queue, or a topic through a durable subscription, with individual acknowledgements.
+//!
+//! A broker repeats a message only on a new connection. So only the keys that the bookmark had at the start can
+//! name a repeat, and equal messages within one connection all pass.
+
+use std::collections::BTreeMap;
+
+use broker::deduplication_key::DeduplicationKey;
+use broker::event::Event;
+use broker::id::{Millis, SessionId};
+use broker::record::{Envelope, Record};
+use gateway::language::StoredLanguage;
+use gateway::openwire::{TOPICS, message_group};
+use openwire::outgoing::{Incoming, NOTHING_DELIVERED};
+use openwire::{
+    AckType, ConsumerId, ConsumerInfo, Destination, ExceptionClass, Message, MessageAck,
+    MessageDispatch, MessageId, OpenwireCommand, OpenwireIdentity, RemoveInfo,
+    RemoveSubscriptionInfo, Throwable, encode_canonical,
+};
+
+use super::JmsDestination;
+use super::connection::BrokerConnection;
+use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
+use crate::end_context::EndContext;
+use crate::ends::RemotePeer;
+use crate::ends::bookmark::{BookmarkSession, SourceIdentity};
+
+/// ActiveMQ's own maximum.
+const PREFETCH_MAX: u16 = 32_767;
+/// A broker that leaves more acknowledgements unread, or sends more than this beyond the prefetch, is at fault.
+const UNSENT_BYTES_MAX: usize = 32 << 20;
+const SURPLUS_MAX: usize = 65_536;
+
+/// A message that the broker has dispatched.
+struct UnsettledDispatch {
+    id: MessageId,
+    destination: Option<Destination>,
+    key: DeduplicationKey,
+}
+
+pub struct OpenwireSource {
+    connection: BrokerConnection,
+    destination: JmsDestination,
+    /// Client id and name of the subscription to a topic.
+    subscription: Option<String>,
+    /// The bridge has named the subscription itself, and removes it when it is deleted.
+    owns_subscription: bool,
+    bookmark: BookmarkSession,
+    /// Sorted.
+    stored_keys: Vec<DeduplicationKey>,
+    consumer: ConsumerId,
+    is_consuming: bool,
+    is_paused: bool,
+    held: BTreeMap<u64, UnsettledDispatch>,
+    taken: u64,
+    acks: Vec<(UnsettledDispatch, AckType)>,
+    /// The last acknowledgement, until it is answered.
+    unanswered: Option<i32>,
+    /// Kept to reuse its memory.
+    buffer: Vec<u8>,
+}
+
+impl OpenwireSource {
+    /// `subscription` is for a topic. Without it, the source has a subscription of its own.
+    pub fn new(
+        peer: RemotePeer,
+        destination: JmsDestination,
+        subscription: Option<String>,
+        identity: SourceIdentity,
+    ) -> OpenwireSource {
+        let is_topic = matches!(destination, JmsDestination::Topic(_));
+        OpenwireSource {
+            connection: BrokerConnection::new(peer),
+            destination,
+            owns_subscription: is_topic && subscription.is_none(),
+            subscription: subscription.filter(|_| is_topic),
+            bookmark: BookmarkSession::new(identity),
+            stored_keys: Vec::new(),
+            consumer: ConsumerId::default(),
+            is_consuming: false,
+            is_paused: false,
+            held: BTreeMap::new(),
+            taken: 0,
+            acks: Vec::new(),
+            unanswered: None,
+            buffer: Vec::new(),
+        }
+    }
+
+    fn consume(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.consumer = self.connection.open().ids().consumer_id(1);
+        let info = ConsumerInfo {
+            consumer_id: Some(self.consumer.clone()),
+            destination: Some(self.destination.to_wire()),
+            prefetch_size: cx.prefetch().min(PREFETCH_MAX).into(),
+            dispatch_async: true,
+            subscription_name: self.subscription.as_deref().map(Into::into),
+            ..ConsumerInfo::default()
+        };
+        self.connection
+            .request(OpenwireCommand::ConsumerInfo(info), cx)?;
+        Ok(())
+    }
+
+    fn take(&mut self, dispatch: MessageDispatch<'_>, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let Some(message) = dispatch.message else {
+            return Ok(());
+        };
+        // Messages may precede the response to the consumer.
+        self.is_consuming = true;
+        let Some(id) = message.message_id.clone() else {
+            return Err(self
+                .connection
+                .fault("the broker sent a message without an id"));
+        };
+        if self.held.len() > usize::from(cx.prefetch()) + SURPLUS_MAX {
+            return Err(self.connection.fault("the broker ignores the prefetch"));
+        }
+        let held = UnsettledDispatch {
+            key: key_of(&message, &id),
+            id,
+            destination: dispatch.destination,
+        };
+        if self.stored_keys.binary_search(&held.key).is_ok() {
+            cx.counters().duplicates += 1;
+            self.acks.push((held, AckType::Individual));
+            return Ok(());
+        }
+        self.buffer.clear();
+        let body = encode_canonical(&message, &mut self.buffer);
+        let body = body.map_err(|error| self.connection.fault(error))?;
+        let sent_to = message.destination.as_ref();
+        let key = sent_to
+            .map(|it| it.physical_name.to_str())
+            .unwrap_or_default();
+        let is_topic = sent_to.is_some_and(|it| it.kind.is_topic());
+        let address = if is_topic { TOPICS } else { "" };
+        let expires = u64::try_from(message.expiration).ok().filter(|at| *at > 0);
+        let envelope = Envelope {
+            persistent: message.persistent,
+            priority: Some(message.priority.clamp(0, 9).unsigned_abs()),
+            expires: expires.map(|at| Millis(at).plus(cx.cx.ahead_ms)),
+            message_group: message_group(&message),
+            body: body.start as u32..body.end as u32,
+            ..Envelope::new(StoredLanguage::Openwire.id(), address, &key, cx.cx.now)
+        };
+        self.taken += 1;
+        self.held.insert(self.taken, held);
+        let receipt = SourceReceipt {
+            lane: 0,
+            number: self.taken,
+        };
+        let record = Record {
+            envelope,
+            native: &self.buffer,
+        };
+        cx.take_record(receipt, &record, dispatch.redelivery_counter > 0);
+        Ok(())
+    }
+
+    /// The last one asks for a response, which then holds for all.
+    fn acknowledge(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let mut acks = std::mem::take(&mut self.acks).into_iter().peekable();
+        while let Some((held, kind)) = acks.next() {
+            let cause = || {
+                Box::new(Throwable::new(
+                    ExceptionClass::Jms,
+                    "An operator has skipped the message.",
+                ))
+            };
+            let ack = OpenwireCommand::MessageAck(MessageAck {
+                destination: held.destination,
+                consumer_id: Some(self.consumer.clone()),
+                ack_type: kind.to_wire(),
+                first_message_id: Some(held.id.clone()),
+                last_message_id: Some(held.id),
+                message_count: 1,
+                poison_cause: (kind == AckType::Poison).then(cause),
+                ..MessageAck::default()
+            });
+            match acks.peek() {
+                Some(_) => _ = self.connection.notify(ack, cx)?,
+                None => self.unanswered = Some(self.connection.request(ack, cx)?),
+            }
+        }
+        Ok(())
+    }
+
+    fn unsubscribe(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let close = RemoveInfo {
+            object_id: Some(OpenwireIdentity::Consumer(self.consumer.clone())),
+            last_delivered_sequence_id: NOTHING_DELIVERED,
+            ..RemoveInfo::default()
+        };
+        self.connection
+            .notify(OpenwireCommand::RemoveInfo(close), cx)?;
+        let name = self.subscription.as_deref().map(Into::into);
+        let remove = RemoveSubscriptionInfo {
+            connection_id: Some(self.connection.open().ids().connection_id()),
+            subscription_name: name.clone(),
+            client_id: name,
+            ..RemoveSubscriptionInfo::default()
+        };
+        self.connection
+            .notify(OpenwireCommand::RemoveSubscriptionInfo(remove), cx)?;
+        Ok(())
+    }
+}
+
+/// Equal in a repeat. The time is new if the message has entered the broker again, as in a retry of a dead letter.
+fn key_of(message: &Message<'_>, id: &MessageId) -> DeduplicationKey {
+    let mut bytes = Vec::with_capacity(256);
+    let mut put = |part: &[u8]| {
+        bytes.extend((part.len() as u64).to_be_bytes());
+        bytes.extend(part);
+    };
+    if let Some(producer) = &id.producer_id {
+        put(producer.connection_id.as_bytes());
+        put(&producer.session_id.to_be_bytes());
+        put(&producer.value.to_be_bytes());
+    }
+    put(id.text_view.as_ref().map_or(&[], |text| text.as_bytes()));
+    put(&id.producer_sequence_id.to_be_bytes());
+    put(&message.broker_in_time.to_be_bytes());
+    for destination in [&message.destination, &message.original_destination] {
+        put(&[destination.as_ref().map_or(0, |it| it.kind.code())]);
+        put(destination
+            .as_ref()
+            .map_or(&[], |it| it.physical_name.as_bytes()));
+    }
+    for broker in message.broker_path.iter().flatten() {
+        put(broker.value.as_bytes());
+    }
+    DeduplicationKey::of_bytes(&bytes)
+}
+
+impl LinkEnd for OpenwireSource {
+    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.bookmark.start(cx);
+        Ok(())
+    }
+
+    fn state(&self) -> EndState<'_> {
+        match self.is_consuming {
+            true => EndState::Ready,
+            false => EndState::Starting,
+        }
+    }
+
+    fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if let Some(found) = self.bookmark.event(event, cx)? {
+            self.stored_keys = found.keys;
+            self.stored_keys.sort_unstable();
+            if self.owns_subscription {
+                self.subscription = Some(found.unique_name);
+            }
+            self.connection.dial(cx);
+        }
+        Ok(())
+    }
+
+    fn opened(&mut self, _session: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.connection.opened(self.subscription.as_deref(), cx);
+        Ok(())
+    }
+
+    fn lost(&mut self, _: SessionId, fault: LinkFault, _: &mut EndContext<'_, '_>) -> EndResult {
+        Err(self.connection.lost(fault))
+    }
+
+    fn received(
+        &mut self,
+        _session: SessionId,
+        bytes: &[u8],
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult<usize> {
+        let mut done = 0;
+        while let Some((size, incoming)) = self.connection.read(&bytes[done..], cx)? {
+            done += size;
+            match incoming {
+                Incoming::Nothing => {}
+                Incoming::LoggedIn => self.consume(cx)?,
+                Incoming::Dispatch(dispatch) => self.take(*dispatch, cx)?,
+                Incoming::Answer { command_id, result } => {
+                    result.map_err(|exception| self.connection.fault(exception))?;
+                    self.unanswered.take_if(|last| *last == command_id);
+                    self.is_consuming = true;
+                }
+            }
+        }
+        Ok(done)
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        self.connection.deadline()
+    }
+
+    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if self.is_paused {
+            self.connection.open().excuse_silence(cx.cx.now.0);
+        }
+        self.connection.tick(cx)
+    }
+
+    fn time_skipped(&mut self, ms: u64) {
+        self.connection.time_skipped(ms);
+    }
+
+    fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if !self.is_consuming {
+            return Ok(());
+        }
+        self.acknowledge(cx)?;
+        let session = self.connection.session;
+        if cx.cx.connections.unsent(session) > UNSENT_BYTES_MAX {
+            return Err(self
+                .connection
+                .fault("the broker reads no acknowledgements"));
+        }
+        if self.held.is_empty() {
+            self.buffer = Vec::new();
+        }
+        let must_pause = cx.is_overfull();
+        match (
+            std::mem::replace(&mut self.is_paused, must_pause),
+            must_pause,
+        ) {
+            (false, true) => cx.cx.connections.pause_reading(session),
+            (true, false) => cx.cx.connections.resume_reading(session),
+            (false, false) | (true, true) => {}
+        }
+        Ok(())
+    }
+
+    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
+        if self.is_consuming {
+            // Whatever fails here, the broker keeps the messages.
+            let _ = self.acknowledge(cx);
+            if self.owns_subscription && !self.bookmark.has_owner(cx.cx) {
+                let _ = self.unsubscribe(cx);
+            }
+        }
+        self.connection.stop(cx);
+    }
+}
+
+impl Source for OpenwireSource {
+    fn settle(
+        &mut self,
+        receipt: SourceReceipt,
+        outcome: SourceOutcome,
+        _cx: &mut EndContext<'_, '_>,
+    ) {
+        let kind = match outcome {
+            SourceOutcome::Accepted | SourceOutcome::Committed => AckType::Individual,
+            SourceOutcome::Rejected => AckType::Poison,
+        };
+        self.acks
+            .extend(self.held.remove(&receipt.number).map(|held| (held, kind)));
+    }
+
+    fn can_stage(&self) -> bool {
+        true
+    }
+
+    fn stage(&mut self, receipts: &[SourceReceipt], cx: &mut EndContext<'_, '_>) {
+        let held = receipts
+            .iter()
+            .filter_map(|receipt| self.held.get(&receipt.number));
+        self.bookmark
+            .write(Vec::new(), held.map(|held| held.key).collect(), cx);
+    }
+
+    fn is_settling(&self) -> bool {
+        !self.acks.is_empty() || self.unanswered.is_some()
+    }
+}
