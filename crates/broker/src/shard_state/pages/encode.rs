@@ -63,7 +63,7 @@ impl IndexPages {
                 time,
                 expires,
             };
-            pages.closed.insert(first, page);
+            pages.closed.insert(first, Box::new(page));
         }
         pages.tail_first = Position(reader.number()?);
         pages.tail_time = Millis(reader.number()?);

@@ -41,8 +41,9 @@ const TAIL_GROWTH_MIN: usize = 4;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct IndexPages {
-    /// Closed pages by the position of their first entry.
-    closed: BTreeMap<Position, IndexPage>,
+    /// Closed pages by the position of their first entry. They are boxed because keys that only
+    /// ascend leave the nodes of a B-tree half empty.
+    closed: BTreeMap<Position, Box<IndexPage>>,
     tail_first: Position,
     tail: Vec<IndexEntry>,
     tail_settled: PageBits,
@@ -167,7 +168,7 @@ impl IndexPages {
                 time: self.tail_time,
                 expires: entries_expire,
             };
-            self.closed.insert(self.tail_first, page);
+            self.closed.insert(self.tail_first, Box::new(page));
         }
         self.tail_first = next;
     }
@@ -187,7 +188,7 @@ impl IndexPages {
     /// The closed page that contains a position.
     fn page_of(&self, position: Position) -> Option<(Position, &IndexPage)> {
         let (first, page) = self.closed.range(..=position).next_back()?;
-        (position < page.end(*first)).then_some((*first, page))
+        (position < page.end(*first)).then_some((*first, &**page))
     }
 
     pub fn get(&self, position: Position) -> EntryLookup {

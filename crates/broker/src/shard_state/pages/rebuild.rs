@@ -72,7 +72,7 @@ impl IndexPages {
         let touches = |page: &&IndexPage| {
             page.index_min <= *log_range.end() && page.index_max >= *log_range.start()
         };
-        let pages = self.closed.values().filter(touches);
+        let pages = self.closed.values().map(Box::as_ref).filter(touches);
         pages
             .filter(|page| page.entries.is_none())
             .filter_map(|page| page.slot)
