@@ -23,7 +23,8 @@ pub struct RocketmqGroup {
     pub programs: &'static [RocketmqProgram],
 }
 
-/// The language, the name, the set of jars (empty for other languages than Java), and arguments.
+/// The language, the name, the set of jars (empty for other languages than Java), and arguments. Each also gets
+/// `apache=JARS`, to start a further broker.
 pub type RocketmqProgram = (
     ProgramLanguage,
     &'static str,
@@ -55,6 +56,8 @@ authenticationMetadataProvider=org.apache.rocketmq.auth.authentication.provider.
 authorizationMetadataProvider=org.apache.rocketmq.auth.authorization.provider.LocalAuthorizationMetadataProvider
 initAuthenticationUser={"username":"operator","password":"operator-secret"}"#;
 
+const UNJUDGED: &[&str] = &["judge=false"];
+
 pub const GROUPS: &[RocketmqGroup] = &[
     // One group for each subject, because a program may change the broker's settings.
     RocketmqGroup {
@@ -78,6 +81,24 @@ pub const GROUPS: &[RocketmqGroup] = &[
         ..RocketmqGroup::PLAIN
     },
     RocketmqGroup {
+        name: "mqadmin 5",
+        programs: &[(Java, "rocketmq.Mqadmin", "rocketmq-5.5", UNJUDGED)],
+        ..RocketmqGroup::PLAIN
+    },
+    // Several commands of version 4 fail with Apache's broker 5.
+    RocketmqGroup {
+        name: "mqadmin 4.9",
+        apache: "4.9.7",
+        programs: &[(Java, "rocketmq.Mqadmin", "rocketmq-4.9", UNJUDGED)],
+        ..RocketmqGroup::PLAIN
+    },
+    RocketmqGroup {
+        name: "mqadmin 4.4",
+        apache: "4.9.7",
+        programs: &[(Java, "rocketmq.Mqadmin", "rocketmq-4.4", UNJUDGED)],
+        ..RocketmqGroup::PLAIN
+    },
+    RocketmqGroup {
         name: "acl 1.0",
         apache: "4.9.7",
         apache_settings: "aclEnable=true",
@@ -94,7 +115,10 @@ pub const GROUPS: &[RocketmqGroup] = &[
         apache: "5.3.3",
         apache_settings: ACL_2,
         troika_settings: OPERATOR,
-        programs: &[(Java, "rocketmq.Acl", "rocketmq-5.3", &[])],
+        programs: &[
+            (Java, "rocketmq.Acl", "rocketmq-5.3", &[]),
+            (Java, "rocketmq.CopiedUsers", "rocketmq-5.3", &[]),
+        ],
         ..RocketmqGroup::PLAIN
     },
     // The proxy 5.5 refuses a consumer whose group does not exist.

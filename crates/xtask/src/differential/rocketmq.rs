@@ -8,7 +8,7 @@ use conformance::program::{ProgramEvent, ProgramLaunch};
 use conformance::scenarios::compared_rocketmq::{GROUPS, RocketmqGroup, RocketmqProgram, label};
 
 use super::outcomes::{self, StepOutcomes, StepTotals};
-use crate::peers::brokers::rocketmq_compared::ComparedRocketmq;
+use crate::peers::brokers::rocketmq_compared::{ComparedRocketmq, apache_jars};
 use crate::peers::brokers::{ComparedBroker, troika_binary};
 
 /// `only` chooses the programs that have it in their name, or in that of their group.
@@ -27,11 +27,13 @@ pub fn run(only: &str, troika: Option<&Path>) -> Result<(), String> {
             needs.iter().try_for_each(|it| it.installed().map(drop))?;
         }
         println!("{}, with RocketMQ {}", group.name, group.apache);
+        let jars = apache_jars(group.apache)?;
+        let paths = [troika.as_path(), &jars];
         // A broker ends with the thread that has started it.
         let (theirs, ours) = thread::scope(|scope| {
             let theirs =
-                scope.spawn(|| play_all(ComparedBroker::RocketMq, group, &programs, &troika));
-            let ours = play_all(ComparedBroker::Troika, group, &programs, &troika);
+                scope.spawn(|| play_all(ComparedBroker::RocketMq, group, &programs, paths));
+            let ours = play_all(ComparedBroker::Troika, group, &programs, paths);
             (theirs.join().expect("it does not panic"), ours)
         });
         for (program, (theirs, ours)) in programs.iter().zip(theirs?.into_iter().zip(ours?)) {
@@ -46,22 +48,25 @@ fn play_all(
     kind: ComparedBroker,
     group: &RocketmqGroup,
     programs: &[RocketmqProgram],
-    troika: &Path,
+    [troika, jars]: [&Path; 2],
 ) -> Result<Vec<StepOutcomes>, String> {
     let mut broker = ComparedRocketmq::start(kind, group, troika)?;
-    let play = |program| play(&mut broker, program);
+    let play = |program| play(&mut broker, program, jars);
     programs.iter().map(play).collect()
 }
 
 fn play(
     broker: &mut ComparedRocketmq,
     &(language, program, set, arguments): &RocketmqProgram,
+    jars: &Path,
 ) -> Result<StepOutcomes, String> {
+    let mut arguments: Vec<_> = arguments.iter().map(ToString::to_string).collect();
+    arguments.push(format!("apache={}", jars.display()));
     let launch = ProgramLaunch {
         language,
         program,
         set,
-        arguments: arguments.iter().map(ToString::to_string).collect(),
+        arguments,
         ports: broker.ports,
         standby: None,
         network: None,

@@ -7,8 +7,8 @@ use std::path::Path;
 use conformance::case::ProgramLanguage;
 use conformance::program::{ProgramEvent, ProgramLaunch};
 use conformance::server::ServerPorts;
-use conformance::{paths, toolchain};
 
+use crate::peers::brokers::rocketmq_compared::apache_jars;
 use crate::peers::brokers::troika_binary;
 
 const SET: &str = "rocketmq-5.3";
@@ -28,14 +28,13 @@ pub fn run(only: &str, troika: Option<&Path>) -> Result<(), String> {
     for need in ProgramLanguage::Java.prerequisites(SET) {
         need.installed()?;
     }
-    let pom = paths::crate_dir().join("rocketmq/pom.xml");
     for (version, names, is_compressed) in ROUNDS {
         let name = format!("RocketMQ {version}, name server of {names}");
         if !name.contains(only) {
             continue;
         }
         println!("{name}");
-        let jars = toolchain::jars(&pom, &format!("apache-{version}"))?;
+        let jars = apache_jars(version)?;
         let dir = std::env::temp_dir().join(format!("troika-brokers-{}", std::process::id()));
         fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
         let result = play(ProgramLaunch {

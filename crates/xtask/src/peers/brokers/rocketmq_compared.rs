@@ -31,6 +31,13 @@ diskSpaceWarningLevelRatio=99
 waitTimeMillsInSendQueue=30000
 ";
 
+/// Installs a version of Apache's servers, and returns the folder of its jars.
+pub fn apache_jars(version: &str) -> Result<PathBuf, String> {
+    system::install(&[system::JAVA, system::MAVEN])?;
+    let pom = conformance::paths::crate_dir().join("rocketmq/pom.xml");
+    toolchain::jars(&pom, &format!("apache-{version}"))
+}
+
 pub struct ComparedRocketmq {
     /// Dropped before the directory.
     troika: Option<ServerUnderTest>,
@@ -62,9 +69,7 @@ impl ComparedRocketmq {
             let server = started.troika.insert(ServerUnderTest::Troika(process));
             started.ports = server.ports();
         } else {
-            system::install(&[system::JAVA, system::MAVEN])?;
-            let pom = conformance::paths::crate_dir().join("rocketmq/pom.xml");
-            started.jars = toolchain::jars(&pom, &format!("apache-{}", group.apache))?;
+            started.jars = apache_jars(group.apache)?;
             started.configure_apache(group)?;
             started.launch_apache()?;
         }

@@ -51,6 +51,10 @@ public final class Acl {
       s.ok("refused: " + line);
     }
 
+    copy(s, tool);
+    ann.expect("after copying", "sp -p s-");
+    s.equal(acl, tool.run("getAcl -s User:ann"), "the entries after copying");
+
     SigningTool own = new SigningTool(s, Access.keys("ann", "sesame"));
     s.equal("refused 16", own.run("createUser -u bob -p secret"), "users by an ordinary user");
     s.equal("refused 16", own.run("updateTopic -t payments"), "Pub and Sub create no topic");
@@ -76,6 +80,15 @@ public final class Acl {
     s.ok("an entry for the cluster => " + PlainAcl.outcome(tool.run(ENTRY + "-r Cluster:* -a Get -d Allow")));
     tool.change("deleteUser -u ann");
     ann.expect("a deleted user", "-- -- --");
+  }
+
+  /** The broker is both source and target, so the tool writes back what it has read. See also {@link CopiedUsers}. */
+  static void copy(Scenario s, SigningTool tool) throws Exception {
+    String broker = tool.broker();
+    String both = " -f " + broker + " -t " + broker;
+    tool.change("copyUser -u ann" + both);
+    tool.change("copyAcl -s User:ann" + both);
+    s.ok("copyUser and copyAcl");
   }
 
   static void push(Scenario s) throws Exception {

@@ -51,7 +51,8 @@ public final class Mqadmin {
     admin.setInstanceName("checks");
     admin.setNamesrvAddr(s.nameserver());
     admin.start();
-    broker = find(tool.run("clusterList"), "broker-a +0 +(\\S+)");
+    String row = "broker-a +0 +(\\S+)";
+    broker = find(tool.await("clusterList", row), row);
   }
 
   public static void main(String[] argv) {
@@ -126,6 +127,10 @@ public final class Mqadmin {
       tool.expect("updateTopicList -f " + file("topics.json", list.formatted(topic)) + CLUSTER, "success");
       tool.await("topicRoute -t " + topic + "a", "\"readQueueNums\":3");
       tool.await("topicRoute -t " + topic + "b", "\"perm\":4");
+      String twice = "[{\"topicName\":\"%sc\",\"perm\":4},{\"topicName\":\"%1$sc\",\"perm\":2}]".formatted(topic);
+      tool.expect("updateTopicList -f " + file("twice.json", twice) + CLUSTER, "c twice|Duplicate key");
+      boolean isStored = Dashboard.topicSettings(admin, broker).containsKey(topic + "c");
+      differs("a topic twice in a list", "refused", isStored ? "stored" : "refused");
     }
     s.ok("topics");
   }
@@ -136,11 +141,16 @@ public final class Mqadmin {
       String list = "[{\"groupName\":\"%sa\",\"retryMaxTimes\":2},{\"groupName\":\"%1$sb\"}]".formatted(group);
       tool.expect("updateSubGroupList -f " + file("groups.json", list) + CLUSTER, "success");
       tool.expect("getConsumerConfig -g " + group + "a", "retryMaxTimes *= *2");
+      String twice = "[{\"groupName\":\"%se\"},{\"groupName\":\"%1$se\"}]".formatted(group);
+      tool.expect("updateSubGroupList -f " + file("twice.json", twice) + CLUSTER, "e twice|success");
+      boolean isStored = Dashboard.groupSettings(admin, broker).containsKey(group + "e");
+      differs("a group twice in a list", "refused", isStored ? "stored" : "refused");
       Object all = Dashboard.topicSettings(admin, broker).keySet();
       Object allGroups = Dashboard.groupSettings(admin, broker).keySet();
       Dashboard.ask(admin, "setMaxPageSizeInGetMetadata", 2);
       pages("topics", all, Dashboard.topicSettings(admin, broker).keySet());
       pages("groups", allGroups, Dashboard.groupSettings(admin, broker).keySet());
+      Dashboard.ask(admin, "setMaxPageSizeInGetMetadata", 2000);
     }
     if (tool.has("getConsumerConfig")) tool.expect("getConsumerConfig -g " + group, "retryMaxTimes *= *5");
     s.ok("groups");
@@ -164,8 +174,9 @@ public final class Mqadmin {
     tool.expect("queryCq -q 0 -i 2 -t " + topic + " -g " + group, "max: 4, min: 0", "idx: 3", "tagsCode=84");
     String oldest = find(tool.run("brokerStatus -b " + broker), "earliestMessageTimeStamp *: (\\S+)");
     long age = System.currentTimeMillis() - Long.parseLong(oldest);
-    s.check(age >= 0 && age < 3_600_000, "age of the oldest message: " + age);
-    tool.expect("clusterList", "DefaultCluster +broker-a +0 .* 0\\.\\d\\d +-?\\d\\.\\d{4}");
+    String hours = find(tool.run("clusterList"), "DefaultCluster +broker-a +0 .* (\\d+\\.\\d\\d) +-?\\d\\.\\d{4}");
+    boolean isRecent = age >= 0 && age < 3_600_000 && hours.startsWith("0.");
+    differs("the age of the oldest message", "under an hour", isRecent ? "under an hour" : oldest);
     // Only the admin client has these.
     List<?> spans = (List<?>) Dashboard.ask(admin, "queryConsumeTimeSpan", topic, group);
     s.equal(2, spans.size(), "queues with a time span");
@@ -225,13 +236,15 @@ public final class Mqadmin {
     Dashboard.ask(admin, "cloneGroupOffset", group, group + "d", topic, true);
     tool.expect("updateSubGroup -g " + group + "d" + CLUSTER, "success");
     awaitOffset(group + "d", 4);
-    tool.expect("resetOffsetByTime -s 0" + both, "broker-a +0 +0");
+    String reset = tool.expect("resetOffsetByTime -s 0" + both, "broker-a +0 +(4 +4 +0 +)?0\\s");
+    differs("who resets without consumers", "the broker", reset.contains("#rollbackOffset") ? "the tool" : "the broker");
     tool.await("consumerProgress -g " + group, topic + " +broker-a +0 +4 +0 ");
     String skip = tool.has("skipAccumulatedMessage") ? "skipAccumulatedMessage" : "resetOffsetByTime -s -1";
     tool.expect(skip + both, "broker-a +0 +4");
     awaitOffset(group, 4);
     tool.expect("resetOffsetByTimeOld -s 2020-01-01#00:00:00:000" + both, "broker-a +0 +4 +4 +0 +0");
-    tool.await("consumerProgress -g " + group, topic + " +broker-a +0 +4 +0 ");
+    String offset = find(tool.run("consumerProgress -g " + group), topic + " +broker-a +0 +4 +(\\d) ");
+    differs("resetOffsetByTimeOld after a reset", "0", offset);
     s.ok("offsets");
   }
 
@@ -248,13 +261,18 @@ public final class Mqadmin {
     s.ok("sending");
   }
 
+  boolean isDeleted(String name, String options) throws Exception {
+    tool.expect("deleteSubGroup -g " + name + " -b " + broker + options, "delete subscription group .* success");
+    return !Dashboard.groupSettings(admin, broker).containsKey(name);
+  }
+
   void removal() throws Exception {
     for (String command : List.of("cleanExpiredCQ", "cleanUnusedTopic", "deleteExpiredCommitLog")) {
       if (tool.has(command)) tool.expect(command + " -b " + broker, "success");
     }
     tool.expect("printMsg -d true -t " + topic, "BODY: m0");
-    tool.expect("deleteSubGroup -g " + group + " -b " + broker, "delete subscription group .* success");
-    s.check(!Dashboard.groupSettings(admin, broker).containsKey(group), "the group is deleted");
+    differs("deleteSubGroup without -r", "deleted", isDeleted(group + "c", "") ? "deleted" : "still listed");
+    s.check(isDeleted(group, isFifth ? " -r true" : ""), "the group is deleted");
     tool.expect("deleteTopic -t " + topic + CLUSTER, "from cluster .* success", "from NameServer success");
     tool.expect("topicRoute -t " + topic, "CODE: 17");
     s.ok("cleaning and deleting");

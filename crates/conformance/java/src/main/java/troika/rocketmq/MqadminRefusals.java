@@ -31,10 +31,13 @@ final class MqadminRefusals {
     // The tool finds no static topic of this name, and sends no change.
     tool.expect("remappingStaticTopic -t " + run.topic + "absent" + Mqadmin.CLUSTER, "No topic route");
     // Most of these print only the word "error".
-    for (String line : new String[] {"getBrokerLiteInfo" + broker, "getParentTopicInfo" + parent,
+    String error = "\\] error\\.|broker-a +error|Troika has no lite topics";
+    boolean fails = MqadminTool.shows(tool.run("getBrokerLiteInfo" + broker), error);
+    run.differs("lite topics", "refused", fails ? "refused" : "another answer");
+    for (String line : new String[] {"getParentTopicInfo" + parent,
         "getLiteTopicInfo -l x" + parent, "getLiteClientInfo -c x" + parent + group,
         "getLiteGroupInfo" + parent + group, "triggerLiteDispatch" + parent + group}) {
-      tool.expect(line, "\\] error\\.|broker-a +error|Troika has no lite topics");
+      tool.expect(line, error);
     }
     refused("compaction topics", "updateTopic -a +cleanup.policy=COMPACTION -t " + run.topic + "compact" + broker);
     refused("flow control for cold data", "getColdDataFlowCtrInfo" + broker,

@@ -30,15 +30,17 @@ final class MqadminSettings {
     run.awaitPermission(6);
     if (run.isFifth) s.equal(false, isReadable(false), "readable");
     effects();
+    tool.expect("updateTopic -p 4 -t " + topic + "read" + Mqadmin.CLUSTER, "success");
+    permission(topic + "read");
     tool.expect("wipeWritePerm -b broker-a", "wipe write perm of broker.* OK, [1-9]");
     run.awaitPermission(4);
     s.ok("settings");
 
     s.killServer();
-    tool.await("topicRoute -t " + topic, "\"perm\":");
-    run.differs("wipeWritePerm after a restart", "4", Mqadmin.find(tool.run("topicRoute -t " + topic), "\"perm\":(.)"));
+    run.differs("wipeWritePerm after a restart", "4", permission(topic));
     if (tool.has("addWritePerm")) {
       tool.expect("addWritePerm -b broker-a", "add write perm of broker.* OK, [1-9]");
+      run.differs("a read-only topic after addWritePerm", "4", permission(topic + "read"));
     } else {
       set("brokerPermission", "6");
     }
@@ -56,6 +58,12 @@ final class MqadminSettings {
     s.ok("settings undone");
   }
 
+  /** What the route of a topic shows, as soon as there is one. */
+  private String permission(String name) throws Exception {
+    String field = "\"perm\":(.)";
+    return Mqadmin.find(tool.await("topicRoute -t " + name, field), field);
+  }
+
   private void set(String key, String value) throws Exception {
     tool.expect("updateBrokerConfig -k " + key + " -v " + value + " -b " + run.broker, "update broker config success");
   }
@@ -63,6 +71,11 @@ final class MqadminSettings {
   private void refused() throws Exception {
     String text = tool.run("updateBrokerConfig -k noSuchKey -v 1 -b " + run.broker);
     run.differs("an unknown setting", "named", text.contains("cannot change noSuchKey") ? "named" : "ignored");
+    tool.run("updateBrokerConfig -k fileReservedTime -v 99 -b " + run.broker);
+    boolean isChanged = MqadminTool.shows(tool.run("getBrokerConfig -b " + run.broker), "fileReservedTime *= *99");
+    run.differs("fileReservedTime", "unchanged", isChanged ? "changed" : "unchanged");
+    text = tool.run("updateOrderConf -m put -v nonsense -t " + topic + "odd");
+    run.differs("a malformed order", "refused", text.contains("update orderConf success") ? "stored" : "refused");
   }
 
   private Object isReadable(Boolean wanted) throws Exception {

@@ -149,8 +149,8 @@ final class MqadminTool {
     return text;
   }
 
-  /** Repeats a command until it prints them. */
-  void await(String line, String... patterns) throws Exception {
+  /** Repeats a command until it prints them. Returns the last text. */
+  String await(String line, String... patterns) throws Exception {
     String[] last = {""};
     try {
       s.await(line, 45, () -> {
@@ -162,6 +162,7 @@ final class MqadminTool {
     } catch (AssertionError e) {
       throw new AssertionError(line + " must print " + Arrays.toString(patterns) + ", not: " + last[0], e);
     }
+    return last[0];
   }
 
   static boolean shows(String text, String... patterns) {

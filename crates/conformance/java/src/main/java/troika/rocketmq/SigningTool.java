@@ -44,10 +44,12 @@ final class SigningTool {
     System.setProperty("rocketmq.remoting.version", version.toString());
   }
 
-  /** Runs a command for the cluster. Returns its lines, joined by semicolons, or {@code refused CODE}. */
+  /** Runs a command, by default for the cluster. Returns its lines, joined by semicolons, or {@code refused CODE}. */
   String run(String line) throws Exception {
-    String[] words = (line + " -c DefaultCluster").split(" ");
-    String ofAuth = "auth." + Character.toUpperCase(words[0].charAt(0)) + words[0].substring(1) + "SubCommand";
+    boolean isCopy = line.startsWith("copy");
+    String[] words = (line + (isCopy || line.contains(" -b ") ? "" : " -c DefaultCluster")).split(" ");
+    String ofAuth = "auth." + Character.toUpperCase(words[0].charAt(0)) + words[0].substring(1)
+        + (isCopy ? "s" : "") + "SubCommand";
     Class<?> type = Class.forName("org.apache.rocketmq.tools.command." + CLASSES.getOrDefault(words[0], ofAuth));
     SubCommand command = (SubCommand) type.getConstructor().newInstance();
     s.equal(words[0], command.commandName(), "the command");
@@ -67,6 +69,11 @@ final class SigningTool {
         .map(one -> one.trim().replaceAll("\\s+", " "))
         .filter(one -> !one.isEmpty() && !one.startsWith("#"))
         .collect(Collectors.joining("; "));
+  }
+
+  /** The address of the cluster's broker. It creates a group. */
+  String broker() throws Exception {
+    return Mqadmin.find(run("updateSubGroup -g located"), "group to (\\S+) success");
   }
 
   /** Runs a command that must succeed. */
