@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use conformance::case::ServerSetup;
+use conformance::case::{CaseKind, ServerSetup};
 use conformance::options::ConformanceOptions;
 use conformance::run;
 
@@ -41,7 +41,9 @@ fn servers(options: &ConformanceOptions) -> impl Iterator<Item = &'static str> {
     let mut cases = conformance::scenarios::cases();
     cases.retain(|case| case.name.contains(options.filter.as_deref().unwrap_or("")));
     let setups = [ServerSetup::Forgetful, ServerSetup::IgnoresSyncs];
-    let forgets = cases.iter().any(|case| setups.contains(&case.setup));
+    // In a cluster, a killed node returns as that server.
+    let forgets = (cases.iter())
+        .any(|case| setups.contains(&case.setup) || matches!(case.kind, CaseKind::Cluster(_)));
     let troika = (!cases.is_empty()).then_some("troika");
     troika.into_iter().chain(forgets.then_some("forgetful"))
 }

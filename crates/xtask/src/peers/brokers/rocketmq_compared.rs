@@ -1,6 +1,8 @@
 //! Apache RocketMQ or Troika, with the settings of a group of compared programs.
 
 use std::fs;
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
@@ -150,7 +152,8 @@ impl ComparedRocketmq {
         self.wait_for_registration()
     }
 
-    /// The broker listens before it has registered with the name server.
+    /// The broker listens before it has registered with the name server. If its first attempt fails, it even reports
+    /// its start before.
     fn wait_for_registration(&self) -> Result<(), String> {
         let line = match self.has_proxy {
             true => "startup successfully",
@@ -158,13 +161,27 @@ impl ComparedRocketmq {
         };
         let deadline = Instant::now() + Duration::from_secs(READY_SECONDS_MAX);
         let said = || fs::read_to_string(self.dir().join("broker.out")).unwrap_or_default();
-        while !said().contains(line) {
+        while !said().contains(line) || !self.is_registered().unwrap_or(false) {
             if Instant::now() > deadline {
                 return Err(format!("RocketMQ has not started{}", self.output()));
             }
             thread::sleep(Duration::from_millis(50));
         }
         Ok(())
+    }
+
+    /// Whether the name server lists the broker in its answer to request 106.
+    fn is_registered(&self) -> io::Result<bool> {
+        let header = br#"{"code":106,"flag":0,"language":"JAVA","opaque":1,"version":0}"#;
+        let [frame_bytes, header_bytes] =
+            [header.len() + 4, header.len()].map(|size| (size as u32).to_be_bytes());
+        let mut stream = TcpStream::connect(("127.0.0.1", self.ports.nameserver))?;
+        stream.set_read_timeout(Some(Duration::from_secs(5)))?;
+        stream.write_all(&[&frame_bytes[..], &header_bytes, header].concat())?;
+        let (mut size, mut answer) = ([0; 4], Vec::new());
+        stream.read_exact(&mut size)?;
+        (stream.take(u32::from_be_bytes(size).into())).read_to_end(&mut answer)?;
+        Ok(String::from_utf8_lossy(&answer).contains("broker-a"))
     }
 
     fn java(&self, class: &str) -> Command {

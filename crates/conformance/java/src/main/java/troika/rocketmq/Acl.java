@@ -73,7 +73,8 @@ public final class Acl {
     ann.expect("without entries", "-- -- --");
     tool.change("updateUser -u ann -t Super");
     ann.expect("a super user", "sp sp sp");
-    own.change("updateUser -u ann -p changed");
+    // With -c, the tool would sign for the next node of a cluster with the old password.
+    own.change("updateUser -u ann -p changed -b " + tool.broker());
     ann.expect("the old password", "-- -- --");
     ann = new SigningClient(s, "ann", "changed");
     ann.expect("the new password", "sp sp sp");

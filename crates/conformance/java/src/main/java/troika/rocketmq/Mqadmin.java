@@ -249,16 +249,26 @@ public final class Mqadmin {
   }
 
   void sending() throws Exception {
-    String trace = tool.has("queryMsgTraceById") ? " -m true" : "";
-    String id = find(tool.run("sendMessage -p hello -b broker-a -i 1 -t " + topic + trace), "SEND_OK +(\\w+)");
+    tool.expect("sendMessage -p hello -b broker-a -i 1 -t " + topic, "SEND_OK +\\w+");
     tool.expect("topicStatus -t " + topic, "broker-a +1 +0 +1 ");
-    if (!trace.isEmpty()) tool.await("queryMsgTraceById -i " + id, "Pub .* success");
+    if (tool.has("queryMsgTraceById")) trace();
     tool.expect("sendMsgStatus -b broker-a -c 2", "(?s)SEND_OK.*SEND_OK");
     tool.expect("checkMsgSendRT -s 16 -a 2 -t " + topic, "broker-a +1 +true", "Avg RT");
     String row = "DefaultCluster +broker-a +\\S+ +2 +0";
     String rows = tool.runUntil("clusterRT -s 16 -a 2 -i 600", row);
     s.check(MqadminTool.shows(rows, row), "clusterRT: " + rows);
     s.ok("sending");
+  }
+
+  /** {@code sendMessage -m true} can lose its trace: it stops its producer without waiting for that send. */
+  void trace() throws Exception {
+    DefaultMQProducer producer = new DefaultMQProducer("PG_traced", true, null);
+    producer.setNamesrvAddr(s.nameserver());
+    producer.setInstanceName("traced");
+    producer.start();
+    SendResult sent = producer.send(Rocket.message(topic, "T", "traced"), new MessageQueue(topic, "broker-a", 1));
+    tool.await("queryMsgTraceById -i " + sent.getMsgId(), "Pub .* success");
+    producer.shutdown();
   }
 
   boolean isDeleted(String name, String options) throws Exception {
