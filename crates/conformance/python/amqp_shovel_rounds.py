@@ -116,6 +116,7 @@ def rounds(s, here, peer):
         Ring("ours", here, [here, peer, peer, here]),
         Ring("theirs", peer, [here, peer, here]),
     ]
+    peer.persist_queues()
     for number in range(ROUNDS):
         faults = choose_faults(rng, number)
         what = " and ".join(f"{['Troika', 'the peer'][side]} is {fault}" for side, fault in faults.items())

@@ -280,6 +280,7 @@ def faults(s, here, peer):
     # RabbitMQ's classic queues confirm without a sync.
     for broker, queue in [(here, "f.1"), (here, "f.2"), (peer, "f.3"), (here, "f.4")]:
         broker.declare(queue, x_queue_type="quorum", x_delivery_limit=1000)
+    peer.persist_queues()
     remote, keys = peer.uri("?heartbeat=1"), {"src_prefetch_count": 5, "reconnect_delay": 0.05}
     add(here, "f.local", LOCAL, LOCAL, src_queue="f.1", dest_queue="f.2", **keys)
     add(here, "f.push", LOCAL, remote, src_queue="f.2", dest_queue="f.3", **keys)

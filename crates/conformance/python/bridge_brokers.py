@@ -115,6 +115,9 @@ class Broker:
         yield
         self.ctl("set_disk_free_limit", "50MB")
 
+    def persist_queues(self):
+        """After it, a kill must lose no confirmed message of the declared queues."""
+
     def output(self):
         size = os.fstat(self.log.fileno()).st_size
         return os.pread(self.log.fileno(), size, 0).decode(errors="replace")
@@ -255,6 +258,11 @@ class Rabbitmq(Broker):
         super().__init__(
             s, [f"{folder}/rabbitmq-server"], int(s.args["rabbitmq_amqp"]), int(s.args["rabbitmq_management"])
         )
+
+    def persist_queues(self):
+        """A kill soon after its declaration can empty a quorum queue."""
+        self.ctl("stop_app")
+        self.ctl("start_app")
 
 
 def with_brokers(*parts):
