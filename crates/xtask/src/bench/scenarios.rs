@@ -45,7 +45,6 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
             (LoadProtocol::Rocketmq, ComparedBroker::RocketMq)
         }
         BenchSubject::Cluster
-        | BenchSubject::Bridges
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
@@ -263,7 +262,6 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             },
         ],
         BenchSubject::Cluster
-        | BenchSubject::Bridges
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
