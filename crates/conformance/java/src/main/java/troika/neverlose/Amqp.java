@@ -123,8 +123,16 @@ public final class Amqp {
         ch.close();
         for (long id : held) record.write("a " + id);
         if (!held.isEmpty()) quietSince = System.currentTimeMillis();
-        if (Record.drains(s) && System.currentTimeMillis() - quietSince > Record.QUIET_MS) return;
+        boolean isQuiet = System.currentTimeMillis() - quietSince > Record.QUIET_MS;
+        if (Record.drains(s) && isQuiet && isEmpty(c, queue)) return;
       }
+    }
+  }
+
+  /** On a busy machine, silence alone does not show that a queue is empty. */
+  static boolean isEmpty(Connection c, String queue) throws Exception {
+    try (Channel ch = c.createChannel()) {
+      return ch.messageCount(queue) == 0;
     }
   }
 
@@ -174,7 +182,7 @@ public final class Amqp {
         }
         ch.txCommit();
         for (long id : held) record.write("a " + id);
-        if (Record.drains(s) && held.isEmpty()) return;
+        if (Record.drains(s) && held.isEmpty() && isEmpty(c, queue)) return;
       }
     }
   }

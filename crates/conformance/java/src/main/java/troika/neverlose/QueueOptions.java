@@ -106,7 +106,7 @@ public final class QueueOptions {
       ch.basicConsume(queue, false, (t, d) -> seen.add(d), t -> {});
       while (!Record.stopped()) {
         Delivery d = seen.poll(Record.drains(s) ? Record.QUIET_MS : 200, TimeUnit.MILLISECONDS);
-        if (d == null && Record.drains(s)) return;
+        if (d == null && Record.drains(s) && Amqp.isEmpty(c, queue)) return;
         if (d == null) continue;
         long tag = d.getEnvelope().getDeliveryTag();
         boolean requeues = tag % 7 == 0 && !d.getEnvelope().isRedeliver();
