@@ -34,6 +34,7 @@ const GUIDES: &[&str] = &[
     "docs/deploy.md",
     "docs/cluster.md",
     "docs/bridges.md",
+    "docs/federation.md",
     "docs/secure.md",
     "docs/watch.md",
     "docs/backup.md",
