@@ -15,7 +15,8 @@ public final class CopiedUsers {
       mappedFileSizeCommitLog=33554432
       authenticationEnabled=true
       authorizationEnabled=true
-      authenticationMetadataProvider=org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider
+      authenticationMetadataProvider=\
+      org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider
       authorizationMetadataProvider=org.apache.rocketmq.auth.authorization.provider.LocalAuthorizationMetadataProvider
       initAuthenticationUser={"username":"operator","password":"operator-secret"}
       """;

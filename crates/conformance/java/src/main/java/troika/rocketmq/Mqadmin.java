@@ -237,7 +237,8 @@ public final class Mqadmin {
     tool.expect("updateSubGroup -g " + group + "d" + CLUSTER, "success");
     awaitOffset(group + "d", 4);
     String reset = tool.expect("resetOffsetByTime -s 0" + both, "broker-a +0 +(4 +4 +0 +)?0\\s");
-    differs("who resets without consumers", "the broker", reset.contains("#rollbackOffset") ? "the tool" : "the broker");
+    String resetter = reset.contains("#rollbackOffset") ? "the tool" : "the broker";
+    differs("who resets without consumers", "the broker", resetter);
     tool.await("consumerProgress -g " + group, topic + " +broker-a +0 +4 +0 ");
     String skip = tool.has("skipAccumulatedMessage") ? "skipAccumulatedMessage" : "resetOffsetByTime -s -1";
     tool.expect(skip + both, "broker-a +0 +4");
