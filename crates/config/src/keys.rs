@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 132] = [
+pub(super) const KEYS: [&str; 133] = [
     "data_dir",
     "standby",
     "cluster.nodes",
@@ -101,6 +101,7 @@ pub(super) const KEYS: [&str; 132] = [
     "activemq.scheduler",
     "activemq.scheduler_repeat_max",
     "activemq.scheduler_time_zone",
+    "activemq.discovery_uri",
     "rocketmq.auto_create_topics",
     "rocketmq.auto_create_groups",
     "rocketmq.default_queues",

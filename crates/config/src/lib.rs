@@ -498,6 +498,7 @@ impl ServerConfig {
         self.activemq.check()?;
         self.rocketmq.check()?;
         self.bridges.check()?;
+        activemq::network_connectors::check(&self.activemq, &self.bridges)?;
         self.amqp.check()?;
         self.tls.check(&self.listeners)?;
         if !LEVELS.contains(&self.log.level.to_lowercase().as_str()) {

@@ -99,6 +99,7 @@ fn every_listed_key_is_read() {
                 env!("CARGO_MANIFEST_DIR")
             )),
             "activemq.scheduler" => Value::Boolean(false),
+            "activemq.discovery_uri" => Value::String("multicast://default".into()),
             "activemq.scheduler_time_zone" => Value::String("Asia/Shanghai".into()),
             "rocketmq.file" => Value::String(format!(
                 "{}/../../fuzz/corpus/broker_conf/every-kind",

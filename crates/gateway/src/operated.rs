@@ -1,17 +1,19 @@
 //! What operators ask of a front end: reports about its clients, and a few interventions. No
 //! message passes through these calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
-use broker::id::{AddressId, ConsumerGroupId, NamespaceId, PartitionId, Position, SessionId};
+use broker::id::{
+    AddressId, ConsumerGroupId, NamespaceId, PartitionId, Position, QueueId, SessionId,
+};
 use broker::topology::ConsumerGroup;
 
 use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use crate::frontend::{CloseMode, Context};
 use crate::report::{
-    ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, TopicReport,
-    TrafficReport,
+    ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport,
+    NetworkDemandReport, TopicReport, TrafficReport,
 };
 use crate::rocketmq::registry::NameServerFault;
 
@@ -98,6 +100,11 @@ pub trait OperatedFrontend {
     /// Only the OpenWire front end has one.
     fn activemq_report(&self) -> ActivemqReport {
         ActivemqReport::default()
+    }
+
+    /// The network bridges that consume these queues.
+    fn network_demand(&self, _queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport> {
+        Vec::new()
     }
 
     /// Only AMQP clients are counted.

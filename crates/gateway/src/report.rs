@@ -1,6 +1,9 @@
 //! What front ends report about their clients, in terms that all protocols share. The server adds
 //! what it knows itself: addresses, user, client name, bytes.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use broker::counters::{ClientCounters, DeliveryCounters, ProducerCounters};
 use broker::id::{QueueId, SessionId};
 use broker::topology::QueueType;
@@ -97,6 +100,8 @@ pub struct ConsumerReport {
     pub arguments: Box<[u8]>,
     /// Only JMS has selectors.
     pub selector: Option<Box<str>>,
+    /// It consumes for another broker of a network.
+    pub is_network: bool,
     pub counters: DeliveryCounters,
 }
 
@@ -142,6 +147,22 @@ pub struct ActivemqReport {
     pub memory_bytes_max: Option<u64>,
     pub store: Option<UsedBytes>,
     pub temp: Option<UsedBytes>,
+    /// The messages of each queue that other brokers of a network have confirmed, since the lead began.
+    pub forwarded: Arc<BTreeMap<QueueId, u64>>,
+}
+
+/// A network bridge that consumes a queue for its peer.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NetworkDemandReport {
+    pub queue: QueueId,
+    pub connector: String,
+    pub peer_name: String,
+    /// As in the path of a message.
+    pub peer_id: String,
+    /// A message with a path of this length is not forwarded.
+    pub message_ttl: Option<usize>,
+    /// Messages may return to the peer.
+    pub replays: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

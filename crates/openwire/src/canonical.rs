@@ -143,6 +143,7 @@ struct CanonicalLayout {
     broker_sequence_id: Option<usize>,
     content: Range<usize>,
     data_structure: Range<usize>,
+    broker_path: usize,
     redelivery_counter: usize,
     arrival: usize,
     broker_in_time: usize,
@@ -184,6 +185,7 @@ impl<'a> CanonicalMessageRef<'a> {
         let compressed = walk.flag()?;
         let at_redelivery_counter = walk.at();
         let redelivery_counter = walk.input.i32()?;
+        let broker_path = walk.at();
         walk.skip_broker_ids()?;
         let at_arrival = walk.at();
         let arrival = walk.input.i64()?;
@@ -210,6 +212,7 @@ impl<'a> CanonicalMessageRef<'a> {
         let layout = CanonicalLayout {
             broker_sequence_id: message_id.map(|_| after_message_id - size_of::<i64>()),
             content: content_end - content.map_or(0, <[u8]>::len)..content_end,
+            broker_path,
             data_structure,
             redelivery_counter: at_redelivery_counter,
             arrival: at_arrival,
@@ -254,6 +257,23 @@ impl<'a> CanonicalMessageRef<'a> {
     /// The range of the content in the record; empty if there is none.
     pub fn content_range(&self) -> Range<usize> {
         self.layout.content.clone()
+    }
+
+    /// The ids of the brokers that have forwarded the message.
+    pub fn broker_path(&self) -> impl Iterator<Item = JavaStr<'a>> + use<'a> {
+        let rest = self
+            .record
+            .get(self.layout.broker_path..)
+            .unwrap_or_default();
+        let mut walk = CanonicalWalk {
+            input: Input::new(rest),
+            bytes: rest.len(),
+        };
+        let count = match walk.flag() {
+            Ok(true) => walk.input.i16().unwrap_or(0),
+            Ok(false) | Err(_) => 0,
+        };
+        (0..count).map_while(move |_| walk.nested().and_then(|_| walk.name()).ok())
     }
 
     /// Whether the record contains an object, as advisories do.

@@ -2,6 +2,8 @@
 //! its units: milliseconds and bytes. The members of a cluster share the whole table.
 
 mod authorization;
+pub(crate) mod network_connectors;
+mod network_uri;
 mod plugins;
 mod policies;
 mod virtual_destinations;
@@ -11,6 +13,8 @@ use serde_json::Value;
 
 use super::{ConfigError, list};
 pub use authorization::{ACTIVEMQ_ONLY_TAG, AuthorizationEntryConfig, GROUP_TAG_PREFIX};
+pub use network_connectors::NetworkConnectorConfig;
+pub use network_uri::{BrokerAddress, BrokerTls, MulticastUri, NetworkPeers, NetworkUri};
 pub use plugins::{RedeliveryConfig, RedeliveryPolicyConfig, TimeStampingConfig};
 pub use policies::{DeadLetterConfig, DeadLetterKind, PolicyEntryConfig, RecoveryConfig};
 pub use virtual_destinations::{
@@ -26,6 +30,7 @@ pub(super) const TABLE_KEYS: &[&str] = &[
     "activemq.mirrored_queues",
     "activemq.time_stamping_plugin",
     "activemq.redelivery_plugin",
+    "activemq.network_connectors",
 ];
 
 /// In bytes; the limit of the broker for the name of a queue.
@@ -77,6 +82,10 @@ pub struct ActivemqConfig {
     pub time_stamping_plugin: Option<TimeStampingConfig>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redelivery_plugin: Option<RedeliveryConfig>,
+    /// Where this broker announces its OpenWire port, such as `multicast://default`.
+    pub discovery_uri: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub network_connectors: Vec<NetworkConnectorConfig>,
 }
 
 impl Default for ActivemqConfig {
@@ -102,6 +111,8 @@ impl Default for ActivemqConfig {
             statistics_plugin: false,
             time_stamping_plugin: None,
             redelivery_plugin: None,
+            discovery_uri: None,
+            network_connectors: Vec::new(),
         }
     }
 }

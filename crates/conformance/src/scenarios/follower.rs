@@ -20,6 +20,7 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("amqp_shovel", "start their own servers"),
     ("amqp_federation", "start their own servers"),
     ("bridge_dialling", "start their own servers"),
+    ("networks.Networks", "start their own servers"),
     ("rocketmq.SeveralBrokers", "start their own servers"),
     ("shovels with OpenWire", "start their own servers"),
     ("differential http objects", ONE_NODE),

@@ -207,6 +207,7 @@ const LONGEST: &[&str] = &[
     "cluster rounds",
     "amqp_shovel_rounds",
     "cluster faults",
+    "networks.",
     "console",
     "guides",
     "ansible",
@@ -431,6 +432,11 @@ fn by_subject() -> Vec<Case> {
         name: "prometheus".into(),
         needs: &[ScenarioNeed::Prometheus],
         ..plain(ProgramLanguage::Python, "metrics")
+    });
+    cases.push(Case {
+        setup: ServerSetup::Asked,
+        client_location: ClientLocation::Remote("access.anonymous_networks = '10.77.0.0/24'"),
+        ..java("networks.Networks", "openwire-5.18")
     });
     cases.push(Case {
         needs: &[ScenarioNeed::Ansible],

@@ -32,6 +32,7 @@ use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 use super::dead_letter_path::DeadLetterPath;
 use super::described_message::DescribedMessage;
 use super::explained_queue::ReachedQueue;
+use super::network_notes::network_notes;
 use super::selection::parse_selector;
 use crate::changes::find;
 use crate::error::ControlError;
@@ -293,6 +294,7 @@ pub(super) fn reached_queues(
     let reports = handle.ask(ReportQueues(shown.clone()))?;
     let ready_bytes = ready_bytes(handle, topology, &shown)?;
     let path = DeadLetterPath { topology, record };
+    let mut of_networks = network_notes(handle, &shown)?;
     let rows = shown.iter().zip(reports).filter_map(|(id, report)| {
         let (queue, status) = (topology.queue_by_id(*id)?, report?.status);
         let spec = &queue.spec;
@@ -305,7 +307,10 @@ pub(super) fn reached_queues(
             dead_letter_fate: path.fate(queue),
             cycle: path.cycle(queue),
         };
-        let verdict = reached.judge();
+        let mut verdict = reached.judge();
+        verdict
+            .notes
+            .extend(of_networks.remove(id).unwrap_or_default());
         Some(ExplainedQueue {
             name: spec.name.to_string(),
             ready: status.ready,

@@ -9,7 +9,8 @@
 //! - [`transfer`]: moves, retries and deletes messages. [`transferred`]: how many, and why others stay.
 //!   [`resend`]: the same for dead letters of RocketMQ's groups.
 //! - [`send`]: sends a [`described_message`]. [`explain`]: where it would go, and what an
-//!   [`explained_queue`] would do to it. A [`dead_letter_path`] shows where it would end then.
+//!   [`explained_queue`] would do to it. A [`dead_letter_path`] shows where it would end then, and
+//!   [`network_notes`] which brokers would get it.
 //!
 //! The requests are in [`api::message_request`].
 
@@ -23,6 +24,7 @@ mod explained_queue;
 pub(super) mod follow;
 mod jms;
 pub mod jobs;
+mod network_notes;
 mod resend;
 mod rocketmq;
 pub(super) mod scheduled;

@@ -73,6 +73,7 @@ fn consumer(consumer: &AmqpConsumer) -> ConsumerReport {
         unsettled,
         arguments: consumer.arguments.clone(),
         selector: None,
+        is_network: false,
         counters: consumer.counters,
     }
 }

@@ -16,4 +16,5 @@ pub struct ActivemqSettings {
     pub system_limits: super::SystemLimits,
     pub plugins: super::ActivemqPlugins,
     pub scheduler: SchedulerSettings,
+    pub networks: super::NetworkSettings,
 }

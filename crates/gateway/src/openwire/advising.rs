@@ -7,9 +7,9 @@
 
 use std::sync::Arc;
 
-use broker::id::QueueId;
+use broker::id::{QueueId, SessionId};
 use broker::topology::Pattern;
-use openwire::{Destination, DestinationInfo, MessageDispatch, OpenwireCommand, ProducerInfo};
+use openwire::{ConsumerInfo, Destination, DestinationInfo, MessageDispatch, ProducerInfo};
 
 use super::advisory::{
     Advisory, CONNECTION, QUEUE, TEMP_QUEUE, TEMP_TOPIC, TOPIC, announced, consumer_topic,
@@ -20,14 +20,16 @@ use super::consumer::{ConsumerKey, OpenwireConsumer};
 use super::coordinator::OpenwireCoordinator;
 use super::destination::{DestinationName, pattern};
 use super::dispatched::{Dispatched, DispatchedId};
+use super::housekeeping::HOUSEKEEPING_SESSION;
 use super::limits::{ADVISORY_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX};
 use crate::access::Action;
 use crate::frontend::CloseMode;
 
 /// The recipients of an advisory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum AdvisoryAudience {
-    AllWatchers,
+pub(super) enum AdvisoryAudience {
+    /// With the session that has caused it.
+    AllWatchers(SessionId),
     /// Only a new watcher, which gets what existed before.
     NewWatcher,
 }
@@ -54,6 +56,7 @@ impl OpenwireConnection {
         let is_for_temporaries = topics
             .iter()
             .all(|place| *place.name == *TEMP_QUEUE || *place.name == *TEMP_TOPIC);
+        let is_sliced = !is_for_temporaries && self.may_slice_replay();
         if !is_for_temporaries {
             if wants(TOPIC) {
                 let topics = scope.shared.topics.all(scope.cx.names);
@@ -67,33 +70,61 @@ impl OpenwireConnection {
                 replayed.extend(queues.map(|name| Advisory::of_queue(name, DestinationInfo::ADD)));
             }
             for other in scope.others.iter().chain([&*self]) {
-                other.replay(scope.shared, &wants, &mut replayed);
+                other.replay_connection(&wants, &mut replayed);
+                if !is_sliced {
+                    other.replay_consumers(scope.shared, &wants, &mut replayed);
+                }
+                other.replay_producers(scope.shared, &wants, &mut replayed);
+            }
+            if !is_sliced {
+                scope.replay_other_protocols(&wants, &mut replayed);
             }
         }
         for advisory in replayed {
             self.send_advisory(key, &advisory, AdvisoryAudience::NewWatcher, scope);
         }
+        if is_sliced {
+            self.begin_sliced_replay(key, patterns, scope);
+        }
     }
 
-    /// The advisories that announced this connection, its consumers and producers.
-    fn replay(
+    fn replay_connection(&self, wants: &dyn Fn(&str) -> bool, out: &mut Vec<Advisory>) {
+        if wants(CONNECTION) && self.client.is_authenticated() && !self.is_dialled() {
+            out.push(Advisory::of_connection(self.client.info()));
+        }
+    }
+
+    /// The advisories that announced the consumers of this connection.
+    pub fn replay_consumers(
         &self,
         shared: &OpenwireCoordinator,
         wants: &dyn Fn(&str) -> bool,
         out: &mut Vec<Advisory>,
     ) {
-        if wants(CONNECTION) && self.client.is_authenticated() {
-            out.push(Advisory::of_connection(self.client.info()));
-        }
+        let mut advise = |place: &DestinationName, info: &ConsumerInfo| {
+            if wants(&consumer_topic(place)) {
+                out.push(Advisory::of_consumer(
+                    place,
+                    info,
+                    shared.consumers.of(place),
+                ));
+            }
+        };
         let consumers = self.consumers.iter();
         for consumer in consumers.filter(|consumer| consumer.opening.is_none()) {
             for place in announced(consumer.info.destination.as_ref()) {
-                if wants(&consumer_topic(&place)) {
-                    let count = shared.consumers.of(&place);
-                    out.push(Advisory::of_consumer(&place, &consumer.info, count));
-                }
+                advise(&place, &consumer.info);
             }
         }
+        self.replay_demand(&mut advise);
+    }
+
+    fn replay_producers(
+        &self,
+        shared: &OpenwireCoordinator,
+        wants: &dyn Fn(&str) -> bool,
+        out: &mut Vec<Advisory>,
+    ) {
         for producer in self.sessions.producers() {
             for place in announced(producer.info.destination.as_ref()) {
                 if wants(&producer_topic(&place)) {
@@ -106,7 +137,7 @@ impl OpenwireConnection {
 
     /// Sends an advisory to all watchers, also to those of this connection.
     pub fn publish_advisory(&mut self, advisory: &Advisory, scope: &mut OpenwireScope<'_, '_>) {
-        let audience = AdvisoryAudience::AllWatchers;
+        let audience = AdvisoryAudience::AllWatchers(self.session);
         for (session, key) in scope.shared.watchers.of(advisory.topic()) {
             if session == self.session {
                 self.send_advisory(key, advisory, audience, scope);
@@ -118,13 +149,18 @@ impl OpenwireConnection {
         }
     }
 
-    fn send_advisory(
+    pub fn send_advisory(
         &mut self,
         key: ConsumerKey,
         advisory: &Advisory,
         audience: AdvisoryAudience,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
+        if let AdvisoryAudience::AllWatchers(origin) = audience
+            && self.leaves_to_replay(key, advisory, origin, scope)
+        {
+            return;
+        }
         let unsent = scope.cx.connections.unsent(self.session);
         if unsent > UNSENT_BYTES_MAX {
             let reason = "it does not read its advisories";
@@ -132,7 +168,11 @@ impl OpenwireConnection {
             scope.cx.connections.close(self.session, CloseMode::Now);
             return;
         }
-        if unsent > ADVISORY_UNSENT_BYTES_MAX && !advisory.is_about_temporary() {
+        // A bridge must miss none.
+        if unsent > ADVISORY_UNSENT_BYTES_MAX
+            && !advisory.is_about_temporary()
+            && self.network.is_none()
+        {
             return;
         }
         if let Some(source) = advisory.source()
@@ -151,7 +191,7 @@ impl OpenwireConnection {
         let id = consumer.id.clone();
         let target = match audience {
             AdvisoryAudience::NewWatcher => Some(id.clone()),
-            AdvisoryAudience::AllWatchers => None,
+            AdvisoryAudience::AllWatchers(_) => None,
         };
         let settings = &scope.shared.settings;
         let message = advisory.message(
@@ -169,7 +209,7 @@ impl OpenwireConnection {
             message: Some(message),
             ..MessageDispatch::default()
         };
-        self.send(&OpenwireCommand::MessageDispatch(dispatch), scope);
+        self.send(&self.advisory_command(dispatch), scope);
     }
 
     /// A temporary destination was created or removed.
@@ -205,11 +245,15 @@ impl OpenwireConnection {
             return;
         };
         let mut advisories = Vec::new();
+        let durable = consumer.is_durable().then(|| consumer.info.clone());
         for place in announced(consumer.info.destination.as_ref()) {
             let count = scope.shared.consumers.count(&place, 1);
             if scope.shared.watchers.watch_others() {
                 advisories.push(Advisory::of_consumer(&place, &consumer.info, count));
             }
+        }
+        if let Some(info) = durable {
+            self.note_subscription(&info, scope);
         }
         for advisory in advisories {
             self.publish_advisory(&advisory, scope);
@@ -279,7 +323,8 @@ impl OpenwireScope<'_, '_> {
     pub fn advise(&mut self, advisory: &Advisory) {
         for (session, key) in self.shared.watchers.of(advisory.topic()) {
             self.with_other(session, |connection, scope| {
-                connection.send_advisory(key, advisory, AdvisoryAudience::AllWatchers, scope);
+                let audience = AdvisoryAudience::AllWatchers(HOUSEKEEPING_SESSION);
+                connection.send_advisory(key, advisory, audience, scope);
             });
         }
     }

@@ -8,7 +8,7 @@ use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{
     AnyStructure, ConnectionId, ConnectionInfo, ConsumerId, ConsumerInfo, Destination,
     DestinationInfo, JavaString, Message, MessageId, MessageKind, OpenwireCommand,
-    OpenwireIdentity, ProducerInfo, RemoveInfo, decode_canonical,
+    OpenwireIdentity, ProducerInfo, RemoveInfo, RemoveSubscriptionInfo, decode_canonical,
 };
 
 use super::destination::{ADVISORY, DestinationName, split_composite};
@@ -21,6 +21,7 @@ pub(super) const QUEUE: &str = "ActiveMQ.Advisory.Queue";
 pub(super) const TOPIC: &str = "ActiveMQ.Advisory.Topic";
 pub(super) const CONNECTION: &str = "ActiveMQ.Advisory.Connection";
 
+#[derive(Clone)]
 pub(super) struct Advisory {
     topic: String,
     about: AdvisorySubject,
@@ -29,6 +30,7 @@ pub(super) struct Advisory {
     source: Option<DestinationName>,
 }
 
+#[derive(Clone)]
 pub(super) enum AdvisorySubject {
     Nothing,
     Structure(Box<AnyStructure<'static>>),
@@ -68,6 +70,21 @@ impl Advisory {
 
     pub fn source(&self) -> Option<&DestinationName> {
         self.source.as_ref()
+    }
+
+    pub fn is_about_consumers(&self) -> bool {
+        let what = self.topic.strip_prefix(ADVISORY);
+        what.is_some_and(|what| what.starts_with("Consumer."))
+    }
+
+    pub fn is_about_new_consumer(&self) -> bool {
+        let AdvisorySubject::Structure(about) = &self.about else {
+            return false;
+        };
+        matches!(
+            **about,
+            AnyStructure::Command(OpenwireCommand::ConsumerInfo(_))
+        )
     }
 
     /// About the memory that it takes.
@@ -135,6 +152,19 @@ impl Advisory {
 
     pub fn of_removed_consumer(place: &DestinationName, id: ConsumerId, count: i32) -> Advisory {
         Advisory::of_consumers(place, removed(id.into()), count)
+    }
+
+    /// A durable subscription of this topic has ended.
+    pub fn of_removed_subscription(topic: &DestinationName, client: &str, name: &str) -> Advisory {
+        let info = RemoveSubscriptionInfo {
+            client_id: Some(client.into()),
+            subscription_name: Some(name.into()),
+            ..RemoveSubscriptionInfo::default()
+        };
+        Advisory::new(
+            &consumer_topic(topic),
+            OpenwireCommand::RemoveSubscriptionInfo(info).into(),
+        )
     }
 
     fn of_consumers(place: &DestinationName, about: AnyStructure<'static>, count: i32) -> Advisory {

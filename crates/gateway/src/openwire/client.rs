@@ -11,6 +11,7 @@ use super::error::OpenwireError;
 use super::limits::NAME_SHOWN_MAX;
 use super::manage_destination::owner;
 use super::names::TOPICS;
+use super::network::BridgeOptions;
 use crate::access::{Access, Action, Credentials, Denied, Login, PermissionCache, Resource, User};
 use crate::frontend::{Context, Peer};
 
@@ -22,6 +23,8 @@ pub(super) struct OpenwireClientInfo {
     permissions: PermissionCache,
     /// `None` without ActiveMQ's authorization.
     rights: Option<Box<ClientRights>>,
+    /// Set if the peer is a broker that this one has dialled. Its lists take the place of permissions.
+    connector: Option<Arc<BridgeOptions>>,
     /// Without the password.
     info: ConnectionInfo,
 }
@@ -34,6 +37,7 @@ impl OpenwireClientInfo {
             login: None,
             permissions: PermissionCache::default(),
             rights: None,
+            connector: None,
             info: ConnectionInfo::default(),
         }
     }
@@ -117,6 +121,16 @@ impl OpenwireClientInfo {
         };
     }
 
+    /// The peer is a dialled broker.
+    pub fn register_dialled(&mut self, connector: Arc<BridgeOptions>) {
+        let name = format!("network connector {}", connector.name).into();
+        self.user = Some(User {
+            name,
+            tags: Vec::new(),
+        });
+        self.connector = Some(connector);
+    }
+
     /// `what` describes the action, as in "write to".
     ///
     /// # Errors
@@ -128,6 +142,13 @@ impl OpenwireClientInfo {
         what: &str,
         cx: &Context<'_>,
     ) -> Result<(), OpenwireError> {
+        if let Some(connector) = &self.connector {
+            let is_permanent = place.kind.is_temporary() && owner(place, cx) == Some(None);
+            let is_permitted = action == Action::Write && connector.permits(place) && !is_permanent;
+            return is_permitted
+                .then_some(())
+                .ok_or_else(|| self.unauthorized(what, place));
+        }
         self.check_rights(action, place, what, cx)?;
         let exchange = place.exchange().filter(|_| action != Action::Configure);
         let resource = match place.kind {

@@ -9,6 +9,7 @@ pub(super) struct OpenwireCodec {
     pub encoder: OpenwireEncoder,
     /// The limit that both sides have agreed on.
     frame_bytes_max: usize,
+    pub version: i32,
 }
 
 impl OpenwireCodec {
@@ -17,6 +18,7 @@ impl OpenwireCodec {
             decoder: OpenwireDecoder::new(OpenwireLimits::default()),
             encoder: OpenwireEncoder::new(),
             frame_bytes_max: Negotiated::CANONICAL.frame_bytes_max,
+            version: Negotiated::CANONICAL.version,
         }
     }
 
@@ -26,6 +28,7 @@ impl OpenwireCodec {
         self.encoder.switch(agreed);
         self.encoder.skip_xids_in_cache();
         self.frame_bytes_max = agreed.frame_bytes_max;
+        self.version = agreed.version;
     }
 
     /// Accepts frames of an authenticated peer, up to this size and the agreed limit.

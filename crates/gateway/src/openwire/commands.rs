@@ -48,6 +48,9 @@ impl OpenwireConnection {
         command: OpenwireCommand<'_>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<CommandProgress, (OpenwireError, Option<TransactionId>)> {
+        if self.network.is_some() && self.handle_peer_command(&command, scope) {
+            return Ok(CommandProgress::Done);
+        }
         let alone = |failure| (failure, None);
         let base = command.base_command().unwrap_or_default();
         match command {
@@ -82,11 +85,12 @@ impl OpenwireConnection {
                 self.replay = info.failover_reconnect.then_some(replay);
                 return self.connect(info, scope).map_err(alone);
             }
-            // Refused: a network bridge would wait for commands that are not supported.
             OpenwireCommand::BrokerInfo(info)
                 if info.network_connection || info.duplex_connection || info.slave_broker =>
             {
-                return Err(alone(OpenwireError::networks()));
+                self.accept_peer(&info).map_err(alone)?;
+                self.respond(base, scope);
+                return Ok(CommandProgress::Done);
             }
             // Allowed, but without effect, as in ActiveMQ. A ControlCommand could stop old ActiveMQ
             // brokers; here it never does.
@@ -179,7 +183,13 @@ impl OpenwireConnection {
                 .remove_subscription(&info, scope)
                 .inspect_err(|error| self.report_refused_unsubscribe(&info, error, scope)),
             OpenwireCommand::ConsumerControl(control) => self.control_consumer(&control, scope),
-            _ => Err(OpenwireError::networks()),
+            // ActiveMQ also sends its subscriptions on a bridge that takes no messages back.
+            OpenwireCommand::BrokerSubscriptionInfo(_) if self.network.is_some() => {
+                Ok(CommandProgress::Done)
+            }
+            _ => Err(OpenwireError::illegal_state(
+                "The connection is no network bridge",
+            )),
         }
     }
 
@@ -238,6 +248,19 @@ impl OpenwireConnection {
             }
             OpenwireToken::Attach => {
                 self.attached(Attached(number), result.err(), scope);
+            }
+            OpenwireToken::Demand => {
+                self.with_forwarder(scope, |it, conn, scope| {
+                    it.provided(number, result, conn.session, scope)
+                });
+                self.barrier_removed(scope);
+            }
+            OpenwireToken::DemandAttached => {
+                if let Err(refusal) = &result {
+                    self.with_forwarder(scope, |it, conn, scope| {
+                        it.lost(Attached(number), Some(refusal), conn.session, scope)
+                    });
+                }
             }
             OpenwireToken::Commit => {
                 let result = result

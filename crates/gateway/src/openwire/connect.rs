@@ -44,6 +44,10 @@ impl OpenwireConnection {
         self.codec.negotiated(&agreed);
         self.lifecycle.enter(OpenwirePhase::Connecting);
         self.keep_alive.start(&agreed, scope.cx.now);
+        // The broker that has accepted the connection speaks first.
+        if self.is_dialled() {
+            return;
+        }
         let ours = &scope.shared.settings;
         let url = ours.url_for(self.client.peer());
         let info = BrokerInfo::of(&ours.broker_id, &ours.broker_name, &url);
@@ -76,6 +80,7 @@ impl OpenwireConnection {
         };
         let entered = scope.cx.enter_own_namespace(self.session, &user);
         entered.map_err(|refusal| entry_error(refusal, &user.name))?;
+        self.admit_peer(&user, scope)?;
         // The client reconnected before the old connection was closed.
         if let Some(old) = scope.shared.registrations.session(&id)
             && old != self.session
@@ -106,6 +111,7 @@ impl OpenwireConnection {
             self.send_nodes(scope);
         }
         self.advise_connection(scope);
+        self.peer_registered(scope);
         Ok(CommandProgress::Done)
     }
 
@@ -134,7 +140,7 @@ impl OpenwireConnection {
     }
 
     /// Closes the old connection of a client that reconnected, and releases its resources.
-    fn replace(&mut self, old: SessionId, scope: &mut OpenwireScope<'_, '_>) {
+    pub fn replace(&mut self, old: SessionId, scope: &mut OpenwireScope<'_, '_>) {
         scope.with_other(old, |old, scope| {
             old.release_resources(LastDelivered::Unknown, scope);
             let reason = "the client came back on another connection";

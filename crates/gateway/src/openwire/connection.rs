@@ -18,6 +18,7 @@ use super::destination::RecentDestination;
 use super::error::OpenwireError;
 use super::keep_alive::KeepAlive;
 use super::lifecycle::OpenwireLifecycle;
+use super::network::{Forwarder, NetworkPeer};
 use super::requeue::PendingRequeues;
 use super::sessions::OpenwireSessions;
 use super::stomp::StompConnection;
@@ -44,6 +45,10 @@ pub(super) struct OpenwireConnection {
     pub codec: OpenwireCodec,
     /// Set if the client speaks STOMP.
     pub stomp: Option<Box<StompConnection>>,
+    /// Set if the peer is a broker.
+    pub network: Option<Box<NetworkPeer>>,
+    /// Set if messages are forwarded to that broker.
+    pub forwarder: Option<Box<Forwarder>>,
     pub keep_alive: KeepAlive,
     pub waiting: WaitingCommand,
     pub sessions: OpenwireSessions,
@@ -69,6 +74,8 @@ impl OpenwireConnection {
             lifecycle: OpenwireLifecycle::new(),
             codec: OpenwireCodec::new(),
             stomp: (peer.protocol == Protocol::Stomp).then(|| Box::new(StompConnection::new())),
+            network: None,
+            forwarder: None,
             keep_alive: KeepAlive::new(now),
             waiting: WaitingCommand::default(),
             sessions: OpenwireSessions::default(),
@@ -103,6 +110,9 @@ impl OpenwireConnection {
     }
 
     pub fn answer(&mut self, command_id: i32, scope: &mut OpenwireScope<'_, '_>) {
+        if self.network.is_some() {
+            self.remember_stored(command_id, scope);
+        }
         self.send(&OpenwireCommand::Response(Response::to(command_id)), scope);
     }
 
@@ -113,6 +123,7 @@ impl OpenwireConnection {
         failure: &OpenwireError,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
+        self.forget_unanswered(base.command_id);
         let throwable = failure.throwable();
         let command = if base.response_required {
             OpenwireCommand::ExceptionResponse(ExceptionResponse::to(base.command_id, throwable))

@@ -113,6 +113,9 @@ impl OpenwireConnection {
 
     /// The queue of an attachment was deleted.
     pub fn cancelled(&mut self, attached: Attached, scope: &mut OpenwireScope<'_, '_>) {
+        self.with_forwarder(scope, |it, conn, scope| {
+            it.lost(attached, None, conn.session, scope)
+        });
         self.detached(attached, scope);
         self.browser_finished(attached, scope);
     }

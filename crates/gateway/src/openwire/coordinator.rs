@@ -14,6 +14,7 @@ use super::consumer::{ConsumerKey, OpenwireConsumer};
 use super::enqueue_times::EnqueueTimes;
 use super::housekeeping::Housekeeping;
 use super::memory_usage::MemoryUsage;
+use super::network::Networks;
 use super::policy::PolicySteps;
 use super::recovery_buffers::RecoveryBuffers;
 use super::registrations::OpenwireRegistrations;
@@ -45,6 +46,7 @@ pub(super) struct OpenwireCoordinator {
     pub memory_usage: MemoryUsage,
     pub system_usage: SystemUsage,
     pub housekeeping: Housekeeping,
+    pub networks: Networks,
     pub watchers: Watchers,
     /// Consumers and producers per destination, for advisories.
     pub consumers: UsageCounts,
@@ -93,6 +95,7 @@ impl OpenwireCoordinator {
             memory_usage: MemoryUsage::default(),
             system_usage: SystemUsage::new(settings.activemq.system_limits),
             housekeeping: Housekeeping::new(&settings.activemq.policies),
+            networks: Networks::new(&settings.activemq.networks),
             settings,
             options,
             registrations: OpenwireRegistrations::default(),

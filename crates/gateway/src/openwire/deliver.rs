@@ -32,6 +32,9 @@ impl OpenwireConnection {
         if self.recovered(delivery, scope) {
             return;
         }
+        if self.forwarder.is_some() && self.consumers.key_of(delivery.consumer).is_none() {
+            return self.with_forwarder(scope, |it, conn, scope| it.deliver(delivery, conn, scope));
+        }
         let key = self.consumers.key_of(delivery.consumer);
         let Some(key) = key.filter(|key| self.consumers.contains(*key)) else {
             // The consumer was closed while the message was in flight.

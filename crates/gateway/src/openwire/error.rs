@@ -67,10 +67,6 @@ impl OpenwireError {
         OpenwireError::new(ExceptionClass::ResourceAllocation, message)
     }
 
-    pub fn networks() -> OpenwireError {
-        OpenwireError::jms("Networks of brokers are not supported")
-    }
-
     pub fn xa(code: XaErrorCode, message: impl Into<String>) -> OpenwireError {
         OpenwireError {
             class: ExceptionClass::Xa,

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use broker::id::Millis;
+use broker::message_group::MessageGroupKey;
 use openwire::{ExceptionClass, Message, ProducerId, TransactionInfo};
 
 use super::connection::{OpenwireConnection, OpenwireScope};
@@ -15,7 +16,8 @@ use super::system_usage::SystemStore;
 /// What policies say about a command that adds messages.
 #[derive(Default)]
 pub(super) struct SpaceRequest {
-    /// The sends of one session of the client keep their order. A commit has none: its session waits for it.
+    /// The sends of one session of a client keep their order, as do those of a bridge to one destination. A commit has
+    /// none: its session waits for it.
     pub lane: Option<i64>,
     /// Only those whose policy controls sends.
     places: Vec<DestinationName>,
@@ -103,8 +105,15 @@ impl OpenwireConnection {
         let producer = message.producer_id.as_ref();
         // Sessions that do not exist share a lane, which limits the number of lanes.
         let known = producer.filter(|id| self.sessions.producer(id).is_some());
+        let lane = match self.network {
+            // A bridge has one session for all destinations. A full one must not hold back the others.
+            Some(_) => MessageGroupKey::of(destination.physical_name.as_bytes())
+                .0
+                .cast_signed(),
+            None => known.map_or(i64::MIN, |id| id.session_id),
+        };
         SpaceRequest {
-            lane: Some(known.map_or(i64::MIN, |id| id.session_id)),
+            lane: Some(lane),
             producer: known.cloned(),
             ..SpaceRequest::of(places, scope)
         }

@@ -71,6 +71,10 @@ impl OpenwireConnection {
         malformed: &OpenwireMalformed,
         scope: &mut OpenwireScope<'_, '_>,
     ) {
+        scope
+            .shared
+            .networks
+            .note_failure(self.session, "the peer does not send valid OpenWire");
         if self.lifecycle.phase() != OpenwirePhase::Negotiating {
             let reason = malformed.to_string();
             scope.cx.connections.set_end_reason(self.session, &reason);

@@ -156,6 +156,7 @@ impl OpenwireConnection {
             return;
         }
         self.wake_blocked(scope);
+        self.continue_sliced_replay(scope);
         self.expire_pulls(scope);
         if let Some(at) = self.next_pull_end() {
             self.keep_alive.check_at(at);
@@ -175,6 +176,7 @@ impl OpenwireConnection {
             }
             KeepAliveCheck::Silent { seconds } => {
                 let reason = format!("nothing received for {seconds} s");
+                scope.shared.networks.note_failure(self.session, &reason);
                 scope.cx.connections.set_end_reason(self.session, &reason);
                 self.close_connection(CloseMode::Now, scope);
             }

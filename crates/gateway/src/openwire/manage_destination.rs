@@ -198,7 +198,7 @@ pub(super) fn owner(place: &DestinationName, cx: &Context<'_>) -> Option<Option<
     }
 }
 
-fn creation(place: &DestinationName, session: SessionId) -> TopologyChange {
+pub(super) fn creation(place: &DestinationName, session: SessionId) -> TopologyChange {
     if place.kind == DestinationKind::TempTopic {
         return TopologyChange::DeclareAddress(AddressSpec {
             owner: Some(session),

@@ -25,7 +25,7 @@
 //! | XA transaction | buffered here until it is prepared, then a branch of the broker |
 //! | advisory | created when an event occurs, never stored |
 //!
-//! STOMP clients are served by the same connections: see the module `stomp`.
+//! STOMP clients are served by the same connections: see the module `stomp`. So are other brokers: see `network`.
 //!
 //! # Invariants
 //!
@@ -36,9 +36,8 @@
 //!
 //! # Caveats
 //!
-//! Network bridges are not supported; see
-//! `docs/protocols/openwire.md`. Advisories ignore windows: a peer that does not read them gets
-//! only those of temporary destinations, and is finally closed.
+//! Advisories ignore windows: a client that does not read them gets
+//! only those of temporary destinations, and is finally closed. A bridge gets all until it is closed.
 
 mod abandoned;
 mod ack_range;
@@ -78,6 +77,7 @@ mod manage_destination;
 mod memory_usage;
 mod message_advisories;
 mod names;
+mod network;
 mod open_consumer;
 mod open_producer;
 mod operated;
@@ -125,6 +125,7 @@ pub use authorization::{AuthorizationEntry, AuthorizedPlaces};
 pub use cluster_clients::ClusterClientOptions;
 pub use deliver::add_dead_letter_properties;
 pub use names::{SubscriptionQueue, TOPICS, queue_options as implicit_options};
+pub use network::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
 pub use plugins::{ActivemqPlugins, TimeStampingPlugin};
 pub use produce::message_group;
 pub use redelivery::{RedeliveryPlugin, RedeliveryPolicy};
@@ -141,6 +142,7 @@ use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 
 use crate::access::{Denied, User};
+use crate::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use crate::frontend::{Alarms, Context, Frontend, Peer};
 use crate::operated::OperatedFrontend;
 use crate::serving::ServingNodes;
@@ -185,6 +187,13 @@ impl OpenwireFrontend {
         })
     }
 
+    /// Does nothing unless the session belongs to a bridge.
+    fn link_ended(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        if let Some(line) = self.shared.networks.ended(session, cx) {
+            self.shared.housekeeping.log(line);
+        }
+    }
+
     fn swap_counters(&mut self) {
         let (clients, producers) = &mut self.stomp_counters;
         std::mem::swap(clients, &mut self.shared.counters);
@@ -227,7 +236,8 @@ impl OpenwireFrontend {
 
 impl Frontend for OpenwireFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
-        let connection = OpenwireConnection::new(session, peer, cx.now);
+        let mut connection = OpenwireConnection::new(session, peer, cx.now);
+        connection.network = self.shared.networks.dialled_peer(session);
         self.connections.insert(Box::new(connection));
         self.with(session, cx, |connection, scope| connection.open(scope));
     }
@@ -237,6 +247,24 @@ impl Frontend for OpenwireFrontend {
             connection.read(bytes, scope)
         });
         consumed.unwrap_or(bytes.len())
+    }
+
+    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
+        self.shared.networks.note_failure(session, &failure.reason);
+        self.link_ended(session, cx);
+    }
+
+    fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
+        self.shared.networks.multicast_groups()
+    }
+
+    fn peers_discovered(
+        &mut self,
+        group: &MulticastGroup,
+        peers: &[Endpoint],
+        cx: &mut Context<'_>,
+    ) {
+        self.shared.networks.peers_discovered(group, peers, cx);
     }
 
     fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
@@ -303,6 +331,16 @@ impl Frontend for OpenwireFrontend {
             Event::Done {
                 session,
                 token,
+                result: Ok(CommandAnswer::Bookmark(bookmark)),
+            } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.logged_keys_read(*bookmark);
+                    connection.answered(token, Ok(()), scope);
+                });
+            }
+            Event::Done {
+                session,
+                token,
                 result,
             } => {
                 self.with(session, cx, |connection, scope| {
@@ -340,6 +378,13 @@ impl Frontend for OpenwireFrontend {
 
     fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
         self.scoped(cx, |scope| scope.follow_topology(fact));
+        if matches!(
+            fact,
+            TopologyFact::ComponentParameterSet { .. }
+                | TopologyFact::ComponentParameterRemoved { .. }
+        ) {
+            self.shared.networks.parameters_changed();
+        }
         match fact {
             TopologyFact::QueueSet { id, spec } => {
                 let is_ours = spec.namespace == cx.names.namespace();
@@ -347,6 +392,7 @@ impl Frontend for OpenwireFrontend {
                     return;
                 }
                 self.scoped(cx, |scope| scope.advise_queue_set(*id, &spec.name));
+                self.scoped(cx, |scope| scope.bridges_follow(*id, &spec.name));
                 for (session, key) in self.shared.followers.clone() {
                     self.with(session, cx, |connection, scope| {
                         connection.follow(key, *id, &spec.name, scope);
@@ -355,6 +401,7 @@ impl Frontend for OpenwireFrontend {
             }
             TopologyFact::QueueRemoved { id } => {
                 self.shared.enqueue_times.forget(*id);
+                self.shared.networks.forget_queue(*id);
                 self.scoped(cx, |scope| scope.advise_queue_removed(*id));
             }
             TopologyFact::UserSet(_) | TopologyFact::UserRemoved { .. } => {
@@ -390,9 +437,15 @@ impl Frontend for OpenwireFrontend {
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
         self.with(session, cx, |connection, scope| connection.closed(scope));
         self.connections.remove(session);
+        if let Some(reason) = cx.connections.loss_reason(session) {
+            self.shared.networks.note_failure(session, reason);
+        }
+        self.link_ended(session, cx);
     }
 
     fn tick(&mut self, cx: &mut Context<'_>) {
+        self.shared.networks.tick(cx);
+        self.scoped(cx, |scope| scope.sweep_networks());
         self.scoped(cx, |scope| scope.keep_house());
         self.shared.system_usage.tick(cx);
         while let Some((at, session)) = self.timers.first().copied()
@@ -408,6 +461,7 @@ impl Frontend for OpenwireFrontend {
             .into_iter()
             .chain(self.shared.housekeeping.deadline())
             .chain(self.shared.system_usage.deadline())
+            .chain(self.shared.networks.deadline())
             .min()
     }
 

@@ -67,6 +67,10 @@ impl OpenwireConnection {
         }
         let wanted = ConsumerSources::by_kind(places);
         let is_durable = info.subscription_name.is_some();
+        if is_durable {
+            // A bridge identifies the subscription by it. Old clients send none.
+            info.client_id = self.client.client_id().cloned();
+        }
         if is_durable && (!wanted.advisories.is_empty() || !wanted.queues.is_empty()) {
             let what = match wanted.queues.is_empty() {
                 true => "an advisory Topic",

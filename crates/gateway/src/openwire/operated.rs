@@ -1,13 +1,19 @@
 //! What the OpenWire front end does for operators.
 
+use std::collections::BTreeSet;
+
 use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
-use broker::id::{AddressId, SessionId};
+use broker::id::{AddressId, QueueId, SessionId};
 
 use super::OpenwireFrontend;
 use super::system_usage::SystemStore;
+use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use crate::frontend::{CloseMode, Context};
 use crate::operated::OperatedFrontend;
-use crate::report::{ActivemqReport, ConnectionReport, ConsumerReport, TopicReport, TrafficReport};
+use crate::report::{
+    ActivemqReport, ConnectionReport, ConsumerReport, NetworkDemandReport, TopicReport,
+    TrafficReport,
+};
 
 impl OperatedFrontend for OpenwireFrontend {
     fn counters(&self) -> ClientCounters {
@@ -32,7 +38,12 @@ impl OperatedFrontend for OpenwireFrontend {
             memory_bytes_max: settings.activemq.system_limits.memory,
             store: usage.report(SystemStore::Persistent),
             temp: usage.report(SystemStore::Temporary),
+            forwarded: self.shared.networks.forwarded.clone(),
         }
+    }
+
+    fn network_demand(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport> {
+        self.demand_for(queues)
     }
 
     fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
@@ -62,6 +73,19 @@ impl OperatedFrontend for OpenwireFrontend {
         };
         let consumers = connection.consumer_reports();
         consumers.skip(skipped).take(count_max).collect()
+    }
+
+    fn link_reports(&self, last: Option<&LinkId>, count_max: usize) -> Vec<LinkStatus> {
+        self.network_reports(last, count_max)
+    }
+
+    fn order_link(
+        &mut self,
+        link: &LinkId,
+        order: LinkOrder,
+        cx: &mut Context<'_>,
+    ) -> OrderOutcome {
+        self.shared.networks.order(link, order, cx)
     }
 
     fn topic_reports(&self, last: Option<&str>, count_max: usize) -> Vec<TopicReport> {

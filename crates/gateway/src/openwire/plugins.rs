@@ -33,9 +33,10 @@ impl ActivemqPlugins {
 }
 
 impl TimeStampingPlugin {
-    /// `now` is the time of the system's clock. A producer that has turned timestamps off is left alone.
+    /// `now` is the time of the system's clock. A producer that has turned timestamps off is left alone, and so is
+    /// a message from another broker.
     fn stamp(&self, message: &mut Message<'_>, now: i64) {
-        if message.timestamp <= 0 {
+        if message.timestamp <= 0 || message.broker_path.iter().any(|path| !path.is_empty()) {
             return;
         }
         let signed = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);

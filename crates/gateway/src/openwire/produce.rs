@@ -108,6 +108,9 @@ impl OpenwireConnection {
         message: &mut Message<'_>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<CommandProgress, OpenwireError> {
+        if self.network.is_some() && self.drop_repeat(message, scope) {
+            return Ok(CommandProgress::Done);
+        }
         if scope.shared.settings.activemq.plugins.see_sends()
             && let Some(progress) = self.apply_plugins(message, scope)?
         {
@@ -233,7 +236,13 @@ impl OpenwireConnection {
             .base
             .response_required
             .then(|| OpenwireToken::response(message.base));
-        if !self.publish(&outgoing, token, scope) {
+        if let (Some(token), Some(key)) = (token, self.key_to_log(message)) {
+            scope.cx.commands.begin(self.session);
+            if self.publish(&outgoing, None, scope) {
+                scope.cx.commands.push(self.session, key);
+            }
+            scope.cx.commands.commit(self.session, token);
+        } else if !self.publish(&outgoing, token, scope) {
             self.respond(message.base, scope);
         }
         scope.shared.record_buffer = outgoing.record;

@@ -70,6 +70,7 @@ impl OpenwireConnection {
             return;
         }
         let consumers = self.consumers.remove_all();
+        self.leave_network(scope);
         for part in consumers
             .values()
             .flat_map(|consumer| consumer.attachments.iter())

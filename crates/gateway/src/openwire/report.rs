@@ -35,13 +35,15 @@ impl OpenwireConnection {
             state: self.state(),
             counters: self.counters,
             channels: Vec::new(),
-            consumers: self.consumers.len(),
+            consumers: self.consumers.len()
+                + self.forwarder.as_ref().map_or(0, |it| it.consumer_count()),
             amqp: None,
         }
     }
 
     pub fn consumer_reports(&self) -> impl Iterator<Item = ConsumerReport> + '_ {
-        self.consumers.iter().map(consumer)
+        let demands = self.forwarder.iter().flat_map(|it| it.consumer_reports());
+        self.consumers.iter().map(consumer).chain(demands)
     }
 
     fn state(&self) -> ConnectionState {
@@ -68,6 +70,7 @@ fn consumer(consumer: &OpenwireConsumer) -> ConsumerReport {
         unsettled: consumer.dispatched.len(),
         arguments: Box::default(),
         selector: selector.map(|text| text.to_str().into()),
+        is_network: false,
         counters: consumer.counters,
     }
 }

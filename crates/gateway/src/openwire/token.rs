@@ -27,10 +27,14 @@ pub(super) enum OpenwireToken {
     Jobs,
     /// A step of an XA transaction is answered, or a branch is decided.
     Branch,
+    /// The queue or subscription of this demand of a bridge exists.
+    Demand,
+    /// This consumer of a bridge was attached.
+    DemandAttached,
 }
 
 impl OpenwireToken {
-    const ALL: [OpenwireToken; 11] = [
+    const ALL: [OpenwireToken; 13] = [
         OpenwireToken::Nothing,
         OpenwireToken::Response,
         OpenwireToken::Retry,
@@ -42,6 +46,8 @@ impl OpenwireToken {
         OpenwireToken::Ended,
         OpenwireToken::Jobs,
         OpenwireToken::Branch,
+        OpenwireToken::Demand,
+        OpenwireToken::DemandAttached,
     ];
 
     pub fn token(self, number: u64) -> Token {

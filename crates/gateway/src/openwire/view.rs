@@ -16,6 +16,25 @@ use crate::view::TIMESTAMP;
 /// The sender's connection. Selectors cannot contain this identifier.
 pub const SENDER: &str = "@connection";
 
+/// With a broker's id appended, it exists if the message has passed that broker. Durable bindings contain this name
+/// and the next one.
+pub const PASSED: &str = "@passed:";
+
+/// With a number appended, it exists if the message has passed at least so many brokers.
+pub const HOPS: &str = "@hops:";
+
+/// The ids of the brokers that have forwarded a message through a network.
+pub fn broker_path(record: &Record<'_>) -> Vec<String> {
+    let is_ours =
+        crate::language::StoredLanguage::of(record) == crate::language::StoredLanguage::Openwire;
+    let message = is_ours.then(|| CanonicalMessageRef::parse(record.native).ok());
+    let path = message
+        .flatten()
+        .into_iter()
+        .flat_map(|it| it.broker_path());
+    path.map(|id| id.to_string()).collect()
+}
+
 /// Calls `look` with the properties of a record.
 pub fn with_properties(record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
     look(&OpenwireView::new(record.native));
@@ -160,12 +179,26 @@ impl<'a> OpenwireView<'a> {
     }
 }
 
+/// `None` unless the name asks about the path.
+fn path_holds(message: &CanonicalMessageRef<'_>, name: &str) -> Option<bool> {
+    if let Some(broker) = name.strip_prefix(PASSED) {
+        return Some(message.broker_path().any(|id| id.to_str() == broker));
+    }
+    let hops: usize = name.strip_prefix(HOPS)?.parse().ok()?;
+    Some(message.broker_path().count() >= hops)
+}
+
 impl Properties for OpenwireView<'_> {
     fn property(&self, name: &str) -> Option<Value<'_>> {
         let message = self
             .message
             .get_or_init(|| CanonicalMessageRef::parse(self.native).ok())
             .as_ref()?;
+        if name.starts_with('@')
+            && let Some(holds) = path_holds(message, name)
+        {
+            return holds.then_some(Value::Bool(true));
+        }
         if let Some(value) = self.header(message, name) {
             return Some(value);
         }

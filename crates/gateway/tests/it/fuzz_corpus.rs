@@ -4,6 +4,8 @@
 mod erlang_selector;
 #[path = "../../../../fuzz/targets/frontend_amqp.rs"]
 mod frontend_amqp;
+#[path = "../../../../fuzz/targets/frontend_network.rs"]
+mod frontend_network;
 #[path = "../../../../fuzz/targets/frontend_openwire.rs"]
 mod frontend_openwire;
 #[path = "../../../../fuzz/targets/frontend_rocketmq.rs"]
@@ -20,6 +22,22 @@ mod selector;
 #[test]
 fn frontend_amqp_corpus() {
     replay::replay("frontend_amqp", frontend_amqp::run);
+}
+
+#[test]
+fn frontend_network_corpus() {
+    replay::replay("frontend_network", frontend_network::run);
+}
+
+#[test]
+fn frontend_network_corpus_with_changed_bytes() {
+    replay::replay("frontend_network", |input| {
+        for at in (2..input.len()).step_by(input.len() / 40 + 1) {
+            let mut changed = input.to_vec();
+            changed[at] = [0, 1, 0xff][at % 3];
+            frontend_network::run(&changed);
+        }
+    });
 }
 
 #[test]

@@ -12,13 +12,15 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use broker::command_batch::{Command, CommandBatch, record_ranges};
 use broker::counters::ClientCounters;
 use broker::drops::DropReason;
-use broker::event::{Effects, Event, Load, Records, ShardEntry};
+use broker::event::{Effects, Event, Load, QueueStatus, Records, ShardEntry};
 use broker::id::{AddressId, Index, MessageRef, Millis, NamespaceId, SessionId, ShardId, Token};
 use broker::node::{Node, NodeConfig, PublisherPace};
 use broker::properties::Properties;
 use broker::record::Record;
 use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
 use broker::topology::{RoutingRules, Topology, TopologyChange, TopologyLimits};
+use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
+use gateway::dial::{DialFailureKind, Endpoint};
 use gateway::event_loop::{Engine, EventLoop};
 use gateway::frontend::{Alarms, CloseMode, Frontend, Peer, Protocol, StompDialect, TlsIdentity};
 use gateway::operated::MovedOffsets;
@@ -126,6 +128,11 @@ impl GatewayHarness {
         self.event_loop.access.users_sign = true;
     }
 
+    /// Also the resources named `forbidden…`.
+    pub fn permit_everything(&mut self) {
+        self.event_loop.access.permits_everything = true;
+    }
+
     pub fn admit_all(&mut self) {
         self.event_loop.access.admits_all = true;
     }
@@ -178,6 +185,64 @@ impl GatewayHarness {
         self.event_loop.opened(session, peer);
         self.run();
         session
+    }
+
+    /// The dials since the last call.
+    pub fn take_dials(&mut self) -> Vec<(SessionId, Endpoint)> {
+        self.event_loop.connections.2.take()
+    }
+
+    pub fn end_dial(&mut self, session: SessionId, endpoint: &Endpoint, is_connected: bool) {
+        if is_connected {
+            let remote = SocketAddr::from((Ipv4Addr::LOCALHOST, endpoint.port));
+            self.event_loop.opened(
+                session,
+                Peer {
+                    protocol: endpoint.protocol,
+                    remote,
+                    local: remote,
+                },
+            );
+        } else {
+            self.event_loop.connections.0.remove(&session);
+            self.event_loop.dial_failed(
+                session,
+                DialFailureKind::Unreachable.at(endpoint, "refused"),
+            );
+        }
+        self.run();
+    }
+
+    pub fn broker_name(&mut self) -> String {
+        let frontend = self.event_loop.frontends.at(Protocol::Openwire);
+        frontend
+            .expect("it is installed")
+            .activemq_report()
+            .broker_name
+    }
+
+    pub fn link_reports(&mut self) -> Vec<LinkStatus> {
+        let frontends = self.event_loop.frontends.each();
+        frontends
+            .flat_map(|it| it.link_reports(None, usize::MAX))
+            .collect()
+    }
+
+    /// For a link of a network.
+    pub fn order_link(&mut self, link: &LinkId, order: LinkOrder) -> OrderOutcome {
+        let session = Protocol::Openwire.session(0);
+        self.event_loop
+            .with_frontend(session, |it, cx| it.order_link(link, order, cx))
+    }
+
+    pub fn take_log_lines(&mut self) -> Vec<String> {
+        self.event_loop.take_log_lines().collect()
+    }
+
+    /// Of a queue in the default namespace.
+    pub fn queue_status(&self, name: &str) -> Option<QueueStatus> {
+        let queue = self.topology().scope(NamespaceId::DEFAULT).queue(name)?;
+        Some(self.event_loop.engine.queue_report(queue.id)?.status)
     }
 
     /// The client uses TLS, and this is its certificate.

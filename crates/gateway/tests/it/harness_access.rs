@@ -16,6 +16,7 @@ pub struct HarnessAccess {
     pub users_sign: bool,
     /// Clients of other machines need no credentials either.
     pub admits_all: bool,
+    pub permits_everything: bool,
     /// Logins that wait for their answer; `None` if they are answered at once.
     pub held_logins: RefCell<Option<Vec<HeldLogin>>>,
 }
@@ -83,6 +84,7 @@ impl Access for &HarnessAccess {
     fn namespace_access<'t>(&self, user: &User, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
         match names.topology().user(&user.name) {
             Some(_) => names.access(&user.name),
+            None if self.permits_everything => NamespaceAccess::Full,
             None => NamespaceAccess::Limited(&NOT_FORBIDDEN),
         }
     }

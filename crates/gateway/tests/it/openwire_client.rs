@@ -47,6 +47,33 @@ pub fn harness() -> GatewayHarness {
     GatewayHarness::new(frontends())
 }
 
+/// A node with one network connector, and the broker that it has dialled.
+pub fn dialled_peer(settings: OpenwireSettings) -> (GatewayHarness, OpenwireTestClient) {
+    let mut world = GatewayHarness::new(vec![(
+        Protocol::Openwire,
+        Box::new(OpenwireFrontend::new(settings)),
+    )]);
+    world.run();
+    let (session, endpoint) = world.take_dials().remove(0);
+    world.end_dial(session, &endpoint, true);
+    let mut out = Vec::new();
+    let client = OpenwireClient::connect("ID:peer", OpenwireTestClient::plain(), &mut out);
+    let mut peer = OpenwireTestClient {
+        session,
+        id: "ID:peer".into(),
+        client,
+        next_message: 0,
+        dispatched: Vec::new(),
+    };
+    peer.receive(&mut world);
+    world.send(session, &out);
+    peer.send_frame(
+        &mut world,
+        &OpenwireCommand::BrokerInfo(BrokerInfo::of("ID:b", "b", "")),
+    );
+    (world, peer)
+}
+
 pub fn queue(name: &str) -> Destination {
     Destination::queue(name)
 }
@@ -82,7 +109,10 @@ impl OpenwireTestClient {
         };
         assert_eq!(client.receive(world), ["WireFormatInfo 12"]);
         world.send(session, &out);
-        assert_eq!(client.receive(world), ["BrokerInfo localhost"]);
+        assert_eq!(
+            client.receive(world),
+            [format!("BrokerInfo {}", world.broker_name())]
+        );
         client
     }
 

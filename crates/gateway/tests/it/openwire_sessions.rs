@@ -376,26 +376,15 @@ fn a_connection_registers_again_on_its_socket() {
     assert_eq!(world.closing(client.session), Some(CloseMode::AfterFlush));
 }
 
-/// A network bridge would wait for messages that are never forwarded.
 #[test]
-fn a_bridge_is_refused() {
+fn the_broker_info_of_a_client_has_no_effect() {
     let mut world = harness();
-    let mut bridge = OpenwireTestClient::open(&mut world, "ID:b");
-    let info = BrokerInfo {
-        network_connection: true,
-        ..BrokerInfo::default()
-    };
-    bridge.send_frame(&mut world, &OpenwireCommand::BrokerInfo(info));
-    let received = bridge.receive(&mut world);
-    assert!(
-        received[0].ends_with("Networks of brokers are not supported"),
-        "{received:?}"
-    );
-    bridge.send_frame(
+    let mut client = OpenwireTestClient::open(&mut world, "ID:b");
+    client.send_frame(
         &mut world,
         &OpenwireCommand::BrokerInfo(BrokerInfo::default()),
     );
-    assert!(bridge.receive(&mut world).is_empty());
+    assert!(client.receive(&mut world).is_empty());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Converts the table `[activemq]` to the settings of the OpenWire front end.
 
 mod authorization;
+mod networks;
 mod plugins;
 mod policies;
 mod routing_rules;
@@ -21,6 +22,7 @@ pub(crate) fn activemq_settings(config: &ActivemqConfig) -> ActivemqSettings {
         system_limits: system_limits(config),
         plugins: plugins::plugins(config),
         scheduler: scheduler::scheduler_settings(config),
+        networks: networks::networks(config),
     }
 }
 

@@ -9,8 +9,7 @@ use crate::foreign::KeyOutcome::{Changed, Omitted, Refused, WithoutEffect};
 
 pub(super) const TUNING: &str = "it tunes a part of ActiveMQ that Troika does not have";
 pub(super) const MISSING: &str = "Troika does not have this";
-pub(super) const NO_NETWORKS: &str =
-    "Troika has no networks of brokers; use one server or a cluster";
+
 const BROKER_NAME: &str = "activemq.broker_name";
 const NO_JMX: &str = "Troika has no JMX; Jolokia is at listeners.activemq_api";
 const OWN_STORE: &str = "Troika keeps messages in data_dir, and does not read or lock ActiveMQ's store; a pair \
@@ -43,14 +42,14 @@ impl XmlTranslator<'_> {
                     child.ignore(TUNING);
                 }
                 "persistenceAdapter" | "persistenceFactory" => read_stores(child),
-                "networkConnectors" | "jmsBridgeConnectors" | "proxyConnectors" | "services"
+                "jmsBridgeConnectors" | "proxyConnectors" | "services"
                     if child.children.is_empty() =>
                 {
                     child.take(CONTAINER);
                 }
-                "networkConnectors" | "jmsBridgeConnectors" | "proxyConnectors" => {
+                "jmsBridgeConnectors" | "proxyConnectors" => {
                     child.take(CONTAINER);
-                    child.children.iter().for_each(|it| it.refuse(NO_NETWORKS));
+                    child.children.iter().for_each(|it| it.refuse(MISSING));
                 }
                 "services" | "messageAuthorizationPolicy" => child.refuse(NO_CLASSES),
                 "masterConnector" => child.refuse(REPLICATION),
@@ -59,6 +58,7 @@ impl XmlTranslator<'_> {
             }
         }
         self.read_connectors(broker);
+        self.read_networks(broker);
         self.read_destinations(broker);
         self.read_usage(broker);
         self.read_policies(broker);
@@ -121,10 +121,13 @@ impl XmlTranslator<'_> {
             self.expect(broker, name, false, Refused(REPLICATION.into()));
         }
         broker.mark_attributes("masterConnectorURI", &Refused(REPLICATION.into()));
-        broker.mark_attributes("networkConnectorURIs", &Refused(NO_NETWORKS.into()));
+
         // Spring's short forms of the elements with these names.
         let as_element = Refused("write it as an element".into());
-        broker.mark_attributes("plugins transportConnectorURIs sslContext", &as_element);
+        broker.mark_attributes(
+            "plugins transportConnectorURIs networkConnectorURIs sslContext",
+            &as_element,
+        );
         self.copy(broker, "schedulerSupport", Flag, "activemq.scheduler");
         self.copy(
             broker,

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::broker::{MISSING, NO_NETWORKS, TUNING};
+use super::broker::{MISSING, TUNING};
 use super::element::{CONTAINER, USUAL, XmlElement};
 use super::translator::XmlType::{Flag, Text};
 use super::translator::{XmlTranslator, parts};
@@ -152,6 +152,12 @@ impl XmlTranslator<'_> {
         let both = format!("{key} and {BIND}");
         connector.mark_attributes("uri", &Taken(both));
         self.read_connector_attributes(connector);
+        match key {
+            OPENWIRE => self.copy(connector, "discoveryUri", Text, "activemq.discovery_uri"),
+            _ => {
+                connector.omit_attributes("discoveryUri", "only the tcp:// connector is announced")
+            }
+        }
         let mut tls = match uri.has_tls() {
             true => ConnectorTls::ServerCertificate,
             false => ConnectorTls::Plain,
@@ -168,7 +174,10 @@ impl XmlTranslator<'_> {
     fn read_connector_attributes(&mut self, connector: &XmlElement) {
         connector.ignore_attributes("name", "listeners have the names of their keys");
         connector.ignore_attributes("enableStatusMonitor disableAsyncDispatch", TUNING);
-        connector.omit_attributes("discoveryUri auditNetworkProducers", NO_NETWORKS);
+        connector.ignore_attributes(
+            "auditNetworkProducers",
+            "repeats of a bridge are always dropped",
+        );
         connector.omit_attributes(
             "updateClusterFilter maximumConsumersAllowedPerConnection maximumProducersAllowedPerConnection",
             MISSING,

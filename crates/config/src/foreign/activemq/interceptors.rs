@@ -2,7 +2,7 @@
 
 use toml::Table;
 
-use super::broker::{MISSING, NO_NETWORKS};
+use super::broker::MISSING;
 use super::element::{CONTAINER, XmlElement};
 use super::translator::XmlType::{Flag, Text};
 use super::translator::{XmlTranslator, for_each_pattern, parts};
@@ -58,10 +58,11 @@ impl XmlTranslator<'_> {
                     ("selectorAware", Flag),
                 ];
                 let table = self.table(destination, &known, VIRTUAL_TOPICS);
-                destination.ignore_attributes("local", NO_NETWORKS);
+
                 for (name, usual) in [
                     ("setOriginalDestination", true),
                     ("dropOnResourceLimit", false),
+                    ("local", false),
                 ] {
                     self.expect(destination, name, usual, Omitted(MISSING.into()));
                 }

@@ -2,7 +2,8 @@
 //!
 //! - `files`: reads them. `document`: parses one into an [`element`] tree. `properties`, `placeholders`: `${name}`.
 //! - `beans`: what is beside `<broker>`. `translator`: reads typed values, and collects our settings.
-//! - `broker`, `connectors`, `usage`, `policies`, `interceptors`, `plugins`, `security`, `jaas`: what is in `<broker>`.
+//! - `broker`, `connectors`, `networks`, `usage`, `policies`, `interceptors`, `plugins`, `security`, `jaas`: what is
+//!   in `<broker>`.
 //!
 //! Invariants:
 //! - The code that reads an element or attribute marks it with its outcome. What stays unmarked is refused, so
@@ -21,6 +22,7 @@ mod element;
 mod files;
 mod interceptors;
 mod jaas;
+mod networks;
 mod placeholders;
 mod plugins;
 mod policies;

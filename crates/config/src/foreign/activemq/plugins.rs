@@ -3,7 +3,7 @@
 use toml::Table;
 
 use super::beans::NO_CLASSES;
-use super::broker::{MISSING, NO_NETWORKS, TUNING};
+use super::broker::{MISSING, TUNING};
 use super::element::XmlElement;
 use super::translator::XmlType::{self, Count, Flag, Fraction, Signed};
 use super::translator::{XmlTranslator, for_each_pattern};
@@ -38,7 +38,12 @@ impl XmlTranslator<'_> {
                         ("futureOnly", Flag),
                     ];
                     let table = self.table(plugin, &known, TIME_STAMPING);
-                    plugin.ignore_attributes("processNetworkMessages", NO_NETWORKS);
+                    self.expect(
+                        plugin,
+                        "processNetworkMessages",
+                        false,
+                        crate::foreign::KeyOutcome::Omitted(MISSING.into()),
+                    );
                     self.set(TIME_STAMPING, table, plugin);
                 }
                 "redeliveryPlugin" => self.read_redelivery(plugin),
@@ -46,7 +51,7 @@ impl XmlTranslator<'_> {
                 "loggingBrokerPlugin" => plugin.omit("use `troika trace`, and log.audit_file"),
                 "runtimeConfigurationPlugin" => plugin.omit("restart the server after a change"),
                 "discardingDLQBrokerPlugin" => plugin.omit("use a policy with <discarding/>"),
-                "traceBrokerPathPlugin" => plugin.ignore(NO_NETWORKS),
+                "traceBrokerPathPlugin" => plugin.omit(MISSING),
                 "virtualSelectorCacheBrokerPlugin"
                 | "forcePersistencyModeBrokerPlugin"
                 | "connectionDotFilePlugin"

@@ -2,7 +2,7 @@
 
 use toml::{Table, Value};
 
-use super::broker::{MISSING, NO_NETWORKS, TUNING};
+use super::broker::{MISSING, TUNING};
 use super::element::{CONTAINER, USUAL, XmlElement};
 use super::translator::XmlType::{self, Bytes, Count, Flag, Fraction, Text};
 use super::translator::{XmlTranslator, for_each_pattern};
@@ -120,7 +120,8 @@ impl XmlTranslator<'_> {
             | "messageGroupMapFactory" => {
                 return part.ignore(TUNING);
             }
-            "networkBridgeFilterFactory" => return part.ignore(NO_NETWORKS),
+            // Its content is read with the network connectors.
+            "networkBridgeFilterFactory" => return part.take(CONTAINER),
             "slowConsumerStrategy" => return part.omit("Troika does not abort slow consumers"),
             "deadLetterStrategy"
             | "subscriptionRecoveryPolicy"

@@ -57,6 +57,51 @@ fn with_connectors(uris: &[&str], rest: &str) -> String {
 }
 
 #[test]
+fn a_network_connector_keeps_its_attributes_and_lists() {
+    let xml = |uri: &str, rest: &str| {
+        format!(
+            "<broker><destinationPolicy><policyMap><policyEntries><policyEntry queue='>'><networkBridgeFilterFactory>\
+             <conditionalNetworkBridgeFilterFactory replayWhenNoConsumers='true' replayDelay='5'/>\
+             </networkBridgeFilterFactory></policyEntry></policyEntries></policyMap></destinationPolicy>\
+             <networkConnectors><networkConnector name='to-b' uri='{uri}' duplex='true' networkTTL='3' \
+             userName='ann' password='sesame' {rest}><excludedDestinations><queue physicalName='a.>,b'/>\
+             <topic physicalName='c'/></excludedDestinations></networkConnector></networkConnectors>\
+             <transportConnectors><transportConnector uri='tcp://localhost:0' discoveryUri='multicast://default'/>\
+             </transportConnectors></broker>"
+        )
+    };
+    let tuned = "static:(tcp://b:1?wireFormat.maxInactivityDuration=0,tcp://c:2)?trace=true&amp;maxReconnectDelay=9";
+    let found = config(&xml(tuned, ""), &[]).activemq;
+    assert_eq!(found.discovery_uri.as_deref(), Some("multicast://default"));
+    let expected = crate::activemq::NetworkConnectorConfig {
+        uri: "static:(tcp://b:1,tcp://c:2)?maxReconnectDelay=9".into(),
+        name: Some("to-b".into()),
+        user_name: Some("ann".into()),
+        password: Some(crate::SecretKey("sesame".into())),
+        duplex: Some(true),
+        network_ttl: Some(3),
+        excluded_destinations: ["queue://a.>", "queue://b", "topic://c"]
+            .map(String::from)
+            .into(),
+        replay_when_no_consumers: Some(true),
+        replay_delay: Some(5),
+        ..Default::default()
+    };
+    assert_eq!(found.network_connectors, [expected]);
+    for (uri, rest, expected) in [
+        ("http://b:1", "", "must begin with static:"),
+        (
+            "static:(ssl://b:1?verifyHostName=false)",
+            "",
+            "option verifyHostName",
+        ),
+        (tuned, "destinationFilter='a'", "lists destinations"),
+    ] {
+        assert!(refusal(&xml(uri, rest), &[]).contains(expected), "{uri}");
+    }
+}
+
+#[test]
 fn every_kind_of_element_becomes_a_valid_setting() {
     let files = [("site.properties", "password=sesame")];
     let translation = read(EVERY_KIND.as_bytes(), &files).unwrap();
@@ -123,7 +168,7 @@ fn what_could_weaken_security_or_availability_stops_the_start() {
         (store("<jdbcPersistenceAdapter/>"), "in a database"),
         (
             broker("<networkConnectors><networkConnector/></networkConnectors>"),
-            "no networks",
+            "it needs the attribute uri",
         ),
         (broker(ANN), "does not know this element"),
         (

@@ -59,7 +59,7 @@ fn bytes(text: &str) -> Option<i64> {
 }
 
 /// `inactiveTimeoutBeforeGC` becomes `inactive_timeout_before_gc`.
-fn snake_case(name: &str) -> String {
+pub(super) fn snake_case(name: &str) -> String {
     let (mut snake, mut follows_small) = (String::new(), false);
     for c in name.chars() {
         if c.is_ascii_uppercase() && follows_small {

@@ -339,7 +339,8 @@ fn rabbitmq_headers(
     match (&id.text_view, sender) {
         (Some(text), _) => frame.header("amqp-message-id", text),
         (None, Some(name))
-            if name.starts_with(STOMP_CONNECTION) || name == to_openwire::FOREIGN_PRODUCER => {}
+            if name.starts_with(STOMP_CONNECTION)
+                || name.starts_with(to_openwire::FOREIGN_PRODUCER) => {}
         (None, _) => frame.header("amqp-message-id", id),
     }
 }

@@ -128,8 +128,13 @@ static QUEUE: [DestinationAttribute; 14] = [
     attribute(
         "ForwardCount",
         JavaType::Long,
-        "Always 0: there are no networks of brokers",
-        |_, _| Ok(0.into()),
+        "Messages that other brokers of a network have confirmed since the start",
+        |mbean, server| {
+            let forwarded = mbean
+                .queue()
+                .and_then(|it| server.broker.forwarded.get(&it.id));
+            Ok(forwarded.copied().unwrap_or(0).into())
+        },
     ),
     attribute(
         "AverageMessageSize",

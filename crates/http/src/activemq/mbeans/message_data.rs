@@ -30,6 +30,8 @@ pub(super) fn json(message: &Message<'_>, room: &mut usize) -> Value {
     let sent = u64::try_from(message.timestamp).unwrap_or(0);
     let sent = Duration::from_millis(sent.min(TIME_MS_MAX));
     let origin = message.original_destination.as_ref();
+    let path = message.broker_path.as_ref();
+    let path = path.map(|ids| Vec::from_iter(ids.iter().map(ToString::to_string)));
     let mut row = json!({
         "JMSMessageID": message.message_id.as_ref().map(ToString::to_string),
         "JMSDestination": message.destination.as_ref().map(ToString::to_string),
@@ -45,8 +47,7 @@ pub(super) fn json(message: &Message<'_>, room: &mut usize) -> Value {
         "JMSExpiration": message.expiration,
         "JMSTimestamp": humantime::format_rfc3339_seconds(UNIX_EPOCH + sent).to_string(),
         "JMSRedelivered": message.redelivery_counter > 0,
-        // There are no networks of brokers.
-        "BrokerPath": "null",
+        "BrokerPath": path.map_or("null".into(), |ids| format!("[{}]", ids.join(", "))),
     });
     add_properties(&mut row, message);
     add_body(&mut row, message, room);

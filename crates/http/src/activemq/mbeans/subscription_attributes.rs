@@ -136,8 +136,14 @@ pub(super) static ALL: [Attribute<SubscriptionMbean>; 19] = [
     attribute(
         "Network",
         JavaType::Boolean,
-        "Always false: there are no networks of brokers",
-        |_, _| Ok(false.into()),
+        "Whether it consumes for another broker of a network",
+        |mbean, _| {
+            Ok(mbean
+                .consumer
+                .as_ref()
+                .is_some_and(|one| one.is_network)
+                .into())
+        },
     ),
     attribute(
         "UserName",

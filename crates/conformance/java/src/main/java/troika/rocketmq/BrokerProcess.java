@@ -85,11 +85,16 @@ public final class BrokerProcess {
     return host + ":" + port;
   }
 
-  /** Returns when it listens. */
-  public void start(Scenario s) throws Exception {
+  /** Returns at once, as a standby needs it. */
+  public void launch() throws IOException {
     ProcessBuilder builder = new ProcessBuilder(command).directory(dir.toFile()).redirectErrorStream(true);
     builder.environment().put("ROCKETMQ_HOME", dir.toString());
     process = builder.redirectOutput(ProcessBuilder.Redirect.appendTo(dir.resolve("out").toFile())).start();
+  }
+
+  /** Returns when it listens. */
+  public void start(Scenario s) throws Exception {
+    launch();
     s.await(name + " listens", 90, () -> {
       s.check(process.isAlive(), name + " has ended: " + output());
       try (Socket socket = new Socket(host, port)) {
@@ -118,7 +123,7 @@ public final class BrokerProcess {
   }
 
   /** With SIGTERM. */
-  void stop() throws InterruptedException {
+  public void stop() throws InterruptedException {
     process.destroy();
     process.waitFor();
   }

@@ -1,0 +1,221 @@
+//! Attaches the consumers of a demand to its queues.
+
+use std::sync::Arc;
+
+use broker::command_batch::{
+    AckMode, Command as Ask, ConsumerOptions, Credit, Exclusivity, StreamStart,
+};
+use broker::filter::Predicate;
+use broker::id::{ConsumerId as Attached, QueueId, SessionId};
+use broker::refusal::Refusal;
+use openwire::DestinationKind;
+
+use super::demand::{DEMAND_MAX, Demand, DemandAttachment};
+use super::{Forwarder, quoted};
+use crate::openwire::connection::OpenwireScope;
+use crate::openwire::destination::DestinationName;
+use crate::openwire::selection::matching;
+use crate::openwire::token::OpenwireToken;
+use crate::openwire::wildcard;
+
+impl Forwarder {
+    /// The changes for a demand are answered.
+    pub fn provided(
+        &mut self,
+        number: u64,
+        result: Result<(), Refusal>,
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        match (result, self.demands.all.get(&number)) {
+            (Ok(()), _) => self.attach_all(number, session, scope),
+            (Err(refusal), Some(demand)) if !demand.key.place().kind.is_temporary() => {
+                Err(quoted(&format!(
+                    "cannot consume {} for the peer: {refusal}",
+                    demand.key.place().qualified()
+                )))
+            }
+            (Err(_), _) => Ok(()),
+        }
+    }
+
+    pub(super) fn attach_all(
+        &mut self,
+        number: u64,
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let Some(demand) = self.demands.all.get(&number) else {
+            return Ok(());
+        };
+        let place = demand.key.place();
+        scope
+            .shared
+            .networks
+            .routes
+            .add(demand, session, number, scope.cx.now);
+        let queues = match place.kind.is_topic() {
+            true => Vec::from_iter(
+                scope
+                    .cx
+                    .names
+                    .queue(&self.subscription(number, demand, session))
+                    .map(|it| (it.id, place.clone())),
+            ),
+            false => matching(place, scope.cx),
+        };
+        queues
+            .into_iter()
+            .try_for_each(|(queue, place)| self.attach(number, queue, place, session, scope))
+    }
+
+    fn attach(
+        &mut self,
+        number: u64,
+        queue: QueueId,
+        place: DestinationName,
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let Some(demand) = self
+            .demands
+            .all
+            .get(&number)
+            .filter(|it| !it.attachments.contains_key(&queue))
+        else {
+            return Ok(());
+        };
+        let owner = scope
+            .cx
+            .topology
+            .queue_by_id(queue)
+            .and_then(|it| it.spec.owner);
+        if !self.options.permits(&place) || owner.is_some_and(|owner| owner != session) {
+            return Ok(());
+        }
+        if self.demands.sources.len() >= DEMAND_MAX {
+            return Err(format!("the peer asks for more than {DEMAND_MAX} queues"));
+        }
+        let filter = (!place.kind.is_topic()).then(|| self.filter(demand));
+        let consumer = self.push_attach(demand, (queue, filter), session, scope);
+        self.demands.sources.insert(consumer, (number, place));
+        if let Some(demand) = self.demands.all.get_mut(&number) {
+            demand.attachments.insert(
+                queue,
+                DemandAttachment {
+                    consumer,
+                    replay: None,
+                    unused_since: None,
+                },
+            );
+        }
+        Ok(())
+    }
+
+    pub(super) fn push_attach(
+        &self,
+        demand: &Demand,
+        (queue, filter): (QueueId, Option<Arc<Predicate>>),
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Attached {
+        let consumer = scope.cx.new_consumer();
+        let options = ConsumerOptions {
+            ack_mode: AckMode::Manual,
+            exclusivity: if demand.is_durable() {
+                Exclusivity::Exclusive
+            } else {
+                Exclusivity::Shared
+            },
+            priority: demand.info.priority.into(),
+            filter,
+            credit: Credit::Set(self.prefetch()),
+            start: StreamStart::Next,
+            ack_timeout_ms: None,
+        };
+        let token = OpenwireToken::DemandAttached.token(consumer.0);
+        scope.cx.commands.push(
+            session,
+            Ask::Attach {
+                token,
+                consumer,
+                queue,
+                options,
+            },
+        );
+        consumer
+    }
+
+    /// A queue was created.
+    pub fn follow(
+        &mut self,
+        queue: QueueId,
+        name: &Arc<str>,
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let named = |name: Arc<str>| {
+            self.demands
+                .followers
+                .range((Arc::clone(&name), 0)..=(name, u64::MAX))
+        };
+        let numbers = named(Arc::default())
+            .chain(named(Arc::clone(name)))
+            .map(|(_, number)| *number);
+        let covers = |number: &u64| {
+            self.demands
+                .all
+                .get(number)
+                .is_some_and(|it| wildcard::matches(&it.key.place().name, name))
+        };
+        let place = DestinationName::new(DestinationKind::Queue, name);
+        Vec::from_iter(numbers.filter(covers))
+            .into_iter()
+            .try_for_each(|number| self.attach(number, queue, place.clone(), session, scope))
+    }
+
+    /// A consumer was refused, or its queue was deleted. A queue is attached again when it is created; a
+    /// subscription when the bridge starts again.
+    pub fn lost(
+        &mut self,
+        consumer: Attached,
+        refusal: Option<&Refusal>,
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let Some((number, place)) = self.demands.sources.remove(&consumer) else {
+            return Ok(());
+        };
+        if let Some(demand) = self.demands.all.get_mut(&number) {
+            demand.attachments.retain(|_, it| it.consumer != consumer);
+        }
+        let why = refusal.map_or("its subscription was deleted".into(), ToString::to_string);
+        let reason = quoted(&format!(
+            "cannot consume {} for the peer: {why}",
+            place.qualified()
+        ));
+        if place.kind == DestinationKind::Topic {
+            return Err(reason);
+        }
+        if let (Some(_), Some(link)) = (refusal, scope.shared.networks.link(session)) {
+            link.status.reason = Some(reason);
+        }
+        Ok(())
+    }
+
+    pub(super) fn detach(
+        &mut self,
+        consumer: Attached,
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        self.demands.sources.remove(&consumer);
+        scope.cx.commands.push(
+            session,
+            Ask::Detach {
+                token: OpenwireToken::Nothing.token(0),
+                consumer,
+            },
+        );
+    }
+}
