@@ -5,6 +5,7 @@
 //! [`rocketmq`] what RocketMQ's see.
 
 mod bridges;
+mod networks;
 mod outcomes;
 mod rocketmq;
 mod same_xml;
@@ -20,7 +21,7 @@ use crate::root;
 pub const USAGE: &str =
     "       cargo xtask differential amqp|http|activemq [--record] [--only TEXT] [--troika FILE]
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
-       cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges [--only TEXT] [--troika FILE]";
+       cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges|networks [--only TEXT] [--troika FILE]";
 
 pub const HELP: &str =
     "differential  compares Troika's answers with those of the real RabbitMQ, as root, ActiveMQ or RocketMQ
@@ -28,6 +29,7 @@ pub const HELP: &str =
         rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
         several-brokers  kills two Troikas and Apache's broker in turn, while they serve one topic
         bridges      runs bridges from and to the originals, and kills, pauses and blocks each side
+        networks     the same for networks of brokers with ActiveMQ, as root
         --record     writes their answers to the scripts
         --only X     only the sections, or the programs and files, whose name contains X
         --random N   N random sequences of commands instead of the scripts, from seed S (1)
@@ -48,6 +50,8 @@ enum ComparedApi {
     SeveralBrokers,
     /// Shovels and other bridges.
     Bridges,
+    /// ActiveMQ's networks of brokers.
+    Networks,
 }
 
 /// The arguments of the Python program, and the binary to test.
@@ -68,6 +72,7 @@ impl DifferentialPlan {
             Some((&"rocketmq", rest)) => (ComparedApi::Rocketmq, rest),
             Some((&"several-brokers", rest)) => (ComparedApi::SeveralBrokers, rest),
             Some((&"bridges", rest)) => (ComparedApi::Bridges, rest),
+            Some((&"networks", rest)) => (ComparedApi::Networks, rest),
             _ => return Err(USAGE.into()),
         };
         let mut plan = DifferentialPlan {
@@ -115,6 +120,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::Rocketmq => return rocketmq::run(only, troika),
         ComparedApi::SeveralBrokers => return several_brokers::run(only, troika),
         ComparedApi::Bridges => return bridges::run(only, troika),
+        ComparedApi::Networks => return networks::run(only, troika),
         ComparedApi::Amqp | ComparedApi::Http => {
             install::rabbitmq()?;
             ComparedBroker::RabbitMqWithPlugins
@@ -145,7 +151,8 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::ActivemqXml
         | ComparedApi::Rocketmq
         | ComparedApi::SeveralBrokers
-        | ComparedApi::Bridges => {
+        | ComparedApi::Bridges
+        | ComparedApi::Networks => {
             unreachable!("it has its own programs")
         }
         ComparedApi::Activemq => compare

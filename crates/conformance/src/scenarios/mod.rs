@@ -433,11 +433,15 @@ fn by_subject() -> Vec<Case> {
         needs: &[ScenarioNeed::Prometheus],
         ..plain(ProgramLanguage::Python, "metrics")
     });
-    cases.push(Case {
+    let networks = |is_long| Case {
         setup: ServerSetup::Asked,
         client_location: ClientLocation::Remote("access.anonymous_networks = '10.77.0.0/24'"),
+        is_long,
         ..java("networks.Networks", "openwire-5.18")
-    });
+    };
+    cases.push(networks(false));
+    cases
+        .extend(["shapes=chain,ring", "shapes=rounds"].map(|it| with_argument(networks(true), it)));
     cases.push(Case {
         needs: &[ScenarioNeed::Ansible],
         setup: ServerSetup::Asked,
