@@ -1,5 +1,6 @@
 //! `cargo xtask differential bridges`: the scenarios of bridges between two Troikas, with an original as the peer.
 
+mod foreign_ends;
 mod rabbitmq;
 
 use std::path::Path;
@@ -9,5 +10,9 @@ use crate::peers::brokers::troika_binary;
 /// `only` chooses the subjects that have it in their name.
 pub fn run(only: &str, troika: Option<&Path>) -> Result<(), String> {
     let troika = troika_binary(troika)?;
-    rabbitmq::run(only, &troika)
+    rabbitmq::run(only, &troika)?;
+    foreign_ends::run(
+        only,
+        &std::path::absolute(troika).map_err(|error| error.to_string())?,
+    )
 }
