@@ -128,7 +128,7 @@ impl EndPlace<'_> {
         })
     }
 
-    fn peer(&self, cx: &Context<'_>) -> Result<AmqpPeer, String> {
+    pub(crate) fn peer(&self, cx: &Context<'_>) -> Result<AmqpPeer, String> {
         Ok(AmqpPeer {
             endpoint: Endpoint {
                 needs_allow_list: needs_allow_list(self.creator, cx.topology),

@@ -1,5 +1,6 @@
 //! `troika definitions`: take users, virtual hosts, policies and declared objects to another broker.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, stdin};
 use std::path::{Path, PathBuf};
@@ -71,13 +72,7 @@ pub fn definitions(verb: DefinitionsVerb) -> Result<(), CommandFailure> {
                 let notes = notes.clone();
                 print_json(&to_json(&ApproximatedImport { kept, notes }));
             } else {
-                for (category, count) in kept {
-                    say!("{category}: {} as defined", shown(&count.into()));
-                }
-                let mut lines = vec![row(&NOTE_COLUMNS)];
-                let others = notes.iter().filter(|note| !is_refused(note));
-                lines.extend(others.map(|note| list::cells(&to_json(note), &NOTE_COLUMNS)));
-                table_below(&lines);
+                print_import(&kept, &notes);
             }
             check_refused(&notes)?;
         }
@@ -85,12 +80,23 @@ pub fn definitions(verb: DefinitionsVerb) -> Result<(), CommandFailure> {
     Ok(())
 }
 
+/// Leaves out the refused objects, which [`check_refused`] lists.
+pub(crate) fn print_import(kept: &BTreeMap<String, usize>, notes: &[DefinitionNote]) {
+    for (category, count) in kept {
+        say!("{category}: {count} as defined");
+    }
+    let mut lines = vec![row(&NOTE_COLUMNS)];
+    let others = notes.iter().filter(|note| !is_refused(note));
+    lines.extend(others.map(|note| list::cells(&to_json(note), &NOTE_COLUMNS)));
+    table_below(&lines);
+}
+
 fn is_refused(note: &DefinitionNote) -> bool {
     note.outcome == DefinitionOutcome::Refused
 }
 
 /// Fails with a line for each object that the server has refused.
-fn check_refused(notes: &[DefinitionNote]) -> Result<(), String> {
+pub(crate) fn check_refused(notes: &[DefinitionNote]) -> Result<(), String> {
     let refused = notes.iter().filter(|note| is_refused(note));
     let lines: Vec<String> = refused
         .map(|note| {

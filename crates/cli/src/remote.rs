@@ -73,7 +73,7 @@ fn read(file: &Path) -> Result<String, CommandFailure> {
     config::text_file::read(file).map_err(|error| usage(format!("{}: {error}", file.display())))
 }
 
-fn usage(text: String) -> CommandFailure {
+pub(crate) fn usage(text: String) -> CommandFailure {
     CommandFailure { text, exit_code: 2 }
 }
 
@@ -100,23 +100,44 @@ impl ServerProfile {
         let text = read(file)?;
         Ok(text.lines().next().unwrap_or_default().to_owned())
     }
+}
 
-    fn trusted(&self) -> Result<RootCerts, CommandFailure> {
-        let Some(file) = &self.ca else {
-            return Ok(RootCerts::WebPki);
-        };
-        let text = config::text_file::read_pem(file);
-        let text = text.map_err(|error| usage(format!("{}: {error}", file.display())))?;
-        let certificates = parse_pem(text.as_bytes()).filter_map(|item| match item {
-            Ok(PemItem::Certificate(certificate)) => Some(certificate),
-            _ => None,
-        });
-        let certificates: Vec<_> = certificates.collect();
-        match certificates.is_empty() {
-            true => Err(usage(format!("{} has no certificate", file.display()))),
-            false => Ok(RootCerts::Specific(Arc::new(certificates))),
-        }
+fn trusted(ca: Option<&Path>) -> Result<RootCerts, CommandFailure> {
+    let Some(file) = ca else {
+        return Ok(RootCerts::WebPki);
+    };
+    let text = config::text_file::read_pem(file);
+    let text = text.map_err(|error| usage(format!("{}: {error}", file.display())))?;
+    let certificates = parse_pem(text.as_bytes()).filter_map(|item| match item {
+        Ok(PemItem::Certificate(certificate)) => Some(certificate),
+        _ => None,
+    });
+    let certificates: Vec<_> = certificates.collect();
+    match certificates.is_empty() {
+        true => Err(usage(format!("{} has no certificate", file.display()))),
+        false => Ok(RootCerts::Specific(Arc::new(certificates))),
     }
+}
+
+/// A client that trusts the certificates of `ca`, or else those that browsers trust.
+pub(crate) fn http_agent(ca: Option<&Path>) -> Result<Agent, CommandFailure> {
+    let tls = TlsConfig::builder()
+        .unversioned_rustls_crypto_provider(Arc::new(aws_lc_rs::default_provider()))
+        .root_certs(trusted(ca)?)
+        .build();
+    let config = Agent::config_builder()
+        .tls_config(tls)
+        .http_status_as_error(false)
+        // A redirect would be no API.
+        .max_redirects(0)
+        .timeout_connect(Some(CONNECT_MAX))
+        .timeout_global(Some(ANSWER_MAX))
+        .build();
+    Ok(config.new_agent())
+}
+
+pub(crate) fn basic_authorization(user: &str, password: &str) -> String {
+    format!("Basic {}", BASE64.encode(format!("{user}:{password}")))
 }
 
 impl RemoteServer {
@@ -127,23 +148,10 @@ impl RemoteServer {
 
     pub fn of_profile(name: &str) -> Result<RemoteServer, CommandFailure> {
         let profile = ServerProfile::find(name)?;
-        let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(Arc::new(aws_lc_rs::default_provider()))
-            .root_certs(profile.trusted()?)
-            .build();
-        let config = Agent::config_builder()
-            .tls_config(tls)
-            .http_status_as_error(false)
-            // A redirect would be no API.
-            .max_redirects(0)
-            .timeout_connect(Some(CONNECT_MAX))
-            .timeout_global(Some(ANSWER_MAX))
-            .build();
-        let credentials = format!("{}:{}", profile.user, profile.password()?);
         Ok(RemoteServer {
             url: profile.url.trim_end_matches('/').to_owned(),
-            agent: config.new_agent(),
-            authorization: format!("Basic {}", BASE64.encode(credentials)),
+            agent: http_agent(profile.ca.as_deref())?,
+            authorization: basic_authorization(&profile.user, &profile.password()?),
         })
     }
 

@@ -97,6 +97,8 @@ enum Verb {
     #[command(subcommand)]
     Definitions(cli::DefinitionsVerb),
     #[command(subcommand)]
+    Migrate(cli::MigrateVerb),
+    #[command(subcommand)]
     Cluster(cluster::ClusterTask),
     Import(import::ImportOptions),
     Backup(backup::BackupOptions),
@@ -192,6 +194,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Transaction(verb)) => cli::change_transaction(verb)?,
         Some(Verb::Parameter(verb)) => cli::change_parameter(verb)?,
         Some(Verb::Definitions(verb)) => cli::definitions(verb)?,
+        Some(Verb::Migrate(verb)) => cli::migrate(verb)?,
         Some(Verb::User(verb)) => cli::change_user(verb)?,
         Some(Verb::Permission(verb)) => cli::change_permission(verb)?,
         Some(Verb::Exchange(verb)) => cli::change_exchange(verb)?,

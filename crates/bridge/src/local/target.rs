@@ -20,7 +20,7 @@ use crate::ends::with_topic;
 use crate::route::TargetRoute;
 
 /// The token of a message outside a transaction is its number.
-const COMMIT: Token = Token(CALL_TOKEN.0 - 1);
+pub(super) const COMMIT: Token = Token(CALL_TOKEN.0 - 1);
 
 /// The messages of the transaction that is open or under way.
 #[derive(Default)]
@@ -41,6 +41,8 @@ pub struct LocalTarget {
     has_lost_queue: bool,
     /// Of the current message; kept to reuse its memory.
     destinations: Vec<Destination>,
+    /// The route only chooses the queue. A message keeps its exchange and key, and its `CC` header adds no queue.
+    pub(super) keeps_origin: bool,
 }
 
 impl LocalTarget {
@@ -54,6 +56,7 @@ impl LocalTarget {
             staged: None,
             has_lost_queue: false,
             destinations: Vec::new(),
+            keeps_origin: false,
         }
     }
 
@@ -89,6 +92,12 @@ impl LocalTarget {
             moved.as_deref().unwrap_or(record.native),
             record.envelope.partition,
         );
+        let origin = self.keeps_origin.then(|| Envelope {
+            address: record.envelope.address,
+            key: record.envelope.key,
+            copy_keys: std::mem::take(&mut envelope.copy_keys),
+            ..envelope.clone()
+        });
         let record = Record { envelope, native };
         let others = find_destinations(&record, (address, partition), &mut self.destinations, cx);
         let is_routed = self.destinations.len() > others.histories().len();
@@ -100,7 +109,7 @@ impl LocalTarget {
         let has_partition = matches!(self.destinations.first(), Some(Destination::Partition(_)));
         let publish = PublishCommand {
             token: (is_routed && !is_staged).then_some(Token(number.0)),
-            envelope: &record.envelope,
+            envelope: origin.as_ref().unwrap_or(&record.envelope),
             destinations: &self.destinations,
             tag_hash: if has_partition { tag_hash(key) } else { 0 },
             producer: None,

@@ -8,6 +8,7 @@ mod client;
 mod connection;
 mod login;
 mod source;
+mod stream;
 mod target;
 
 use amqp::ChannelNumber;
@@ -16,6 +17,7 @@ use gateway::dial::Endpoint;
 pub use client::{PeerClient, PeerEvent};
 pub use login::AmqpLogin;
 pub(crate) use source::AmqpSource;
+pub(crate) use stream::AmqpStreamSource;
 pub(crate) use target::AmqpTarget;
 
 const MESSAGES: ChannelNumber = ChannelNumber(1);

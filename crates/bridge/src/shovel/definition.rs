@@ -82,6 +82,8 @@ pub(super) struct ShovelDefinition {
     pub properties: Option<PublishProperties>,
     pub adds_forward_headers: bool,
     pub adds_timestamp_header: bool,
+    /// It has the key `migration`, in which `troika migrate` keeps its state.
+    pub is_migration: bool,
 }
 
 impl ShovelDefinition {
@@ -110,6 +112,7 @@ impl ShovelDefinition {
             properties: properties.transpose()?.filter(|it| !it.is_empty()),
             adds_forward_headers: keys.flag(forward_headers)?,
             adds_timestamp_header: keys.flag(timestamp_header)?,
+            is_migration: (keys.typed("migration", "an object", Value::as_object)?).is_some(),
         };
         // They only protect the parameter from deletion.
         keys.flag("internal")?;
@@ -128,6 +131,11 @@ impl ShovelDefinition {
         if matches!(self.delete_after, DeleteAfter::Count(_)) && self.ack_mode == LinkAckMode::NoAck
         {
             return Err("Cannot specify 'no-ack' and numerical 'delete-after'".into());
+        }
+        let is_inward = source.local_vhosts().next().is_none()
+            && self.target.local_vhosts().count() == self.target.uris.len();
+        if self.is_migration && !(is_inward && self.target.queue.is_some()) {
+            return Err("a migration has a remote source and a local 'dest-queue'".into());
         }
         let is_shared = |vhost| self.target.local_vhosts().any(|other| other == vhost);
         if source.queue.is_some()

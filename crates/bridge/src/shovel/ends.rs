@@ -17,7 +17,8 @@ use crate::ends::{
     JmsDestination, OpenwireSource, OpenwireTarget, PartitionSource, RemotePeer, RocketmqSource,
     RocketmqTarget, SourceIdentity,
 };
-use crate::local::{LocalSource, LocalTarget};
+use crate::local::{LocalSource, LocalTarget, MigrationTarget};
+use crate::remote::AmqpStreamSource;
 use crate::uris::{EndPlace, endpoint, needs_allow_list};
 
 impl ShovelPlan {
@@ -28,6 +29,12 @@ impl ShovelPlan {
     ) -> EndResult<Box<dyn Source>> {
         let (end, identity) = (&self.definition.source, self.identity(cx)?);
         let (uri, name) = (end.uri(attempt), self.definition.consumer_tag.clone());
+        if self.definition.is_migration
+            && AmqpStreamSource::fits(&self.definition.consumer_arguments)
+        {
+            let peer = self.place(end, attempt).peer(cx).map_err(LinkFault)?;
+            return Ok(Box::new(AmqpStreamSource::new(peer, identity.owner)));
+        }
         Ok(match (end.protocol, &end.topic) {
             (EndProtocol::Openwire, _) => Box::new(OpenwireSource::new(
                 self.peer(uri, cx)?,
@@ -61,6 +68,10 @@ impl ShovelPlan {
     ) -> EndResult<Box<dyn Target>> {
         let end = &self.definition.target;
         let uri = end.uri(attempt);
+        if self.definition.is_migration {
+            let (vhost, owner) = (vhost_of(uri), self.identity(cx)?.owner);
+            return Ok(Box::new(MigrationTarget::new(vhost, end.route(), owner)));
+        }
         Ok(match (end.protocol, &end.topic) {
             (EndProtocol::Openwire, _) => Box::new(OpenwireTarget::new(
                 self.peer(uri, cx)?,

@@ -23,6 +23,7 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("networks.Networks", "start their own servers"),
     ("rocketmq.SeveralBrokers", "start their own servers"),
     ("shovels with OpenWire", "start their own servers"),
+    ("amqp_migration", "starts its own servers"),
     ("differential http objects", ONE_NODE),
     ("differential http access", ONE_NODE),
     ("differential http node", ONE_NODE),

@@ -397,6 +397,7 @@ fn by_subject() -> Vec<Case> {
     for file in [
         "amqp_vhosts",
         "amqp_definitions",
+        "amqp_migration",
         "amqp_permissions",
         "amqp_policies",
         "amqp_shovels",

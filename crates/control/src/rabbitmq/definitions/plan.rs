@@ -48,7 +48,7 @@ pub(super) static CATEGORIES: [DefinedCategory; 12] = [
     category("topic_permissions", topic_permission, "vhost user exchange write read"),
     category("global_parameters", global_parameter, "name value"),
     category("policies", policy, "vhost name pattern apply-to definition priority"),
-    category("parameters", parameter, "vhost component name value"),
+    category("parameters", parameter, "vhost component name value paused"),
     category("queues", queue, "vhost name type durable auto_delete arguments"),
     category("bindings", binding, "vhost source destination destination_type routing_key arguments"),
 ];
@@ -339,6 +339,9 @@ struct ParameterDefinition {
     component: String,
     name: String,
     value: Value,
+    /// Of a bridge, which then never runs before it is resumed.
+    #[serde(default)]
+    paused: bool,
 }
 
 fn parameter(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> {
@@ -347,8 +350,12 @@ fn parameter(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> 
         component,
         name,
         mut value,
+        paused,
     } = read(object)?;
     let (scope, vhost) = context.scope(&vhost)?;
+    if paused && BridgeKind::of_component(&component).is_none() {
+        return Err("only a shovel or an upstream can be paused".to_owned());
+    }
     match &*component {
         parameters::OPERATOR_POLICY_COMPONENT => {
             let fields = value.as_object_mut();
@@ -367,7 +374,8 @@ fn parameter(context: &PlanContext<'_>, object: &Value) -> Result<Plan, String> 
         other => {
             let kind = BridgeKind::of_component(other);
             let kind = kind.ok_or_else(|| format!("component \"{other}\" does not exist here"))?;
-            let planned = crate::bridges::planned_definition(scope, vhost, kind, &name, value)?;
+            let mut planned = crate::bridges::planned_definition(scope, vhost, kind, &name, value)?;
+            planned.parameter.paused |= paused;
             let change = TopologyChange::Component(ComponentChange::Set(planned.parameter));
             Ok(Plan::change(scope.namespace(), change).losing(planned.warning))
         }

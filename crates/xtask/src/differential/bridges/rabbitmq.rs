@@ -13,6 +13,7 @@ use crate::peers::install;
 /// A name, its program in `conformance/python`, and the plugins that it needs besides the HTTP API.
 const SUBJECTS: &[(&str, &str, &[&str])] = &[
     ("shovels", "amqp_shovels", &["rabbitmq_shovel"]),
+    ("migration", "amqp_migration", &["rabbitmq_shovel"]),
     ("dialling", "bridge_dialling", &[]),
     (
         "federation",

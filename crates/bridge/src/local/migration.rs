@@ -1,0 +1,148 @@
+//! The target of a shovel that `troika migrate` has defined. Its messages keep their exchange and routing key, and
+//! their count survives the lead.
+//!
+//! The count is a bookmark. It follows its messages in the same batch of commands, so it is durable before the source
+//! is settled. After a crash it may include messages that the queue was about to refuse, unless
+//! they were in a transaction.
+
+use broker::bookmark::{BookmarkChange, BookmarkOwner};
+use broker::command_batch::Command;
+use broker::deduplication_key::DeduplicationKey;
+use broker::event::{CommandAnswer, Event};
+use broker::id::{SessionId, Token};
+use broker::record::Record;
+
+use super::LocalTarget;
+use super::target::COMMIT;
+use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
+use crate::end_context::{CALL_TOKEN, EndContext};
+use crate::route::TargetRoute;
+
+/// No message has this number.
+const READ_TOKEN: Token = Token(1 << 62);
+
+pub(crate) struct MigrationTarget {
+    target: LocalTarget,
+    owner: BookmarkOwner,
+    session: SessionId,
+    /// The messages that are stored or in flight.
+    count: u64,
+    /// `None` until the bookmark is read.
+    logged: Option<u64>,
+    /// The count before the latest transaction.
+    committed: u64,
+}
+
+fn count_key() -> DeduplicationKey {
+    DeduplicationKey::of_bytes(b"moved")
+}
+
+impl MigrationTarget {
+    /// `route` names a queue.
+    pub fn new(vhost: &str, route: TargetRoute, owner: BookmarkOwner) -> MigrationTarget {
+        let mut target = LocalTarget::new(vhost, route);
+        target.keeps_origin = true;
+        MigrationTarget {
+            target,
+            owner,
+            session: SessionId(0),
+            count: 0,
+            logged: None,
+            committed: 0,
+        }
+    }
+
+    fn log_count(&mut self, cx: &mut EndContext<'_, '_>) {
+        if self.logged.is_some_and(|logged| logged != self.count) {
+            self.logged = Some(self.count);
+            let change = Box::new(BookmarkChange {
+                owner: self.owner.clone(),
+                offsets: vec![(count_key(), self.logged)],
+                keys: Vec::new(),
+            });
+            (cx.cx.commands).push(self.session, Command::Bookmark(change));
+        }
+    }
+}
+
+impl LinkEnd for MigrationTarget {
+    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.session = cx.open_session();
+        let (token, owner) = (READ_TOKEN, Box::new(self.owner.clone()));
+        (cx.cx.commands).push(self.session, Command::ReadBookmark { token, owner });
+        self.target.start(cx)
+    }
+
+    fn state(&self) -> EndState<'_> {
+        match self.logged {
+            None => EndState::Starting,
+            Some(_) => self.target.state(),
+        }
+    }
+
+    fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if let Event::Done { token, result, .. } = &event
+            && *token == READ_TOKEN
+        {
+            let Ok(CommandAnswer::Bookmark(bookmark)) = result else {
+                return Err(LinkFault::new("the count of moved messages cannot be read"));
+            };
+            self.count = bookmark.offsets.get(&count_key()).copied().unwrap_or(0);
+            self.logged = Some(self.count);
+            cx.counters().forwarded = self.count;
+            return Ok(());
+        }
+        let (is_refused, token) = match &event {
+            Event::Done { token, result, .. } => (result.is_err(), *token),
+            other => (matches!(other, Event::Unroutable { .. }), Token(0)),
+        };
+        if is_refused && token == COMMIT {
+            self.count = self.committed;
+        } else if is_refused && token != CALL_TOKEN {
+            self.count = self.count.saturating_sub(1);
+        }
+        self.target.event(event, cx)
+    }
+
+    fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.log_count(cx);
+        self.target.finish(cx)
+    }
+}
+
+impl Target for MigrationTarget {
+    fn has_room(&self, record: &Record<'_>, cx: &EndContext<'_, '_>) -> bool {
+        self.target.has_room(record, cx)
+    }
+
+    fn send(
+        &mut self,
+        number: MessageNumber,
+        record: &Record<'_>,
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult {
+        let in_flight = cx.link.window.in_flight();
+        self.target.send(number, record, cx)?;
+        // A message that is refused at once has left the flight.
+        self.count += u64::from(cx.link.window.in_flight() == in_flight);
+        Ok(())
+    }
+
+    fn is_local(&self) -> bool {
+        true
+    }
+
+    fn can_begin(&self, cx: &EndContext<'_, '_>) -> bool {
+        self.target.can_begin(cx)
+    }
+
+    fn begin(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.committed = self.count;
+        self.target.begin(cx);
+    }
+
+    fn commit(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.log_count(cx);
+        self.target.commit(cx);
+    }
+}

@@ -1,0 +1,112 @@
+//! `troika migrate abort`.
+
+use std::collections::BTreeSet;
+use std::thread::sleep;
+
+use api::bridge::{BridgeAction, BridgeKind};
+use api::request::ParameterValue;
+use clap::Args;
+use serde_json::{Value, json};
+use terminal::say::{complain, say};
+
+use super::moves::{self, Migration, QueueMove};
+use super::{Brokers, POLL, refuse_if_any};
+use crate::ServerOptions;
+use crate::failure::CommandFailure;
+use crate::output::{count, print_json, shown_text};
+
+#[derive(Args)]
+pub struct AbortOptions {
+    /// Also move the messages that are ready in the migrated queues to the source
+    #[arg(long)]
+    back: bool,
+    #[command(flatten)]
+    brokers: Brokers,
+}
+
+pub(super) fn abort(options: &AbortOptions) -> Result<(), CommandFailure> {
+    let server = &options.brokers.server;
+    let migration = Migration::read(server)?;
+    let source = options.brokers.source_of(&migration)?;
+    let migration = migration.pause(server)?;
+    source.abandon(&migration, server)?;
+    match options.back {
+        true => move_back(&migration, server)?,
+        false => migration.change_all(&BridgeAction::ForceDelete, server)?,
+    }
+    let (queues, moved) = (migration.moves.len() as u64, migration.moved());
+    if server.is_json() {
+        print_json(&json!({ "queues": queues, "moved": moved, "back": options.back }));
+    } else if options.back {
+        let back = migration.moves.values().filter_map(way_back).count();
+        let queues = count(back as u64, "queue");
+        say!("the migration has ended; the ready messages of {queues} are back at the source");
+    } else {
+        say!(
+            "the migration has ended; {} had been moved",
+            count(moved, "message")
+        );
+    }
+    Ok(())
+}
+
+fn way_back(it: &QueueMove) -> Option<Value> {
+    let forth = |key| it.definition.get(key).filter(|_| !it.is_copy());
+    let mut back = json!({
+        "src-uri": forth("dest-uri")?,
+        "src-queue": forth("dest-queue")?,
+        "src-delete-after": "queue-length",
+        // The server replaces the mask by the password that this shovel has.
+        "dest-uri": forth("src-uri")?,
+        "dest-queue": forth("src-queue")?,
+        "reconnect-delay": 1,
+    });
+    for (key, opposite) in [
+        ("src-protocol", "dest-protocol"),
+        ("src-predeclared", "dest-predeclared"),
+    ] {
+        if let Some(value) = forth(key) {
+            back[opposite] = value.clone();
+        }
+    }
+    Some(back)
+}
+
+/// Turns each shovel into an ordinary one in the other direction, which deletes itself.
+fn move_back(migration: &Migration, server: &ServerOptions) -> Result<(), CommandFailure> {
+    for (queue, it) in &migration.moves {
+        let Some(definition) = way_back(it) else {
+            complain(format_args!(
+                "warning: {queue} is no queue, so its messages stay here"
+            ));
+            let deletion =
+                BridgeAction::ForceDelete.of(BridgeKind::Shovel, &queue.vhost, &it.shovel);
+            server.result_of(deletion)?;
+            continue;
+        };
+        for action in [
+            BridgeAction::Set(ParameterValue(definition)),
+            BridgeAction::Resume,
+        ] {
+            server.result_of(action.of(BridgeKind::Shovel, &queue.vhost, &it.shovel))?;
+        }
+    }
+    let own = migration.moves.iter();
+    let own: BTreeSet<_> = own
+        .map(|(queue, it)| (&*queue.vhost, &*it.shovel))
+        .collect();
+    loop {
+        let mut rows = moves::bridges(server)?;
+        rows.retain(|it| it.kind == BridgeKind::Shovel && own.contains(&(&*it.vhost, &*it.name)));
+        if rows.iter().all(|it| it.reason.is_some()) {
+            let lines = rows.iter().map(|it| {
+                let reason = it.reason.as_deref().unwrap_or_default();
+                shown_text(&format!("\"{}\" in {}: {reason}", it.name, it.vhost))
+            });
+            let headline = "the migration has ended, but these shovels are not done; the server \
+                            retries, and `troika bridge list` shows them";
+            return refuse_if_any(headline, &Vec::from_iter(lines));
+        }
+        sleep(POLL / 5);
+    }
+}

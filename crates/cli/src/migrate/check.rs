@@ -1,0 +1,96 @@
+//! Whether the move of a queue is done, and whether the counts of both brokers agree.
+//!
+//! The source does not count by consumer. So the counts are compared only if it had no consumer at the start.
+
+use api::bridge::BridgeState;
+use serde::Serialize;
+
+use super::moves::{MoveBaseline, QueueMove};
+use super::source::SourceGauge;
+use crate::output::count;
+
+/// Why a cutover must wait for this queue. `source` is `None` if the queue is deleted there.
+pub(super) fn obstacle(it: &QueueMove, source: Option<&SourceGauge>) -> Option<String> {
+    // A link that has not started has not read its count.
+    let is_counted = matches!(it.state, BridgeState::Running | BridgeState::Retrying);
+    if it.state != BridgeState::Running && (source.is_some() || !is_counted) {
+        return Some(it.state_with_reason());
+    }
+    let Some(backlog) = source?.backlog else {
+        return Some("the source does not report its length".to_owned());
+    };
+    let left = backlog.max(it.unconfirmed);
+    (left > 0).then(|| format!("the source has {}", count(left, "message")))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(tag = "check", content = "difference", rename_all = "kebab-case")]
+pub(super) enum CountCheck {
+    Equal,
+    /// Duplicates, or messages that the source has not counted.
+    Surplus(u64),
+    /// The source had consumers of its own, and this many more messages than were moved.
+    Shared(u64),
+    Missing(u64),
+}
+
+impl CountCheck {
+    /// For a queue that is empty at the source, or deleted.
+    pub fn of(moved: u64, start: MoveBaseline, source: Option<&SourceGauge>) -> CountCheck {
+        // A counter that has fallen has begun anew.
+        let since = |now: u64, then: u64| now.checked_sub(then).unwrap_or(now);
+        let counters = source.copied().unwrap_or_default();
+        // Each is a lower bound. Their samples are of different moments, so a sum is none.
+        let expected = (start.backlog)
+            .max(since(counters.acknowledged, start.acknowledged))
+            .max(since(counters.published, start.published));
+        match moved.checked_sub(expected) {
+            Some(0) => CountCheck::Equal,
+            Some(surplus) => CountCheck::Surplus(surplus),
+            None if start.consumers > 0 => CountCheck::Shared(expected - moved),
+            None => CountCheck::Missing(expected - moved),
+        }
+    }
+
+    pub fn text(self) -> String {
+        match self {
+            CountCheck::Equal => "equal".to_owned(),
+            CountCheck::Surplus(more) => format!("{more} more than the source has counted"),
+            CountCheck::Shared(fewer) => format!("{fewer} fewer: the source had other consumers"),
+            CountCheck::Missing(fewer) => format!("{fewer} missing"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_count_must_reach_each_counter_of_the_source() {
+        use CountCheck::{Equal, Missing, Shared, Surplus};
+        for (case, consumers, (published, acknowledged), moved, check) in [
+            ("all moved", 0, (130, 130), 40, Equal),
+            ("repeated", 0, (130, 130), 43, Surplus(3)),
+            ("acknowledged, not stored", 0, (130, 130), 39, Missing(1)),
+            ("purged", 0, (100, 92), 2, Missing(8)),
+            ("expired", 0, (150, 110), 20, Missing(30)),
+            ("other consumers", 1, (130, 130), 25, Shared(15)),
+            ("restarted", 0, (20, 25), 24, Missing(1)),
+            ("no statistics", 0, (0, 0), 10, Equal),
+        ] {
+            let start = MoveBaseline {
+                backlog: 10,
+                published: 100,
+                acknowledged: 90,
+                consumers,
+            };
+            let source = SourceGauge {
+                published,
+                acknowledged,
+                ..SourceGauge::default()
+            };
+            assert_eq!(CountCheck::of(moved, start, Some(&source)), check, "{case}");
+        }
+    }
+}

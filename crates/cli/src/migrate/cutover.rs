@@ -1,0 +1,192 @@
+//! `troika migrate cutover`: waits for the source to drain, compares the counts, and deletes the shovels.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use api::bridge::BridgeAction;
+use clap::Args;
+use indicatif::{ProgressBar, ProgressStyle};
+use serde::Serialize;
+use serde_json::json;
+use terminal::say::{complain, say};
+use terminal::table::{row, table};
+
+use super::check::{CountCheck, obstacle};
+use super::moves::Migration;
+use super::source::{MigrationSource, MoveName, SourceGauge};
+use super::{Brokers, POLL, QueueSelection, refuse_if_any};
+use crate::failure::CommandFailure;
+use crate::output::{count, print_json};
+
+/// Without a terminal, a line says this often what the command waits for.
+const REMINDER: Duration = Duration::from_secs(30);
+
+#[derive(Args)]
+pub struct CutoverOptions {
+    /// How long the source must be empty and get no message; at least twice its statistics interval
+    /// [default: 12 for RabbitMQ]
+    #[arg(long, value_name = "SECONDS")]
+    idle: Option<u64>,
+    /// Fail if the source has not drained after this time [default: wait]
+    #[arg(long, value_name = "SECONDS")]
+    timeout: Option<u64>,
+    /// End the migration although messages are missing
+    #[arg(long)]
+    force: bool,
+    /// Do not insist on the queues that are not being moved, such as new ones
+    #[arg(long)]
+    partial: bool,
+    #[command(flatten)]
+    brokers: Brokers,
+}
+
+#[derive(Serialize)]
+struct CheckedQueue<'a> {
+    #[serde(flatten)]
+    queue: &'a MoveName,
+    moved: u64,
+    #[serde(flatten)]
+    check: CountCheck,
+}
+
+/// A queue that is no part of the migration, and has messages.
+#[derive(Serialize)]
+struct LeftQueue<'a> {
+    #[serde(flatten)]
+    queue: &'a MoveName,
+    messages: u64,
+}
+
+pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
+    let server = &options.brokers.server;
+    let source = options.brokers.source_of(&Migration::read(server)?)?;
+    // Visible only on a terminal.
+    let style = ProgressStyle::with_template("{bar:24} {pos}/{len} {wide_msg}");
+    let bar = ProgressBar::new(0).with_style(style.expect("a valid template"));
+    let drained = await_drained(options, &*source, &bar);
+    bar.finish_and_clear();
+    let (migration, queues) = drained?;
+    let checked = migration.moves.iter().map(|(queue, it)| CheckedQueue {
+        queue,
+        moved: it.moved,
+        check: source.check(it, queues.get(queue)),
+    });
+    let checked = Vec::from_iter(checked);
+    let left = queues.iter().filter_map(|(queue, it)| {
+        let messages = it.backlog.filter(|messages| *messages > 0)?;
+        Some(LeftQueue { queue, messages })
+    });
+    let left = Vec::from_iter(left);
+    if server.is_json() {
+        print_json(&json!({ "queues": checked, "left": left }));
+    } else {
+        print_counts(&checked, &left);
+    }
+    let mut checks = checked.iter().map(|it| it.check);
+    if !options.force && checks.any(|it| matches!(it, CountCheck::Missing(_))) {
+        let text = "the source has counted messages that did not arrive: they may have expired, or were \
+                    purged or consumed there. The migration goes on; --force ends it";
+        return Err(text.to_owned().into());
+    }
+    let paused = migration.pause(server)?;
+    if let Err(failure) = source.hand_over(&paused, server) {
+        paused.change_all(&BridgeAction::Resume, server)?;
+        return Err(failure);
+    }
+    migration.change_all(&BridgeAction::ForceDelete, server)?;
+    if !server.is_json() {
+        let moved = count(migration.moved(), "message");
+        say!("\nthe migration has ended: {moved} moved");
+    }
+    Ok(())
+}
+
+/// Returns both sides when nothing has changed for the idle time, so that the source's samples are current.
+fn await_drained(
+    options: &CutoverOptions,
+    source: &dyn MigrationSource,
+    bar: &ProgressBar,
+) -> Result<(Migration, BTreeMap<MoveName, SourceGauge>), CommandFailure> {
+    let (started, server) = (Instant::now(), &options.brokers.server);
+    let idle_s = options.idle.unwrap_or(source.lag_s());
+    let mut migration = Migration::read(server)?;
+    let (mut changed, mut reminded, mut counts) = (started, started, Vec::new());
+    loop {
+        let measure = source.measure(&migration, server)?;
+        let (queues, mut obstacles) = (measure.gauges, measure.obstacles);
+        migration = Migration::read(server)?;
+        if !options.partial {
+            check_complete(&migration, &queues)?;
+        }
+        let (mut backlog, mut latest) = (0, Vec::new());
+        for (name, it) in &migration.moves {
+            let queue = queues.get(name);
+            obstacles.extend(obstacle(it, queue).map(|reason| format!("{name}: {reason}")));
+            backlog += queue.and_then(|it| it.backlog).unwrap_or(0);
+            let counters = queue.map(|it| (it.published, it.acknowledged));
+            latest.push((it.moved, counters));
+        }
+        if !obstacles.is_empty() || counts != latest {
+            (changed, counts) = (Instant::now(), latest);
+        } else if changed.elapsed().as_secs() >= idle_s {
+            return Ok((migration, queues));
+        }
+        if obstacles.is_empty() {
+            let idle = changed.elapsed().as_secs();
+            obstacles.push(format!("the source has been idle for {idle} of {idle_s} s"));
+        }
+        if (options.timeout).is_some_and(|seconds| started.elapsed().as_secs() >= seconds) {
+            refuse_if_any(
+                "the source has not drained; the migration goes on",
+                &obstacles,
+            )?;
+        }
+        bar.set_length(migration.moved() + backlog);
+        bar.set_position(migration.moved());
+        if bar.is_hidden() && reminded.elapsed() >= REMINDER {
+            reminded = Instant::now();
+            complain(format_args!("waiting: {}", obstacles[0]));
+        }
+        bar.set_message(obstacles.swap_remove(0));
+        sleep(POLL);
+    }
+}
+
+/// Fails if the source has queues that a new `start` would move.
+fn check_complete(
+    migration: &Migration,
+    queues: &BTreeMap<MoveName, SourceGauge>,
+) -> Result<(), CommandFailure> {
+    let patterns = migration.moves.values().map(|it| it.record.only.as_deref());
+    let selections = BTreeSet::from_iter(patterns)
+        .into_iter()
+        .map(QueueSelection::new);
+    let selections = selections.collect::<Result<Vec<_>, _>>()?;
+    let unmoved = queues.iter().filter(|(name, queue)| {
+        !migration.moves.contains_key(name)
+            && queue.is_movable
+            && selections.iter().any(|it| it.contains(name))
+    });
+    let headline =
+        "these queues are not being moved; repeat `troika migrate start`, or give --partial";
+    refuse_if_any(
+        headline,
+        &Vec::from_iter(unmoved.map(|(name, _)| name.to_string())),
+    )
+}
+
+fn print_counts(checked: &[CheckedQueue<'_>], left: &[LeftQueue<'_>]) {
+    let mut lines = vec![row(&["vhost", "queue", "moved", "check"])];
+    lines.extend(checked.iter().map(|it| {
+        let (moved, check) = (it.moved.to_string(), it.check.text());
+        row(&[&it.queue.vhost, &it.queue.name, &moved, &check])
+    }));
+    table(&lines);
+    for LeftQueue { queue, messages } in left {
+        say!(
+            "left at the source: {} in {queue}",
+            count(*messages, "message")
+        );
+    }
+}

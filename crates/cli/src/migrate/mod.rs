@@ -1,0 +1,103 @@
+//! `troika migrate`: takes over the definitions and the messages of a running broker.
+//!
+//! The command reads the source, imports its definitions, and defines one internal shovel for each queue. The server
+//! moves the messages, so a migration survives the command, a restart and an election. All its state is in those
+//! shovels.
+//!
+//! - `source`: what the verbs need from a product; each product has a folder. `url`: how it is reached.
+//! - `moves`: the shovels. `check`: whether a queue is done, and whether the counts agree.
+//! - `start`, `status`, `cutover`, `abort`: the verbs.
+//!
+//! Caveat: the server never reveals the source's password, so each verb that reads the source needs it again.
+
+mod abort;
+mod check;
+mod cutover;
+mod moves;
+mod rabbitmq;
+mod source;
+mod start;
+mod status;
+mod url;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use regex_lite::Regex;
+
+use crate::ServerOptions;
+use crate::failure::CommandFailure;
+use crate::remote::usage;
+use moves::Migration;
+use source::{MigrationSource, MoveName};
+use url::SourceAccess;
+
+/// The pause between two looks at a migration.
+const POLL: Duration = Duration::from_millis(500);
+
+/// Take over the definitions and messages of a running broker
+#[derive(Subcommand)]
+pub enum MigrateVerb {
+    /// Import the source's definitions, and move the messages of its queues until the cutover
+    ///
+    /// Repeat it to add queues that were declared since, or to correct the password or --from.
+    Start(start::StartOptions),
+    /// Show the backlog, the rate and the time left of each queue
+    Status(status::MigrationStatusOptions),
+    /// Wait until the source is idle and empty, check the counts, and end the migration
+    Cutover(cutover::CutoverOptions),
+    /// End the migration at once; moved messages stay here
+    Abort(abort::AbortOptions),
+}
+
+/// How both brokers are reached.
+#[derive(Args)]
+struct Brokers {
+    /// The certificates to trust for the source's management API, in PEM
+    #[arg(long, value_name = "FILE")]
+    source_ca: Option<PathBuf>,
+    #[command(flatten)]
+    server: ServerOptions,
+}
+
+impl Brokers {
+    fn source_of(&self, migration: &Migration) -> Result<Box<dyn MigrationSource>, CommandFailure> {
+        source::open(SourceAccess::parse(
+            &migration.source,
+            self.source_ca.as_deref(),
+        )?)
+    }
+}
+
+/// The queues that `--only` selects.
+struct QueueSelection(Option<Regex>);
+
+impl QueueSelection {
+    fn new(pattern: Option<&str>) -> Result<QueueSelection, CommandFailure> {
+        let wrong = |error| usage(format!("--only is not a regular expression: {error}"));
+        let pattern = pattern.map(Regex::new).transpose().map_err(wrong)?;
+        Ok(QueueSelection(pattern))
+    }
+
+    fn contains(&self, queue: &MoveName) -> bool {
+        self.0.as_ref().is_none_or(|it| it.is_match(&queue.name))
+    }
+}
+
+pub fn migrate(verb: MigrateVerb) -> Result<(), CommandFailure> {
+    match verb {
+        MigrateVerb::Start(options) => start::start(&options),
+        MigrateVerb::Status(options) => status::status(&options),
+        MigrateVerb::Cutover(options) => cutover::cutover(&options),
+        MigrateVerb::Abort(options) => abort::abort(&options),
+    }
+}
+
+/// Fails with a line for each problem, if there is one.
+fn refuse_if_any(headline: &str, problems: &[String]) -> Result<(), CommandFailure> {
+    match problems {
+        [] => Ok(()),
+        _ => Err(format!("{headline}:\n  {}", problems.join("\n  ")).into()),
+    }
+}

@@ -1,0 +1,185 @@
+//! The shovels of a migration: one for each queue, with the migration's state under the key `migration`.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::thread::sleep;
+
+use api::bridge::{BridgeAction, BridgeKind, BridgeRow, BridgeState};
+use api::question;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::POLL;
+use super::source::{MoveName, SourceGauge};
+use super::url::encoded;
+use crate::ServerOptions;
+use crate::failure::CommandFailure;
+use crate::output::shown_text;
+
+/// A parameter's name has at most 255 bytes.
+const NAME_BYTES_MAX: usize = 200;
+
+/// What the source said about a queue when its move began.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct MoveBaseline {
+    pub backlog: u64,
+    pub published: u64,
+    pub acknowledged: u64,
+    pub consumers: u64,
+}
+
+impl MoveBaseline {
+    pub fn of(gauge: &SourceGauge) -> MoveBaseline {
+        MoveBaseline {
+            backlog: gauge.backlog.unwrap_or(0),
+            published: gauge.published,
+            acknowledged: gauge.acknowledged,
+            consumers: gauge.consumers,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct MoveRecord {
+    /// The URL that `start` was given, without the password.
+    pub source: String,
+    /// That of its [`MoveName`].
+    pub name: String,
+    /// The pattern of `--only`.
+    pub only: Option<String>,
+    pub baseline: MoveBaseline,
+    /// The product's own state.
+    pub detail: Value,
+}
+
+pub(super) fn local_uri(vhost: &str) -> String {
+    format!("amqp:///{}", encoded(vhost))
+}
+
+pub(super) fn shovel_name(queue: &str) -> String {
+    if queue.len() <= NAME_BYTES_MAX {
+        return format!("migrate:{queue}");
+    }
+    let mut hasher = DefaultHasher::new();
+    queue.hash(&mut hasher);
+    let start: String = queue.chars().take(NAME_BYTES_MAX / 4).collect();
+    format!("migrate:{start}:{:016x}", hasher.finish())
+}
+
+/// Adds what all shovels of a migration have.
+pub(super) fn completed(mut shovel: Value, record: &MoveRecord) -> Value {
+    shovel["reconnect-delay"] = 1.into();
+    shovel["internal"] = true.into();
+    shovel["migration"] = json!(record);
+    shovel
+}
+
+pub(super) struct QueueMove {
+    pub shovel: String,
+    pub record: MoveRecord,
+    /// With a mask for the password.
+    pub definition: Value,
+    pub state: BridgeState,
+    pub reason: Option<String>,
+    pub moved: u64,
+    pub unconfirmed: u64,
+}
+
+impl QueueMove {
+    fn of(row: BridgeRow) -> Option<(MoveName, QueueMove)> {
+        let definition = row.definition.filter(|_| row.kind == BridgeKind::Shovel)?;
+        let record = MoveRecord::deserialize(&definition["migration"]).ok()?;
+        let queue = MoveName {
+            vhost: row.vhost,
+            name: record.name.clone(),
+        };
+        let found = QueueMove {
+            shovel: row.name,
+            record,
+            definition,
+            state: row.state,
+            reason: row.reason,
+            moved: row.forwarded,
+            unconfirmed: row.unconfirmed,
+        };
+        Some((queue, found))
+    }
+
+    /// Whether it reads a stream, which keeps its messages.
+    pub fn is_copy(&self) -> bool {
+        !self.definition["src-consumer-args"]["x-stream-offset"].is_null()
+    }
+
+    pub fn state_with_reason(&self) -> String {
+        match &self.reason {
+            Some(reason) => format!("{}: {}", self.state.name(), shown_text(reason)),
+            None => self.state.name().to_owned(),
+        }
+    }
+}
+
+pub(super) struct Migration {
+    /// As in [`MoveRecord`].
+    pub source: String,
+    /// Not empty.
+    pub moves: BTreeMap<MoveName, QueueMove>,
+}
+
+pub(super) fn bridges(server: &ServerOptions) -> Result<Vec<BridgeRow>, CommandFailure> {
+    Ok(server.ask(&question::all())?.rows)
+}
+
+impl Migration {
+    pub fn among(bridges: Vec<BridgeRow>) -> Option<Migration> {
+        let moves: BTreeMap<_, _> = bridges.into_iter().filter_map(QueueMove::of).collect();
+        let source = moves.values().next()?.record.source.clone();
+        Some(Migration { source, moves })
+    }
+
+    pub fn read(server: &ServerOptions) -> Result<Migration, CommandFailure> {
+        let none = || "no migration is under way; `troika migrate start` begins one".to_owned();
+        Ok(Migration::among(bridges(server)?).ok_or_else(none)?)
+    }
+
+    pub fn moved(&self) -> u64 {
+        self.moves.values().map(|it| it.moved).sum()
+    }
+
+    /// Returns the migration when the messages in flight are stored and settled.
+    pub fn pause(&self, server: &ServerOptions) -> Result<Migration, CommandFailure> {
+        self.change_all(&BridgeAction::Pause, server)?;
+        loop {
+            let migration = Migration::read(server)?;
+            let mut states = migration.moves.values().map(|it| it.state);
+            if states.all(|state| state == BridgeState::Paused) {
+                return Ok(migration);
+            }
+            sleep(POLL / 5);
+        }
+    }
+
+    pub fn change_all(
+        &self,
+        action: &BridgeAction,
+        server: &ServerOptions,
+    ) -> Result<(), CommandFailure> {
+        for (queue, it) in &self.moves {
+            let change = action
+                .clone()
+                .of(BridgeKind::Shovel, &queue.vhost, &it.shovel);
+            server.result_of(change)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_queues_get_different_names_that_fit() {
+        let [one, other] = ["a", "b"].map(|end| shovel_name(&("𝄞".repeat(63) + end)));
+        assert!(one != other && one.len() <= 255, "{one}");
+    }
+}

@@ -1,0 +1,269 @@
+//! RabbitMQ as the source of a migration: its definitions are imported, and each queue is moved into its namesake.
+//!
+//! - `management`: the HTTP API. `plan`: what is imported, moved and left. `place`: the AMQP port.
+//! - `streams`: they are copied, not emptied.
+
+mod management;
+mod place;
+mod plan;
+mod streams;
+
+use std::collections::BTreeSet;
+use std::thread::sleep;
+use std::time::Instant;
+
+use api::question;
+use api::rabbitmq::RabbitParameter;
+use serde_json::{Value, json};
+use terminal::say::complain;
+
+use super::POLL;
+use super::check::CountCheck;
+use super::moves::{Migration, QueueMove, local_uri};
+use super::source::{
+    MigrationSource, SourceGauge, SourceMeasure, SourceSurvey, SurveyRequest, SurveyedMove,
+    URL_FORM,
+};
+use super::url::SourceAccess;
+use crate::ServerOptions;
+use crate::failure::CommandFailure;
+use crate::output::{count, shown_text};
+use crate::remote::usage;
+use management::{SampledExchange, SampledQueue, SampledQueues, SourceManagement, SourceOverview};
+use place::AmqpPlace;
+use streams::StreamCopies;
+
+/// RabbitMQ samples its counters every 5 s, and publishes a sample up to 5 s later.
+const STATISTICS_LAG_S: u64 = 12;
+const NOT_CARRIED_OVER: &str = "not carried over: elapsed times to live, delivery counts, open \
+                                transactions, plugins, and the queue that a key has in a hash exchange";
+
+pub(super) struct RabbitmqSource {
+    api: SourceManagement,
+    copies: StreamCopies,
+}
+
+impl RabbitmqSource {
+    pub fn new(access: SourceAccess) -> Result<RabbitmqSource, CommandFailure> {
+        if access.url.user.is_empty() {
+            return Err(usage(URL_FORM.to_owned()));
+        }
+        let api = SourceManagement::new(access)?;
+        Ok(RabbitmqSource {
+            api,
+            copies: StreamCopies::default(),
+        })
+    }
+
+    /// A password that was sent with TLS is not sent without it, unless `--from` says so.
+    fn amqp_place(
+        &self,
+        request: &SurveyRequest<'_>,
+        overview: &SourceOverview,
+    ) -> Result<AmqpPlace, CommandFailure> {
+        if let Some(uri) = request.from {
+            let is_plain = |it: &AmqpPlace| {
+                let rest = uri.split_once("://").map_or("", |(_, rest)| rest);
+                let rest = rest.strip_prefix(&it.host_and_port);
+                rest.is_some_and(|rest| matches!(rest.split('?').next(), Some("" | "/")))
+            };
+            let text =
+                "--from is amqp://HOST:PORT or amqps://HOST:PORT, without user and virtual host";
+            return (AmqpPlace::parse(uri).filter(is_plain)).ok_or_else(|| usage(text.to_owned()));
+        }
+        let url = &self.api.access.url;
+        let (scheme, protocol) = match &*url.scheme {
+            "https" => ("amqps", "amqp/ssl"),
+            _ => ("amqp", "amqp"),
+        };
+        let listener = overview.listeners.iter().find(|it| it.protocol == protocol);
+        let listed = listener.map(|it| format!("{scheme}://{}:{}", url.host, it.port));
+        let known = request.earlier.and_then(|it| it.moves.values().next());
+        let known = known.and_then(|it| it.definition["src-uri"].as_str());
+        let place = known.or(listed.as_deref()).and_then(AmqpPlace::parse);
+        Ok(place.ok_or_else(|| format!("the source lists no port for {scheme}: give --from"))?)
+    }
+
+    /// A queue that is moved into itself never drains.
+    fn check_other_broker(
+        &self,
+        place: &AmqpPlace,
+        request: &SurveyRequest<'_>,
+    ) -> Result<(), CommandFailure> {
+        let id = |parameters: Vec<RabbitParameter>| {
+            let found = parameters
+                .into_iter()
+                .find(|it| it.name == plan::CLUSTER_ID);
+            found.map(|it| it.value)
+        };
+        let theirs = id(self.api.get("global-parameters")?);
+        let is_own_port = |port| request.own.listeners.iter().any(|it| it.port == port);
+        if theirs.is_some() && theirs == id(request.server.ask(&question::all())?.rows) {
+            Err(format!("{} is this broker", self.api.access.url.place()).into())
+        } else if place.local_port().is_some_and(is_own_port) {
+            let port = &place.host_and_port;
+            Err(format!("{port} is a port of this broker: give the source's with --from").into())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Waits for the first sample of new queues.
+    fn sampled_queues(&self) -> Result<SampledQueues, CommandFailure> {
+        let started = Instant::now();
+        loop {
+            let queues = self.api.queues()?;
+            let mut movable = queues
+                .values()
+                .filter(|it| plan::reason_to_omit(it).is_none());
+            let is_late = started.elapsed().as_secs() >= STATISTICS_LAG_S;
+            if is_late || movable.all(|it| it.messages.is_some()) {
+                return Ok(queues);
+            }
+            sleep(POLL);
+        }
+    }
+}
+
+impl MigrationSource for RabbitmqSource {
+    fn survey(&self, request: &SurveyRequest<'_>) -> Result<SourceSurvey, CommandFailure> {
+        if request.is_mirror {
+            let text = "--mirror is not supported for RabbitMQ: a migration empties its queues";
+            return Err(usage(text.to_owned()));
+        }
+        let overview: SourceOverview = self.api.get("overview")?;
+        let place = self.amqp_place(request, &overview)?;
+        self.check_other_broker(&place, request)?;
+        // In this order, the export has each listed queue that still exists.
+        let queues = self.sampled_queues()?;
+        let mut definitions: Value = self.api.get("definitions")?;
+        let paused = plan::adapt(&mut definitions, &queues, request.bridges);
+        let paused = paused
+            .iter()
+            .map(|it| format!("paused until `troika bridge resume`: {it}"));
+        let (user, login) = (&self.api.access.url.user, self.api.access.exposed_login()?);
+        let unreadable = BTreeSet::from_iter(plan::unreadable(&definitions, user, queues.keys()));
+        let used_streams = streams::used_here(&queues, request)?;
+        let moves = queues.iter().map(|(name, queue)| {
+            let surveyed = SurveyedMove {
+                gauge: gauge(queue),
+                shovel: match plan::reason_to_omit(queue) {
+                    Some(reason) => Err(reason.to_owned()),
+                    None if used_streams.contains(name) => {
+                        Err("the stream here has messages already".to_owned())
+                    }
+                    None => Ok(shovel(queue, &place.uri(&login, &name.vhost))),
+                },
+                problem: (unreadable.contains(name))
+                    .then(|| format!("user \"{user}\" lacks the read permission at the source")),
+                detail: Value::Null,
+            };
+            (name.clone(), surveyed)
+        });
+        Ok(SourceSurvey {
+            product: format!("RabbitMQ {}", overview.rabbitmq_version),
+            moves: moves.collect(),
+            definitions,
+            notes: Vec::new(),
+            remarks: [NOT_CARRIED_OVER.to_owned()]
+                .into_iter()
+                .chain(paused)
+                .collect(),
+        })
+    }
+
+    fn measure(
+        &self,
+        migration: &Migration,
+        _: &ServerOptions,
+    ) -> Result<SourceMeasure, CommandFailure> {
+        let queues = self.api.queues()?;
+        let exchanges: Vec<SampledExchange> = self
+            .api
+            .get("exchanges?columns=vhost,name,messages_delayed")?;
+        // Their messages reach the queues when they are due.
+        let vhosts = BTreeSet::from_iter(migration.moves.keys().map(|it| &it.vhost));
+        let holding = exchanges.iter().filter(|it| it.messages_delayed > 0);
+        let obstacles = holding.filter(|it| vhosts.contains(&it.vhost)).map(|it| {
+            let delayed = count(it.messages_delayed, "delayed message");
+            shown_text(&format!(
+                "exchange \"{}\" in {}: {delayed}",
+                it.name, it.vhost
+            ))
+        });
+        let gauges = queues.iter().map(|(name, queue)| {
+            let mut gauge = gauge(queue);
+            if let Some(it) = migration.moves.get(name).filter(|_| queue.is_stream()) {
+                gauge.backlog = gauge
+                    .backlog
+                    .map(|length| self.copies.backlog(name, it, length));
+            }
+            (name.clone(), gauge)
+        });
+        Ok(SourceMeasure {
+            obstacles: obstacles.collect(),
+            gauges: gauges.collect(),
+        })
+    }
+
+    fn check(&self, it: &QueueMove, gauge: Option<&SourceGauge>) -> CountCheck {
+        match it.is_copy() {
+            true => streams::check(it, gauge),
+            false => CountCheck::of(it.moved, it.record.baseline, gauge),
+        }
+    }
+
+    fn lag_s(&self) -> u64 {
+        STATISTICS_LAG_S
+    }
+
+    /// A publisher that is merely quiet would strand its next message.
+    fn hand_over(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
+        let connections: Vec<Value> = self.api.get("connections?columns=type,client_properties")?;
+        let clients = connections.iter().filter(|it| {
+            let name = it["client_properties"]["connection_name"].as_str();
+            it["type"] != "direct" && !name.is_some_and(|name| name.starts_with("Shovel migrate:"))
+        });
+        if let clients @ 1.. = clients.count() {
+            let clients = count(clients as u64, "client connection");
+            complain(format_args!(
+                "warning: the source still has {clients}; what they publish from now on stays there"
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn gauge(queue: &SampledQueue) -> SourceGauge {
+    let held = [queue.messages_dlx, queue.messages_delayed].into_iter();
+    let gauge = SourceGauge {
+        backlog: queue.messages.map(|it| held.flatten().fold(it, u64::max)),
+        backlog_bytes: queue.message_bytes.unwrap_or(0),
+        consumers: queue.consumers.unwrap_or(0),
+        published: queue.message_stats.publish,
+        acknowledged: queue.message_stats.ack,
+        published_per_s: queue.message_stats.publish_details.rate,
+        is_movable: plan::reason_to_omit(queue).is_none(),
+    };
+    match queue.is_stream() {
+        true => streams::gauge(gauge),
+        false => gauge,
+    }
+}
+
+fn shovel(queue: &SampledQueue, source_uri: &str) -> Value {
+    let arguments = match queue.is_stream() {
+        true => json!({ "x-stream-offset": "first" }),
+        // Consumers that are still at the source come first.
+        false => json!({ "x-priority": -1 }),
+    };
+    json!({
+        "src-uri": source_uri,
+        "src-queue": queue.name,
+        "src-predeclared": true,
+        "src-consumer-args": arguments,
+        "dest-uri": local_uri(&queue.vhost),
+        "dest-queue": queue.name,
+        "dest-predeclared": true,
+    })
+}

@@ -1,0 +1,144 @@
+//! What the verbs need from the broker that is taken over. Each product implements [`MigrationSource`].
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use api::answer::ServerStatus;
+use api::bridge::BridgeRow;
+use api::definitions::DefinitionNote;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::check::CountCheck;
+use super::moves::{Migration, QueueMove};
+use super::rabbitmq::RabbitmqSource;
+use super::url::SourceAccess;
+use crate::ServerOptions;
+use crate::failure::CommandFailure;
+use crate::output::shown_text;
+use crate::remote::usage;
+
+pub(super) const URL_FORM: &str = "the source is the URL of RabbitMQ's management API, with an \
+                                   administrator: http://USER@HOST:15672";
+
+/// Chooses the product. It connects to nothing, and asks for no password.
+pub(super) fn open(access: SourceAccess) -> Result<Box<dyn MigrationSource>, CommandFailure> {
+    let refused = |product| Err(usage(format!("migration from {product} is not supported")));
+    match &*access.url.scheme {
+        "http" | "https" => Ok(Box::new(RabbitmqSource::new(access)?)),
+        "activemq" | "tcp" | "ssl" => refused("ActiveMQ"),
+        "rocketmq" | "rocketmqs" => refused("RocketMQ"),
+        _ => Err(usage(URL_FORM.to_owned())),
+    }
+}
+
+/// The verbs call the methods in this order. All but the first may be called by a later process.
+pub(super) trait MigrationSource {
+    /// Only reads, since a dry run calls it, too.
+    fn survey(&self, request: &SurveyRequest<'_>) -> Result<SourceSurvey, CommandFailure>;
+
+    /// Creates what the definitions cannot express: after their import, before the shovels. It may be repeated.
+    fn prepare(&self, _: &SourceSurvey, _: &ServerOptions) -> Result<(), CommandFailure> {
+        Ok(())
+    }
+
+    /// `status` calls it once, and `cutover` twice a second.
+    fn measure(
+        &self,
+        migration: &Migration,
+        server: &ServerOptions,
+    ) -> Result<SourceMeasure, CommandFailure>;
+
+    /// How long nothing may change before a measure is known to be current.
+    fn lag_s(&self) -> u64;
+
+    /// Called when the source has drained. `gauge` is `None` if the queue is deleted there.
+    fn check(&self, it: &QueueMove, gauge: Option<&SourceGauge>) -> CountCheck {
+        CountCheck::of(it.moved, it.record.baseline, gauge)
+    }
+
+    /// The last step of a cutover whose check has passed. The shovels are paused, and are deleted afterwards.
+    fn hand_over(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
+        Ok(())
+    }
+
+    /// The same for an abort.
+    fn abandon(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
+        Ok(())
+    }
+}
+
+/// Identifies what one shovel moves: a queue, or a topic or subscription under a name that the product chooses.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+pub(super) struct MoveName {
+    /// In this broker.
+    pub vhost: String,
+    pub name: String,
+}
+
+impl fmt::Display for MoveName {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [name, vhost] = [&self.name, &self.vhost].map(|text| shown_text(text));
+        write!(out, "\"{name}\" in {vhost}")
+    }
+}
+
+pub(super) struct SurveyRequest<'a> {
+    /// `--from`: where the server reaches the source's messages.
+    pub from: Option<&'a str>,
+    /// `--mirror`. A product that cannot do it refuses.
+    pub is_mirror: bool,
+    /// Of an earlier `start` with this source.
+    pub earlier: Option<&'a Migration>,
+    pub bridges: &'a [BridgeRow],
+    pub own: &'a ServerStatus,
+    pub server: &'a ServerOptions,
+}
+
+#[derive(Default)]
+pub(super) struct SourceSurvey {
+    /// Such as `RabbitMQ 3.10.8`.
+    pub product: String,
+    /// A document for `troika definitions import`.
+    pub definitions: Value,
+    /// What the product has approximated or refused itself. A refusal stops the start, unless it is forced.
+    pub notes: Vec<DefinitionNote>,
+    /// All queues, also those that stay. The verb applies `--only`.
+    pub moves: BTreeMap<MoveName, SurveyedMove>,
+    /// Lines for the operator, such as what is not carried over.
+    pub remarks: Vec<String>,
+}
+
+pub(super) struct SurveyedMove {
+    pub gauge: SourceGauge,
+    /// The shovel's definition with the password, or why the messages stay at the source. The verb adds `internal`,
+    /// `reconnect-delay` and `migration`.
+    pub shovel: Result<Value, String>,
+    /// Why the shovel would not work, such as a missing permission. It stops the start, also a forced one.
+    pub problem: Option<String>,
+    /// The product's own state. Later verbs find that of the first `start` in the move's record.
+    pub detail: Value,
+}
+
+#[derive(Default)]
+pub(super) struct SourceMeasure {
+    /// Of all queues, also those that are not moved.
+    pub gauges: BTreeMap<MoveName, SourceGauge>,
+    /// Further reasons for a cutover to wait, such as delayed messages.
+    pub obstacles: Vec<String>,
+}
+
+/// The numbers of one queue at the source.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SourceGauge {
+    /// Messages that are still to be moved, also unacknowledged ones. `None` if the source does not tell.
+    pub backlog: Option<u64>,
+    pub backlog_bytes: u64,
+    pub consumers: u64,
+    /// This counter and the next may begin anew when the source restarts.
+    pub published: u64,
+    pub acknowledged: u64,
+    pub published_per_s: f64,
+    /// Whether a `start` would move it. A cutover insists on such a queue.
+    pub is_movable: bool,
+}

@@ -1,0 +1,276 @@
+//! `troika migrate start`: checks all that can be checked, then imports the definitions and defines the shovels.
+
+use std::collections::BTreeSet;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use api::answer::ServerStatus;
+use api::bridge::BridgeState;
+use api::definitions::{self, DefinitionNote, DefinitionOutcome};
+use api::json::to_json;
+use api::question;
+use clap::Args;
+use serde::Serialize;
+use serde_json::{Value, json};
+use terminal::say::{complain, say};
+use terminal::table::{row, table_below};
+
+use super::moves::{self, Migration, MoveBaseline, MoveRecord};
+use super::source::{self, MoveName, SourceSurvey, SurveyRequest, SurveyedMove};
+use super::url::{SourceAccess, SourceUrl};
+use super::{Brokers, POLL, QueueSelection, refuse_if_any};
+use crate::ServerOptions;
+use crate::definitions::{check_refused, print_import};
+use crate::failure::CommandFailure;
+use crate::output::{count, print_json, shown, shown_text};
+
+/// How long the command waits for the links to connect.
+const CONNECT_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Args)]
+pub struct StartOptions {
+    /// RabbitMQ's management API with an administrator, such as `http://admin@old:15672`
+    ///
+    /// The password is that of the URL or of $TROIKA_SOURCE_PASSWORD, or is asked for.
+    url: String,
+    /// Where the server reaches the source's messages, such as `amqp://old:5672` [default: the URL's host]
+    #[arg(long, value_name = "URI")]
+    from: Option<String>,
+    /// Move only the queues whose name matches this regular expression
+    #[arg(long, value_name = "PATTERN")]
+    only: Option<String>,
+    /// Only print what would be created, moved and left
+    #[arg(long)]
+    dry_run: bool,
+    /// Start although objects are refused, or the backlog exceeds the free disk space
+    #[arg(long)]
+    force: bool,
+    /// Copy the messages, and leave them at the source
+    #[arg(long, hide = true)]
+    mirror: bool,
+    #[command(flatten)]
+    brokers: Brokers,
+}
+
+#[derive(Serialize)]
+struct PlannedQueue<'a> {
+    #[serde(flatten)]
+    queue: &'a MoveName,
+    backlog: Option<u64>,
+    consumers: u64,
+    /// Why its messages stay at the source.
+    left: Option<&'a str>,
+    #[serde(skip)]
+    surveyed: &'a SurveyedMove,
+}
+
+pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
+    let server = &options.brokers.server;
+    let access = SourceAccess::parse(&options.url, options.brokers.source_ca.as_deref())?;
+    let (url, selection) = (
+        access.url.clone(),
+        QueueSelection::new(options.only.as_deref())?,
+    );
+    let source = source::open(access)?;
+    let bridges = moves::bridges(server)?;
+    let earlier = Migration::among(bridges.clone());
+    if let Some(Migration { source, .. }) = &earlier
+        && SourceAccess::parse(source, None)?.url.place() != url.place()
+    {
+        let text = format!("a migration from {source} is under way: cut over or abort it first");
+        return Err(text.into());
+    }
+    let own = server.ask(&question::status())?.result;
+    let survey = source.survey(&SurveyRequest {
+        from: options.from.as_deref(),
+        is_mirror: options.mirror,
+        earlier: earlier.as_ref(),
+        bridges: &bridges,
+        own: &own,
+        server,
+    })?;
+    let mut import = server.ask(&definitions::preview(None, survey.definitions.clone()))?;
+    import.rows.extend(survey.notes.iter().cloned());
+    let planned = planned_queues(&survey, &selection, earlier.as_ref(), &import.rows);
+    let checked = check_plan(options, &planned, &import.rows, &own);
+    if checked.is_ok() && !options.dry_run {
+        import = server.ask(&definitions::import(None, survey.definitions.clone()))?;
+        import.rows.extend(survey.notes.iter().cloned());
+    }
+    if server.is_json() {
+        print_json(&json!({
+            "source": url.to_string(),
+            "product": survey.product,
+            "kept": import.result.kept,
+            "notes": import.rows,
+            "queues": planned,
+            "remarks": survey.remarks,
+        }));
+    } else {
+        say!("source: {url}, {}", shown_text(&survey.product));
+        print_import(&import.result.kept, &import.rows);
+        print_plan(&planned, &survey.remarks);
+    }
+    checked?;
+    if options.dry_run {
+        return Ok(());
+    }
+    if let Err(refused) = check_refused(&import.rows) {
+        complain(format_args!("warning: {refused}"));
+    }
+    source.prepare(&survey, server)?;
+    let shovels = planned
+        .iter()
+        .filter_map(|it| shovel(it, &url, earlier.as_ref(), options));
+    let shovels = Vec::from_iter(shovels);
+    let moving = shovels.len() as u64;
+    if moving > 0 {
+        let shovels = definitions::import(None, json!({ "parameters": shovels }));
+        check_refused(&server.ask(&shovels)?.rows)?;
+        await_links(server, &survey)?;
+    }
+    match (server.is_json(), moving) {
+        (true, _) => {}
+        (false, 0) => say!("\nthere is no queue to move"),
+        (false, queues) => say!(
+            "\nmoving {}; next: `troika migrate status`, then `troika migrate cutover`",
+            count(queues, "queue")
+        ),
+    }
+    Ok(())
+}
+
+/// A queue that an earlier start has selected stays selected.
+fn planned_queues<'a>(
+    survey: &'a SourceSurvey,
+    selection: &QueueSelection,
+    earlier: Option<&Migration>,
+    notes: &[DefinitionNote],
+) -> Vec<PlannedQueue<'a>> {
+    let refused = notes
+        .iter()
+        .filter(|it| it.outcome == DefinitionOutcome::Refused);
+    let refused = refused.filter(|it| it.category == "queues");
+    let refused: BTreeSet<_> = refused.map(|it| (it.vhost.as_deref(), &*it.name)).collect();
+    let planned = survey.moves.iter().map(|(queue, surveyed)| {
+        let is_known = earlier.is_some_and(|it| it.moves.contains_key(queue));
+        let is_refused = refused.contains(&(Some(&*queue.vhost), &*queue.name));
+        let left = match &surveyed.shovel {
+            Err(reason) => Some(&**reason),
+            Ok(_) if is_known => None,
+            Ok(_) if !selection.contains(queue) => Some("--only excludes it"),
+            Ok(_) => is_refused.then_some("its definition is refused"),
+        };
+        PlannedQueue {
+            queue,
+            backlog: surveyed.gauge.backlog,
+            consumers: surveyed.gauge.consumers,
+            left,
+            surveyed,
+        }
+    });
+    planned.collect()
+}
+
+fn check_plan(
+    options: &StartOptions,
+    planned: &[PlannedQueue<'_>],
+    notes: &[DefinitionNote],
+    own: &ServerStatus,
+) -> Result<(), CommandFailure> {
+    let moved = || planned.iter().filter(|it| it.left.is_none());
+    let problems = moved().filter_map(|it| {
+        let problem = shown_text(it.surveyed.problem.as_ref()?);
+        Some(format!("{}: {problem}", it.queue))
+    });
+    let headline = "nothing was changed, since these cannot be moved";
+    refuse_if_any(headline, &Vec::from_iter(problems))?;
+    if options.force {
+        return Ok(());
+    }
+    let bytes = moved().map(|it| it.surveyed.gauge.backlog_bytes);
+    let bytes = bytes.fold(0, u64::saturating_add);
+    let checked = check_refused(notes).and_then(|()| check_disk(bytes, own));
+    checked.map_err(|text| format!("{text}\nnothing was changed; --force starts anyway").into())
+}
+
+fn check_disk(backlog_bytes: u64, own: &ServerStatus) -> Result<(), String> {
+    let free = own.disk_free_bytes.unwrap_or(u64::MAX);
+    match free.saturating_sub(own.disk_free_limit_bytes) {
+        room if room >= backlog_bytes => Ok(()),
+        room => Err(format!(
+            "the backlog has {backlog_bytes} bytes, but the disk has room for {room}"
+        )),
+    }
+}
+
+/// The parameter that moves a queue, unless it stays.
+fn shovel(
+    planned: &PlannedQueue<'_>,
+    url: &SourceUrl,
+    earlier: Option<&Migration>,
+    options: &StartOptions,
+) -> Option<Value> {
+    let PlannedQueue {
+        queue, surveyed, ..
+    } = *planned;
+    let definition = (surveyed.shovel.as_ref().ok()).filter(|_| planned.left.is_none())?;
+    let source = url.to_string();
+    let (name, record) = match earlier.and_then(|it| it.moves.get(queue)) {
+        Some(it) => (
+            it.shovel.clone(),
+            MoveRecord {
+                source,
+                ..it.record.clone()
+            },
+        ),
+        None => {
+            let record = MoveRecord {
+                source,
+                name: queue.name.clone(),
+                only: options.only.clone(),
+                baseline: MoveBaseline::of(&surveyed.gauge),
+                detail: surveyed.detail.clone(),
+            };
+            (moves::shovel_name(&queue.name), record)
+        }
+    };
+    let value = moves::completed(definition.clone(), &record);
+    Some(json!({ "vhost": queue.vhost, "component": "shovel", "name": name, "value": value }))
+}
+
+fn print_plan(queues: &[PlannedQueue<'_>], remarks: &[String]) {
+    let mut lines = vec![row(&["vhost", "queue", "backlog", "consumers", "messages"])];
+    lines.extend(queues.iter().map(|it| {
+        let (backlog, consumers) = (shown(&to_json(&it.backlog)), it.consumers.to_string());
+        let fate = (it.left).map_or("move".to_owned(), |reason| format!("stay: {reason}"));
+        row(&[&it.queue.vhost, &it.queue.name, &backlog, &consumers, &fate])
+    }));
+    table_below(&lines);
+    say!("");
+    for remark in remarks {
+        say!("{}", shown_text(remark));
+    }
+}
+
+/// Fails if a link cannot connect. The server goes on trying.
+fn await_links(server: &ServerOptions, survey: &SourceSurvey) -> Result<(), CommandFailure> {
+    let started = Instant::now();
+    loop {
+        let mut moves = Migration::read(server)?.moves;
+        moves.retain(|name, it| {
+            let is_down = matches!(it.state, BridgeState::Retrying | BridgeState::Stopped);
+            let is_new = matches!(it.state, BridgeState::Idle | BridgeState::Starting);
+            survey.moves.contains_key(name) && (is_down || is_new)
+        });
+        let is_decided = moves.values().all(|it| it.reason.is_some());
+        if is_decided || started.elapsed() >= CONNECT_MAX {
+            let lines = moves.iter();
+            let lines = lines.map(|(name, it)| format!("{name}: {}", it.state_with_reason()));
+            let headline = "the migration has begun, but these queues do not move yet; the server \
+                            retries, and `start` can be repeated with --from";
+            return refuse_if_any(headline, &Vec::from_iter(lines));
+        }
+        sleep(POLL / 5);
+    }
+}

@@ -1,0 +1,232 @@
+"""`troika migrate` takes over a peer: a second Troika, or RabbitMQ (see `bridge_brokers`)."""
+
+import contextlib
+import json
+import os
+import threading
+import time
+
+import pika
+from bridge_brokers import PASSWORD, PERSISTENT, USER, Rabbitmq, with_brokers
+from scenario import run
+
+os.environ["TROIKA_SOURCE_PASSWORD"] = PASSWORD
+VHOST = "eu/shop 1"
+VHOST_PATH = "eu%2Fshop%201"
+LONG_NAME = "l" * 255
+
+
+def url(broker, login=USER):
+    return f"http://{login}@127.0.0.1:{broker.management}"
+
+
+def migrate(here, *words, code=0):
+    done = here.run(here.s.args["troika"], "migrate", *words, *here.place)
+    here.s.equal(code, done.returncode, f"troika migrate {words[0]}: {done.stdout} {done.stderr}")
+    return done.stderr if code else done.stdout
+
+
+def refused(here, reason, *words, code=1):
+    said = migrate(here, *words, code=code)
+    here.s.check(reason in said, f"{reason!r} is not in {said!r}")
+
+
+def cutover(peer, *words):
+    return ["cutover", *words] if isinstance(peer, Rabbitmq) else ["cutover", "--idle", "0", *words]
+
+
+def by_name(output):
+    return {queue["name"]: queue for queue in json.loads(output)["queues"]}
+
+
+def states(here):
+    return {queue["state"] for queue in by_name(migrate(here, "status", "--json")).values()}
+
+
+def await_sample(s, peer, queue, messages):
+    def is_sampled():
+        time.sleep(0.1)
+        return peer.http("GET", f"queues/%2F/{queue}")[1].get("messages") == messages
+
+    s.until(f"a sample of {queue}", 60, is_sampled)
+
+
+def numbers(count):
+    return [str(number).encode() for number in range(count)]
+
+
+def read_stream(broker, stream, wanted):
+    """The numbers from its beginning until all that are wanted were seen."""
+    numbers = []
+    with broker.channel() as channel:
+        channel.basic_qos(prefetch_count=1000)
+        for method, _, body in channel.consume(stream, arguments={"x-stream-offset": "first"}, inactivity_timeout=30):
+            broker.s.check(method is not None, f"{len(wanted)} messages are missing in {stream}")
+            channel.basic_ack(method.delivery_tag)
+            numbers.append(int(body))
+            wanted.discard(numbers[-1])
+            if not wanted:
+                return numbers
+
+
+def refusals(s, here, peer):
+    refused(here, "no administrator", "start", url(peer))
+    for broker in (here, peer):
+        broker.put(f"users/{USER}", password=PASSWORD, tags="administrator")
+    refused(here, "password is wrong", "start", url(peer, f"{USER}:{PASSWORD}x"))
+    refused(here, "is this broker", "start", url(here), "--from", f"amqp://127.0.0.1:{peer.amqp}")
+    refused(here, "port of this broker", "start", url(peer), "--from", f"amqp://localhost:{here.amqp}")
+    refused(here, "without user", "start", url(peer), "--from", peer.uri(), code=2)
+    refused(here, "--mirror is not supported", "start", url(peer), "--mirror", code=2)
+    refused(here, "regular expression", "start", url(peer), "--only", "(", code=2)
+    refused(here, "no migration", "cutover")
+    peer.put(f"vhosts/{VHOST_PATH}")
+    peer.declare("far", VHOST)
+    refused(here, f'"far" in {VHOST}: user "{USER}" lacks the read permission', "start", url(peer))
+    peer.put(f"permissions/{VHOST_PATH}/{USER}", configure="", write="", read="^far$")
+    s.equal(404, here.http("GET", f"vhosts/{VHOST_PATH}")[0], "a vhost after a refused start")
+    s.ok("a wrong start is refused, and changes nothing")
+
+
+class Publisher(threading.Thread):
+    """Publishes numbers to the exchange `load` of the present broker, and notes those that are confirmed."""
+
+    def __init__(self, broker):
+        super().__init__(daemon=True)
+        self.broker, self.next, self.confirmed = broker, 0, []
+        self.start()
+
+    def run(self):
+        while broker := self.broker:
+            with contextlib.suppress(pika.exceptions.AMQPError, OSError), broker.channel() as channel:
+                channel.tx_select()
+                while self.broker is broker:
+                    batch = range(self.next, self.next + 50)
+                    self.next = batch.stop
+                    for number in batch:
+                        channel.basic_publish("load", "", str(number).encode(), PERSISTENT)
+                    channel.tx_commit()
+                    self.confirmed.extend(batch)
+                    time.sleep(0.02)
+            time.sleep(0.1)
+
+    def await_more(self, s, count):
+        goal = len(self.confirmed) + count
+        s.until("the publisher", 60, lambda: len(self.confirmed) >= goal, lambda: len(self.confirmed))
+
+
+def prepare(s, peer):
+    for queue in ("plain", "copied", LONG_NAME, "classic"):
+        peer.declare(queue)
+    peer.declare("quorum", x_queue_type="quorum")
+    peer.declare("stream", x_queue_type="stream")
+    with peer.channel() as channel:
+        channel.queue_declare("fleeting", durable=True, auto_delete=True)
+        channel.exchange_declare("shop", "topic", durable=True)
+        channel.exchange_declare("load", "fanout", durable=True)
+        for queue in ("plain", "fleeting"):
+            channel.queue_bind(queue, "shop", "#")
+        for queue in ("classic", "quorum", "stream"):
+            channel.queue_bind(queue, "load")
+    headers = {"CC": ["copied"], "n": [1, "x"]}
+    sent = pika.BasicProperties(delivery_mode=2, priority=3, correlation_id="c", headers=headers)
+    peer.publish("order.new", numbers(100), "shop", sent)
+    peer.publish(LONG_NAME, numbers(3))
+    peer.publish("far", numbers(5), vhost=VHOST)
+    peer.put("policies/%2F/limit", pattern="^plain$", definition={"max-length": 1000})
+    shovel = {"src-uri": "amqp://", "src-queue": "copied", "dest-uri": "amqp://", "dest-queue": "plain"}
+    peer.put("parameters/shovel/%2F/theirs", value=shovel)
+    await_sample(s, peer, "plain", 100)
+    return sent
+
+
+def takeover(s, here, peer):
+    sent = prepare(s, peer)
+    planned = by_name(migrate(here, "start", url(peer), "--dry-run", "--json"))
+    s.equal(100, planned["plain"]["backlog"], "the backlog in a dry run")
+    s.equal(["fleeting"], [name for name, queue in planned.items() if queue["left"]], "the queues that stay")
+    s.equal((None, 100), (here.ready("plain"), peer.ready("plain")), "both queues after a dry run")
+    s.ok("a dry run only reads")
+
+    scale = 20_000 if isinstance(peer, Rabbitmq) else 200
+    publisher = Publisher(peer)
+    publisher.await_more(s, scale)
+    migrate(here, "start", url(peer))
+    for broker in (here, peer):
+        with broker.killed():
+            pass
+        publisher.await_more(s, scale // 4)
+    s.until("all links", 90, lambda: states(here) == {"running"})
+    s.check("time left" in migrate(here, "status"), "the table of the status")
+    refused(here, "has not drained", "cutover", "--timeout", "0")
+    s.ok("the migration goes on under load, after a crash of each broker")
+
+    publisher.broker = here
+    publisher.await_more(s, scale // 4)
+    checked = by_name(migrate(here, *cutover(peer, "--json")))
+    publisher.broker = None
+    publisher.join()
+    s.equal((100, "equal"), (checked["plain"]["moved"], checked["plain"]["check"]), "a count from before the crash")
+    for queue in ("classic", "quorum"):
+        arrived = [int(body) for body in here.bodies(queue)]
+        s.equal(set(), set(publisher.confirmed) - set(arrived), f"the messages missing in {queue}")
+        s.equal(0, peer.ready(queue), f"the rest of {queue} at the source")
+        repeated = len(arrived) - len(set(arrived))
+        s.ok(f"{queue}: all {len(publisher.confirmed)} messages have arrived, {repeated} twice; {checked[queue]}")
+    streamed = read_stream(here, "stream", set(publisher.confirmed))
+    s.equal(len(set(streamed)), len(streamed), "the messages of the stream, without and with repeats")
+    again = by_name(migrate(here, "start", url(peer), "--dry-run", "--json"))
+    s.equal("the stream here has messages already", again["stream"]["left"], "a second copy")
+    s.ok(f"stream: all have arrived once; {checked['stream']}")
+
+    taken = here.take("plain")
+    s.equal(numbers(100), [body for _, _, body in taken], "the order")
+    s.equal({("shop", "order.new")}, {(it.exchange, it.routing_key) for it, _, _ in taken}, "exchange and key")
+    s.equal(vars(sent), vars(taken[0][1]), "the properties")
+    lengths = [here.ready(queue) for queue in ("copied", LONG_NAME, "fleeting")]
+    s.equal([0, 3, None, 5], [*lengths, here.ready("far", VHOST)], "the other queues")
+    s.equal(100, peer.ready("fleeting"), "the auto-delete queue at the source")
+    s.equal("limit", here.http("GET", "queues/%2F/plain")[1]["policy"], "the policy")
+    bridges = [(it["name"], it["state"]) for it in json.loads(here.bridge("list", "--json"))]
+    s.equal([("theirs", "paused")], bridges, "the bridges after the cutover")
+    s.ok("messages keep exchange, key and order, and the source's shovel is paused")
+
+
+def missing(s, here, peer):
+    peer.declare("lossy", x_max_length=5, x_overflow="reject-publish")
+    peer.publish("lossy", numbers(5))
+    await_sample(s, peer, "lossy", 5)
+    # The HTTP port speaks no AMQP.
+    wrong = f"amqp://127.0.0.1:{peer.management}"
+    refused(here, "do not move yet", "start", url(peer), "--only", "^lossy", "--from", wrong)
+    refused(here, "under way", "start", url(here))
+    peer.take("lossy", 2)
+    peer.declare("lossy-new")
+    refused(here, '"lossy-new" in /', *cutover(peer))
+    here.publish("lossy", numbers(4))
+    migrate(here, "start", url(peer), "--only", "^lossy", "--from", f"amqp://127.0.0.1:{peer.amqp}")
+    here.await_link("migrate:lossy", "blocked")
+    refused(here, "blocked", *cutover(peer, "--timeout", "0"))
+    here.take("lossy", 4)
+    refused(here, "did not arrive", *cutover(peer))
+    lossy = by_name(migrate(here, *cutover(peer, "--force", "--json")))["lossy"]
+    s.equal((3, "missing", 2), (lossy["moved"], lossy["check"], lossy["difference"]), "the check")
+    s.ok("a cutover notices new queues, a full queue and missing messages")
+
+
+def aborts(s, here, peer):
+    peer.declare("undecided")
+    for words, lengths in [([], (10, 0)), (["--back"], (0, 20))]:
+        before = here.ready("undecided") or 0
+        peer.publish("undecided", numbers(10))
+        migrate(here, "start", url(peer), "--only", "^undecided$")
+        here.expect("undecided", before + 10)
+        migrate(here, "abort", *words)
+        refused(here, "no migration", "status")
+        here.expect("undecided", lengths[0])
+        peer.expect("undecided", lengths[1])
+    s.equal(numbers(10) * 2, peer.bodies("undecided"), "the messages that came back")
+    s.ok("an abort keeps the moved messages, or moves them back")
+
+
+run(with_brokers(refusals, takeover, missing, aborts))
