@@ -10,9 +10,9 @@ use std::fmt;
 
 use crate::client::OpenwireSender;
 use crate::{
-    BaseCommand, ConnectionInfo, JavaString, KeepAliveInfo, MessageDispatch, OpenwireCommand,
-    OpenwireDecoder, OpenwireIdentity, OpenwireLimits, OpenwireMalformed, RemoveInfo, ShutdownInfo,
-    Throwable, Unencodable, VERSION_MAX, WireFormatOptions, negotiate,
+    BaseCommand, ConnectionInfo, ConsumerInfo, JavaString, KeepAliveInfo, MessageDispatch,
+    OpenwireCommand, OpenwireDecoder, OpenwireIdentity, OpenwireLimits, OpenwireMalformed,
+    RemoveInfo, ShutdownInfo, Throwable, Unencodable, VERSION_MAX, WireFormatOptions, negotiate,
 };
 
 /// The longest silence of the broker. It may ask for less, down to [`SILENCE_MS_MIN`].
@@ -65,6 +65,8 @@ pub enum Incoming<'a> {
         result: Result<(), BrokerException>,
     },
     Dispatch(Box<MessageDispatch<'a>>),
+    /// The broker's durable subscriptions, which a `BrokerInfo` with `syncDurableSubs` asks for.
+    Subscriptions(Vec<ConsumerInfo>),
 }
 
 enum OutgoingPhase {
@@ -168,6 +170,11 @@ impl OpenWireClient {
             }
             OpenwireCommand::MessageDispatch(dispatch) if self.is_open() => {
                 return Ok(Incoming::Dispatch(Box::new(dispatch)));
+            }
+            OpenwireCommand::BrokerSubscriptionInfo(info) if self.is_open() => {
+                return Ok(Incoming::Subscriptions(
+                    info.subscription_infos.unwrap_or_default(),
+                ));
             }
             OpenwireCommand::ConnectionError(error) => {
                 let exception = BrokerException::of(error.exception.as_deref());

@@ -17,6 +17,7 @@ use gateway::dial::Endpoint;
 
 use crate::end::LinkFault;
 
+pub(crate) use self::openwire::SubscriptionTakeover;
 pub use self::openwire::{JmsDestination, OpenwireSource, OpenwireTarget};
 pub use bookmark::SourceIdentity;
 pub(crate) use bookmark::is_of_bookmark;

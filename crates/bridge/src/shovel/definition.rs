@@ -125,6 +125,7 @@ impl ShovelDefinition {
     fn check(&self) -> Result<(), String> {
         let (source, route) = (&self.source, self.target.route());
         self.check_other_ends()?;
+        self.check_jms_migration()?;
         if source.queue.is_none() && source.exchange.is_none() && source.topic.is_none() {
             return Err("Must specify 'src-exchange' or 'src-queue'".into());
         }

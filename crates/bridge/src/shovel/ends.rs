@@ -35,6 +35,10 @@ impl ShovelPlan {
             let peer = self.place(end, attempt).peer(cx).map_err(LinkFault)?;
             return Ok(Box::new(AmqpStreamSource::new(peer, identity.owner)));
         }
+        if let Some(migration) = self.definition.jms_migration() {
+            let (peer, namespace) = (self.peer(uri, cx)?, self.target_namespace(cx)?);
+            return Ok(migration.source(peer, jms_destination(end), identity, namespace));
+        }
         Ok(match (end.protocol, &end.topic) {
             (EndProtocol::Openwire, _) => Box::new(OpenwireSource::new(
                 self.peer(uri, cx)?,
@@ -91,6 +95,11 @@ impl ShovelPlan {
                 self.place(end, attempt).target(end.route(), cx)?
             }
         })
+    }
+
+    /// Of a migration, whose target is local.
+    pub(super) fn target_namespace(&self, cx: &Context<'_>) -> EndResult<NamespaceId> {
+        namespace(vhost_of(self.definition.target.uri(0)), cx)
     }
 
     fn place<'a>(&'a self, end: &'a EndDefinition, attempt: usize) -> EndPlace<'a> {

@@ -5,6 +5,7 @@
 
 mod definition;
 mod ends;
+mod jms_migration;
 pub(crate) mod keys;
 mod needs;
 mod other_ends;

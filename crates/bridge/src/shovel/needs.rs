@@ -9,7 +9,9 @@ use super::definition::{EndDefinition, ShovelDefinition};
 
 /// Checks the value of a shovel's parameter. An error quotes no URI.
 pub fn check(value: &Value) -> Result<BridgeNeeds, String> {
-    let ShovelDefinition { source, target, .. } = ShovelDefinition::parse(value)?;
+    let definition = ShovelDefinition::parse(value)?;
+    let subscribes = definition.jms_migration().is_some() && definition.source.topic.is_some();
+    let ShovelDefinition { source, target, .. } = definition;
     let read = (
         Action::Read,
         source
@@ -24,6 +26,10 @@ pub fn check(value: &Value) -> Result<BridgeNeeds, String> {
         let mut accesses = to_declare(end);
         if access.0 == Action::Write && end.topic.is_some() && !end.is_predeclared {
             accesses.push((Action::Configure, end.topic.clone()));
+        }
+        // The peer chooses the topic to which the local subscription is bound.
+        if subscribes {
+            accesses.push((Action::Read, None));
         }
         accesses.push(access);
         for vhost in end.local_vhosts() {

@@ -160,6 +160,10 @@ impl LinkPlan for ShovelPlan {
     }
 
     fn connected(&mut self, side: Side, calls: &mut Calls, cx: &mut Context<'_>) -> EndResult {
+        if let Some(migration) = self.definition.jms_migration() {
+            migration.prepare_target(self.target_namespace(cx)?, cx.topology, calls);
+            return Ok(());
+        }
         let end = self.end(side);
         if let Some(topic) = &end.topic {
             return prepare_topic(end, topic, self.attempts[side as usize], calls, cx);

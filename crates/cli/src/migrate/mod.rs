@@ -11,6 +11,7 @@
 //! Caveat: the server never reveals the source's password, so each verb that reads the source needs it again.
 
 mod abort;
+mod activemq;
 mod check;
 mod cutover;
 mod moves;

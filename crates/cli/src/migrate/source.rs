@@ -9,6 +9,7 @@ use api::definitions::DefinitionNote;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::activemq::ActivemqSource;
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove};
 use super::rabbitmq::RabbitmqSource;
@@ -26,7 +27,7 @@ pub(super) fn open(access: SourceAccess) -> Result<Box<dyn MigrationSource>, Com
     let refused = |product| Err(usage(format!("migration from {product} is not supported")));
     match &*access.url.scheme {
         "http" | "https" => Ok(Box::new(RabbitmqSource::new(access)?)),
-        "activemq" | "tcp" | "ssl" => refused("ActiveMQ"),
+        "activemq" | "activemqs" => Ok(Box::new(ActivemqSource::new(access)?)),
         "rocketmq" | "rocketmqs" => refused("RocketMQ"),
         _ => Err(usage(URL_FORM.to_owned())),
     }

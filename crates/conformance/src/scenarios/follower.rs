@@ -22,6 +22,7 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("bridge_dialling", "start their own servers"),
     ("networks.Networks", "start their own servers"),
     ("rocketmq.SeveralBrokers", "start their own servers"),
+    ("migration from ActiveMQ", "start their own servers"),
     ("shovels with OpenWire", "start their own servers"),
     ("amqp_migration", "starts its own servers"),
     ("differential http objects", ONE_NODE),

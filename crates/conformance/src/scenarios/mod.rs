@@ -426,6 +426,11 @@ fn by_subject() -> Vec<Case> {
         ..java("ends.ForeignEnds", "compile")
     });
     cases.push(Case {
+        name: "migration from ActiveMQ".into(),
+        setup: ServerSetup::Asked,
+        ..java("ends.Migration", "compile")
+    });
+    cases.push(Case {
         needs: &[ScenarioNeed::Tool(system::AMQP_TOOLS)],
         ..plain(ProgramLanguage::Python, "amqp_tools")
     });

@@ -51,6 +51,8 @@ fn every_program_on_disk_is_run() {
         "matrix.Texts".into(),
         "ends.Faults".into(),
         "ends.JmsClient".into(),
+        "ends.MigratedSubscriptions".into(),
+        "ends.MigrationBrokers".into(),
         "ends.OpenwireSteps".into(),
         "ends.Place".into(),
         "ends.RocketClient".into(),

@@ -10,12 +10,13 @@ use broker::command_batch::Command as Ask;
 use broker::event::CommandAnswer;
 use broker::id::{Durability, Millis, QueueId, SessionId, Token};
 use broker::refusal::Refusal;
-use broker::topology::{QueueSpec, TopologyChange, TopologyFact};
+use broker::topology::{BindingTarget, QueueSpec, TopologyChange, TopologyFact};
 use openwire::{DestinationInfo, DestinationKind};
 
 use super::advisory::Advisory;
 use super::connection::OpenwireScope;
 use super::destination::DestinationName;
+use super::names::{SUBSCRIPTION, queue_options};
 use super::policy::{DestinationPolicies, DestinationPolicy, RecoveryPolicy};
 use super::topics::KnownTopics;
 use crate::frontend::Protocol;
@@ -195,6 +196,17 @@ impl OpenwireScope<'_, '_> {
             && spec.namespace == self.cx.names.namespace()
         {
             self.apply_policy(*id);
+        }
+        // A migration creates subscriptions with the default options.
+        if let TopologyFact::Bound { binding, .. } = fact
+            && let BindingTarget::Queue(id) = binding.target
+            && let Some(queue) = self.cx.topology.queue_by_id(id)
+            && queue.spec.namespace == self.cx.names.namespace()
+            && queue.spec.name.starts_with(SUBSCRIPTION)
+            && !binding.arguments.is_empty()
+            && queue.spec.options == queue_options(&queue.spec.name)
+        {
+            self.apply_policy(id);
         }
         if self.shared.policy_steps.publishing {
             self.shared

@@ -103,6 +103,7 @@ mod stomp;
 mod subscription;
 mod subscription_recovery;
 mod system_usage;
+mod takeover;
 mod temporaries;
 mod token;
 mod topics;
@@ -131,6 +132,7 @@ pub use produce::message_group;
 pub use redelivery::{RedeliveryPlugin, RedeliveryPolicy};
 pub use settings::OpenwireSettings;
 pub use system_usage::SystemLimits;
+pub use takeover::{queue_declaration, subscription_changes};
 pub use virtual_destinations::routing_rules;
 
 use std::collections::BTreeSet;

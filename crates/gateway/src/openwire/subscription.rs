@@ -81,15 +81,6 @@ impl TopicSubscription {
                 "Cannot create a durable subscription for a temporary topic",
             ));
         }
-        let mut words = Vec::new();
-        words.push(u8::from(info.no_local));
-        for place in topics {
-            words.extend_from_slice(place.name.as_bytes());
-            words.push(b'\n');
-        }
-        if let Some(selector) = &info.selector {
-            words.extend_from_slice(selector.as_bytes());
-        }
         let queue = subscription_queue(&client.to_str(), &name.to_str());
         Ok(TopicSubscription {
             options: policies.durable_options(&queue, edges.iter().map(|(_, key)| &**key)),
@@ -98,7 +89,7 @@ impl TopicSubscription {
             owner: None,
             bindings: edges,
             filter,
-            arguments: words.into(),
+            arguments: binding_arguments(info, topics),
             recovers: info.retroactive,
         })
     }
@@ -258,6 +249,19 @@ impl OpenwireConnection {
         self.delete_queue(queue.into(), scope);
         Ok(CommandProgress::Retry)
     }
+}
+
+/// What a subscriber must repeat to resume a durable subscription.
+pub(super) fn binding_arguments(info: &ConsumerInfo, topics: &[DestinationName]) -> Arc<[u8]> {
+    let mut words = vec![u8::from(info.no_local)];
+    for place in topics {
+        words.extend_from_slice(place.name.as_bytes());
+        words.push(b'\n');
+    }
+    if let Some(selector) = &info.selector {
+        words.extend_from_slice(selector.as_bytes());
+    }
+    words.into()
 }
 
 /// The error if a subscription cannot be removed.

@@ -2,11 +2,13 @@
 
 mod connection;
 mod source;
+mod takeover;
 mod target;
 
 use openwire::Destination;
 
 pub use source::OpenwireSource;
+pub(crate) use takeover::SubscriptionTakeover;
 pub use target::OpenwireTarget;
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -39,20 +39,22 @@ struct UnsettledDispatch {
 }
 
 pub struct OpenwireSource {
-    connection: BrokerConnection,
+    pub(super) connection: BrokerConnection,
+    /// Among the consumers of a queue.
+    pub(crate) priority: i8,
     destination: JmsDestination,
     /// Client id and name of the subscription to a topic.
     subscription: Option<String>,
     /// The bridge has named the subscription itself, and removes it when it is deleted.
     owns_subscription: bool,
-    bookmark: BookmarkSession,
+    pub(super) bookmark: BookmarkSession,
     /// Sorted.
     stored_keys: Vec<DeduplicationKey>,
     consumer: ConsumerId,
     is_consuming: bool,
     is_paused: bool,
     held: BTreeMap<u64, UnsettledDispatch>,
-    taken: u64,
+    pub(super) taken: u64,
     acks: Vec<(UnsettledDispatch, AckType)>,
     /// The last acknowledgement, until it is answered.
     unanswered: Option<i32>,
@@ -71,6 +73,7 @@ impl OpenwireSource {
         let is_topic = matches!(destination, JmsDestination::Topic(_));
         OpenwireSource {
             connection: BrokerConnection::new(peer),
+            priority: 0,
             destination,
             owns_subscription: is_topic && subscription.is_none(),
             subscription: subscription.filter(|_| is_topic),
@@ -88,18 +91,60 @@ impl OpenwireSource {
     }
 
     fn consume(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let info = ConsumerInfo {
+            destination: Some(self.destination.to_wire()),
+            priority: self.priority,
+            subscription_name: self.subscription.as_deref().map(Into::into),
+            ..ConsumerInfo::default()
+        };
+        self.consume_as(info, cx)
+    }
+
+    pub(super) fn consume_as(
+        &mut self,
+        info: ConsumerInfo,
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult {
         self.consumer = self.connection.open().ids().consumer_id(1);
         let info = ConsumerInfo {
             consumer_id: Some(self.consumer.clone()),
-            destination: Some(self.destination.to_wire()),
             prefetch_size: cx.prefetch().min(PREFETCH_MAX).into(),
             dispatch_async: true,
-            subscription_name: self.subscription.as_deref().map(Into::into),
-            ..ConsumerInfo::default()
+            ..info
         };
         self.connection
             .request(OpenwireCommand::ConsumerInfo(info), cx)?;
         Ok(())
+    }
+
+    pub(super) fn handle(
+        &mut self,
+        incoming: Incoming<'_>,
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult {
+        match incoming {
+            Incoming::Nothing | Incoming::Subscriptions(_) => {}
+            Incoming::LoggedIn => self.consume(cx)?,
+            Incoming::Dispatch(dispatch) => self.take(*dispatch, cx)?,
+            Incoming::Answer { command_id, result } => {
+                result.map_err(|exception| self.connection.fault(exception))?;
+                self.unanswered.take_if(|last| *last == command_id);
+                self.is_consuming = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether it consumes, and the broker has answered the acknowledgements of all messages.
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.is_consuming && !self.is_paused && self.held.is_empty() && !self.is_settling()
+    }
+
+    /// Closes the connection of a source that holds no message. It may dial again.
+    pub(super) fn hang_up(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.connection.stop(cx);
+        cx.close(self.connection.session);
+        (self.connection.wire, self.is_consuming) = (None, false);
     }
 
     fn take(&mut self, dispatch: MessageDispatch<'_>, cx: &mut EndContext<'_, '_>) -> EndResult {
@@ -277,16 +322,7 @@ impl LinkEnd for OpenwireSource {
         let mut done = 0;
         while let Some((size, incoming)) = self.connection.read(&bytes[done..], cx)? {
             done += size;
-            match incoming {
-                Incoming::Nothing => {}
-                Incoming::LoggedIn => self.consume(cx)?,
-                Incoming::Dispatch(dispatch) => self.take(*dispatch, cx)?,
-                Incoming::Answer { command_id, result } => {
-                    result.map_err(|exception| self.connection.fault(exception))?;
-                    self.unanswered.take_if(|last| *last == command_id);
-                    self.is_consuming = true;
-                }
-            }
+            self.handle(incoming, cx)?;
         }
         Ok(done)
     }

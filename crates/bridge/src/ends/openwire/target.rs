@@ -161,7 +161,7 @@ impl LinkEnd for OpenwireTarget {
         while let Some((size, incoming)) = self.connection.read(&bytes[done..], cx)? {
             done += size;
             match incoming {
-                Incoming::Nothing | Incoming::Dispatch(_) => {}
+                Incoming::Nothing | Incoming::Dispatch(_) | Incoming::Subscriptions(_) => {}
                 Incoming::LoggedIn => {
                     self.producer = self.connection.open().ids().producer_id(1);
                     let info = ProducerInfo {

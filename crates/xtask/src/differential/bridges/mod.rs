@@ -1,5 +1,6 @@
 //! `cargo xtask differential bridges`: the scenarios of bridges between two Troikas, with an original as the peer.
 
+mod activemq_migration;
 mod foreign_ends;
 mod rabbitmq;
 
@@ -11,6 +12,7 @@ use crate::peers::brokers::troika_binary;
 pub fn run(only: &str, troika: Option<&Path>) -> Result<(), String> {
     let troika = troika_binary(troika)?;
     rabbitmq::run(only, &troika)?;
+    activemq_migration::run(only, &troika)?;
     foreign_ends::run(
         only,
         &std::path::absolute(troika).map_err(|error| error.to_string())?,

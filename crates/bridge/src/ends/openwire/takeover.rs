@@ -1,0 +1,296 @@
+//! Takes over a durable subscription of ActiveMQ: creates it here, and empties it there.
+//!
+//! ActiveMQ deletes the backlog if a subscriber names another topic, selector or noLocal than the last one. Its
+//! MBeans do not show the noLocal of an offline subscription. So the source logs in with the client id, which locks
+//! the subscriber out, and asks for the list that network bridges get with `syncDurableSubs`.
+//!
+//! A client id has one connection at a time. The links of a client with several subscriptions take turns.
+
+use broker::command_batch::Command;
+use broker::event::Event;
+use broker::id::{Millis, NamespaceId, SessionId, Token};
+use gateway::openwire::subscription_changes;
+use openwire::outgoing::Incoming;
+use openwire::{BrokerInfo, ConsumerInfo, JavaString, OpenwireCommand};
+
+use super::source::OpenwireSource;
+use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
+use crate::end_context::EndContext;
+
+/// A turn ends after this time without a message, or after [`TURN_MS_MAX`].
+const IDLE_MS: u64 = 300;
+const TURN_MS_MAX: u64 = 10_000;
+/// The next login follows after one to three times this pause. ActiveMQ logs each one that it refuses.
+const PAUSE_MS: u64 = 1_000;
+/// Of the changes that create the subscription here.
+const CHANGE_TOKEN: Token = Token(0);
+/// ActiveMQ lists only the subscriptions of included topics.
+const LIST_PROPERTIES: &str = "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic://>]\n";
+const IN_USE: &str =
+    "the client id is connected to the source; the subscription moves when it is free";
+
+enum TurnPhase {
+    /// Until the list has arrived.
+    Connecting,
+    /// With the changes that are not durable yet.
+    Creating(Box<ConsumerInfo>, usize),
+    /// The only subscription of its client keeps the connection.
+    Keeping,
+    Consuming {
+        check_at: Millis,
+        until: Millis,
+        /// The source's count at the last check.
+        taken: u64,
+    },
+    /// It ignores further messages, which the broker keeps.
+    Leaving,
+    Pausing(Millis),
+}
+
+pub(crate) struct SubscriptionTakeover {
+    source: OpenwireSource,
+    client: String,
+    name: String,
+    /// The subscription's queue in this broker.
+    queue: (NamespaceId, String),
+    phase: TurnPhase,
+    /// It stays ready between its turns.
+    state: EndState<'static>,
+    has_siblings: bool,
+    /// The request for the list.
+    question: Option<i32>,
+}
+
+impl SubscriptionTakeover {
+    pub fn new(
+        source: OpenwireSource,
+        client: String,
+        name: String,
+        queue: (NamespaceId, String),
+    ) -> SubscriptionTakeover {
+        SubscriptionTakeover {
+            source,
+            client,
+            name,
+            queue,
+            phase: TurnPhase::Connecting,
+            state: EndState::Starting,
+            has_siblings: false,
+            question: None,
+        }
+    }
+
+    fn ask_for_list(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let info = BrokerInfo {
+            network_connection: true,
+            network_properties: Some(LIST_PROPERTIES.into()),
+            ..BrokerInfo::of("ID:troika-migration", "troika-migration", "")
+        };
+        let connection = &mut self.source.connection;
+        self.question = Some(connection.request(OpenwireCommand::BrokerInfo(info), cx)?);
+        Ok(())
+    }
+
+    fn listed(&mut self, mut all: Vec<ConsumerInfo>, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let is = |text: &Option<JavaString>, wanted: &str| {
+            text.as_ref().is_some_and(|it| it.to_str() == wanted)
+        };
+        all.retain(|it| is(&it.client_id, &self.client));
+        self.has_siblings = all.len() > 1;
+        let Some(info) = (all.into_iter()).find(|it| is(&it.subscription_name, &self.name)) else {
+            return Err(self
+                .source
+                .connection
+                .fault("there is no such subscription"));
+        };
+        let (namespace, queue) = (self.queue.0, &self.queue.1);
+        let changes = subscription_changes(queue, &info, cx.cx.topology.scope(namespace));
+        let changes = changes.map_err(LinkFault)?;
+        self.phase = TurnPhase::Creating(Box::new(info), changes.len());
+        for change in changes {
+            let command = Command::change(CHANGE_TOKEN, namespace, change);
+            cx.cx.commands.push(self.source.bookmark.session, command);
+        }
+        self.consume_if_created(cx)
+    }
+
+    fn consume_if_created(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let TurnPhase::Creating(found, 0) = &mut self.phase else {
+            return Ok(());
+        };
+        let info = ConsumerInfo {
+            destination: found.destination.take(),
+            selector: found.selector.take(),
+            no_local: found.no_local,
+            subscription_name: found.subscription_name.take(),
+            ..ConsumerInfo::default()
+        };
+        self.phase = match self.has_siblings {
+            false => TurnPhase::Keeping,
+            true => TurnPhase::Consuming {
+                check_at: cx.cx.now.plus(IDLE_MS),
+                until: cx.cx.now.plus(TURN_MS_MAX),
+                taken: self.source.taken,
+            },
+        };
+        self.source.consume_as(info, cx)
+    }
+
+    fn handle(&mut self, incoming: Incoming<'_>, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let is_listed = !matches!(self.phase, TurnPhase::Connecting);
+        match incoming {
+            Incoming::LoggedIn => self.ask_for_list(cx),
+            Incoming::Subscriptions(all) if !is_listed => self.listed(all, cx),
+            Incoming::Answer { command_id, result } if Some(command_id) == self.question => {
+                let connection = &self.source.connection;
+                result.map_err(|exception| connection.fault(exception))?;
+                let text =
+                    "the broker does not list its subscriptions, as ActiveMQ does since 5.14";
+                is_listed
+                    .then_some(())
+                    .ok_or_else(|| connection.fault(text))
+            }
+            Incoming::Dispatch(_) if matches!(self.phase, TurnPhase::Leaving) => Ok(()),
+            other => self.source.handle(other, cx),
+        }
+    }
+
+    fn pause(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.source.hang_up(cx);
+        let pause_ms = PAUSE_MS + (cx.cx.entropy)() % (2 * PAUSE_MS);
+        (self.phase, self.question) = (TurnPhase::Pausing(cx.cx.now.plus(pause_ms)), None);
+    }
+
+    fn due(&self) -> Option<Millis> {
+        match self.phase {
+            TurnPhase::Consuming { check_at: at, .. } | TurnPhase::Pausing(at) => Some(at),
+            TurnPhase::Connecting
+            | TurnPhase::Creating(..)
+            | TurnPhase::Keeping
+            | TurnPhase::Leaving => None,
+        }
+    }
+}
+
+impl LinkEnd for SubscriptionTakeover {
+    fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.source.start(cx)
+    }
+
+    fn state(&self) -> EndState<'_> {
+        match self.source.state() {
+            EndState::Ready => EndState::Ready,
+            EndState::Starting | EndState::Blocked(_) => self.state,
+        }
+    }
+
+    fn event(&mut self, event: Event, cx: &mut EndContext<'_, '_>) -> EndResult {
+        if let (Event::Done { token, .. }, TurnPhase::Creating(_, left)) = (&event, &mut self.phase)
+            && *token == CHANGE_TOKEN
+        {
+            *left = left.saturating_sub(1);
+        }
+        // It fails if a change is refused.
+        self.source.event(event, cx)?;
+        self.consume_if_created(cx)
+    }
+
+    fn opened(&mut self, _: SessionId, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.source.connection.opened(Some(&self.client), cx);
+        Ok(())
+    }
+
+    fn received(
+        &mut self,
+        _: SessionId,
+        bytes: &[u8],
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult<usize> {
+        let mut done = 0;
+        loop {
+            match self.source.connection.read(&bytes[done..], cx) {
+                Ok(None) => return Ok(done),
+                Ok(Some((size, incoming))) => {
+                    done += size;
+                    self.handle(incoming, cx)?;
+                }
+                Err(fault) if fault.0.contains("InvalidClientIDException") => {
+                    if self.state != EndState::Ready {
+                        self.state = EndState::Blocked(IN_USE);
+                    }
+                    self.pause(cx);
+                    return Ok(bytes.len());
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        self.source.deadline().into_iter().chain(self.due()).min()
+    }
+
+    fn tick(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        let now = cx.cx.now;
+        if self.due().is_some_and(|due| due <= now) {
+            if let TurnPhase::Consuming {
+                check_at,
+                until,
+                taken,
+            } = &mut self.phase
+            {
+                let before = std::mem::replace(taken, self.source.taken);
+                // A full window also stops the messages.
+                let is_idle = before == *taken && self.source.is_at_rest();
+                *check_at = now.plus(IDLE_MS);
+                if is_idle || *until <= now {
+                    self.phase = TurnPhase::Leaving;
+                }
+            } else {
+                self.phase = TurnPhase::Connecting;
+                self.source.connection.dial(cx);
+            }
+        }
+        self.source.tick(cx)
+    }
+
+    fn time_skipped(&mut self, ms: u64) {
+        self.source.time_skipped(ms);
+    }
+
+    fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
+        self.source.finish(cx)?;
+        if matches!(self.phase, TurnPhase::Leaving) && self.source.is_at_rest() {
+            self.state = EndState::Ready;
+            self.pause(cx);
+        }
+        Ok(())
+    }
+
+    fn stop(&mut self, cx: &mut EndContext<'_, '_>) {
+        self.source.stop(cx);
+    }
+}
+
+impl Source for SubscriptionTakeover {
+    fn settle(
+        &mut self,
+        receipt: SourceReceipt,
+        outcome: SourceOutcome,
+        cx: &mut EndContext<'_, '_>,
+    ) {
+        self.source.settle(receipt, outcome, cx);
+    }
+
+    fn can_stage(&self) -> bool {
+        self.source.can_stage()
+    }
+
+    fn stage(&mut self, receipts: &[SourceReceipt], cx: &mut EndContext<'_, '_>) {
+        self.source.stage(receipts, cx);
+    }
+
+    fn is_settling(&self) -> bool {
+        self.source.is_settling()
+    }
+}

@@ -1,0 +1,115 @@
+//! The shovels with which `troika migrate` takes over the queues and durable subscriptions of ActiveMQ.
+//!
+//! `dest-queue` is created as a JMS client would create it. With `src-topic`, it is the queue of a subscription, and
+//! its name has the client id and the subscription's name.
+
+use broker::id::NamespaceId;
+use broker::topology::Topology;
+use gateway::openwire::{SubscriptionQueue, queue_declaration};
+
+use super::definition::{EndProtocol, ShovelDefinition};
+use crate::calls::Calls;
+use crate::end::Source;
+use crate::ends::{
+    JmsDestination, OpenwireSource, RemotePeer, SourceIdentity, SubscriptionTakeover,
+};
+
+/// That of ActiveMQ's own bridges with `decreaseNetworkConsumerPriority`. Consumers at the source come first.
+const PRIORITY: i8 = -5;
+
+pub(super) struct JmsMigration<'a> {
+    queue: &'a str,
+}
+
+impl ShovelDefinition {
+    pub(super) fn jms_migration(&self) -> Option<JmsMigration<'_>> {
+        let is_one = self.is_migration && self.source.protocol == EndProtocol::Openwire;
+        let queue = self.target.queue.as_deref().filter(|_| is_one)?;
+        Some(JmsMigration { queue })
+    }
+
+    pub(super) fn check_jms_migration(&self) -> Result<(), String> {
+        let is_wrong = |it: JmsMigration<'_>| {
+            it.subscription().is_some() != self.source.topic.is_some()
+                || self.consumer_tag.is_some()
+                || self.target.is_predeclared
+                || self.target.uris.len() > 1
+                || !self.target.queue_arguments.is_empty()
+        };
+        let text = "a migration from ActiveMQ declares its own 'dest-queue': that of a durable \
+                    subscription for 'src-topic', and another one for 'src-queue'";
+        match self.jms_migration().is_some_and(is_wrong) {
+            true => Err(text.into()),
+            false => Ok(()),
+        }
+    }
+}
+
+impl JmsMigration<'_> {
+    /// The client id and the name.
+    pub fn subscription(&self) -> Option<(String, String)> {
+        match SubscriptionQueue::of(self.queue)? {
+            SubscriptionQueue::Durable { client, name } => Some((client, name)),
+            SubscriptionQueue::Volatile => None,
+        }
+    }
+
+    /// `namespace` is that of the target.
+    pub fn source(
+        &self,
+        peer: RemotePeer,
+        destination: JmsDestination,
+        mut identity: SourceIdentity,
+        namespace: NamespaceId,
+    ) -> Box<dyn Source> {
+        // Another address of the source must not reset the bookmark, which has the count.
+        identity.source = "migration".into();
+        let subscription = self.subscription();
+        let name = subscription.as_ref().map(|(_, name)| name.clone());
+        let mut source = OpenwireSource::new(peer, destination, name, identity);
+        match subscription {
+            Some((client, name)) => {
+                let queue = (namespace, self.queue.to_owned());
+                Box::new(SubscriptionTakeover::new(source, client, name, queue))
+            }
+            None => {
+                source.priority = PRIORITY;
+                Box::new(source)
+            }
+        }
+    }
+
+    pub fn prepare_target(&self, namespace: NamespaceId, topology: &Topology, calls: &mut Calls) {
+        match queue_declaration(self.queue, topology.scope(namespace)) {
+            Some(change) => calls.change(namespace, change),
+            None => calls.ready(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::shovel::check;
+
+    #[test]
+    fn a_subscription_needs_its_queue_and_the_right_to_read_any_topic() {
+        let needs = |kind: &str, queue: &str| {
+            check(&json!({
+                "src-protocol": "openwire", "src-uri": "tcp://h", kind: "n",
+                "dest-uri": "amqp://", "dest-queue": queue, "migration": {},
+            }))
+        };
+        for (kind, queue) in [("src-topic", "q"), ("src-queue", "amq.sub.c.n")] {
+            assert!(needs(kind, queue).unwrap_err().contains("its own"));
+        }
+        for (kind, queue, reads_all) in [
+            ("src-queue", "q", false),
+            ("src-topic", "amq.sub.c.n", true),
+        ] {
+            let local = needs(kind, queue).unwrap().local;
+            assert_eq!(local.iter().any(|it| it.name.is_none()), reads_all);
+        }
+    }
+}

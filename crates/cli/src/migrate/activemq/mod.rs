@@ -1,0 +1,206 @@
+//! ActiveMQ as the source of a migration: each queue and each durable subscription is moved into its namesake.
+//!
+//! The server creates them as their JMS clients would, so nothing is imported. Users, rights and policies come from
+//! `activemq.xml`.
+//!
+//! - `jolokia`: the HTTP API. `inventory`: what the broker holds. `place`: the OpenWire port.
+//!
+//! Caveat: a queue or subscription without an MBean is not seen.
+
+mod inventory;
+mod jolokia;
+mod place;
+
+use std::collections::BTreeMap;
+use std::thread::sleep;
+
+use api::answer::SettingRow;
+use api::question;
+use serde_json::{Value, json};
+use terminal::say::complain;
+
+use super::POLL;
+use super::check::CountCheck;
+use super::moves::{Migration, QueueMove, local_uri};
+use super::source::{
+    MigrationSource, MoveName, SourceGauge, SourceMeasure, SourceSurvey, SurveyRequest,
+    SurveyedMove,
+};
+use super::url::SourceAccess;
+use crate::ServerOptions;
+use crate::failure::CommandFailure;
+use crate::output::count;
+use crate::remote::usage;
+use inventory::{BrokerInventory, HeldDestination};
+use jolokia::JolokiaClient;
+use place::OpenwirePlace;
+
+/// The counters are current. A producer must merely have paused for this long.
+const IDLE_S: u64 = 5;
+const VHOST_SETTING: &str = "listeners.openwire_vhost";
+const NOT_CARRIED_OVER: &str = "not carried over: users and policies, which activemq.file provides; \
+                                open and prepared transactions, temporary destinations, the owners \
+                                of message groups, and the messages of non-durable subscribers";
+
+pub(super) struct ActivemqSource {
+    api: JolokiaClient,
+}
+
+impl ActivemqSource {
+    pub fn new(access: SourceAccess) -> Result<ActivemqSource, CommandFailure> {
+        let api = JolokiaClient::new(access)?;
+        Ok(ActivemqSource { api })
+    }
+
+    /// A queue that is moved into itself never drains.
+    fn openwire_place(
+        &self,
+        broker: &BrokerInventory,
+        request: &SurveyRequest<'_>,
+    ) -> Result<OpenwirePlace, CommandFailure> {
+        let earlier = request.earlier.and_then(|it| it.moves.values().next());
+        let earlier = earlier.and_then(|it| it.definition["src-uri"].as_str());
+        let place = match request.from {
+            Some(uri) => OpenwirePlace::given(uri)?,
+            None => {
+                OpenwirePlace::found(earlier, &self.api.access.url, &broker.transport_connectors)?
+            }
+        };
+        let is_own_port = |port| request.own.listeners.iter().any(|it| it.port == port);
+        if broker.broker_id.ends_with(&request.own.node) {
+            Err(self.api.failure("it is this broker"))
+        } else if place.local_port().is_some_and(is_own_port) {
+            let text = "its OpenWire port is a port of this broker: give the source's with --from";
+            Err(self.api.failure(text))
+        } else {
+            Ok(place)
+        }
+    }
+}
+
+impl MigrationSource for ActivemqSource {
+    fn survey(&self, request: &SurveyRequest<'_>) -> Result<SourceSurvey, CommandFailure> {
+        if request.is_mirror {
+            let text = "--mirror is not supported for ActiveMQ: a migration empties its queues";
+            return Err(usage(text.to_owned()));
+        }
+        let broker = BrokerInventory::read(&self.api)?;
+        if !broker.statistics_enabled {
+            let text = "it counts no messages: set enableStatistics=\"true\"";
+            return Err(self.api.failure(text));
+        }
+        let place = self.openwire_place(&broker, request)?;
+        let (uri, vhost) = (
+            place.exposed_uri(&self.api.access)?,
+            jms_vhost(request.server)?,
+        );
+        let held = broker.destinations(&self.api, true)?;
+        let moves = held.into_iter().map(|(name, it)| {
+            let vhost = vhost.clone();
+            let name = MoveName { vhost, name };
+            let surveyed = SurveyedMove {
+                gauge: it.gauge,
+                shovel: shovel(&name, &it, &uri),
+                problem: None,
+                detail: json!({ "has_selector": it.has_selector }),
+            };
+            (name, surveyed)
+        });
+        let (scheduled, mut remarks) = (broker.scheduled(&self.api)?, Vec::new());
+        remarks.push(NOT_CARRIED_OVER.to_owned());
+        remarks.extend(left_schedules(scheduled.repeating));
+        if scheduled.once > 0 {
+            let due = count(scheduled.once, "scheduled message");
+            remarks.push(format!("moved when due: {due}"));
+        }
+        Ok(SourceSurvey {
+            product: format!("ActiveMQ {}", broker.broker_version),
+            definitions: json!({ "queues": [] }),
+            notes: Vec::new(),
+            moves: moves.collect(),
+            remarks,
+        })
+    }
+
+    fn measure(
+        &self,
+        migration: &Migration,
+        _: &ServerOptions,
+    ) -> Result<SourceMeasure, CommandFailure> {
+        let broker = BrokerInventory::read(&self.api)?;
+        let mut held = broker.destinations(&self.api, false)?;
+        let moved = || migration.moves.keys();
+        // The MBean of a subscription is replaced whenever a link connects or leaves.
+        if moved().any(|it| !held.contains_key(&it.name)) {
+            sleep(POLL / 5);
+            held.extend(BrokerInventory::read(&self.api)?.destinations(&self.api, false)?);
+        }
+        let is_drained =
+            moved().all(|name| (held.get(&name.name)).is_none_or(|it| it.gauge.backlog == Some(0)));
+        let mut obstacles = Vec::new();
+        // The list of all jobs is expensive for the source.
+        if is_drained && let due @ 1.. = broker.scheduled(&self.api)?.once {
+            let due = count(due, "scheduled message");
+            obstacles.push(format!("the source has {due}"));
+        }
+        let vhost = moved().next().map_or("", |it| &it.vhost);
+        let gauges = held.into_iter().map(|(name, it)| {
+            let vhost = vhost.to_owned();
+            (MoveName { vhost, name }, it.gauge)
+        });
+        Ok(SourceMeasure {
+            gauges: BTreeMap::from_iter(gauges),
+            obstacles,
+        })
+    }
+
+    fn lag_s(&self) -> u64 {
+        IDLE_S
+    }
+
+    fn check(&self, it: &QueueMove, gauge: Option<&SourceGauge>) -> CountCheck {
+        let mut baseline = it.record.baseline;
+        // After a restart, the backlog includes the messages that the selector does not match.
+        if it.record.detail["has_selector"] == true {
+            baseline.backlog = 0;
+        }
+        CountCheck::of(it.moved, baseline, gauge)
+    }
+
+    fn hand_over(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
+        let scheduled = BrokerInventory::read(&self.api)?.scheduled(&self.api)?;
+        if let Some(line) = left_schedules(scheduled.repeating) {
+            complain(format_args!("warning: {line}"));
+        }
+        Ok(())
+    }
+}
+
+fn left_schedules(repeating: u64) -> Option<String> {
+    let schedules = count(repeating, "repeating schedule");
+    (repeating > 0).then(|| format!("not carried over: {schedules}; send them to Troika again"))
+}
+
+fn jms_vhost(server: &ServerOptions) -> Result<String, CommandFailure> {
+    let settings = server.ask(&question::all::<SettingRow>())?.rows;
+    let found = settings.iter().find(|it| it.key == VHOST_SETTING);
+    let vhost = found.and_then(|it| it.value.as_str()).map(str::to_owned);
+    Ok(vhost.ok_or_else(|| format!("the server does not report {VHOST_SETTING}"))?)
+}
+
+fn shovel(queue: &MoveName, it: &HeldDestination, source_uri: &str) -> Result<Value, String> {
+    if let Some(reason) = it.reason_to_leave {
+        return Err(reason.to_owned());
+    }
+    let (kind, name) = match &it.topic {
+        Some(topic) => ("src-topic", topic),
+        None => ("src-queue", &queue.name),
+    };
+    Ok(json!({
+        "src-protocol": "openwire",
+        "src-uri": source_uri,
+        kind: name,
+        "dest-uri": local_uri(&queue.vhost),
+        "dest-queue": queue.name,
+    }))
+}

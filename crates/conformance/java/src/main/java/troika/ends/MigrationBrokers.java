@@ -1,0 +1,154 @@
+package troika.ends;
+
+import static troika.ends.Servers.PASSWORD;
+import static troika.ends.Servers.USER;
+import static troika.rocketmq.BrokerProcess.HOST;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import java.io.IOException;
+import java.net.Socket;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.stream.Stream;
+import troika.Scenario;
+import troika.rocketmq.BrokerProcess;
+
+/** The two brokers of a migration, and {@code troika migrate}. */
+final class MigrationBrokers {
+  private static final int NEW = 7300;
+  private static final int OLD = 7400;
+  /** The port of Jolokia follows that of OpenWire. */
+  private static final int API = 1;
+
+  final boolean isOriginal;
+  final BrokerProcess here;
+  final BrokerProcess old;
+  final String url;
+  private final Scenario s;
+  private final StringBuilder printed = new StringBuilder();
+
+  MigrationBrokers(Scenario s) throws IOException {
+    this.s = s;
+    isOriginal = !s.arg("activemq", "").isEmpty();
+    here = troika("new", NEW, "jms");
+    old = isOriginal ? activemq() : troika("old", OLD, "/");
+    url = "activemq://" + (isOriginal ? "admin" : USER) + "@" + HOST + ":" + (OLD + API);
+  }
+
+  String ownUrl() {
+    return "activemq://" + USER + ":" + PASSWORD + "@" + HOST + ":" + (NEW + API);
+  }
+
+  private BrokerProcess troika(String name, int port, String vhost) throws IOException {
+    BrokerProcess made = BrokerProcess.of(name, HOST, port,
+        List.of(s.arg("troika"), "serve", "--config", "troika.toml", "--data-dir", "data"));
+    Files.writeString(made.dir.resolve("troika.toml"), """
+        [[users]]
+        name = "%s"
+        password = "%s"
+        tags = ["administrator"]
+        [[activemq.policies]]
+        topic = "ranked"
+        prioritized_messages = true
+        [listeners]
+        bind = "%s"
+        openwire = %d
+        activemq_api = %d
+        openwire_vhost = "%s"
+        amqp = 0
+        nameserver = 0
+        remoting = 0
+        management = 0
+        metrics = 0
+        """.formatted(USER, PASSWORD, HOST, port, port + API, vhost));
+    return made;
+  }
+
+  /** With the files of its distribution, a scheduler, and a user that Jolokia does not have. */
+  private BrokerProcess activemq() throws IOException {
+    String home = s.arg("activemq");
+    BrokerProcess made = BrokerProcess.of("old", HOST, OLD, List.of("java", "-XX:TieredStopAtLevel=1",
+        "-XX:+UseSerialGC", "-Xmx512m", "-Dactivemq.home=" + home, "-Dactivemq.base=.", "-Dactivemq.conf=conf",
+        "-Dactivemq.data=data", "-Djolokia.conf=file:conf/jolokia-access.xml", "-Djava.io.tmpdir=.",
+        "-jar", home + "/bin/activemq.jar", "start", "xbean:file:conf/activemq.xml"));
+    Path conf = Files.createDirectories(made.dir.resolve("conf"));
+    try (Stream<Path> files = Files.list(Path.of(home, "conf"))) {
+      for (Path file : files.toList()) {
+        Files.copy(file, conf.resolve(file.getFileName()));
+      }
+    }
+    edit(conf.resolve("jetty.xml"), "127\\.0\\.0\\.1", HOST);
+    edit(conf.resolve("jetty.xml"), "\"8161\"", "\"" + (OLD + API) + "\"");
+    edit(conf.resolve("activemq.xml"), "<broker ", "<broker schedulerSupport=\"true\" ");
+    edit(conf.resolve("activemq.xml"), "(?s)<transportConnectors>.*</transportConnectors>", """
+        <transportConnectors><transportConnector name="openwire" uri="tcp://%s"/></transportConnectors>
+        <plugins><simpleAuthenticationPlugin><users>
+          <authenticationUser username="%s" password="%s" groups="all"/>
+        </users></simpleAuthenticationPlugin></plugins>
+        """.formatted(made.address(), USER, PASSWORD));
+    return made;
+  }
+
+  private static void edit(Path file, String pattern, String replacement) throws IOException {
+    Files.writeString(file, Files.readString(file).replaceAll(pattern, replacement));
+  }
+
+  /** Returns when Jolokia answers. */
+  void startOld() throws Exception {
+    old.start(s);
+    s.await("the HTTP API of the source", 90, () -> {
+      try (Socket socket = new Socket(HOST, OLD + API)) {
+        return socket.isConnected();
+      } catch (IOException e) {
+        return false;
+      }
+    });
+  }
+
+  /** {@code start}, with the user of the source's clients. */
+  JsonNode start(String... options) throws Exception {
+    List<String> words = new ArrayList<>(List.of("start", url));
+    words.addAll(List.of(options));
+    if (isOriginal) {
+      words.addAll(List.of("--from", "tcp://" + USER + "@" + old.address()));
+    }
+    return migrate(words.toArray(String[]::new));
+  }
+
+  JsonNode migrate(String... words) throws Exception {
+    return new ObjectMapper().readTree(run(true, Stream.concat(Stream.of(words), Stream.of("--json"))));
+  }
+
+  void isRefused(String reason, String... words) throws Exception {
+    String said = run(false, Stream.of(words));
+    s.check(said.contains(reason), "expected " + reason + ", found " + said);
+  }
+
+  /** Returns the standard output after a success, and otherwise the error. */
+  private String run(boolean succeeds, Stream<String> words) throws Exception {
+    List<String> command = new ArrayList<>(List.of(s.arg("troika"), "migrate"));
+    words.forEach(command::add);
+    command.addAll(List.of("--data-dir", "data"));
+    Path errors = here.dir.resolve("errors");
+    ProcessBuilder builder = new ProcessBuilder(command).directory(here.dir.toFile()).redirectError(errors.toFile());
+    builder.environment().put("TROIKA_SOURCE_PASSWORD", isOriginal ? "admin" : PASSWORD);
+    if (isOriginal) {
+      builder.environment().put("TROIKA_OPENWIRE_PASSWORD", PASSWORD);
+    }
+    Process process = builder.start();
+    String said = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
+    boolean hasSucceeded = process.waitFor() == 0;
+    String complaint = Files.readString(errors);
+    printed.append(said).append(complaint);
+    s.equal(succeeds, hasSucceeded, "success of " + command.get(2) + ", which said " + complaint + said);
+    return succeeds ? said : complaint;
+  }
+
+  String printed() {
+    return printed.toString();
+  }
+}
