@@ -8,6 +8,7 @@ mod bridges;
 mod networks;
 mod outcomes;
 mod rocketmq;
+mod rocketmq_migration;
 mod same_xml;
 mod several_brokers;
 
@@ -21,13 +22,15 @@ use crate::root;
 pub const USAGE: &str =
     "       cargo xtask differential amqp|http|activemq [--record] [--only TEXT] [--troika FILE]
        cargo xtask differential amqp --random N [--seed S] [--troika FILE]
-       cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges|networks [--only TEXT] [--troika FILE]";
+       cargo xtask differential activemq-xml|rocketmq|several-brokers|bridges|networks [--only TEXT] [--troika FILE]
+       cargo xtask differential rocketmq-migration [--only VERSION] [--troika FILE]";
 
 pub const HELP: &str =
     "differential  compares Troika's answers with those of the real RabbitMQ, as root, ActiveMQ or RocketMQ
         activemq-xml starts both with the same activemq.xml, and compares what JMS and STOMP clients see
         rocketmq     compares what RocketMQ's clients and tools see, over remoting and gRPC
         several-brokers  kills two Troikas and Apache's broker in turn, while they serve one topic
+        rocketmq-migration  takes over two of Apache's masters under load, and compares messages and offsets
         bridges      runs bridges from and to the originals, and kills, pauses and blocks each side
         networks     the same for networks of brokers with ActiveMQ, as root
         --record     writes their answers to the scripts
@@ -52,6 +55,8 @@ enum ComparedApi {
     Bridges,
     /// ActiveMQ's networks of brokers.
     Networks,
+    /// `troika migrate` from RocketMQ.
+    RocketmqMigration,
 }
 
 /// The arguments of the Python program, and the binary to test.
@@ -73,6 +78,7 @@ impl DifferentialPlan {
             Some((&"several-brokers", rest)) => (ComparedApi::SeveralBrokers, rest),
             Some((&"bridges", rest)) => (ComparedApi::Bridges, rest),
             Some((&"networks", rest)) => (ComparedApi::Networks, rest),
+            Some((&"rocketmq-migration", rest)) => (ComparedApi::RocketmqMigration, rest),
             _ => return Err(USAGE.into()),
         };
         let mut plan = DifferentialPlan {
@@ -119,6 +125,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::ActivemqXml => return same_xml::run(only, troika),
         ComparedApi::Rocketmq => return rocketmq::run(only, troika),
         ComparedApi::SeveralBrokers => return several_brokers::run(only, troika),
+        ComparedApi::RocketmqMigration => return rocketmq_migration::run(only, troika),
         ComparedApi::Bridges => return bridges::run(only, troika),
         ComparedApi::Networks => return networks::run(only, troika),
         ComparedApi::Amqp | ComparedApi::Http => {
@@ -151,6 +158,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
         ComparedApi::ActivemqXml
         | ComparedApi::Rocketmq
         | ComparedApi::SeveralBrokers
+        | ComparedApi::RocketmqMigration
         | ComparedApi::Bridges
         | ComparedApi::Networks => {
             unreachable!("it has its own programs")

@@ -57,7 +57,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("grpc", &["remoting", "server"]),
-    ("cli", &["api", "config", "terminal"]),
+    ("cli", &["api", "config", "remoting", "terminal"]),
     ("rabbitmqctl", &["api", "cli", "config", "terminal"]),
     // The load generator is a client.
     (

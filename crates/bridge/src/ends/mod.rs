@@ -23,7 +23,7 @@ pub use bookmark::SourceIdentity;
 pub(crate) use bookmark::is_of_bookmark;
 pub use partitions::PartitionSource;
 pub(crate) use rocketmq::with_topic;
-pub use rocketmq::{RocketmqSource, RocketmqTarget};
+pub use rocketmq::{MirrorSource, MirrorTarget, RocketmqSource, RocketmqTarget};
 pub(crate) use stream::StreamOffset;
 
 /// A broker or a name server, and how to log in there.

@@ -4,8 +4,8 @@ use gateway::bridges::BridgeUri;
 use serde_json::Value;
 
 use super::keys::Keys;
-use super::other_ends;
 use super::properties::PublishProperties;
+use super::{mirror, other_ends};
 use crate::plan::LinkAckMode;
 use crate::route::TargetRoute;
 use crate::uris::amqp_uris;
@@ -82,6 +82,8 @@ pub(super) struct ShovelDefinition {
     pub properties: Option<PublishProperties>,
     pub adds_forward_headers: bool,
     pub adds_timestamp_header: bool,
+    /// See [`mirror`].
+    pub mirrored_brokers: Option<Vec<String>>,
     /// It has the key `migration`, in which `troika migrate` keeps its state.
     pub is_migration: bool,
 }
@@ -112,11 +114,13 @@ impl ShovelDefinition {
             properties: properties.transpose()?.filter(|it| !it.is_empty()),
             adds_forward_headers: keys.flag(forward_headers)?,
             adds_timestamp_header: keys.flag(timestamp_header)?,
+            mirrored_brokers: mirror::brokers(&mut keys)?,
             is_migration: (keys.typed("migration", "an object", Value::as_object)?).is_some(),
         };
         // They only protect the parameter from deletion.
         keys.flag("internal")?;
         keys.typed("internal_owner", "an object", Value::as_object)?;
+        definition.check_mirror(keys.value(prefetch).is_some())?;
         keys.finish()?;
         definition.check()?;
         Ok(definition)
@@ -135,7 +139,8 @@ impl ShovelDefinition {
         }
         let is_inward = source.local_vhosts().next().is_none()
             && self.target.local_vhosts().count() == self.target.uris.len();
-        if self.is_migration && !(is_inward && self.target.queue.is_some()) {
+        let is_mirror = self.mirrored_brokers.is_some();
+        if self.is_migration && !is_mirror && !(is_inward && self.target.queue.is_some()) {
             return Err("a migration has a remote source and a local 'dest-queue'".into());
         }
         let is_shared = |vhost| self.target.local_vhosts().any(|other| other == vhost);

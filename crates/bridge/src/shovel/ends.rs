@@ -14,8 +14,8 @@ use super::plan::ShovelPlan;
 use crate::calls::Calls;
 use crate::end::{EndResult, LinkFault, Source, Target};
 use crate::ends::{
-    JmsDestination, OpenwireSource, OpenwireTarget, PartitionSource, RemotePeer, RocketmqSource,
-    RocketmqTarget, SourceIdentity,
+    JmsDestination, MirrorSource, MirrorTarget, OpenwireSource, OpenwireTarget, PartitionSource,
+    RemotePeer, RocketmqSource, RocketmqTarget, SourceIdentity,
 };
 use crate::local::{LocalSource, LocalTarget, MigrationTarget};
 use crate::remote::AmqpStreamSource;
@@ -48,6 +48,14 @@ impl ShovelPlan {
             )),
             (EndProtocol::Rocketmq, topic) => {
                 let name_servers = self.name_servers(end, attempt, cx)?;
+                if let (Some(brokers), Some(topic)) = (&self.definition.mirrored_brokers, topic) {
+                    let topic = (self.mirror_namespace(cx)?, &**topic);
+                    return Ok(Box::new(MirrorSource::new(
+                        name_servers,
+                        topic,
+                        brokers.clone(),
+                    )));
+                }
                 Box::new(RocketmqSource::new(
                     name_servers,
                     topic.as_deref().unwrap_or_default(),
@@ -71,6 +79,9 @@ impl ShovelPlan {
         cx: &Context<'_>,
     ) -> EndResult<Box<dyn Target>> {
         let end = &self.definition.target;
+        if self.definition.mirrored_brokers.is_some() {
+            return Ok(Box::new(MirrorTarget));
+        }
         let uri = end.uri(attempt);
         if self.definition.is_migration {
             let (vhost, owner) = (vhost_of(uri), self.identity(cx)?.owner);
@@ -100,6 +111,21 @@ impl ShovelPlan {
     /// Of a migration, whose target is local.
     pub(super) fn target_namespace(&self, cx: &Context<'_>) -> EndResult<NamespaceId> {
         namespace(vhost_of(self.definition.target.uri(0)), cx)
+    }
+
+    /// Clients are refused by the shovels of their own virtual host only.
+    fn mirror_namespace(&self, cx: &Context<'_>) -> EndResult<NamespaceId> {
+        match self
+            .definition
+            .target
+            .local_vhosts()
+            .all(|it| it == self.vhost)
+        {
+            true => namespace(&self.vhost, cx),
+            false => Err(LinkFault::new(
+                "with dest-brokers, dest-uri names the vhost of the shovel",
+            )),
+        }
     }
 
     fn place<'a>(&'a self, end: &'a EndDefinition, attempt: usize) -> EndPlace<'a> {

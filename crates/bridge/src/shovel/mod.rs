@@ -7,6 +7,7 @@ mod definition;
 mod ends;
 mod jms_migration;
 pub(crate) mod keys;
+mod mirror;
 mod needs;
 mod other_ends;
 mod plan;

@@ -149,6 +149,13 @@ pub enum Command {
         token: Token,
         partition: PartitionId,
     },
+    /// Lets an empty partition continue at a later position; another one loses its messages. Answered when this is
+    /// durable: a message that is published before the answer may be lost, too. No part of a transaction.
+    StartPartition {
+        token: Token,
+        partition: PartitionId,
+        at: Position,
+    },
     /// Finds the first offset stored at or after a time, or the last one at or before it. Answered
     /// with [`CommandAnswer::Offset`](crate::event::CommandAnswer::Offset).
     OffsetAt {

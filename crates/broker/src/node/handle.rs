@@ -342,6 +342,11 @@ impl Node {
             Command::Bounds { token, partition } => {
                 self.reads().request_bounds(session, token, partition);
             }
+            Command::StartPartition {
+                token,
+                partition,
+                at,
+            } => self.start_partition((session, token), partition, at, context),
             Command::OffsetAt {
                 token,
                 partition,
@@ -545,7 +550,7 @@ impl Node {
         }
     }
 
-    fn has_partition(&self, partition: PartitionId) -> bool {
+    pub(super) fn has_partition(&self, partition: PartitionId) -> bool {
         self.planned
             .address_by_id(partition.address)
             .and_then(|address| address.spec.partitions_in(partition.broker_group()))

@@ -52,6 +52,7 @@ mod live;
 mod loads;
 mod offline;
 mod page_cache;
+mod partition_start;
 mod pending_barriers;
 mod pending_removals;
 mod policy_passes;
@@ -397,6 +398,7 @@ impl Node {
                 | Fact::Lease { .. }
                 | Fact::Producer { .. }
                 | Fact::Bookmark(_)
+                | Fact::Started { .. }
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
                 | Fact::Prepared { .. }

@@ -462,7 +462,7 @@ impl Shard {
                         self.cursors.remove(&key);
                     }
                 }
-                Fact::Topology(_) | Fact::Trimmed { .. } => {
+                Fact::Topology(_) | Fact::Trimmed { .. } | Fact::Started { .. } => {
                     self.dispatch.group_leases.applied(fact, &self.state);
                 }
                 Fact::Lease { .. }

@@ -181,6 +181,7 @@ impl TimerProgress {
                 | Fact::Returned { .. }
                 | Fact::Marked { .. }
                 | Fact::Trimmed { .. }
+                | Fact::Started { .. }
                 | Fact::Recalled(_)
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::options::EnforcedOptions;
-use super::{Fact, HolderKey, SettleReason, ShardState, TransactionDecision};
+use super::{Fact, HolderKey, IndexPages, SettleReason, ShardState, TransactionDecision};
 use crate::bookmark::BookmarkOwner;
 use crate::command_batch::{Destination, MessageHead};
 use crate::counters::StoredCounters;
@@ -104,6 +104,7 @@ impl ShardState {
                 | Fact::Fired { .. }
                 | Fact::Rescheduled { .. }
                 | Fact::Trimmed { .. }
+                | Fact::Started { .. }
                 | Fact::Recalled(_)
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }
@@ -273,6 +274,14 @@ impl ShardState {
                     .settle_range(state.first..below, &mut self.freed);
                 state.first = state.first.max(below);
                 self.trim_leases(*partition, below);
+            }
+            Fact::Started { partition, at } => {
+                let state = self.partitions.entry(*partition).or_default();
+                if *at > state.pages.next() {
+                    applied.trimmed += state.pages.settle_range(state.first..*at, &mut self.freed);
+                    (state.pages, state.first) = (IndexPages::starting_at(*at), *at);
+                    self.trim_leases(*partition, *at);
+                }
             }
             Fact::Cursor {
                 group,

@@ -56,6 +56,11 @@ pub enum Fact {
         partition: PartitionId,
         below: Position,
     },
+    /// The partition drops its messages, and continues at this position. No effect unless that is beyond its end.
+    Started {
+        partition: PartitionId,
+        at: Position,
+    },
     /// It voids the leases of the group in the partition.
     Cursor {
         group: ConsumerGroupId,
@@ -185,6 +190,7 @@ impl Fact {
             | Fact::Marked { .. }
             | Fact::Fired { .. }
             | Fact::Trimmed { .. }
+            | Fact::Started { .. }
             | Fact::Recalled(_)
             | Fact::Cursor { .. }
             | Fact::Lease { .. }

@@ -268,6 +268,7 @@ impl ShardState {
                 | Fact::Branched { .. }
                 | Fact::Finished { .. }
                 | Fact::Trimmed { .. }
+                | Fact::Started { .. }
                 | Fact::Recalled(_)
                 | Fact::Cursor { .. }
                 | Fact::Lease { .. }

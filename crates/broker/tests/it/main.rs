@@ -20,6 +20,7 @@ mod machine_version;
 mod messages;
 mod model;
 mod operator_jobs;
+mod partition_start;
 mod recalls;
 mod removals;
 mod render;

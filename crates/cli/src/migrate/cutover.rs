@@ -25,7 +25,7 @@ const REMINDER: Duration = Duration::from_secs(30);
 #[derive(Args)]
 pub struct CutoverOptions {
     /// How long the source must be empty and get no message; at least twice its statistics interval
-    /// [default: 12 for RabbitMQ]
+    /// [default: 12 for RabbitMQ, 5 for ActiveMQ, 6 for RocketMQ]
     #[arg(long, value_name = "SECONDS")]
     idle: Option<u64>,
     /// Fail if the source has not drained after this time [default: wait]
@@ -37,6 +37,9 @@ pub struct CutoverOptions {
     /// Do not insist on the queues that are not being moved, such as new ones
     #[arg(long)]
     partial: bool,
+    /// Do not wait for scheduled messages, nor for RocketMQ's retries and transactions; they stay at the source
+    #[arg(long)]
+    leave_delayed: bool,
     #[command(flatten)]
     brokers: Brokers,
 }
@@ -115,6 +118,12 @@ fn await_drained(
     loop {
         let measure = source.measure(&migration, server)?;
         let (queues, mut obstacles) = (measure.gauges, measure.obstacles);
+        obstacles.extend(
+            measure
+                .delayed
+                .into_iter()
+                .filter(|_| !options.leave_delayed),
+        );
         migration = Migration::read(server)?;
         if !options.partial {
             check_complete(&migration, &queues)?;

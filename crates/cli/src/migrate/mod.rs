@@ -16,6 +16,7 @@ mod check;
 mod cutover;
 mod moves;
 mod rabbitmq;
+mod rocketmq;
 mod source;
 mod start;
 mod status;

@@ -13,22 +13,23 @@ use super::activemq::ActivemqSource;
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove};
 use super::rabbitmq::RabbitmqSource;
+use super::rocketmq::RocketmqMigration;
 use super::url::SourceAccess;
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::shown_text;
 use crate::remote::usage;
 
-pub(super) const URL_FORM: &str = "the source is the URL of RabbitMQ's management API, with an \
-                                   administrator: http://USER@HOST:15672";
+pub(super) const URL_FORM: &str = "the source is http://USER@HOST:15672 for RabbitMQ, \
+                                   activemq://USER@HOST:8161 for ActiveMQ, or \
+                                   rocketmq://HOST:9876 for RocketMQ";
 
 /// Chooses the product. It connects to nothing, and asks for no password.
 pub(super) fn open(access: SourceAccess) -> Result<Box<dyn MigrationSource>, CommandFailure> {
-    let refused = |product| Err(usage(format!("migration from {product} is not supported")));
     match &*access.url.scheme {
         "http" | "https" => Ok(Box::new(RabbitmqSource::new(access)?)),
         "activemq" | "activemqs" => Ok(Box::new(ActivemqSource::new(access)?)),
-        "rocketmq" | "rocketmqs" => refused("RocketMQ"),
+        "rocketmq" | "rocketmqs" => Ok(Box::new(RocketmqMigration::new(access)?)),
         _ => Err(usage(URL_FORM.to_owned())),
     }
 }
@@ -127,6 +128,8 @@ pub(super) struct SourceMeasure {
     pub gauges: BTreeMap<MoveName, SourceGauge>,
     /// Further reasons for a cutover to wait, such as delayed messages.
     pub obstacles: Vec<String>,
+    /// The same for messages that `--leave-delayed` gives up.
+    pub delayed: Vec<String>,
 }
 
 /// The numbers of one queue at the source.

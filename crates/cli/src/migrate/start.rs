@@ -29,9 +29,11 @@ const CONNECT_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Args)]
 pub struct StartOptions {
-    /// RabbitMQ's management API with an administrator, such as `http://admin@old:15672`
+    /// The old broker, with an administrator
     ///
-    /// The password is that of the URL or of $TROIKA_SOURCE_PASSWORD, or is asked for.
+    /// RabbitMQ's management API is `http://admin@old:15672`, ActiveMQ's Jolokia `activemq://admin@old:8161`, and a
+    /// name server of RocketMQ `rocketmq://ACCESS-KEY@old:9876`. The password is that of the URL or of
+    /// $TROIKA_SOURCE_PASSWORD, or is asked for.
     url: String,
     /// Where the server reaches the source's messages, such as `amqp://old:5672` [default: the URL's host]
     #[arg(long, value_name = "URI")]
@@ -150,7 +152,7 @@ fn planned_queues<'a>(
     let refused = notes
         .iter()
         .filter(|it| it.outcome == DefinitionOutcome::Refused);
-    let refused = refused.filter(|it| it.category == "queues");
+    let refused = refused.filter(|it| ["queues", "topics"].contains(&&*it.category));
     let refused: BTreeSet<_> = refused.map(|it| (it.vhost.as_deref(), &*it.name)).collect();
     let planned = survey.moves.iter().map(|(queue, surveyed)| {
         let is_known = earlier.is_some_and(|it| it.moves.contains_key(queue));

@@ -21,6 +21,7 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
     ("amqp_federation", "start their own servers"),
     ("bridge_dialling", "start their own servers"),
     ("networks.Networks", "start their own servers"),
+    ("rocketmq.Migration", "start their own servers"),
     ("rocketmq.SeveralBrokers", "start their own servers"),
     ("migration from ActiveMQ", "start their own servers"),
     ("shovels with OpenWire", "start their own servers"),

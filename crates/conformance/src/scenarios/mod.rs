@@ -414,10 +414,12 @@ fn by_subject() -> Vec<Case> {
         is_long: true,
         ..plain(ProgramLanguage::Python, "amqp_shovel_rounds")
     });
-    cases.push(Case {
-        setup: ServerSetup::Asked,
-        ..java("rocketmq.SeveralBrokers", "rocketmq-5.3")
-    });
+    for program in ["rocketmq.SeveralBrokers", "rocketmq.Migration"] {
+        cases.push(Case {
+            setup: ServerSetup::Asked,
+            ..java(program, "rocketmq-5.3")
+        });
+    }
     // Only this set has the clients of all three protocols.
     cases.push(Case {
         name: "shovels with OpenWire and RocketMQ".into(),

@@ -7,6 +7,8 @@ use broker::topology::{Action, Topology};
 use super::BridgeUri;
 
 pub const SHOVEL: &str = "shovel";
+/// The key of a shovel that fills its `dest-topic` with the offsets of the source.
+pub const MIRROR_KEY: &str = "dest-brokers";
 pub const UPSTREAM: &str = "federation-upstream";
 pub const UPSTREAM_SET: &str = "federation-upstream-set";
 /// A reserved component of the default namespace. It has a parameter for each paused network connector.

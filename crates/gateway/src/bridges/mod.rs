@@ -9,7 +9,8 @@ mod status;
 mod uri;
 
 pub use definition::{
-    BridgeNeeds, LocalAccess, PAUSED_NETWORKS, SHOVEL, UPSTREAM, UPSTREAM_SET, is_network_paused,
+    BridgeNeeds, LocalAccess, MIRROR_KEY, PAUSED_NETWORKS, SHOVEL, UPSTREAM, UPSTREAM_SET,
+    is_network_paused,
 };
 pub use status::{
     EndStatus, LinkCounters, LinkId, LinkKind, LinkOrder, LinkState, LinkStatus, OrderOutcome,

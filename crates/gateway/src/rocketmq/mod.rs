@@ -73,6 +73,7 @@ mod locks;
 mod lookup;
 mod memberships;
 mod message;
+mod mirrored;
 mod offset;
 mod open_connections;
 mod operated;

@@ -49,6 +49,7 @@ impl RocketmqCoordinator {
             );
             return Err(RocketmqError::invalid(request.responder.version, remark).into());
         }
+        self.tools.mirrored.check_writable(&header.topic)?;
         if partitions.ordered {
             self.tools.check_ordered_send(broker_group)?;
         }

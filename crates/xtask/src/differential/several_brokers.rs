@@ -24,39 +24,49 @@ const ROUNDS: [(&str, &str, bool); 4] = [
 
 /// `only` chooses the rounds that have it in their name.
 pub fn run(only: &str, troika: Option<&Path>) -> Result<(), String> {
-    let troika = std::path::absolute(troika_binary(troika)?).map_err(|error| error.to_string())?;
+    let troika = troika_binary(troika)?;
+    for (version, names, is_compressed) in ROUNDS {
+        let name = format!("RocketMQ {version}, name server of {names}");
+        if name.contains(only) {
+            println!("{name}");
+            let arguments = vec![
+                format!("names={names}"),
+                format!("compressed={is_compressed}"),
+            ];
+            play_alone("rocketmq.SeveralBrokers", arguments, version, &troika)?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs a Java program that starts Troika and this version of Apache's servers itself.
+pub(super) fn play_alone(
+    program: &'static str,
+    mut arguments: Vec<String>,
+    version: &str,
+    troika: &Path,
+) -> Result<(), String> {
     for need in ProgramLanguage::Java.prerequisites(SET) {
         need.installed()?;
     }
-    for (version, names, is_compressed) in ROUNDS {
-        let name = format!("RocketMQ {version}, name server of {names}");
-        if !name.contains(only) {
-            continue;
-        }
-        println!("{name}");
-        let jars = apache_jars(version)?;
-        let dir = std::env::temp_dir().join(format!("troika-brokers-{}", std::process::id()));
-        fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-        let result = play(ProgramLaunch {
-            language: ProgramLanguage::Java,
-            program: "rocketmq.SeveralBrokers",
-            set: SET,
-            arguments: vec![
-                format!("troika={}", troika.display()),
-                format!("apache={}", jars.display()),
-                format!("names={names}"),
-                format!("compressed={is_compressed}"),
-            ],
-            ports: ServerPorts::free(),
-            standby: None,
-            network: None,
-            run: "",
-            dir: &dir,
-        });
-        let removed = fs::remove_dir_all(&dir);
-        result.and(removed.map_err(|error| format!("{}: {error}", dir.display())))?;
-    }
-    Ok(())
+    let troika = std::path::absolute(troika).map_err(|error| error.to_string())?;
+    arguments.push(format!("troika={}", troika.display()));
+    arguments.push(format!("apache={}", apache_jars(version)?.display()));
+    let dir = std::env::temp_dir().join(format!("troika-brokers-{}", std::process::id()));
+    fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    let result = play(ProgramLaunch {
+        language: ProgramLanguage::Java,
+        program,
+        set: SET,
+        arguments,
+        ports: ServerPorts::free(),
+        standby: None,
+        network: None,
+        run: "",
+        dir: &dir,
+    });
+    let removed = fs::remove_dir_all(&dir);
+    result.and(removed.map_err(|error| format!("{}: {error}", dir.display())))
 }
 
 pub(super) fn play(launch: ProgramLaunch<'_>) -> Result<(), String> {

@@ -218,6 +218,10 @@ impl<T> TopicBrokers<T> {
         called.map_err(|error| self.fault(broker, error))
     }
 
+    pub fn is_master(&self, session: SessionId) -> bool {
+        self.broker_of(session).is_some()
+    }
+
     pub fn is_connected(&self, broker: usize) -> bool {
         self.brokers[broker]
             .connection

@@ -5,9 +5,11 @@
 
 mod brokers;
 mod message;
+mod mirror;
 mod source;
 mod target;
 
 pub(crate) use message::with_topic;
+pub use mirror::{MirrorSource, MirrorTarget};
 pub use source::RocketmqSource;
 pub use target::RocketmqTarget;

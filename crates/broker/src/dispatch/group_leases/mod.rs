@@ -126,7 +126,7 @@ impl GroupLeases {
 
     /// Follows the facts that end leases without a decision here.
     pub fn applied(&mut self, fact: &Fact, state: &ShardState) {
-        if let Fact::Trimmed { partition, .. } = fact
+        if let Fact::Trimmed { partition, .. } | Fact::Started { partition, .. } = fact
             && let Some((_, first)) = state.partition(*partition)
         {
             self.table.trim(*partition, first);

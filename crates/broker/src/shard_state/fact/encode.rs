@@ -40,6 +40,7 @@ const LEASES_ENDED: u8 = 54;
 const LEASES_PASSED: u8 = 55;
 const RECALLED: u8 = 59;
 const BOOKMARK: u8 = 60;
+const STARTED: u8 = 61;
 
 impl Fact {
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -108,6 +109,11 @@ impl Fact {
             Fact::Recalled(mark) => {
                 out.put_u8(RECALLED);
                 mark.encode(out);
+            }
+            Fact::Started { partition, at } => {
+                out.put_u8(STARTED);
+                put_partition(out, *partition);
+                out.put_number(at.0);
             }
             Fact::Trimmed { partition, below } => {
                 out.put_u8(TRIMMED);
@@ -235,6 +241,10 @@ impl Fact {
                 }
             }
             RECALLED => Fact::Recalled(RecallMark::decode(reader)?),
+            STARTED => Fact::Started {
+                partition: partition(reader)?,
+                at: Position(reader.number()?),
+            },
             TRIMMED => Fact::Trimmed {
                 partition: partition(reader)?,
                 below: Position(reader.number()?),

@@ -87,6 +87,13 @@ fn facts_keep_their_bytes() {
             "05020308",
         ),
         (
+            Fact::Started {
+                partition,
+                at: Position(8),
+            },
+            "3d020308",
+        ),
+        (
             Fact::Cursor {
                 group: ConsumerGroupId(1),
                 partition,

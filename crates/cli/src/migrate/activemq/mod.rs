@@ -137,11 +137,11 @@ impl MigrationSource for ActivemqSource {
         }
         let is_drained =
             moved().all(|name| (held.get(&name.name)).is_none_or(|it| it.gauge.backlog == Some(0)));
-        let mut obstacles = Vec::new();
+        let mut delayed = Vec::new();
         // The list of all jobs is expensive for the source.
         if is_drained && let due @ 1.. = broker.scheduled(&self.api)?.once {
             let due = count(due, "scheduled message");
-            obstacles.push(format!("the source has {due}"));
+            delayed.push(format!("the source has {due}"));
         }
         let vhost = moved().next().map_or("", |it| &it.vhost);
         let gauges = held.into_iter().map(|(name, it)| {
@@ -150,7 +150,8 @@ impl MigrationSource for ActivemqSource {
         });
         Ok(SourceMeasure {
             gauges: BTreeMap::from_iter(gauges),
-            obstacles,
+            obstacles: Vec::new(),
+            delayed,
         })
     }
 

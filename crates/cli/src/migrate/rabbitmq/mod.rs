@@ -203,6 +203,7 @@ impl MigrationSource for RabbitmqSource {
         Ok(SourceMeasure {
             obstacles: obstacles.collect(),
             gauges: gauges.collect(),
+            delayed: Vec::new(),
         })
     }
 

@@ -15,6 +15,7 @@ use crate::frontend::Context;
 use crate::rocketmq::coordinator::RocketmqCoordinator;
 use crate::rocketmq::creation::{ChangeWaiter, Prerequisite};
 use crate::rocketmq::error::RocketmqError;
+use crate::rocketmq::mirrored::MirroredTopics;
 use crate::rocketmq::settings::RocketmqSettings;
 use crate::rocketmq::topic::{READ, WRITE};
 
@@ -27,6 +28,7 @@ pub struct ToolState {
     permissions: BTreeMap<BrokerGroup, u32>,
     /// The groups whose routes have no write permission.
     wiped: BTreeSet<BrokerGroup>,
+    pub mirrored: MirroredTopics,
     /// The topics that each consumer group may not read.
     pub(super) forbidden: BTreeMap<ConsumerGroupId, BTreeSet<Box<str>>>,
 }
@@ -106,6 +108,7 @@ impl RocketmqCoordinator {
     #[cold]
     fn read_tool_state(&mut self, cx: &mut Context<'_>) {
         self.tools.is_loaded = true;
+        self.tools.mirrored = MirroredTopics::read(cx.names);
         let topology = cx.topology;
         if topology.parameter(changed_settings::PARAMETER).is_some() {
             self.apply_changed_settings(cx);
@@ -116,6 +119,7 @@ impl RocketmqCoordinator {
     }
 
     pub fn update_tool_state(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+        self.tools.mirrored.update(fact, cx.names);
         match fact {
             _ if !self.tools.is_loaded => {}
             TopologyFact::ParameterSet { name, .. } | TopologyFact::ParameterRemoved { name }

@@ -33,6 +33,11 @@ public final class BrokerProcess {
   /** With port 0, the broker or the name server gets any port. */
   static BrokerProcess troika(Scenario s, String name, int remoting, int nameserver, String settings)
       throws IOException {
+    return troika(s, name, name, remoting, nameserver, settings);
+  }
+
+  static BrokerProcess troika(Scenario s, String name, String broker, int remoting, int nameserver, String settings)
+      throws IOException {
     BrokerProcess made = new BrokerProcess(name, remoting == 0 ? nameserver : remoting);
     Files.writeString(made.dir.resolve("troika.toml"), """
         broker.name = "%s"
@@ -46,7 +51,7 @@ public final class BrokerProcess {
         management = 0
         metrics = 0
         activemq_api = 0
-        """.formatted(name, settings, HOST, remoting, nameserver));
+        """.formatted(broker, settings, HOST, remoting, nameserver));
     made.command.addAll(List.of(s.arg("troika"), "serve", "--config", "troika.toml", "--data-dir", "data"));
     return made;
   }

@@ -1,0 +1,174 @@
+//! One queue of the source with its partition, and the rules that keep their offsets equal.
+
+use broker::id::PartitionId;
+use broker::record::Record;
+use gateway::language::StoredLanguage;
+use remoting::header::pull::PullMessageResponse;
+use remoting::message::RemotingRecord;
+
+pub(super) const NOT_A_COPY: &str =
+    "its partition here has a message that is no copy: delete the topic here, and start again";
+
+/// What identifies a message at its source: offset, physical offset, store time and checksum.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct SourceStamp(i64, i64, i64, i64);
+
+impl SourceStamp {
+    fn of(native: &[u8]) -> Option<SourceStamp> {
+        let (it, _) = RemotingRecord::decode(native).ok()?;
+        Some(SourceStamp(
+            it.queue_offset,
+            it.physical_offset,
+            it.store_timestamp,
+            it.body_crc.into(),
+        ))
+    }
+}
+
+/// The offsets in the answer to a pull.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PulledRange {
+    /// The source's oldest one.
+    pub min: u64,
+    /// Where the source says to continue.
+    pub next: u64,
+}
+
+pub(super) struct MirroredQueue {
+    pub broker: usize,
+    pub partition: PartitionId,
+    /// The bounds of the partition, as far as they are durable.
+    pub first: u64,
+    pub next: u64,
+    /// The end of the queue at the last pull.
+    pub end: u64,
+    /// Messages from `next` on that are being stored.
+    pub unstored: usize,
+    /// Where the partition is being started.
+    pub starts_at: u64,
+    pub is_catching_up: bool,
+    /// Of the partition's last message at the start.
+    last: Option<SourceStamp>,
+}
+
+impl MirroredQueue {
+    pub fn new(broker: usize, partition: PartitionId) -> MirroredQueue {
+        MirroredQueue {
+            broker,
+            partition,
+            first: 0,
+            next: 0,
+            end: 0,
+            unstored: 0,
+            starts_at: 0,
+            is_catching_up: false,
+            last: None,
+        }
+    }
+
+    pub fn last_offset(&self) -> Option<u64> {
+        (self.first < self.next).then(|| self.next - 1)
+    }
+
+    /// Takes the partition's last message. A copy has its offset in its record, and a client's message has 0.
+    pub fn read_last(&mut self, record: Option<Record<'_>>) -> Result<(), &'static str> {
+        let record = record.filter(|it| StoredLanguage::of(it) == StoredLanguage::Rocketmq);
+        let stamp = record.and_then(|it| SourceStamp::of(it.native));
+        self.last = stamp.filter(|it| u64::try_from(it.0).ok() == self.last_offset());
+        self.last.map(drop).ok_or(NOT_A_COPY)
+    }
+
+    /// Takes the records that the source has from the last copied offset on.
+    pub fn compare_last(&self, records: &[u8]) -> Result<(), String> {
+        match (self.last, SourceStamp::of(records)) {
+            (Some(ours), Some(theirs)) if ours.0 == theirs.0 && ours != theirs => Err(format!(
+                "the source has another message at offset {} than its partition here: delete the topic here, \
+                 and start again",
+                ours.0
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    pub fn measure(&mut self, header: &PullMessageResponse) -> Result<PulledRange, String> {
+        if header.offset_delta.is_some() {
+            return Err("static topics are not supported".into());
+        }
+        let [min, next, end] = [
+            header.min_offset,
+            header.next_begin_offset,
+            header.max_offset,
+        ]
+        .map(|offset| offset.max(0).unsigned_abs());
+        if end < self.next {
+            return Err(format!(
+                "it ends at offset {end}, but its partition here at {}",
+                self.next
+            ));
+        }
+        self.end = end;
+        let next = next.min(end);
+        Ok(PulledRange { min, next })
+    }
+
+    /// Whether the partition must start anew, because the source continues at `offset`. That drops its messages, so
+    /// the source must have deleted them, too.
+    pub fn must_start_at(&self, offset: u64, range: PulledRange) -> Result<bool, String> {
+        if offset <= self.next {
+            Ok(false)
+        } else if self.first == self.next || range.min >= self.next {
+            Ok(true)
+        } else {
+            Err(format!(
+                "the source has no messages from offset {} to {offset}, but older ones",
+                self.next
+            ))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use broker::id::AddressId;
+
+    use super::*;
+
+    fn queue(first: u64, next: u64) -> MirroredQueue {
+        let partition = PartitionId {
+            address: AddressId(1),
+            number: 0,
+        };
+        MirroredQueue {
+            first,
+            next,
+            ..MirroredQueue::new(0, partition)
+        }
+    }
+
+    #[test]
+    fn only_messages_that_the_source_has_deleted_are_dropped() {
+        for (case, (first, next), min, offset, starts) in [
+            ("no gap", (5, 9), 5, 9, Some(false)),
+            ("the first pull", (0, 0), 70, 70, Some(true)),
+            ("files are being deleted", (0, 0), 0, 70, Some(true)),
+            ("overtaken by retention", (5, 9), 20, 20, Some(true)),
+            ("a gap in the middle", (5, 9), 8, 20, None),
+        ] {
+            let found = queue(first, next).must_start_at(offset, PulledRange { min, next: offset });
+            assert_eq!(found.ok(), starts, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_source_that_has_lost_its_last_messages_is_refused() {
+        let header = |max_offset| PullMessageResponse {
+            max_offset,
+            next_begin_offset: i64::MAX,
+            ..PullMessageResponse::default()
+        };
+        assert_eq!(queue(0, 9).measure(&header(9)).unwrap().next, 9);
+        for end in [8, -1] {
+            assert!(queue(0, 9).measure(&header(end)).is_err());
+        }
+    }
+}

@@ -1,0 +1,249 @@
+//! Reads the topics, groups and offsets of all masters that a name server lists.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use remoting::RequestCode;
+use remoting::body::{
+    ClusterInfo, ConsumerOffsets, DelayOffsets, KvTable, SubscriptionGroupConfig,
+    SubscriptionGroupWrapper, TopicConfig, TopicConfigAndMapping, TopicStatsTable, from_slice,
+};
+use remoting::header::Header;
+use remoting::header::offset::{OffsetResponse, QueueOfTopic};
+use remoting::header::topic::Topic;
+use remoting::json::{JsonLimits, JsonValue};
+use remoting::outgoing::AccessKeys;
+
+use super::client::{RemotingPeer, no_fields};
+use crate::output::{count, shown_text};
+
+pub(super) const RETRY_PREFIX: &str = "%RETRY%";
+const READ: i32 = 4;
+const MASTER: i64 = 0;
+const MASTERS_MAX: usize = 256;
+const DELAY_LEVELS_MAX: usize = 1024;
+/// A topic with more is refused at its import.
+const QUEUES_MAX: i32 = 16_384;
+const SCHEDULE: &str = "SCHEDULE_TOPIC_XXXX";
+const HALF: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
+const HALF_GROUP: &str = "CID_RMQ_SYS_TRANS";
+
+/// Topics and groups that every broker has for itself.
+const OWN_PREFIXES: [&str; 4] = ["rmq_sys_", "RMQ_SYS_", "CID_RMQ_SYS_", "CID_ONS"];
+const OWN_NAMES: [&str; 11] = [
+    "TBW102",
+    SCHEDULE,
+    "BenchmarkTest",
+    "CHECKPOINT_TOPIC",
+    "OFFSET_MOVED_EVENT",
+    "SELF_TEST_TOPIC",
+    "TRANS_CHECK_MAX_TIME_TOPIC",
+    "TOOLS_CONSUMER",
+    "FILTERSRV_CONSUMER",
+    "SELF_TEST_C_GROUP",
+    "CID_SYS_RMQ_TRANS",
+];
+
+/// By queue id.
+pub(super) type QueueOffsets = BTreeMap<u32, u64>;
+
+pub(super) struct MasterTopic {
+    pub config: TopicConfig,
+    pub is_static: bool,
+    /// The offsets of the stored messages, by queue id.
+    pub queues: BTreeMap<u32, Range<u64>>,
+    /// By group.
+    pub cursors: BTreeMap<String, QueueOffsets>,
+}
+
+impl MasterTopic {
+    /// Whether a pull can get all of its messages.
+    pub fn is_readable(&self) -> bool {
+        let read = self.config.read_queue_nums.max(0).unsigned_abs();
+        let mut hidden = self.queues.range(read..);
+        self.config.perm & READ != 0 && read > 0 && hidden.all(|(_, it)| it.is_empty())
+    }
+}
+
+/// What one master has, without its own topics and groups.
+pub(super) struct MasterState {
+    pub version: String,
+    pub log_bytes: u64,
+    pub topics: BTreeMap<String, MasterTopic>,
+    pub groups: BTreeMap<String, SubscriptionGroupConfig>,
+    pub has_forbidden_topics: bool,
+    /// The messages that are not in their topic yet, in words.
+    pub delayed: Vec<String>,
+}
+
+/// By broker name.
+pub(super) fn read_masters(
+    name_server: &str,
+    keys: Option<&AccessKeys>,
+) -> Result<BTreeMap<String, MasterState>, String> {
+    let mut peer = RemotingPeer::connect("the name server", name_server, keys.cloned())?;
+    let cluster: ClusterInfo = peer.body(RequestCode::GetBrokerClusterInfo, &no_fields())?;
+    if !(1..=MASTERS_MAX).contains(&cluster.broker_addr_table.len()) {
+        let listed = cluster.broker_addr_table.len();
+        return Err(format!("the name server lists {listed} brokers"));
+    }
+    let mut own = BTreeSet::from_iter(cluster.broker_addr_table.keys().cloned());
+    for name in cluster.cluster_addr_table.keys() {
+        own.extend([name.clone(), format!("{name}_REPLY_TOPIC")]);
+    }
+    let mut masters = BTreeMap::new();
+    for (name, broker) in cluster.broker_addr_table {
+        let role = format!("broker \"{}\"", shown_text(&name));
+        let address = broker.broker_addrs.get(&MASTER);
+        let address = address.ok_or_else(|| format!("{role} has no master"))?;
+        let mut peer = RemotingPeer::connect(&role, address, keys.cloned())?;
+        masters.insert(name, read_master(&mut peer, &own)?);
+    }
+    Ok(masters)
+}
+
+fn is_brokers_own(name: &str) -> bool {
+    let name = name.strip_prefix(RETRY_PREFIX).unwrap_or(name);
+    OWN_NAMES.contains(&name) || OWN_PREFIXES.iter().any(|it| name.starts_with(it))
+}
+
+fn unsigned(number: i64) -> u64 {
+    number.max(0).unsigned_abs()
+}
+
+fn read_master(peer: &mut RemotingPeer, own: &BTreeSet<String>) -> Result<MasterState, String> {
+    let runtime: KvTable = peer.body(RequestCode::GetBrokerRuntimeInfo, &no_fields())?;
+    let number =
+        |key: &str| (runtime.table.get(key)).map_or(0, |it| it.parse().map_or(0, unsigned));
+    let groups: SubscriptionGroupWrapper =
+        peer.body(RequestCode::GetAllSubscriptionGroupConfig, &no_fields())?;
+    let mut forbidden = groups.forbidden_table.iter().flat_map(BTreeMap::values);
+    let has_forbidden_topics = forbidden.any(|topics| topics.values().any(|it| *it != 0));
+    let mut groups = groups.subscription_group_table;
+    groups.retain(|name, _| !is_brokers_own(name));
+    let offsets: ConsumerOffsets = peer.body(RequestCode::GetAllConsumerOffset, &no_fields())?;
+    // In this order, a message that is due meanwhile is counted at least once.
+    let timers = number("timerCongestNum").saturating_add(number("timerOffsetBehind"));
+    let delayed = [
+        (at_delay_levels(peer)?, "delayed or retried message"),
+        (timers, "timed message"),
+        (unchecked_halves(peer, &offsets)?, "unchecked transaction"),
+    ];
+    let delayed = delayed.into_iter().filter(|(number, _)| *number > 0);
+    let mut topics = read_topics(peer, own)?;
+    for (key, queues) in offsets.offset_table {
+        if let Some((topic, group)) = key.split_once('@')
+            && let Some(topic) = topics.get_mut(topic).filter(|_| groups.contains_key(group))
+        {
+            let valid = |(id, offset): (i32, i64)| id.try_into().ok().zip(offset.try_into().ok());
+            let queues = queues.into_iter().filter_map(valid).collect();
+            topic.cursors.insert(group.to_owned(), queues);
+        }
+    }
+    let version = runtime.table.get("brokerVersionDesc");
+    Ok(MasterState {
+        version: version.map_or_else(String::new, |it| {
+            it.trim_start_matches('V').replace('_', ".")
+        }),
+        log_bytes: number("commitLogMaxOffset").saturating_sub(number("commitLogMinOffset")),
+        topics,
+        groups,
+        has_forbidden_topics,
+        delayed: delayed.map(|(number, noun)| count(number, noun)).collect(),
+    })
+}
+
+fn read_topics(
+    peer: &mut RemotingPeer,
+    own: &BTreeSet<String>,
+) -> Result<BTreeMap<String, MasterTopic>, String> {
+    let (all, statics) = peer.call(RequestCode::GetAllTopicConfig, &no_fields(), |response| {
+        let all: TopicConfigAndMapping = from_slice(response.body).ok()?;
+        let value = JsonValue::parse(response.body, JsonLimits::default()).ok()?;
+        let mut statics = BTreeSet::new();
+        if let Some(JsonValue::Map(mappings)) = value.get("topicQueueMappingDetailMap") {
+            let names = mappings.iter().filter_map(|(name, _)| name.as_text());
+            statics.extend(names.map(str::to_owned));
+        }
+        Some((all.topic_config_table, statics))
+    })?;
+    let mut topics = BTreeMap::new();
+    for (name, config) in all {
+        if is_brokers_own(&name) || own.contains(&name) {
+            continue;
+        }
+        let is_static = statics.contains(&name);
+        let queues = match is_static {
+            true => BTreeMap::new(),
+            false => read_queues(peer, &name, &config)?,
+        };
+        let topic = MasterTopic {
+            config,
+            is_static,
+            queues,
+            cursors: BTreeMap::new(),
+        };
+        topics.insert(name, topic);
+    }
+    Ok(topics)
+}
+
+/// The statistics of a topic have only the queues that can be written.
+fn read_queues(
+    peer: &mut RemotingPeer,
+    topic: &str,
+    config: &TopicConfig,
+) -> Result<BTreeMap<u32, Range<u64>>, String> {
+    let header = Topic {
+        topic: topic.into(),
+    };
+    let stats: TopicStatsTable = peer.body(RequestCode::GetTopicStatsInfo, &header)?;
+    let mut queues = BTreeMap::new();
+    for (queue, it) in stats.offset_table {
+        let range = unsigned(it.min_offset)..unsigned(it.max_offset);
+        queues.extend(u32::try_from(queue.queue_id).ok().map(|id| (id, range)));
+    }
+    for id in config.write_queue_nums.max(0)..config.read_queue_nums.min(QUEUES_MAX) {
+        let min = end_of(peer, RequestCode::GetMinOffset, topic, id)?;
+        let max = end_of(peer, RequestCode::GetMaxOffset, topic, id)?;
+        queues.insert(id.unsigned_abs(), min..max);
+    }
+    Ok(queues)
+}
+
+fn end_of(
+    peer: &mut RemotingPeer,
+    code: RequestCode,
+    topic: &str,
+    queue_id: i32,
+) -> Result<u64, String> {
+    let topic = topic.into();
+    peer.call(code, &QueueOfTopic { topic, queue_id }, |response| {
+        Some(unsigned(OffsetResponse::parse(&response.ext).ok()?.offset))
+    })
+}
+
+/// Level n waits in queue n - 1 of [`SCHEDULE`].
+fn at_delay_levels(peer: &mut RemotingPeer) -> Result<u64, String> {
+    let levels = peer.call(RequestCode::GetBrokerConfig, &no_fields(), |response| {
+        let text = String::from_utf8_lossy(response.body);
+        let levels = (text.lines()).find_map(|line| line.strip_prefix("messageDelayLevel="))?;
+        Some(levels.split_whitespace().count().min(DELAY_LEVELS_MAX) as i32)
+    })?;
+    let due: DelayOffsets = peer.body(RequestCode::GetAllDelayOffset, &no_fields())?;
+    let mut waiting = 0_u64;
+    for level in 1..=levels {
+        let end = end_of(peer, RequestCode::GetMaxOffset, SCHEDULE, level - 1)?;
+        let done = due.offset_table.get(&level).copied().map_or(0, unsigned);
+        waiting = waiting.saturating_add(end.saturating_sub(done));
+    }
+    Ok(waiting)
+}
+
+/// The half messages that the broker's periodic check has not passed. Most are decided already.
+fn unchecked_halves(peer: &mut RemotingPeer, offsets: &ConsumerOffsets) -> Result<u64, String> {
+    let checked = offsets.offset_table.get(&format!("{HALF}@{HALF_GROUP}"));
+    let checked = checked.and_then(|queues| queues.get(&0).copied());
+    let end = end_of(peer, RequestCode::GetMaxOffset, HALF, 0)?;
+    Ok(end.saturating_sub(checked.map_or(0, unsigned)))
+}

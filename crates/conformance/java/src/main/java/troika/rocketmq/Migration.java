@@ -1,0 +1,367 @@
+package troika.rocketmq;
+
+import static troika.rocketmq.MigrationBrokers.NAMES;
+import static troika.rocketmq.MigrationBrokers.NEW;
+import static troika.rocketmq.MigrationBrokers.OLD;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Queue;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.LockSupport;
+import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.PullResult;
+import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
+import org.apache.rocketmq.client.consumer.store.ReadOffsetType;
+import org.apache.rocketmq.client.consumer.store.RemoteBrokerOffsetStore;
+import org.apache.rocketmq.client.exception.MQBrokerException;
+import org.apache.rocketmq.client.impl.MQClientManager;
+import org.apache.rocketmq.client.impl.factory.MQClientInstance;
+import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.LocalTransactionState;
+import org.apache.rocketmq.client.producer.SendResult;
+import org.apache.rocketmq.client.producer.TransactionListener;
+import org.apache.rocketmq.client.producer.TransactionMQProducer;
+import org.apache.rocketmq.common.TopicConfig;
+import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
+import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageAccessor;
+import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.RPCHook;
+import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
+import troika.Scenario;
+
+/**
+ * {@code troika migrate} from RocketMQ, under load, while each side is killed. Afterwards every message has its
+ * broker, queue and offset, and a group gets exactly what it had not consumed. See {@link MigrationBrokers}.
+ */
+@SuppressWarnings("deprecation")
+public final class Migration {
+  private static final String START = "migrate start rocketmq://" + MigrationBrokers.USER + "@" + OLD;
+  private static final String GROUP = "shop";
+  private static final List<String> TOPICS = List.of("Orders", "Drained", "Late", "%RETRY%shop", "%DLQ%shop");
+  private static final MessageQueue FIRST = new MessageQueue("Orders", "east", 0);
+  private static final RPCHook KEYS = Access.keys(MigrationBrokers.USER, MigrationBrokers.SECRET);
+
+  private final Scenario s;
+  private final MigrationBrokers brokers;
+  private final DefaultMQAdminExt admin = new DefaultMQAdminExt(KEYS, 30_000);
+  /** The bodies that were confirmed after the group had stopped. */
+  private final Set<String> unconsumed = ConcurrentHashMap.newKeySet();
+  private DefaultMQProducer producer;
+  private DefaultMQPullConsumer theirs;
+
+  private Migration(Scenario s) throws Exception {
+    this.s = s;
+    brokers = new MigrationBrokers(s);
+  }
+
+  public static void main(String[] argv) {
+    System.setProperty("rocketmq.client.rebalance.waitInterval", "500");
+    Scenario.run(argv, s -> new Migration(s).run());
+  }
+
+  private void run() throws Exception {
+    try {
+      brokers.start();
+      fill();
+      consumeAtTheSource();
+      plan();
+      copyUnderLoad();
+      cutOver();
+      compare();
+      goOn();
+    } catch (Exception | AssertionError e) {
+      brokers.showOutput();
+      throw e;
+    } finally {
+      brokers.kill();
+    }
+  }
+
+  private DefaultMQProducer started(DefaultMQProducer made, String nameServer) throws Exception {
+    made.setNamesrvAddr(nameServer);
+    made.setInstanceName(made.getProducerGroup());
+    made.setPollNameServerInterval(500);
+    made.setSendMsgTimeout(30_000);
+    made.start();
+    return made;
+  }
+
+  private DefaultMQPullConsumer reader(String nameServer) throws Exception {
+    DefaultMQPullConsumer reader = new DefaultMQPullConsumer("TOOLS_CONSUMER", KEYS);
+    reader.setNamesrvAddr(nameServer);
+    reader.setInstanceName("reader" + nameServer);
+    reader.start();
+    return reader;
+  }
+
+  private DefaultMQPushConsumer member(String nameServer) throws Exception {
+    DefaultMQPushConsumer member = new DefaultMQPushConsumer(GROUP, KEYS, new AllocateMessageQueueAveragely());
+    member.setNamesrvAddr(nameServer);
+    member.setInstanceName("member" + nameServer);
+    member.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+    member.setPollNameServerInterval(500);
+    member.setPersistConsumerOffsetInterval(200);
+    member.setMaxReconsumeTimes(1);
+    member.subscribe("Orders", "*");
+    return member;
+  }
+
+  /** Repeats a step until it throws nothing. */
+  private void attempt(String what, Scenario.Condition step) throws Exception {
+    Exception[] last = {null};
+    try {
+      s.await(what, 90, () -> {
+        try {
+          return step.holds();
+        } catch (Exception e) {
+          last[0] = e;
+          return false;
+        }
+      });
+    } catch (AssertionError late) {
+      throw new AssertionError(late.getMessage() + ": " + last[0], late);
+    }
+  }
+
+  private void declare(String topic, int queues) throws Exception {
+    for (String broker : NAMES) {
+      admin.createAndUpdateTopicConfig(MigrationBrokers.master(broker), new TopicConfig(topic, queues, queues, 6));
+    }
+    attempt("the route of " + topic, () -> theirs.fetchSubscribeMessageQueues(topic).size() == 2 * queues);
+  }
+
+  private static Message message(String topic, String text) {
+    Message message = Rocket.message(topic, "T" + text.length(), text);
+    message.setKeys("key-" + text.strip());
+    message.putUserProperty("own", "订单");
+    return message;
+  }
+
+  /** The first master's queues then begin behind offset 0, and one of them is empty. */
+  private void fill() throws Exception {
+    admin.setNamesrvAddr(OLD);
+    admin.start();
+    producer = started(new DefaultMQProducer("PG_old", KEYS), OLD);
+    theirs = reader(OLD);
+    declare("Orders", 2);
+    declare("Drained", 1);
+    MessageQueue drained = new MessageQueue("Drained", "east", 0);
+    for (int i = 0; i < 3; i++) {
+      producer.send(message("Drained", "gone" + i), drained);
+    }
+    for (int i = 0; i < (brokers.isApache ? 400 : 6); i++) {
+      producer.send(message("Orders", "old" + i + " ".repeat(3000)), new MessageQueue("Orders", "east", i % 2));
+    }
+    if (brokers.isApache) {
+      brokers.expireFirstFile();
+    } else {
+      for (String topic : List.of("Orders", "Drained")) {
+        admin.deleteTopicInBroker(Set.of(MigrationBrokers.master("east")), topic);
+        declare(topic, topic.equals("Orders") ? 2 : 1);
+      }
+    }
+    attempt("the oldest messages are gone", () -> theirs.minOffset(FIRST) > 0 && theirs.minOffset(drained) == 3
+        && theirs.fetchSubscribeMessageQueues("Orders").size() == 4);
+    for (int i = 0; i < 40; i++) {
+      // A long body is compressed.
+      Message message = message("Orders", "read" + i + " ".repeat(i == 0 ? 10_000 : 0));
+      MessageQueue queue = new MessageQueue("Orders", NAMES.get(i % 2), i / 2 % 2);
+      attempt("a send", () -> producer.send(message, queue) != null);
+    }
+    producer.send(message("Orders", "poison"), FIRST);
+    s.ok("the source begins at offset " + theirs.minOffset(FIRST));
+  }
+
+  /** Asks the broker for the offset of the group, without joining it. */
+  private static long offsetOf(DefaultMQPullConsumer reader, MessageQueue queue) throws Exception {
+    MQClientInstance client = MQClientManager.getInstance().getOrCreateMQClientInstance(reader);
+    return new RemoteBrokerOffsetStore(client, GROUP).readOffset(queue, ReadOffsetType.READ_FROM_STORE);
+  }
+
+  private void consumeAtTheSource() throws Exception {
+    DefaultMQPushConsumer member = member(OLD);
+    member.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+      context.setDelayLevelWhenNextConsume(1);
+      boolean fails = Rocket.text(messages.get(0)).equals("poison");
+      return fails ? ConsumeConcurrentlyStatus.RECONSUME_LATER : ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+    });
+    member.start();
+    attempt("a dead letter", () -> theirs.maxOffset(new MessageQueue("%DLQ%shop", "east", 0)) == 1);
+    for (String topic : List.of("Orders", "%RETRY%shop")) {
+      for (MessageQueue queue : theirs.fetchSubscribeMessageQueues(topic)) {
+        attempt("the offset in " + queue, () -> offsetOf(theirs, queue) == theirs.maxOffset(queue));
+      }
+    }
+    member.shutdown();
+    s.ok("a group has consumed, with a retry and a dead letter");
+  }
+
+  private void plan() throws Exception {
+    brokers.expect(0, START + " --dry-run", "RocketMQ [45]", "Orders +\\d+ +1 +move", "%DLQ%shop +1 ", "not carried");
+    s.check(!brokers.troika(0, "topic list").contains("Orders"), "a dry run creates nothing");
+    brokers.expect(1, "migrate start rocketmq://" + BrokerProcess.HOST + ":7875", "cannot reach the name server");
+    brokers.expect(2, "migrate start rocketmqs://" + OLD, "without TLS");
+    s.ok("a dry run");
+  }
+
+  private void copyUnderLoad() throws Exception {
+    AtomicBoolean goesOn = new AtomicBoolean(true);
+    Thread load = new Thread(() -> {
+      for (int i = 0; goesOn.get(); i++) {
+        try {
+          producer.send(message("Orders", "new" + i), new MessageQueue("Orders", NAMES.get(i % 2), i / 2 % 2));
+          unconsumed.add("new" + i);
+          Thread.sleep(5);
+        } catch (Exception e) {
+          // The master is down.
+          LockSupport.parkNanos(50_000_000);
+        }
+      }
+    });
+    load.start();
+    awaitSends();
+    brokers.expect(0, START, "moving 4 ");
+    DefaultMQProducer early = started(new DefaultMQProducer("PG_early", KEYS), NEW);
+    try {
+      s.check(false, "a send before the cutover: " + early.send(message("Orders", "early"), FIRST));
+    } catch (MQBrokerException e) {
+      s.check(e.getResponseCode() == 16 && e.getErrorMessage().contains("cutover"), e.toString());
+    }
+    early.shutdown();
+    s.ok("the copy runs, and its topics are closed");
+    for (BrokerProcess server : List.of(brokers.target, brokers.east)) {
+      awaitSends();
+      server.kill();
+      server.start(s);
+      s.ok(server.name + " was killed");
+    }
+    attempt("the first master is back", () -> producer.send(message("Orders", "back"), FIRST) != null
+        && theirs.fetchSubscribeMessageQueues("Orders").size() == 4);
+    unconsumed.add("back");
+    awaitSends();
+    brokers.expect(1, "migrate cutover --timeout 1", "has not drained");
+    goesOn.set(false);
+    load.join();
+  }
+
+  private void awaitSends() throws Exception {
+    int wanted = unconsumed.size() + 60;
+    s.await("further sends", 90, () -> unconsumed.size() >= wanted);
+  }
+
+  private void commitOne() throws Exception {
+    TransactionMQProducer bank = new TransactionMQProducer("PG_bank", KEYS);
+    bank.setTransactionListener(new TransactionListener() {
+      @Override
+      public LocalTransactionState executeLocalTransaction(Message message, Object argument) {
+        return LocalTransactionState.COMMIT_MESSAGE;
+      }
+
+      @Override
+      public LocalTransactionState checkLocalTransaction(MessageExt message) {
+        return LocalTransactionState.COMMIT_MESSAGE;
+      }
+    });
+    started(bank, OLD);
+    bank.sendMessageInTransaction(message("Orders", "committed"), null);
+    unconsumed.add("committed");
+  }
+
+  private void cutOver() throws Exception {
+    declare("Late", 1);
+    producer.send(message("Late", "late"));
+    brokers.expect(1, "migrate cutover --timeout 1", "not being moved", "Late");
+    brokers.expect(0, START, "moving 5 ");
+    s.ok("a second start adds a new topic");
+    if (!brokers.isApache) {
+      brokers.expect(0, "migrate cutover --idle 1 --timeout 100", "Orders +\\d+ +equal", "has ended");
+      s.ok("the cutover");
+      return;
+    }
+    commitOne();
+    Message soon = message("Orders", "soon");
+    soon.setDelayTimeLevel(2);
+    producer.send(soon, FIRST);
+    unconsumed.add("soon");
+    Message never = message("Orders", "never");
+    never.setDelayTimeLevel(18);
+    producer.send(never, FIRST);
+    String waiting = "\"east\" has 1 delayed or retried message\\n";
+    if (s.arg("timers").equals("true")) {
+      Message timed = message("Orders", "timed");
+      MessageAccessor.putProperty(timed, "TIMER_DELAY_SEC", "7200");
+      producer.send(timed, FIRST);
+      waiting += " +broker \"east\" has 1 timed message\\n";
+    }
+    String only = "goes on:\\n +broker " + waiting + "$";
+    s.await("only late messages wait", 90,
+        () -> MqadminTool.shows(brokers.troika(1, "migrate cutover --timeout 0"), only));
+    s.ok("delayed messages hold the cutover");
+    brokers.expect(0, "migrate cutover --leave-delayed --timeout 100", "Orders +\\d+ +equal", "has ended");
+    s.ok("the cutover");
+  }
+
+  /** All that a consumer sees of each message, except for the store time and the id of its position. */
+  private List<String> contents(DefaultMQPullConsumer reader, MessageQueue queue) throws Exception {
+    long next = reader.minOffset(queue);
+    long end = reader.maxOffset(queue);
+    List<String> lines = new ArrayList<>(List.of(next + " to " + end));
+    while (next < end) {
+      PullResult pulled = reader.pull(queue, "*", next, 32);
+      for (MessageExt it : pulled.getMsgFoundList()) {
+        lines.add(List.of(it.getQueueId(), it.getQueueOffset(), it.getMsgId(), it.getTopic(), it.getBornTimestamp(),
+            it.getBornHost(), it.getReconsumeTimes(), new TreeMap<>(it.getProperties()), Rocket.text(it)).toString());
+      }
+      next = pulled.getNextBeginOffset();
+    }
+    return lines;
+  }
+
+  private void compare() throws Exception {
+    brokers.target.kill();
+    brokers.target.start(s);
+    DefaultMQPullConsumer ours = reader(NEW);
+    int messages = 0;
+    for (String topic : TOPICS) {
+      Set<MessageQueue> queues = theirs.fetchSubscribeMessageQueues(topic);
+      s.equal(queues, ours.fetchSubscribeMessageQueues(topic), "the queues of " + topic);
+      for (MessageQueue queue : queues) {
+        List<String> wanted = contents(theirs, queue);
+        List<String> found = contents(ours, queue);
+        for (int i = 0; i < wanted.size(); i++) {
+          s.equal(wanted.get(i), found.get(i), queue.toString());
+        }
+        messages += wanted.size() - 1;
+        if (topic.equals("Orders")) s.equal(offsetOf(theirs, queue), offsetOf(ours, queue), "the offset in " + queue);
+      }
+    }
+    s.equal(1, ours.queryMessage("Orders", "key-back", 9, 0, Long.MAX_VALUE).getMessageList().size(), "found by key");
+    s.ok(messages + " messages and the offsets of the group are equal");
+  }
+
+  private void goOn() throws Exception {
+    SendResult sent = started(new DefaultMQProducer("PG_new", KEYS), NEW).send(message("Orders", "next"), FIRST);
+    s.equal(theirs.maxOffset(FIRST), sent.getQueueOffset(), "the offset of the first send");
+    unconsumed.add("next");
+    DefaultMQPushConsumer member = member(NEW);
+    Queue<MessageExt> seen = Rocket.collect(member);
+    member.start();
+    s.await("the unconsumed messages", 90, () -> new TreeSet<>(Rocket.sortedTexts(seen)).containsAll(unconsumed));
+    List<String> again = Rocket.sortedTexts(seen).stream().filter(it -> it.matches("(old|read|poison).*")).toList();
+    s.equal(List.of(), again, "messages that the group had consumed");
+    s.ok("the group goes on with its " + unconsumed.size() + " unconsumed messages");
+    brokers.expect(1, START, "\"Orders\" in /: it has had messages here");
+    s.check(!(brokers.printed + brokers.target.output()).contains(MigrationBrokers.SECRET), "the secret is printed");
+    s.ok("a topic in use is not copied over");
+  }
+}
