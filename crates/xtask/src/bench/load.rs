@@ -260,6 +260,16 @@ pub fn send(
     generate(running, shape, GeneratorPace::Fill(messages), 0, troika).map(drop)
 }
 
+/// Receives this many messages, and sends none.
+pub fn receive(
+    running: &RunningBroker,
+    shape: &LoadShape,
+    messages: u64,
+    troika: &Path,
+) -> Result<(), String> {
+    generate(running, shape, GeneratorPace::Drain(messages), 0, troika).map(drop)
+}
+
 /// How `troika bench` sends.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum GeneratorPace {

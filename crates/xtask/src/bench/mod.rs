@@ -18,6 +18,7 @@
 
 mod activemq_features;
 mod backlog;
+mod bridges;
 mod cluster;
 mod cluster_layout;
 mod compare;
@@ -40,11 +41,11 @@ pub use instructions::line as instructions_line;
 
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
-                         [rocketmq-features] [memory] [backlog] [routing] [operator] [instructions] [--seconds N]
-                         [--warmup N] [--rounds N] [--only TEXT] [--quick] [--long] [--troika FILE]";
+                         [rocketmq-features] [bridges] [memory] [backlog] [routing] [operator] [instructions]
+                         [--seconds N] [--warmup N] [--rounds N] [--only TEXT] [--quick] [--long] [--troika FILE]";
 
 pub const HELP: &str =
-    "bench   beside the real brokers, as a cluster, memory, the operator's jobs: all of these if none is named;
+    "bench   beside the real brokers, as a cluster, bridges, memory, the operator's jobs: all of these if none is named;
         writes docs/benchmarks.md and docs/images. amqp-features, routing and instructions are only printed.
         backlog needs 40 GB of disk
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
@@ -66,6 +67,7 @@ pub enum BenchSubject {
     /// gRPC and POP.
     RocketmqFeatures,
     Cluster,
+    Bridges,
     Memory,
     /// 100 million messages in a topic. It needs 40 GB of disk, and so runs only by name.
     Backlog,
@@ -75,7 +77,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 12] = [
+    const ALL: [BenchSubject; 13] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Openwire,
@@ -83,6 +85,7 @@ impl BenchSubject {
         BenchSubject::Rocketmq,
         BenchSubject::RocketmqFeatures,
         BenchSubject::Cluster,
+        BenchSubject::Bridges,
         BenchSubject::Memory,
         BenchSubject::Backlog,
         BenchSubject::Routing,
@@ -107,6 +110,7 @@ impl BenchSubject {
             BenchSubject::Rocketmq => "rocketmq",
             BenchSubject::RocketmqFeatures => "rocketmq-features",
             BenchSubject::Cluster => "cluster",
+            BenchSubject::Bridges => "bridges",
             BenchSubject::Memory => "memory",
             BenchSubject::Backlog => "backlog",
             BenchSubject::Routing => "routing",
@@ -221,6 +225,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::ActivemqFeatures => activemq_features::run(&plan)?,
             BenchSubject::RocketmqFeatures => rocketmq_features::run(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
+            BenchSubject::Bridges => bridges::run(&plan)?,
             BenchSubject::Memory => memory::run(&plan)?,
             BenchSubject::Backlog => backlog::run(&plan)?,
             BenchSubject::Routing => routing::run()?,
@@ -258,6 +263,7 @@ mod tests {
                 "rocketmq",
                 "rocketmq-features",
                 "cluster",
+                "bridges",
                 "memory",
                 "operator"
             ]

@@ -45,6 +45,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
             (LoadProtocol::Rocketmq, ComparedBroker::RocketMq)
         }
         BenchSubject::Cluster
+        | BenchSubject::Bridges
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
@@ -262,6 +263,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             },
         ],
         BenchSubject::Cluster
+        | BenchSubject::Bridges
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator

@@ -4,6 +4,7 @@
 //! ActiveMQ's KahaDB journal syncs before a send is answered, and RocketMQ uses `SYNC_FLUSH`.
 //! RabbitMQ's classic queues confirm without their own sync, which is an advantage for RabbitMQ.
 
+pub mod bridged;
 pub mod cluster;
 pub mod from_xml;
 mod rabbitmq;
@@ -171,10 +172,7 @@ impl RunningBroker {
         let mut running = RunningBroker::new(broker, BrokerPorts::free())?;
         let ports = running.ports;
         match broker {
-            ComparedBroker::Troika => {
-                running.spawn_troika(troika)?;
-                running.wait_for(&[ports.amqp(), ports.openwire(), ports.remoting()])?;
-            }
+            ComparedBroker::Troika => running.troika(troika)?,
             ComparedBroker::RabbitMq => running.rabbitmq(&[])?,
             ComparedBroker::RabbitMqWithPlugins => running.rabbitmq(&rabbitmq::PLUGINS)?,
             ComparedBroker::ActiveMq => running.activemq(&["write"])?,
@@ -220,6 +218,12 @@ impl RunningBroker {
             dir,
             nodes: Vec::new(),
         })
+    }
+
+    fn troika(&mut self, binary: &Path) -> Result<(), String> {
+        let ports = self.ports;
+        self.spawn_troika(binary)?;
+        self.wait_for(&[ports.amqp(), ports.openwire(), ports.remoting()])
     }
 
     fn spawn_troika(&mut self, binary: &Path) -> Result<(), String> {

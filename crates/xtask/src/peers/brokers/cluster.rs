@@ -209,7 +209,7 @@ fn secret() -> io::Result<String> {
     Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
 }
 
-fn output(command: &mut Command) -> Result<Vec<u8>, String> {
+pub(super) fn output(command: &mut Command) -> Result<Vec<u8>, String> {
     match command.output() {
         Ok(output) if output.status.success() => Ok(output.stdout),
         Ok(output) => {

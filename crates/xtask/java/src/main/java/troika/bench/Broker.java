@@ -11,12 +11,14 @@ import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
  * heap for messages. There is no JMX, no console and no scheduler, which is in its favour.
  *
  * <p>Arguments: data directory, port, and {@code write} or {@code shipped}. It says "ready" when it listens. A fourth
- * argument is a port for STOMP, and switches the scheduler on.
+ * argument is a port for STOMP, which switches the scheduler on, or the {@code static:} URI of a network connector.
  */
 public final class Broker {
     public static void main(String[] args) throws Exception {
         BrokerService broker = new BrokerService();
-        broker.setBrokerName("localhost");
+        boolean dials = args.length > 3 && args[3].startsWith("static:");
+        // The brokers of a network need different names.
+        broker.setBrokerName(dials ? "source" : "localhost");
         broker.setUseJmx(false);
         broker.setUseShutdownHook(true);
         broker.setDataDirectory(args[0]);
@@ -34,7 +36,9 @@ public final class Broker {
         String options = "?maximumConnections=1000&wireFormat.maxFrameSize=104857600";
         connector.setUri(new URI("tcp://127.0.0.1:" + args[1] + options));
         broker.addConnector(connector);
-        if (args.length > 3) {
+        if (dials) {
+            broker.addNetworkConnector(args[3]);
+        } else if (args.length > 3) {
             broker.addConnector("stomp://127.0.0.1:" + args[3] + options);
             broker.setSchedulerSupport(true);
         }
