@@ -12,6 +12,7 @@ use gateway::openwire::{
 use openwire::{AckType, Destination, OpenwireCommand, body};
 
 use crate::harness::GatewayHarness;
+use crate::network_tap::NetworkTap;
 use crate::openwire_client::{self, OpenwireTestClient};
 
 pub struct BrokerNetwork {
@@ -21,6 +22,7 @@ pub struct BrokerNetwork {
     pub wires: Vec<[(usize, SessionId); 2]>,
     /// The output of this broker to its peers stays unsent.
     pub muted: Option<usize>,
+    pub tap: NetworkTap,
     clients: usize,
 }
 
@@ -29,6 +31,12 @@ pub struct NetworkClient {
     pub at: usize,
     pub jms: OpenwireTestClient,
     taken: usize,
+}
+
+impl NetworkClient {
+    pub fn new(at: usize, jms: OpenwireTestClient) -> NetworkClient {
+        NetworkClient { at, jms, taken: 0 }
+    }
 }
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -82,6 +90,7 @@ impl BrokerNetwork {
             settings,
             wires: Vec::new(),
             muted: None,
+            tap: NetworkTap::default(),
             clients: 0,
         };
         network.advance_time(1);
@@ -97,7 +106,9 @@ impl BrokerNetwork {
                 self.brokers[from].end_dial(session, &endpoint, to.is_some());
                 if let Some(to) = to {
                     let accepted = self.brokers[to].connect(Protocol::Openwire);
-                    self.wires.push([(from, session), (to, accepted)]);
+                    let wire = [(from, session), (to, accepted)];
+                    wire.into_iter().for_each(|end| self.tap.watch(end));
+                    self.wires.push(wire);
                 }
                 has_worked = true;
             }
@@ -107,6 +118,7 @@ impl BrokerNetwork {
                 if self.muted != Some(from) {
                     let bytes = self.brokers[from].take(source);
                     has_worked |= !bytes.is_empty();
+                    let bytes = self.tap.pass((from, source), bytes);
                     self.brokers[to].send(target, &bytes);
                 }
             }
@@ -163,7 +175,7 @@ impl BrokerNetwork {
     pub fn client(&mut self, at: usize) -> NetworkClient {
         self.clients += 1;
         let jms = OpenwireTestClient::open(&mut self.brokers[at], &format!("ID:{}", self.clients));
-        NetworkClient { at, jms, taken: 0 }
+        NetworkClient::new(at, jms)
     }
 
     /// A new client with one consumer, of which the network knows.
@@ -193,6 +205,10 @@ impl BrokerNetwork {
     /// The new texts of a consumer, separated by blanks. They are not acknowledged.
     pub fn received(&mut self, client: &mut NetworkClient) -> String {
         self.settle();
+        self.arrived(client)
+    }
+
+    fn arrived(&mut self, client: &mut NetworkClient) -> String {
         client.jms.receive(&mut self.brokers[client.at]);
         let new = &client.jms.dispatched
             [std::mem::replace(&mut client.taken, client.jms.dispatched.len())..];
@@ -205,7 +221,13 @@ impl BrokerNetwork {
 
     /// The same, and acknowledges them.
     pub fn take(&mut self, client: &mut NetworkClient) -> String {
-        let (first, texts) = (client.taken, self.received(client));
+        self.settle();
+        self.take_arrived(client)
+    }
+
+    /// The same, but passes nothing between the brokers.
+    pub fn take_arrived(&mut self, client: &mut NetworkClient) -> String {
+        let (first, texts) = (client.taken, self.arrived(client));
         if client.taken > first {
             let ack = client.jms.ack(AckType::Standard, first, client.taken - 1);
             client.jms.request(

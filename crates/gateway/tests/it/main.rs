@@ -15,6 +15,8 @@ mod harness;
 mod harness_access;
 mod harness_connections;
 mod lookup;
+mod network_simulation;
+mod network_tap;
 mod openwire_ack_ranges;
 mod openwire_captures;
 mod openwire_client;
