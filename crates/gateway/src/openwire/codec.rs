@@ -37,6 +37,13 @@ impl OpenwireCodec {
         self.decoder.allow_frames_of(allowed);
     }
 
+    /// Decodes a small frame ahead of its turn, so it can name any slot of the cache. The cache stays as it is.
+    pub fn peek<'b>(&self, bytes: &'b [u8]) -> Result<Option<Received<'b>>, OpenwireMalformed> {
+        let mut decoder = self.decoder.clone();
+        decoder.allow_frames_of(openwire::UNAUTHENTICATED_FRAME_BYTES_MAX);
+        decoder.feed(bytes)
+    }
+
     /// Decodes the first command; `None` if it is incomplete.
     pub fn decode<'b>(
         &mut self,

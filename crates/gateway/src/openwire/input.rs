@@ -34,7 +34,15 @@ impl OpenwireConnection {
             {
                 return at;
             }
-            let received = match self.codec.decode(bytes.get(at..).unwrap_or_default()) {
+            let rest = bytes.get(at..).unwrap_or_default();
+            let decoded = match self.is_early_list(rest) {
+                true => match self.log_in_behind_list(rest, scope) {
+                    Ok(true) => continue,
+                    waiting => waiting.map(|_| None),
+                },
+                false => self.codec.decode(rest),
+            };
+            let received = match decoded {
                 Ok(Some(received)) => received,
                 Ok(None) => return at,
                 Err(malformed) => {

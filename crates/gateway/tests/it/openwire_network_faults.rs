@@ -239,6 +239,57 @@ fn a_duplex_bridge_forwards_one_way_while_the_other_is_blocked() {
 }
 
 #[test]
+fn a_long_list_of_subscriptions_may_precede_the_login() {
+    for (is_duplex, password, queues) in
+        [(true, "admin", 100), (false, "admin", 0), (true, "no", 0)]
+    {
+        let mut world = harness();
+        world.hold_logins();
+        let options = WireFormatOptions::broker("5.18.3", "test", 104_857_600);
+        let mut peer = OpenwireTestClient::negotiate(&mut world, "ID:b", &options);
+        let subscription = |number: i64| ConsumerInfo {
+            client_id: Some("a client with a long id".repeat(5).into()),
+            subscription_name: Some(number.to_string().into()),
+            ..peer.consumer(number, Destination::topic(format!("t.{number}")), 1)
+        };
+        let list = BrokerSubscriptionInfo {
+            subscription_infos: Some((0..100).map(subscription).collect()),
+            ..BrokerSubscriptionInfo::default()
+        };
+        let greeting = BrokerInfo {
+            network_connection: true,
+            duplex_connection: is_duplex,
+            network_properties: Some("syncDurableSubs=true".into()),
+            ..BrokerInfo::of("ID:b", "b", "")
+        };
+        let login = ConnectionInfo {
+            base: BaseCommand::request(7),
+            user_name: Some("admin".into()),
+            password: Some(password.into()),
+            ..peer.connection_info()
+        };
+        let mut bytes = Vec::new();
+        for command in [
+            OpenwireCommand::BrokerInfo(greeting),
+            OpenwireCommand::BrokerSubscriptionInfo(list),
+            OpenwireCommand::ConnectionInfo(login),
+        ] {
+            peer.client.sender.encode(&command, &mut bytes);
+        }
+        for piece in bytes.chunks(50) {
+            world.send(peer.session, piece);
+        }
+        world.finish_logins();
+        let said = peer.receive(&mut world);
+        let answers = Vec::from_iter(said.iter().filter(|it| it.contains("Response 7")));
+        let is_admitted = password == "admin";
+        assert_eq!(answers == ["Response 7"], is_admitted, "{said:?}");
+        assert_eq!(world.closing(peer.session).is_none(), is_admitted);
+        assert_eq!(world.topology().queue_count(), queues);
+    }
+}
+
+#[test]
 fn a_broker_says_who_it_is_once_and_before_its_login() {
     let bridge = |properties: &str| BrokerInfo {
         network_connection: true,

@@ -11,7 +11,7 @@
 //!
 //! Invariants:
 //! - A file that cannot be applied is reported. It ends neither the lead nor the process.
-//! - The log has no password, and no fast hash of a file.
+//! - The log has no password of a user, and no fast hash of a file.
 //!
 //! Caveat: front ends keep the broker's names, their virtual hosts, `[activemq]` and `[rocketmq]` for a whole lead.
 //! If these change, the lead ends, and clients reconnect.

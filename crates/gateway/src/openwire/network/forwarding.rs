@@ -16,6 +16,7 @@ use openwire::{
 use super::demand::Demands;
 use super::handshake::describe;
 use super::recent_keys::{RecentKeys, key_of};
+use super::relayed_subscriptions::RelayedSubscriptions;
 use super::{BridgeOptions, NetworkPeer, quoted};
 use crate::bridges::{LinkState, LinkStatus};
 use crate::convert::{self, to_openwire};
@@ -47,6 +48,7 @@ pub(in crate::openwire) struct Forwarder {
     pub(super) client_id: String,
     pub(super) connection_id: JavaString,
     pub(super) demands: Demands,
+    pub(super) relayed: RelayedSubscriptions,
     pub(super) unacknowledged_advisories: i32,
     /// Of the demand consumers, as of the last sweep.
     pub(super) backlog: u64,
@@ -87,6 +89,7 @@ impl Forwarder {
             ),
             connection_id: format!("{}-{:x}:1", ours.broker_id, (scope.cx.entropy)()).into(),
             demands: Demands::default(),
+            relayed: RelayedSubscriptions::default(),
             unacknowledged_advisories: 0,
             backlog: 0,
             swept: scope.cx.now,

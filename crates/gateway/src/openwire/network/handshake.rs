@@ -190,9 +190,14 @@ impl OpenwireConnection {
         command: &OpenwireCommand<'_>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
-        let Some(peer) = &self.network else {
+        let Some(peer) = &mut self.network else {
             return false;
         };
+        if matches!(command, OpenwireCommand::ConnectionInfo(_))
+            && std::mem::take(&mut peer.has_logged_in_early)
+        {
+            return true;
+        }
         let (is_dialled, is_duplex) = (peer.is_dialled, peer.is_duplex);
         let is_started = self.forwarder.is_some();
         if !is_dialled && !is_started {

@@ -4,9 +4,10 @@
 //! side treats its peer as a client that watches advisories and sends messages. The sending side has a
 //! [`Forwarder`]: it turns the peer's advisories into *demand*, consumes for it, and sends the messages on.
 //!
-//! - `options`: the attributes of a bridge. `links`: dialling and retries. `handshake`: both roles. `reports`: status.
-//! - The sending side: `peer_advisories` become `demand`; `provision` and `attaching` let it consume; `forwarding`
-//!   sends. `returning` and `topic_routes` decide between bridges.
+//! - `options`: the attributes of a bridge. `links`: dialling and retries. `handshake` and `early_list`: both
+//!   roles. `reports`: status.
+//! - The sending side: `peer_advisories` and `relayed_subscriptions` become `demand`; `provision` and `attaching`
+//!   let it consume; `forwarding` sends. `returning` and `topic_routes` decide between bridges.
 //! - The receiving side: `advisory_replay` and `local_demand` tell the peer of consumers; `receiving` drops repeats.
 //!
 //! Invariants:
@@ -21,6 +22,7 @@
 mod advisory_replay;
 mod attaching;
 mod demand;
+mod early_list;
 mod forwarding;
 mod handshake;
 mod links;
@@ -30,6 +32,7 @@ mod peer_advisories;
 mod provision;
 mod receiving;
 mod recent_keys;
+mod relayed_subscriptions;
 mod reports;
 mod returning;
 mod topic_routes;
@@ -61,6 +64,8 @@ pub(super) struct NetworkPeer {
     is_duplex: bool,
     /// What an accepted peer has sent before its login.
     properties: Option<JavaString>,
+    /// The next ConnectionInfo is executed already.
+    has_logged_in_early: bool,
     options: Arc<BridgeOptions>,
     /// The keys of received messages that are not answered yet, by command id.
     unanswered: BTreeMap<i32, DeduplicationKey>,

@@ -26,6 +26,7 @@ const FIXED: [(&str, &str); 7] = [
 
 /// Properties that describe the peer, or tune a part of ActiveMQ that does not exist here.
 const IRRELEVANT: &[&str] = &[
+    "autoStart",
     "brokerName",
     "brokerURL",
     "checkDuplicateMessagesOnDuplex",
@@ -36,7 +37,9 @@ const IRRELEVANT: &[&str] = &[
     "remotePassword",
     "remoteUserName",
     "started",
+    "startedTimestamp",
     "stopped",
+    "stoppedTimestamp",
     "stopping",
     "uri",
     "useBrokerNamesAsIdSeed",

@@ -47,12 +47,16 @@ impl Forwarder {
             OpenwireCommand::ConsumerInfo(info) => return self.consumer_added(info, conn, scope),
             OpenwireCommand::RemoveInfo(info) => {
                 if let Some(OpenwireIdentity::Consumer(id)) = &info.object_id {
+                    self.relayed.consumer_removed(id);
                     self.remove_holder(&DemandHolder::Consumer(id.clone()), conn, scope);
                 }
             }
             OpenwireCommand::RemoveSubscriptionInfo(info) => {
                 let [client, name] = [&info.client_id, &info.subscription_name]
                     .map(|it| it.clone().unwrap_or_default());
+                if let Some(holder) = self.relayed.subscription_removed(&name) {
+                    self.remove_holder(&holder, conn, scope);
+                }
                 self.remove_holder(&DemandHolder::Subscription(client, name), conn, scope);
             }
             OpenwireCommand::DestinationInfo(info) => self.temporary_changed(info, conn, scope),
@@ -108,11 +112,8 @@ impl Forwarder {
         for place in announced(info.destination.as_ref()) {
             let (key, holder) = match &info.subscription_name {
                 Some(name) if place.kind == DestinationKind::Topic => {
-                    let client = info.client_id.clone().unwrap_or_default();
-                    (
-                        DemandKey::Durable(place),
-                        DemandHolder::Subscription(client, name.clone()),
-                    )
+                    let holder = self.relayed.holder(info, name, &self.peer_name);
+                    (DemandKey::Durable(place), holder)
                 }
                 _ => {
                     let is_own = !self.options.conduit_subscriptions
