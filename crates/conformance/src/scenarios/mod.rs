@@ -448,8 +448,13 @@ fn by_subject() -> Vec<Case> {
         ..java("networks.Networks", "openwire-5.18")
     };
     cases.push(networks(false));
-    cases
-        .extend(["shapes=chain,ring", "shapes=rounds"].map(|it| with_argument(networks(true), it)));
+    cases.extend(
+        [
+            "shapes=chain,ring,attributes,encrypted,election",
+            "shapes=rounds",
+        ]
+        .map(|it| with_argument(networks(true), it)),
+    );
     cases.push(Case {
         needs: &[ScenarioNeed::Ansible],
         setup: ServerSetup::Asked,

@@ -1,6 +1,7 @@
 package troika;
 
 import java.io.InputStream;
+import java.io.OutputStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.KeyFactory;
@@ -14,12 +15,17 @@ import javax.net.ssl.*;
 
 /** Certificates in PEM format for Java's TLS. {@code tls=} names their directory. */
 public final class Certificates {
-  private static final char[] PASSWORD = "any".toCharArray();
+  public static final String STORE_PASSWORD = "any-password";
+  private static final char[] PASSWORD = STORE_PASSWORD.toCharArray();
 
   private final Path directory;
 
   public Certificates(Scenario s) {
-    directory = Path.of(s.arg("tls"));
+    this(Path.of(s.arg("tls")));
+  }
+
+  public Certificates(Path directory) {
+    this.directory = directory;
   }
 
   public String file(String name) {
@@ -28,23 +34,40 @@ public final class Certificates {
 
   /** Trusts the authority of the server. */
   public TrustManager[] trust() throws Exception {
-    KeyStore store = empty();
-    store.setCertificateEntry("ca", certificate("ca"));
     TrustManagerFactory factory = TrustManagerFactory.getInstance("PKIX");
-    factory.init(store);
+    factory.init(trustStore());
     return factory.getTrustManagers();
   }
 
   /** The certificate of a client, and its key. */
   public KeyManager[] keys(String client) throws Exception {
+    KeyManagerFactory factory = KeyManagerFactory.getInstance("PKIX");
+    factory.init(keyStore(client), PASSWORD);
+    return factory.getKeyManagers();
+  }
+
+  /** Writes {@code trust.p12}, and {@code server.p12} with the key of the server. */
+  public void writeStores() throws Exception {
+    try (OutputStream trust = Files.newOutputStream(directory.resolve("trust.p12"));
+        OutputStream server = Files.newOutputStream(directory.resolve("server.p12"))) {
+      trustStore().store(trust, PASSWORD);
+      keyStore("server").store(server, PASSWORD);
+    }
+  }
+
+  private KeyStore trustStore() throws Exception {
+    KeyStore store = empty();
+    store.setCertificateEntry("ca", certificate("ca"));
+    return store;
+  }
+
+  private KeyStore keyStore(String client) throws Exception {
     String pem = Files.readString(directory.resolve(client + "-key.pem"));
     byte[] der = Base64.getMimeDecoder().decode(pem.replaceAll("-----[A-Z ]+-----", ""));
     PrivateKey key = KeyFactory.getInstance("EC").generatePrivate(new PKCS8EncodedKeySpec(der));
     KeyStore store = empty();
     store.setKeyEntry("client", key, PASSWORD, new Certificate[] {certificate(client)});
-    KeyManagerFactory factory = KeyManagerFactory.getInstance("PKIX");
-    factory.init(store, PASSWORD);
-    return factory.getKeyManagers();
+    return store;
   }
 
   private static KeyStore empty() throws Exception {

@@ -5,12 +5,14 @@ import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.List;
 import javax.jms.Connection;
 import javax.jms.JMSException;
 import javax.jms.Session;
 import org.apache.activemq.ActiveMQConnectionFactory;
+import troika.Certificates;
 import troika.Scenario;
 import troika.rocketmq.BrokerProcess;
 
@@ -26,20 +28,51 @@ final class Member {
   final int port;
   private final Scenario s;
   private final String store;
-  private final Path data;
+  private final String connectors;
+  private Path data;
+  private String sslContext = "";
+  private String moreListeners = "";
+  private String moreSettings = "";
 
   /** Members with the same {@code store} are a pair on shared storage. */
   Member(Scenario s, char product, String name, String store, int port, String connectors) throws IOException {
     this.s = s;
     this.port = port;
     this.store = store;
+    this.connectors = connectors;
     isTroika = product == 'T';
     data = Path.of(System.getProperty("user.home"), "store-" + store);
     List<String> command = isTroika
-        ? List.of(s.arg("troika"), "serve", "--config", "troika.toml", "--data-dir", data.toString())
+        ? List.of(s.arg("troika"), "serve", "--config", "troika.toml")
         : List.of("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m", "-cp", s.arg("activemq") + "/*",
             "org.apache.activemq.console.command.ShellCommand", "start", "xbean:file:activemq.xml");
     process = BrokerProcess.of(name, HOST, port, command);
+  }
+
+  /** Also listens with TLS, trusts the authority of the certificates, and has that of the server. */
+  void encrypt(Certificates certificates, int tlsPort) {
+    sslContext = """
+        <sslContext><sslContext keyStore='file:%s' keyStorePassword='%3$s' keyStoreType='PKCS12'
+            trustStore='file:%s' trustStorePassword='%3$s' trustStoreType='PKCS12'/></sslContext>
+        """.formatted(certificates.file("server.p12"), certificates.file("trust.p12"), Certificates.STORE_PASSWORD);
+    moreListeners = "<transportConnector name='tls' uri='ssl://" + HOST + ":" + tlsPort + "'/>";
+    moreSettings = "bridges.tls.ca = '" + certificates.file("ca.pem") + "'";
+  }
+
+  /** Makes this Troika a node of a cluster, with data of its own. */
+  void join(List<Member> nodes) throws IOException {
+    data = process.dir.resolve("data");
+    Path secret = Files.writeString(process.dir.resolve("secret"), "the secret of this cluster");
+    Files.setPosixFilePermissions(secret, PosixFilePermissions.fromString("rw-------"));
+    moreSettings = "cluster = { nodes = %s, advertise = '%s', secret_file = 'secret', election_timeout_ms = 1000 }"
+        .formatted(nodes.stream().map(it -> "'" + it.nodeName() + "'").toList(), nodeName());
+  }
+
+  String nodeName() {
+    return HOST + ":" + (port + 10_000);
+  }
+
+  private void writeSettings() throws IOException {
     Files.writeString(process.dir.resolve("activemq.xml"), """
         <beans xmlns='http://www.springframework.org/schema/beans'
             xmlns:xsi='http://www.w3.org/2001/XMLSchema-instance'
@@ -61,17 +94,18 @@ final class Member {
             <plugins><simpleAuthenticationPlugin><users>
               <authenticationUser username='bridge' password='%s' groups='all'/>
             </users></simpleAuthenticationPlugin></plugins>
-            <transportConnectors><transportConnector uri='%s' %s/></transportConnectors>
+            %s
+            <transportConnectors><transportConnector uri='%s' %s/>%s</transportConnectors>
           </broker>
         </beans>
-        """.formatted(store, connectors, data, PASSWORD, url(port),
-            connectors.contains("multicast:") ? "discoveryUri='multicast://default'" : ""));
-  }
-
-  /** A standby creates no data directory. */
-  private void writeOwnSettings() throws IOException {
+        """.formatted(store, connectors, data, PASSWORD, sslContext, url(port),
+            connectors.contains("multicast:") ? "discoveryUri='multicast://default'" : "", moreListeners));
+    // A standby creates no data directory.
+    boolean standsBy = Files.exists(data) && !data.startsWith(process.dir);
     Files.writeString(process.dir.resolve("troika.toml"), """
+        data_dir = '%s'
         standby = %s
+        %s
         activemq.file = "activemq.xml"
         bridges.allow = ["10.77.0.0/24"]
         [listeners]
@@ -82,7 +116,7 @@ final class Member {
         management = 0
         metrics = 0
         activemq_api = 0
-        """.formatted(Files.exists(data)));
+        """.formatted(data, standsBy, moreSettings));
   }
 
   static String url(int port) {
@@ -91,13 +125,13 @@ final class Member {
 
   /** Returns when it listens. */
   void start() throws Exception {
-    writeOwnSettings();
+    writeSettings();
     process.start(s);
   }
 
   /** Returns at once. It listens as soon as its store is free. */
   void launch() throws IOException {
-    writeOwnSettings();
+    writeSettings();
     process.launch();
   }
 
@@ -121,12 +155,21 @@ final class Member {
 
   /** The output of one of Troika's commands for operators, which must succeed. */
   String ask(String... words) throws Exception {
+    return ask(true, words);
+  }
+
+  /** The same for a command that may fail. */
+  String tryToAsk(String... words) throws Exception {
+    return ask(false, words);
+  }
+
+  private String ask(boolean mustSucceed, String... words) throws Exception {
     List<String> command = new ArrayList<>(List.of(s.arg("troika")));
     command.addAll(List.of(words));
     command.addAll(List.of("--data-dir", data.toString()));
     Process asked = new ProcessBuilder(command).redirectErrorStream(true).start();
     String output = new String(asked.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
-    s.check(asked.waitFor() == 0 && !output.contains(PASSWORD), command + ": " + output);
+    s.check((asked.waitFor() == 0 || !mustSucceed) && !output.contains(PASSWORD), command + ": " + output);
     return output;
   }
 

@@ -2,6 +2,7 @@ package troika.networks;
 
 import static troika.networks.Traffic.send;
 
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -14,6 +15,7 @@ import javax.jms.Topic;
 import org.apache.activemq.command.ActiveMQMessage;
 import org.apache.activemq.command.ActiveMQQueue;
 import org.apache.activemq.command.ActiveMQTopic;
+import troika.Certificates;
 import troika.Scenario;
 import troika.networks.Member.Client;
 
@@ -53,6 +55,9 @@ public final class Networks {
           case "duplex" -> duplex();
           case "guide" -> guide();
           case "multicast" -> multicast();
+          case "attributes" -> attributes();
+          case "encrypted" -> encrypted();
+          case "election" -> election();
           case "chain" -> chain();
           case "ring" -> ring();
           case "faults" -> rounds(Rounds.CYCLE);
@@ -62,7 +67,8 @@ public final class Networks {
         for (Member member : members) {
           String output = member.isTroika ? member.process.output() : "";
           s.check(!output.contains(Member.PASSWORD), "the log has the password");
-          s.check(!output.contains("no effect here"), "a usual property of a duplex bridge is unknown");
+          s.equal(List.of(), output.lines().filter(it -> it.contains("no effect here")).limit(1).toList(),
+              "usual properties of a duplex bridge that are unknown");
         }
       } catch (Exception | AssertionError e) {
         for (Member member : members) {
@@ -150,6 +156,87 @@ public final class Networks {
     s.ok("demand is noticed after many advisories");
     traffic.block(a, b, it -> requestAndReply(a, b));
     s.ok("a full queue holds back only its own messages");
+  }
+
+  /** Several connectors to one broker. They are duplex, so that each side must apply their attributes. */
+  private void attributes() throws Exception {
+    Member b = member(1, "asked", ++lastPort, "");
+    try (Relay relay = new Relay(++lastPort, b.port)) {
+      String list = "<dynamicallyIncludedDestinations>%s</dynamicallyIncludedDestinations>";
+      String connectors = connector(to("static", lastPort), "duplex='true' syncDurableSubs='true'",
+          list.formatted("<queue physicalName='*'/><topic physicalName='synced.>'/>"))
+          + connector(to("static", b.port), "name='choosy' duplex='true' conduitSubscriptions='false' prefetchSize='5'",
+              list.formatted("<queue physicalName='chosen.one.>'/>"))
+          + "<networkConnector name='refused' userName='bridge' password='wrong' uri='static:" + Member.url(b.port)
+          + "'/>";
+      Member a = member(0, "asking", ++lastPort, connectors);
+      b.start();
+      a.start();
+      Attributes attributes = new Attributes(s, traffic, relay);
+      for (Member[] way : new Member[][] {{a, b}, {b, a}}) {
+        attributes.selectors(way[0], way[1]);
+        attributes.synchronization(way[0], way[1]);
+        if (way[0].isTroika) {
+          attributes.otherProtocol(way[0], way[1]);
+        }
+      }
+      s.await("the reason of a refused login", 30,
+          () -> !a.isTroika || a.ask("bridge", "show", "refused").contains("password is invalid"));
+      s.ok("a wrong password does not disturb another connector");
+    }
+  }
+
+  private void encrypted() throws Exception {
+    Path directory = Path.of(System.getProperty("user.home"), "tls");
+    Process issuing = new ProcessBuilder(s.arg("troika"), "certificates", "--host", Member.HOST, directory.toString())
+        .start();
+    s.equal(0, issuing.waitFor(), "troika certificates");
+    Certificates certificates = new Certificates(directory);
+    certificates.writeStores();
+    Member b = member(1, "secure-b", ++lastPort, "");
+    b.encrypt(certificates, ++lastPort);
+    String url = "ssl://" + Member.HOST + ":" + lastPort;
+    String connectors = connector("static:(" + url + ")" + RETRY, "duplex='true'", "");
+    if (products.charAt(0) == 'T') {
+      connectors += connector("static:(" + url + "?server_name_indication=other.example)", "name='doubting'", "");
+    }
+    Member a = member(0, "secure-a", ++lastPort, connectors);
+    a.encrypt(certificates, ++lastPort);
+    b.start();
+    a.start();
+    queueAndTopic(a, b, 1);
+    requestAndReply(b, a);
+    killUnderLoad(b, a, b);
+    s.await("a certificate for another name is refused", 30,
+        () -> !a.isTroika || a.ask("bridge", "show", "doubting").contains("certificate"));
+    s.ok("a bridge works with TLS");
+  }
+
+  /** Each Troika in turn is a cluster, whose leader dies while a duplex bridge forwards in both directions. */
+  private void election() throws Exception {
+    for (int role = 0; role < 2; role++) {
+      if (products.charAt(role) != 'T') {
+        continue;
+      }
+      int[] ports = {++lastPort, ++lastPort, ++lastPort};
+      int peerPort = ++lastPort;
+      String uri = role == 0 ? to("static", peerPort) : to("masterslave", ports) + RETRY;
+      String connector = connector(uri, "duplex='true'", "");
+      List<Member> nodes = new ArrayList<>();
+      for (int port : ports) {
+        nodes.add(member(role, "cluster", port, role == 0 ? connector : ""));
+      }
+      Member peer = member(1 - role, "peer" + role + "-", peerPort, role == 0 ? "" : connector);
+      for (Member node : nodes) {
+        node.join(nodes);
+        node.launch();
+      }
+      peer.start();
+      new Elections(s, traffic, nodes, peer).play();
+      for (Member member : members) {
+        member.process.kill();
+      }
+    }
   }
 
   private void rounds(int count) throws Exception {
@@ -341,7 +428,11 @@ public final class Networks {
     victim.process.kill();
     victim.start();
     receiver.abandon();
-    int repeats = traffic.drain(from, to, queue, BACKLOG);
+    // ActiveMQ forwards a message before it has stored it. If it gets that one again, it is a new one.
+    boolean mayRepeat = victim != from && victim != to && !victim.isTroika;
+    int repeats = mayRepeat
+        ? Traffic.repeats(traffic.takeAll(from, to, queue, BACKLOG))
+        : traffic.drain(from, to, queue, BACKLOG);
     s.ok("no message is lost when " + victim.process.name + " is killed; " + repeats + " were repeated");
   }
 

@@ -19,6 +19,7 @@ final class Relay implements AutoCloseable {
   private final Set<Socket> toDialler = ConcurrentHashMap.newKeySet();
   private final Set<Socket> toAcceptor = ConcurrentHashMap.newKeySet();
   private final Set<Socket> deaf = ConcurrentHashMap.newKeySet();
+  private boolean isRefusing;
 
   Relay(int port, int peerPort) throws IOException {
     listener = new ServerSocket(port, 0, InetAddress.getByName(Member.HOST));
@@ -39,7 +40,12 @@ final class Relay implements AutoCloseable {
     }
   }
 
-  private void join(Socket dialler, Socket acceptor) {
+  private synchronized void join(Socket dialler, Socket acceptor) {
+    if (isRefusing) {
+      end(dialler);
+      end(acceptor);
+      return;
+    }
     toDialler.add(dialler);
     toAcceptor.add(acceptor);
     new Thread(() -> pass(dialler, acceptor)).start();
@@ -80,6 +86,12 @@ final class Relay implements AutoCloseable {
   /** From now on, one side of the current connections receives nothing. 0 is the broker that has dialled. */
   void deafen(int role) {
     deaf.addAll(role == 0 ? toDialler : toAcceptor);
+  }
+
+  /** Closes the current connections, and all new ones while {@code isOn}. */
+  synchronized void refuse(boolean isOn) {
+    isRefusing = isOn;
+    cut();
   }
 
   /** Closes the current connections. */

@@ -89,6 +89,16 @@ final class Traffic {
 
   /** Takes all that {@link #fill} has stored, and returns the number of repeats. Troika must have dropped them. */
   int drain(Member from, Member to, Destination queue, int count) throws Exception {
+    List<Integer> received = takeAll(from, to, queue, count);
+    s.check(!to.isTroika || repeats(received) == 0, "Troika has stored " + repeats(received) + " repeats");
+    if (from.isTroika && to.isTroika) {
+      s.equal(IntStream.range(0, count).boxed().toList(), received, "the order");
+    }
+    return repeats(received);
+  }
+
+  /** All that {@link #fill} has stored, with any repeats. */
+  List<Integer> takeAll(Member from, Member to, Destination queue, int count) throws Exception {
     List<Integer> received = new ArrayList<>();
     try (Client receiver = to.client()) {
       MessageConsumer consumer = receiver.session.createConsumer(queue);
@@ -96,11 +106,7 @@ final class Traffic {
       awaitBridge(from, to);
       receive(consumer, received, count);
     }
-    s.check(!to.isTroika || repeats(received) == 0, "Troika has stored " + repeats(received) + " repeats");
-    if (from.isTroika && to.isTroika) {
-      s.equal(IntStream.range(0, count).boxed().toList(), received, "the order");
-    }
-    return repeats(received);
+    return received;
   }
 
   /** Fills a queue of {@code to} beyond its memory limit, and runs {@code meanwhile}. The bridge must be duplex. */
