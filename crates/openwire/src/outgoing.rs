@@ -10,9 +10,10 @@ use std::fmt;
 
 use crate::client::OpenwireSender;
 use crate::{
-    BaseCommand, ConnectionInfo, ConsumerInfo, JavaString, KeepAliveInfo, MessageDispatch,
-    OpenwireCommand, OpenwireDecoder, OpenwireIdentity, OpenwireLimits, OpenwireMalformed,
-    RemoveInfo, ShutdownInfo, Throwable, Unencodable, VERSION_MAX, WireFormatOptions, negotiate,
+    BaseCommand, BrokerInfo, ConnectionInfo, ConsumerInfo, JavaString, KeepAliveInfo,
+    MessageDispatch, OpenwireCommand, OpenwireDecoder, OpenwireIdentity, OpenwireLimits,
+    OpenwireMalformed, RemoveInfo, ShutdownInfo, Throwable, Unencodable, VERSION_MAX,
+    WireFormatOptions, negotiate,
 };
 
 /// The longest silence of the broker. It may ask for less, down to [`SILENCE_MS_MIN`].
@@ -32,6 +33,8 @@ pub struct OutgoingLogin {
     pub client_id: Option<String>,
     pub user: Option<String>,
     pub password: Option<String>,
+    /// Sent before the login, as by a network bridge. Newer brokers answer it only with the login that follows.
+    pub broker_info: Option<BrokerInfo>,
 }
 
 /// Class and text of a broker's exception, as one short line.
@@ -65,7 +68,8 @@ pub enum Incoming<'a> {
         result: Result<(), BrokerException>,
     },
     Dispatch(Box<MessageDispatch<'a>>),
-    /// The broker's durable subscriptions, which a `BrokerInfo` with `syncDurableSubs` asks for.
+    /// The broker's durable subscriptions, which a `BrokerInfo` with `syncDurableSubs` asks for. They precede
+    /// [`Incoming::LoggedIn`], and may precede a refusal of the login.
     Subscriptions(Vec<ConsumerInfo>),
 }
 
@@ -171,7 +175,9 @@ impl OpenWireClient {
             OpenwireCommand::MessageDispatch(dispatch) if self.is_open() => {
                 return Ok(Incoming::Dispatch(Box::new(dispatch)));
             }
-            OpenwireCommand::BrokerSubscriptionInfo(info) if self.is_open() => {
+            OpenwireCommand::BrokerSubscriptionInfo(info)
+                if !matches!(self.phase, OutgoingPhase::Negotiating(_)) =>
+            {
                 return Ok(Incoming::Subscriptions(
                     info.subscription_infos.unwrap_or_default(),
                 ));
@@ -209,6 +215,9 @@ impl OpenWireClient {
         let silence_ms = agreed.inactivity_millis_max.unsigned_abs();
         self.silence_ms_max = (silence_ms > 0).then(|| silence_ms.max(SILENCE_MS_MIN));
         self.plan_keep_alive(self.heard_ms);
+        if let Some(info) = login.broker_info {
+            self.notify(OpenwireCommand::BrokerInfo(info), out)?;
+        }
         let text = |text: Option<String>| text.map(JavaString::from);
         let mut info = ConnectionInfo {
             user_name: text(login.user),

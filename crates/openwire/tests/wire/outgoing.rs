@@ -2,8 +2,9 @@
 
 use openwire::outgoing::{Incoming, OpenWireClient, OutgoingError, OutgoingLogin};
 use openwire::{
-    BaseCommand, ExceptionClass, ExceptionResponse, KeepAliveInfo, Message, OpenwireCommand,
-    OpenwireEncoder, OpenwireMalformed, Response, Throwable, Unencodable, WireFormatOptions,
+    BaseCommand, BrokerInfo, BrokerSubscriptionInfo, ExceptionClass, ExceptionResponse,
+    KeepAliveInfo, Message, OpenwireCommand, OpenwireEncoder, OpenwireMalformed, Response,
+    Throwable, Unencodable, WireFormatOptions,
 };
 
 fn frame(command: OpenwireCommand<'_>) -> Vec<u8> {
@@ -55,6 +56,27 @@ fn another_protocol_is_named_but_not_quoted() {
     ] {
         assert_eq!(read(&mut opened(), bytes), Err(OutgoingError::NotOpenwire));
     }
+}
+
+#[test]
+fn a_bridge_announces_itself_before_its_login() {
+    let login = OutgoingLogin {
+        user: Some("the-user".into()),
+        broker_info: Some(BrokerInfo::of("ID:2", "the-bridge", "")),
+        ..OutgoingLogin::default()
+    };
+    let mut out = Vec::new();
+    let mut connection = OpenWireClient::open(login, 10_000, 0, &mut out);
+    connection.read(&greeting(), 0, &mut out).unwrap();
+    let sent = String::from_utf8_lossy(&out);
+    assert!(sent.find("the-bridge").unwrap() < sent.find("the-user").unwrap());
+    let list = frame(OpenwireCommand::BrokerSubscriptionInfo(
+        BrokerSubscriptionInfo::default(),
+    ));
+    assert_eq!(
+        read(&mut connection, &list),
+        Ok(Some(Incoming::Subscriptions(Vec::new())))
+    );
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use broker::id::{Millis, SessionId};
-use openwire::OpenwireCommand;
 use openwire::outgoing::{Incoming, OpenWireClient, OutgoingLogin};
+use openwire::{BrokerInfo, OpenwireCommand};
 
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
@@ -18,6 +18,8 @@ pub(super) struct BrokerConnection {
     pub session: SessionId,
     /// `None` until the socket is connected.
     pub wire: Option<OpenWireClient>,
+    /// Precedes each login.
+    pub broker_info: Option<BrokerInfo>,
 }
 
 impl BrokerConnection {
@@ -26,6 +28,7 @@ impl BrokerConnection {
             peer,
             session: SessionId(0),
             wire: None,
+            broker_info: None,
         }
     }
 
@@ -39,6 +42,7 @@ impl BrokerConnection {
             client_id: client_id.map(str::to_owned),
             user: self.peer.user.clone(),
             password: self.peer.password.as_ref().map(|it| it.expose().to_owned()),
+            broker_info: self.broker_info.clone(),
         };
         let bytes_max = cx.message_bytes_max().saturating_add(FRAME_OVERHEAD_BYTES);
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);

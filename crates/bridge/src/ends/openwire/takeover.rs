@@ -2,7 +2,7 @@
 //!
 //! ActiveMQ deletes the backlog if a subscriber names another topic, selector or noLocal than the last one. Its
 //! MBeans do not show the noLocal of an offline subscription. So the source logs in with the client id, which locks
-//! the subscriber out, and asks for the list that network bridges get with `syncDurableSubs`.
+//! the subscriber out, and with it asks for the list that network bridges get with `syncDurableSubs`.
 //!
 //! A client id has one connection at a time. The links of a client with several subscriptions take turns.
 
@@ -11,7 +11,7 @@ use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId, Token};
 use gateway::openwire::subscription_changes;
 use openwire::outgoing::Incoming;
-use openwire::{BrokerInfo, ConsumerInfo, JavaString, OpenwireCommand};
+use openwire::{BrokerInfo, ConsumerInfo, JavaString};
 
 use super::source::OpenwireSource;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
@@ -26,11 +26,12 @@ const PAUSE_MS: u64 = 1_000;
 const CHANGE_TOKEN: Token = Token(0);
 /// ActiveMQ lists only the subscriptions of included topics.
 const LIST_PROPERTIES: &str = "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic://>]\n";
+const NO_LIST: &str = "the broker does not list its subscriptions, as ActiveMQ does since 5.14";
 const IN_USE: &str =
     "the client id is connected to the source; the subscription moves when it is free";
 
 enum TurnPhase {
-    /// Until the list has arrived.
+    /// Until the login has succeeded.
     Connecting,
     /// With the changes that are not durable yet.
     Creating(Box<ConsumerInfo>, usize),
@@ -57,17 +58,22 @@ pub(crate) struct SubscriptionTakeover {
     /// It stays ready between its turns.
     state: EndState<'static>,
     has_siblings: bool,
-    /// The request for the list.
-    question: Option<i32>,
+    /// Of all subscriptions, until the login has succeeded.
+    list: Option<Vec<ConsumerInfo>>,
 }
 
 impl SubscriptionTakeover {
     pub fn new(
-        source: OpenwireSource,
+        mut source: OpenwireSource,
         client: String,
         name: String,
         queue: (NamespaceId, String),
     ) -> SubscriptionTakeover {
+        source.connection.broker_info = Some(BrokerInfo {
+            network_connection: true,
+            network_properties: Some(LIST_PROPERTIES.into()),
+            ..BrokerInfo::of("ID:troika-migration", "troika-migration", "")
+        });
         SubscriptionTakeover {
             source,
             client,
@@ -76,19 +82,8 @@ impl SubscriptionTakeover {
             phase: TurnPhase::Connecting,
             state: EndState::Starting,
             has_siblings: false,
-            question: None,
+            list: None,
         }
-    }
-
-    fn ask_for_list(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
-        let info = BrokerInfo {
-            network_connection: true,
-            network_properties: Some(LIST_PROPERTIES.into()),
-            ..BrokerInfo::of("ID:troika-migration", "troika-migration", "")
-        };
-        let connection = &mut self.source.connection;
-        self.question = Some(connection.request(OpenwireCommand::BrokerInfo(info), cx)?);
-        Ok(())
     }
 
     fn listed(&mut self, mut all: Vec<ConsumerInfo>, cx: &mut EndContext<'_, '_>) -> EndResult {
@@ -137,19 +132,15 @@ impl SubscriptionTakeover {
     }
 
     fn handle(&mut self, incoming: Incoming<'_>, cx: &mut EndContext<'_, '_>) -> EndResult {
-        let is_listed = !matches!(self.phase, TurnPhase::Connecting);
         match incoming {
-            Incoming::LoggedIn => self.ask_for_list(cx),
-            Incoming::Subscriptions(all) if !is_listed => self.listed(all, cx),
-            Incoming::Answer { command_id, result } if Some(command_id) == self.question => {
-                let connection = &self.source.connection;
-                result.map_err(|exception| connection.fault(exception))?;
-                let text =
-                    "the broker does not list its subscriptions, as ActiveMQ does since 5.14";
-                is_listed
-                    .then_some(())
-                    .ok_or_else(|| connection.fault(text))
+            Incoming::Subscriptions(all) if matches!(self.phase, TurnPhase::Connecting) => {
+                self.list = Some(all);
+                Ok(())
             }
+            Incoming::LoggedIn => match self.list.take() {
+                Some(all) => self.listed(all, cx),
+                None => Err(self.source.connection.fault(NO_LIST)),
+            },
             Incoming::Dispatch(_) if matches!(self.phase, TurnPhase::Leaving) => Ok(()),
             other => self.source.handle(other, cx),
         }
@@ -158,7 +149,7 @@ impl SubscriptionTakeover {
     fn pause(&mut self, cx: &mut EndContext<'_, '_>) {
         self.source.hang_up(cx);
         let pause_ms = PAUSE_MS + (cx.cx.entropy)() % (2 * PAUSE_MS);
-        (self.phase, self.question) = (TurnPhase::Pausing(cx.cx.now.plus(pause_ms)), None);
+        (self.phase, self.list) = (TurnPhase::Pausing(cx.cx.now.plus(pause_ms)), None);
     }
 
     fn due(&self) -> Option<Millis> {
