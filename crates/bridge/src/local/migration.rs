@@ -97,11 +97,25 @@ impl LinkEnd for MigrationTarget {
             other => (matches!(other, Event::Unroutable { .. }), Token(0)),
         };
         if is_refused && token == COMMIT {
+            // `logged` stays, so the next `finish` writes this count again.
             self.count = self.committed;
         } else if is_refused && token != CALL_TOKEN {
             self.count = self.count.saturating_sub(1);
         }
-        self.target.event(event, cx)
+        let stored = match (&event, token) {
+            (Event::Done { result: Ok(_), .. }, CALL_TOKEN) => 0,
+            (Event::Done { result: Ok(_), .. }, COMMIT) => {
+                self.count.saturating_sub(self.committed)
+            }
+            (Event::Done { result: Ok(_), .. } | Event::Stored { .. }, _) => 1,
+            _ => 0,
+        };
+        let in_flight = cx.link.window.in_flight();
+        self.target.event(event, cx)?;
+        // When its source fails, the link forgets the messages in flight. They are stored anyway.
+        let confirmed = in_flight - cx.link.window.in_flight();
+        cx.counters().forwarded += stored.saturating_sub(confirmed as u64);
+        Ok(())
     }
 
     fn finish(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
