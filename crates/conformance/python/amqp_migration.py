@@ -5,6 +5,7 @@ import json
 import os
 import threading
 import time
+from unittest import mock
 
 import pika
 from bridge_brokers import PASSWORD, PERSISTENT, USER, Rabbitmq, with_brokers
@@ -43,12 +44,21 @@ def states(here):
     return {queue["state"] for queue in by_name(migrate(here, "status", "--json")).values()}
 
 
-def await_sample(s, peer, queue, messages):
+def await_sample(s, peer, queue, messages, vhost="%2F"):
     def is_sampled():
         time.sleep(0.1)
-        return peer.http("GET", f"queues/%2F/{queue}")[1].get("messages") == messages
+        return peer.http("GET", f"queues/{vhost}/{queue}")[1].get("messages") == messages
 
     s.until(f"a sample of {queue}", 60, is_sampled)
+
+
+def await_copy(s, here, peer, stream):
+    """With `--idle 0`, a cutover takes a short stall for the end of a stream."""
+
+    def counts():
+        return here.link(f"migrate:{stream}")["forwarded"], peer.http("GET", f"queues/%2F/{stream}")[1].get("messages")
+
+    s.until(f"the count of {stream}", 60, lambda: len(set(counts())) == 1, counts)
 
 
 def numbers(count):
@@ -77,7 +87,6 @@ def refusals(s, here, peer):
     refused(here, "is this broker", "start", url(here), "--from", f"amqp://127.0.0.1:{peer.amqp}")
     refused(here, "port of this broker", "start", url(peer), "--from", f"amqp://localhost:{here.amqp}")
     refused(here, "without user", "start", url(peer), "--from", peer.uri(), code=2)
-    refused(here, "--mirror is not supported", "start", url(peer), "--mirror", code=2)
     refused(here, "regular expression", "start", url(peer), "--only", "(", code=2)
     refused(here, "no migration", "cutover")
     peer.put(f"vhosts/{VHOST_PATH}")
@@ -89,11 +98,11 @@ def refusals(s, here, peer):
 
 
 class Publisher(threading.Thread):
-    """Publishes numbers to the exchange `load` of the present broker, and notes those that are confirmed."""
+    """Publishes numbers to an exchange of the present broker, and notes those that are confirmed."""
 
-    def __init__(self, broker):
+    def __init__(self, broker, exchange="load"):
         super().__init__(daemon=True)
-        self.broker, self.next, self.confirmed = broker, 0, []
+        self.broker, self.exchange, self.next, self.confirmed = broker, exchange, 0, []
         self.start()
 
     def run(self):
@@ -104,7 +113,7 @@ class Publisher(threading.Thread):
                     batch = range(self.next, self.next + 50)
                     self.next = batch.stop
                     for number in batch:
-                        channel.basic_publish("load", "", str(number).encode(), PERSISTENT)
+                        channel.basic_publish(self.exchange, "", str(number).encode(), PERSISTENT)
                     channel.tx_commit()
                     self.confirmed.extend(batch)
                     time.sleep(0.02)
@@ -152,6 +161,9 @@ def takeover(s, here, peer):
     publisher = Publisher(peer)
     publisher.await_more(s, scale)
     migrate(here, "start", url(peer))
+    # A crash repeats what the source has not seen acknowledged.
+    for queue, vhost in [("plain", "%2F"), (LONG_NAME, "%2F"), ("far", VHOST_PATH)]:
+        await_sample(s, peer, queue, 0, vhost)
     for broker in (here, peer):
         with broker.killed():
             pass
@@ -163,6 +175,7 @@ def takeover(s, here, peer):
 
     publisher.broker = here
     publisher.await_more(s, scale // 4)
+    await_copy(s, here, peer, "stream")
     checked = by_name(migrate(here, *cutover(peer, "--json")))
     publisher.broker = None
     publisher.join()
@@ -229,4 +242,104 @@ def aborts(s, here, peer):
     s.ok("an abort keeps the moved messages, or moves them back")
 
 
-run(with_brokers(refusals, takeover, missing, aborts))
+def twins(peer):
+    names = [queue["name"] for queue in peer.http("GET", "queues/%2F?columns=name")[1]]
+    return [name for name in names if name.startswith("troika-mirror.")]
+
+
+def prepare_mirror(peer):
+    peer.put(f"users/{USER}", password=PASSWORD, tags="administrator")
+    for queue in ("m-topic", "m-rest", "m-headers", "m-hash", "m-unbound", "m-classic"):
+        peer.declare(queue)
+    peer.declare("m-quorum", x_queue_type="quorum")
+    peer.declare("m-stream", x_queue_type="stream")
+    with peer.channel() as channel:
+        channel.exchange_declare("m.topic", "topic", durable=True, arguments={"alternate-exchange": "m.rest"})
+        for exchange in ("m.rest", "m.front", "m.load"):
+            channel.exchange_declare(exchange, "fanout", durable=True)
+        channel.exchange_declare("m.hash", "x-consistent-hash", durable=True)
+        channel.exchange_bind("m.topic", "m.front")
+        for key in ("a.#", "#.b", "c/%~é"):
+            channel.queue_bind("m-topic", "m.topic", key)
+        channel.queue_bind("m-rest", "m.rest")
+        channel.queue_bind("m-headers", "amq.headers", "", {"x-match": "all", "n": 7})
+        channel.queue_bind("m-hash", "m.hash", "1")
+        for queue in ("m-classic", "m-quorum", "m-stream"):
+            channel.queue_bind(queue, "m.load")
+    peer.publish("a.old", [b"old"], "m.topic")
+    peer.publish("m-stream", [b"-1"])
+
+
+def mirror_under_load(s, here, peer):
+    prepare_mirror(peer)
+    start = ["start", url(peer), "--only", "^m-", "--mirror"]
+    peer.put(f"permissions/%2F/{USER}", configure="^m", write=".*", read=".*")
+    refused(here, 'lacks the configure permission for "troika-mirror.', *start)
+    peer.put(f"permissions/%2F/{USER}", configure=".*", write=".*", read=".*")
+    planned = by_name(migrate(here, *start, "--dry-run", "--json"))
+    left = [name for name, queue in planned.items() if name.startswith("m-") and queue["left"]]
+    s.equal((["m-hash", "m-unbound"], []), (left, twins(peer)), "the queues that stay, and those of a dry run")
+    migrate(here, *start)
+    refused(here, "with --mirror is under way", *start[:-1])
+    refused(here, "not for a mirror", "abort", "--back", code=2)
+
+    for exchange, key in [("m.front", "a.b"), ("m.topic", "c/%~é"), ("m.topic", "other"), ("m.hash", "k")]:
+        peer.publish(key, [key.encode()], exchange)
+    for n in (6, 7):
+        peer.publish("", [str(n).encode()], "amq.headers", pika.BasicProperties(delivery_mode=2, headers={"n": n}))
+    with peer.channel() as channel:
+        channel.queue_unbind("m-topic", "m.topic", "c/%~é")
+        channel.queue_bind("m-topic", "m.topic", "new")
+    migrate(here, *start)
+    peer.publish("c/%~é", [b"unbound"], "m.topic")
+    peer.publish("new", [b"new"], "m.topic")
+    routed = {"m-topic": [b"a.b", "c/%~é".encode(), b"new"], "m-rest": [b"other", b"unbound"], "m-headers": [b"7"]}
+    for queue, bodies in routed.items():
+        here.expect(queue, len(bodies))
+        s.equal(bodies, here.bodies(queue), f"the copies in {queue}")
+        s.equal([b"old"] * (queue == "m-topic") + bodies, peer.bodies(queue), f"{queue} at the source")
+    s.equal((0, 1), (here.ready("m-hash"), peer.ready("m-hash")), "the queue of a hash exchange")
+    s.ok("a mirror copies each new message once, follows the bindings, and changes no route at the source")
+
+    publisher = Publisher(peer, "m.load")
+    if isinstance(peer, Rabbitmq):
+        peer.persist_queues()
+        for broker in (here, peer):
+            publisher.await_more(s, 5_000)
+            with broker.killed():
+                pass
+    publisher.await_more(s, 200)
+    publisher.broker = None
+    publisher.join()
+    await_copy(s, here, peer, "m-stream")
+    checked = by_name(migrate(here, *cutover(peer, "--json")))
+    for queue in ("m-classic", "m-quorum"):
+        for broker in (here, peer):
+            s.equal(set(), set(publisher.confirmed) - set(map(int, broker.bodies(queue))), f"missing in {queue}")
+    streamed = read_stream(here, "m-stream", {-1, *publisher.confirmed})
+    s.equal(len(set(streamed)), len(streamed), "the messages of the stream, without and with repeats")
+    s.equal(([], []), (twins(peer), twins(here)), "the added queues after the cutover")
+    s.ok(f"both brokers have all {len(publisher.confirmed)} messages, and no twin is left; {checked['m-quorum']}")
+
+
+def mirror_aborts(s, here, peer):
+    start = ["start", url(peer), "--only", "^m-topic", "--mirror"]
+    migrate(here, *start)
+    here.bridge("pause", "migrate:m-topic")
+    here.await_link("migrate:m-topic", "paused")
+    [twin] = twins(peer)
+    peer.put("policies/%2F/m", pattern="m-topic$", definition={"max-length": 1, "dead-letter-exchange": "m.rest"})
+    s.until("the policy", 60, lambda: peer.http("GET", f"queues/%2F/{twin}")[1].get("policy") == "m")
+    peer.publish("new", numbers(2), "m.topic")
+    peer.expect("m-rest", 1)
+    with mock.patch.dict(os.environ, TROIKA_SOURCE_PASSWORD="wrong"):
+        refused(here, f'"{twin}" in /', "abort")
+        migrate(here, "abort", "--force")
+    s.equal([twin], twins(peer), "the added queues after a forced abort")
+    s.equal("it belongs to a mirror", by_name(migrate(here, *start, "--json"))[twin]["left"], "a queue that was left")
+    migrate(here, "abort")
+    s.equal(([], [], 1), (twins(peer), twins(here), peer.ready("m-rest")), "the added queues, and the dead letters")
+    s.ok("an abort removes the added queue or names it, and a copy becomes no dead letter")
+
+
+run(with_brokers(refusals, takeover, missing, aborts, mirror_under_load, mirror_aborts))

@@ -86,6 +86,8 @@ pub(super) struct ShovelDefinition {
     pub mirrored_brokers: Option<Vec<String>>,
     /// It has the key `migration`, in which `troika migrate` keeps its state.
     pub is_migration: bool,
+    /// At the end of a mirror of ActiveMQ's topic, the source only removes its subscription.
+    pub unsubscribes: bool,
 }
 
 impl ShovelDefinition {
@@ -116,6 +118,7 @@ impl ShovelDefinition {
             adds_timestamp_header: keys.flag(timestamp_header)?,
             mirrored_brokers: mirror::brokers(&mut keys)?,
             is_migration: (keys.typed("migration", "an object", Value::as_object)?).is_some(),
+            unsubscribes: keys.flag("src-unsubscribe")?,
         };
         // They only protect the parameter from deletion.
         keys.flag("internal")?;
@@ -140,7 +143,8 @@ impl ShovelDefinition {
         let is_inward = source.local_vhosts().next().is_none()
             && self.target.local_vhosts().count() == self.target.uris.len();
         let is_mirror = self.mirrored_brokers.is_some();
-        if self.is_migration && !is_mirror && !(is_inward && self.target.queue.is_some()) {
+        let has_target = self.target.queue.is_some() || self.copies_jms_topic();
+        if self.is_migration && !is_mirror && !(is_inward && has_target) {
             return Err("a migration has a remote source and a local 'dest-queue'".into());
         }
         let is_shared = |vhost| self.target.local_vhosts().any(|other| other == vhost);

@@ -40,12 +40,12 @@ impl ShovelPlan {
             return Ok(migration.source(peer, jms_destination(end), identity, namespace));
         }
         Ok(match (end.protocol, &end.topic) {
-            (EndProtocol::Openwire, _) => Box::new(OpenwireSource::new(
-                self.peer(uri, cx)?,
-                jms_destination(end),
-                name,
-                identity,
-            )),
+            (EndProtocol::Openwire, _) => {
+                let mut source =
+                    OpenwireSource::new(self.peer(uri, cx)?, jms_destination(end), name, identity);
+                source.only_unsubscribes = self.definition.unsubscribes;
+                Box::new(source)
+            }
             (EndProtocol::Rocketmq, topic) => {
                 let name_servers = self.name_servers(end, attempt, cx)?;
                 if let (Some(brokers), Some(topic)) = (&self.definition.mirrored_brokers, topic) {
@@ -177,10 +177,12 @@ impl ShovelPlan {
             component: Arc::clone(&self.parameter.component),
             name: Arc::clone(&self.parameter.name),
         };
-        Ok(SourceIdentity {
-            owner,
-            source: names.join(" "),
-        })
+        // Another address of the source must not reset the bookmark of a migration, which has the count.
+        let source = match self.definition.is_migration && end.protocol == EndProtocol::Openwire {
+            true => "migration".into(),
+            false => names.join(" "),
+        };
+        Ok(SourceIdentity { owner, source })
     }
 }
 

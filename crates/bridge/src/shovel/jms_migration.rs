@@ -1,11 +1,12 @@
 //! The shovels with which `troika migrate` takes over the queues and durable subscriptions of ActiveMQ.
 //!
 //! `dest-queue` is created as a JMS client would create it. With `src-topic`, it is the queue of a subscription, and
-//! its name has the client id and the subscription's name.
+//! its name has the client id and the subscription's name. A mirror has no `dest-queue`: it publishes the messages of a
+//! subscription of its own to the topics here.
 
 use broker::id::NamespaceId;
 use broker::topology::Topology;
-use gateway::openwire::{SubscriptionQueue, queue_declaration};
+use gateway::openwire::{SubscriptionQueue, TOPICS, queue_declaration};
 
 use super::definition::{EndProtocol, ShovelDefinition};
 use crate::calls::Calls;
@@ -28,7 +29,18 @@ impl ShovelDefinition {
         Some(JmsMigration { queue })
     }
 
+    pub(super) fn copies_jms_topic(&self) -> bool {
+        self.is_migration
+            && self.source.protocol == EndProtocol::Openwire
+            && self.consumer_tag.is_some()
+            && self.target.exchange.as_deref() == Some(TOPICS)
+            && self.target.key.is_none()
+    }
+
     pub(super) fn check_jms_migration(&self) -> Result<(), String> {
+        if self.unsubscribes && !self.copies_jms_topic() {
+            return Err("only a mirror of a topic of ActiveMQ has 'src-unsubscribe'".into());
+        }
         let is_wrong = |it: JmsMigration<'_>| {
             it.subscription().is_some() != self.source.topic.is_some()
                 || self.consumer_tag.is_some()
@@ -59,11 +71,9 @@ impl JmsMigration<'_> {
         &self,
         peer: RemotePeer,
         destination: JmsDestination,
-        mut identity: SourceIdentity,
+        identity: SourceIdentity,
         namespace: NamespaceId,
     ) -> Box<dyn Source> {
-        // Another address of the source must not reset the bookmark, which has the count.
-        identity.source = "migration".into();
         let subscription = self.subscription();
         let name = subscription.as_ref().map(|(_, name)| name.clone());
         let mut source = OpenwireSource::new(peer, destination, name, identity);
@@ -92,6 +102,23 @@ mod tests {
     use serde_json::json;
 
     use crate::shovel::check;
+
+    #[test]
+    fn only_a_mirror_unsubscribes() {
+        let mirror = json!({
+            "src-protocol": "openwire", "src-uri": "tcp://h", "src-topic": "t", "src-consumer-name": "s",
+            "src-unsubscribe": true, "dest-uri": "amqp://", "dest-exchange": "amq.topic", "migration": {},
+        });
+        assert!(check(&mirror).is_ok());
+        for key in ["migration", "src-consumer-name", "dest-exchange"] {
+            let mut other = mirror.clone();
+            other.as_object_mut().unwrap().remove(key);
+            assert!(
+                check(&other).unwrap_err().contains("only a mirror"),
+                "{key}"
+            );
+        }
+    }
 
     #[test]
     fn a_subscription_needs_its_queue_and_the_right_to_read_any_topic() {

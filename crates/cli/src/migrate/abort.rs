@@ -10,16 +10,20 @@ use serde_json::{Value, json};
 use terminal::say::{complain, say};
 
 use super::moves::{self, Migration, QueueMove};
-use super::{Brokers, POLL, refuse_if_any};
+use super::{Brokers, POLL, mirror, refuse_if_any};
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::{count, print_json, shown_text};
+use crate::remote::usage;
 
 #[derive(Args)]
 pub struct AbortOptions {
     /// Also move the messages that are ready in the migrated queues to the source
     #[arg(long)]
     back: bool,
+    /// End a mirror although its queues or subscriptions cannot be removed from the source
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     brokers: Brokers,
 }
@@ -28,8 +32,17 @@ pub(super) fn abort(options: &AbortOptions) -> Result<(), CommandFailure> {
     let server = &options.brokers.server;
     let migration = Migration::read(server)?;
     let source = options.brokers.source_of(&migration)?;
+    if options.back && migration.is_mirror() {
+        let text = "--back is not for a mirror: the source has kept its messages";
+        return Err(usage(text.to_owned()));
+    }
     let migration = migration.pause(server)?;
     source.abandon(&migration, server)?;
+    match mirror::end(&*source, &migration, server) {
+        Ok(()) => {}
+        Err(failure) if options.force => complain(format_args!("warning: {}", failure.text)),
+        Err(failure) => return Err(mirror::with_advice(failure)),
+    }
     match options.back {
         true => move_back(&migration, server)?,
         false => migration.change_all(&BridgeAction::ForceDelete, server)?,

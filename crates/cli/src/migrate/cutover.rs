@@ -15,7 +15,7 @@ use terminal::table::{row, table};
 use super::check::{CountCheck, obstacle};
 use super::moves::Migration;
 use super::source::{MigrationSource, MoveName, SourceGauge};
-use super::{Brokers, POLL, QueueSelection, refuse_if_any};
+use super::{Brokers, POLL, QueueSelection, mirror, refuse_if_any};
 use crate::failure::CommandFailure;
 use crate::output::{count, print_json};
 
@@ -97,6 +97,7 @@ pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
         paused.change_all(&BridgeAction::Resume, server)?;
         return Err(failure);
     }
+    mirror::end(&*source, &paused, server).map_err(mirror::with_advice)?;
     migration.change_all(&BridgeAction::ForceDelete, server)?;
     if !server.is_json() {
         let moved = count(migration.moved(), "message");

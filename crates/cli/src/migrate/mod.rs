@@ -6,6 +6,7 @@
 //!
 //! - `source`: what the verbs need from a product; each product has a folder. `url`: how it is reached.
 //! - `moves`: the shovels. `check`: whether a queue is done, and whether the counts agree.
+//! - `mirror`: what `--mirror` adds to the source.
 //! - `start`, `status`, `cutover`, `abort`: the verbs.
 //!
 //! Caveat: the server never reveals the source's password, so each verb that reads the source needs it again.
@@ -14,6 +15,7 @@ mod abort;
 mod activemq;
 mod check;
 mod cutover;
+mod mirror;
 mod moves;
 mod rabbitmq;
 mod rocketmq;

@@ -47,6 +47,8 @@ pub(super) struct MoveRecord {
     pub name: String,
     /// The pattern of `--only`.
     pub only: Option<String>,
+    #[serde(default)]
+    pub is_mirror: bool,
     pub baseline: MoveBaseline,
     /// The product's own state.
     pub detail: Value,
@@ -57,13 +59,22 @@ pub(super) fn local_uri(vhost: &str) -> String {
 }
 
 pub(super) fn shovel_name(queue: &str) -> String {
-    if queue.len() <= NAME_BYTES_MAX {
-        return format!("migrate:{queue}");
+    prefixed_name("migrate:", queue)
+}
+
+/// It has at most 255 bytes, if the prefix has at most 38.
+pub(super) fn prefixed_name(prefix: &str, name: &str) -> String {
+    if name.len() <= NAME_BYTES_MAX {
+        return format!("{prefix}{name}");
     }
+    let start: String = name.chars().take(NAME_BYTES_MAX / 4).collect();
+    format!("{prefix}{start}:{:016x}", short_hash(name))
+}
+
+pub(super) fn short_hash(text: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
-    queue.hash(&mut hasher);
-    let start: String = queue.chars().take(NAME_BYTES_MAX / 4).collect();
-    format!("migrate:{start}:{:016x}", hasher.finish())
+    text.hash(&mut hasher);
+    hasher.finish()
 }
 
 /// Adds what all shovels of a migration have.
@@ -110,6 +121,11 @@ impl QueueMove {
         !self.definition["src-consumer-args"]["x-stream-offset"].is_null()
     }
 
+    /// The queue or subscription that a mirror has added to the source for it.
+    pub fn added(&self) -> Option<&str> {
+        self.record.detail["added"].as_str()
+    }
+
     pub fn state_with_reason(&self) -> String {
         match &self.reason {
             Some(reason) => format!("{}: {}", self.state.name(), shown_text(reason)),
@@ -139,6 +155,15 @@ impl Migration {
     pub fn read(server: &ServerOptions) -> Result<Migration, CommandFailure> {
         let none = || "no migration is under way; `troika migrate start` begins one".to_owned();
         Ok(Migration::among(bridges(server)?).ok_or_else(none)?)
+    }
+
+    pub fn is_mirror(&self) -> bool {
+        self.moves.values().any(|it| it.record.is_mirror)
+    }
+
+    /// The moves with their [`QueueMove::added`].
+    pub fn added(&self) -> impl Iterator<Item = (&MoveName, &QueueMove, &str)> {
+        (self.moves.iter()).filter_map(|(name, it)| Some((name, it, it.added()?)))
     }
 
     pub fn moved(&self) -> u64 {

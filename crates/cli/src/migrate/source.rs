@@ -44,6 +44,11 @@ pub(super) trait MigrationSource {
         Ok(())
     }
 
+    /// Adds to the source what the paused shovels of a mirror need. It may be repeated.
+    fn add_mirror(&self, _: &Migration) -> Result<(), CommandFailure> {
+        Ok(())
+    }
+
     /// `status` calls it once, and `cutover` twice a second.
     fn measure(
         &self,
@@ -66,6 +71,11 @@ pub(super) trait MigrationSource {
 
     /// The same for an abort.
     fn abandon(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
+        Ok(())
+    }
+
+    /// Follows either of them, and removes each [`QueueMove::added`] from the source. It may be repeated.
+    fn remove_mirror(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {
         Ok(())
     }
 }
@@ -118,7 +128,8 @@ pub(super) struct SurveyedMove {
     pub shovel: Result<Value, String>,
     /// Why the shovel would not work, such as a missing permission. It stops the start, also a forced one.
     pub problem: Option<String>,
-    /// The product's own state. Later verbs find that of the first `start` in the move's record.
+    /// The product's own state. Later verbs find that of the first `start` in the move's record. The key `added` is
+    /// for [`QueueMove::added`].
     pub detail: Value,
 }
 
@@ -145,4 +156,14 @@ pub(super) struct SourceGauge {
     pub published_per_s: f64,
     /// Whether a `start` would move it. A cutover insists on such a queue.
     pub is_movable: bool,
+}
+
+impl SourceGauge {
+    /// Of a queue or subscription that a mirror is about to add.
+    pub fn of_new() -> SourceGauge {
+        SourceGauge {
+            backlog: Some(0),
+            ..SourceGauge::default()
+        }
+    }
 }

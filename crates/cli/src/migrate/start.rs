@@ -18,7 +18,7 @@ use terminal::table::{row, table_below};
 use super::moves::{self, Migration, MoveBaseline, MoveRecord};
 use super::source::{self, MoveName, SourceSurvey, SurveyRequest, SurveyedMove};
 use super::url::{SourceAccess, SourceUrl};
-use super::{Brokers, POLL, QueueSelection, refuse_if_any};
+use super::{Brokers, POLL, QueueSelection, mirror, refuse_if_any};
 use crate::ServerOptions;
 use crate::definitions::{check_refused, print_import};
 use crate::failure::CommandFailure;
@@ -47,8 +47,11 @@ pub struct StartOptions {
     /// Start although objects are refused, or the backlog exceeds the free disk space
     #[arg(long)]
     force: bool,
-    /// Copy the messages, and leave them at the source
-    #[arg(long, hide = true)]
+    /// Copy new messages, and leave all at the source
+    ///
+    /// It adds a queue for each queue of RabbitMQ, or a durable subscription for each topic of ActiveMQ. `cutover` and
+    /// `abort` remove them.
+    #[arg(long)]
     mirror: bool,
     #[command(flatten)]
     brokers: Brokers,
@@ -82,6 +85,18 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
         let text = format!("a migration from {source} is under way: cut over or abort it first");
         return Err(text.into());
     }
+    if earlier
+        .as_ref()
+        .is_some_and(|it| it.is_mirror() != options.mirror)
+    {
+        let way = if options.mirror { "without" } else { "with" };
+        let text = format!("a migration {way} --mirror is under way: cut over or abort it first");
+        return Err(text.into());
+    }
+    let [verb, doing] = match options.mirror {
+        true => ["copy", "copying"],
+        false => ["move", "moving"],
+    };
     let own = server.ask(&question::status())?.result;
     let survey = source.survey(&SurveyRequest {
         from: options.from.as_deref(),
@@ -111,7 +126,7 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
     } else {
         say!("source: {url}, {}", shown_text(&survey.product));
         print_import(&import.result.kept, &import.rows);
-        print_plan(&planned, &survey.remarks);
+        print_plan(&planned, verb, &survey.remarks);
     }
     checked?;
     if options.dry_run {
@@ -129,13 +144,16 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
     if moving > 0 {
         let shovels = definitions::import(None, json!({ "parameters": shovels }));
         check_refused(&server.ask(&shovels)?.rows)?;
+        if options.mirror {
+            mirror::begin(&*source, server)?;
+        }
         await_links(server, &survey)?;
     }
     match (server.is_json(), moving) {
         (true, _) => {}
-        (false, 0) => say!("\nthere is no queue to move"),
+        (false, 0) => say!("\nthere is no queue to {verb}"),
         (false, queues) => say!(
-            "\nmoving {}; next: `troika migrate status`, then `troika migrate cutover`",
+            "\n{doing} {}; next: `troika migrate status`, then `troika migrate cutover`",
             count(queues, "queue")
         ),
     }
@@ -231,6 +249,7 @@ fn shovel(
                 source,
                 name: queue.name.clone(),
                 only: options.only.clone(),
+                is_mirror: options.mirror,
                 baseline: MoveBaseline::of(&surveyed.gauge),
                 detail: surveyed.detail.clone(),
             };
@@ -238,14 +257,19 @@ fn shovel(
         }
     };
     let value = moves::completed(definition.clone(), &record);
-    Some(json!({ "vhost": queue.vhost, "component": "shovel", "name": name, "value": value }))
+    let mut parameter =
+        json!({ "vhost": queue.vhost, "component": "shovel", "name": name, "value": value });
+    if options.mirror {
+        parameter["paused"] = true.into();
+    }
+    Some(parameter)
 }
 
-fn print_plan(queues: &[PlannedQueue<'_>], remarks: &[String]) {
+fn print_plan(queues: &[PlannedQueue<'_>], verb: &str, remarks: &[String]) {
     let mut lines = vec![row(&["vhost", "queue", "backlog", "consumers", "messages"])];
     lines.extend(queues.iter().map(|it| {
         let (backlog, consumers) = (shown(&to_json(&it.backlog)), it.consumers.to_string());
-        let fate = (it.left).map_or("move".to_owned(), |reason| format!("stay: {reason}"));
+        let fate = (it.left).map_or(verb.to_owned(), |reason| format!("stay: {reason}"));
         row(&[&it.queue.vhost, &it.queue.name, &backlog, &consumers, &fate])
     }));
     table_below(&lines);
@@ -263,7 +287,8 @@ fn await_links(server: &ServerOptions, survey: &SourceSurvey) -> Result<(), Comm
         moves.retain(|name, it| {
             let is_down = matches!(it.state, BridgeState::Retrying | BridgeState::Stopped);
             let is_new = matches!(it.state, BridgeState::Idle | BridgeState::Starting);
-            survey.moves.contains_key(name) && (is_down || is_new)
+            let is_resuming = it.record.is_mirror && it.state == BridgeState::Paused;
+            survey.moves.contains_key(name) && (is_down || is_new || is_resuming)
         });
         let is_decided = moves.values().all(|it| it.reason.is_some());
         if is_decided || started.elapsed() >= CONNECT_MAX {

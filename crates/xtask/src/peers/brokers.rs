@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::rabbitmq_package::RabbitmqPackage;
 use super::usage::ProcessTree;
 use super::{install, paths};
 
@@ -33,6 +34,8 @@ pub enum ComparedBroker {
     RabbitMq,
     /// With the plugins whose features Troika has built in.
     RabbitMqWithPlugins,
+    /// The oldest release that bridges are tested with.
+    OldRabbitMq,
     /// Writes every message before it answers.
     ActiveMq,
     /// The same, with STOMP and the scheduler.
@@ -53,8 +56,10 @@ impl ComparedBroker {
     pub fn name(self) -> String {
         match self {
             ComparedBroker::Troika => "Troika".into(),
-            ComparedBroker::RabbitMq | ComparedBroker::RabbitMqWithPlugins => {
-                format!("RabbitMQ {}", install::rabbitmq_version())
+            ComparedBroker::RabbitMq
+            | ComparedBroker::RabbitMqWithPlugins
+            | ComparedBroker::OldRabbitMq => {
+                format!("RabbitMQ {}", self.rabbitmq_package().version())
             }
             ComparedBroker::ActiveMq | ComparedBroker::ActiveMqWithFeatures => {
                 "ActiveMQ 6.3.1".into()
@@ -66,6 +71,14 @@ impl ComparedBroker {
             ComparedBroker::RocketMq
             | ComparedBroker::RocketMqWithProxy
             | ComparedBroker::RocketMqPair => "RocketMQ 5.5.0".into(),
+        }
+    }
+
+    /// Of a RabbitMQ.
+    pub fn rabbitmq_package(self) -> RabbitmqPackage {
+        match self == ComparedBroker::OldRabbitMq {
+            true => RabbitmqPackage::OLDEST,
+            false => RabbitmqPackage::NEWEST,
         }
     }
 }
@@ -173,7 +186,7 @@ impl RunningBroker {
         let ports = running.ports;
         match broker {
             ComparedBroker::Troika => running.troika(troika)?,
-            ComparedBroker::RabbitMq => running.rabbitmq(&[])?,
+            ComparedBroker::RabbitMq | ComparedBroker::OldRabbitMq => running.rabbitmq(&[])?,
             ComparedBroker::RabbitMqWithPlugins => running.rabbitmq(&rabbitmq::PLUGINS)?,
             ComparedBroker::ActiveMq => running.activemq(&["write"])?,
             ComparedBroker::ActiveMqWithFeatures => {
@@ -196,9 +209,9 @@ impl RunningBroker {
     fn new(broker: ComparedBroker, ports: BrokerPorts) -> Result<RunningBroker, String> {
         let runs = match broker {
             // RabbitMQ runs in its own root file system.
-            ComparedBroker::RabbitMq | ComparedBroker::RabbitMqWithPlugins => {
-                paths::rabbitmq_root().join("bench")
-            }
+            ComparedBroker::RabbitMq
+            | ComparedBroker::RabbitMqWithPlugins
+            | ComparedBroker::OldRabbitMq => broker.rabbitmq_package().root().join("bench"),
             ComparedBroker::Troika
             | ComparedBroker::ActiveMq
             | ComparedBroker::ActiveMqWithFeatures

@@ -6,14 +6,13 @@
 //! those of the machine.
 
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
 use super::paths;
+use super::rabbitmq_package::RabbitmqPackage;
 
-/// The Debian release with the compared RabbitMQ version, and the packages to install.
-const SUITE: &str = "forky";
 /// debootstrap has this script in every release; it works for newer suites, too.
 const SCRIPT: &str = "/usr/share/debootstrap/scripts/sid";
 
@@ -43,6 +42,8 @@ const NODE: [Tool; 2] = [("node", "nodejs"), ("npm", "npm")];
 
 /// The version of ActiveMQ with its web server.
 pub const ACTIVEMQ_DISTRIBUTION: &str = "5.18.3";
+/// That of the distribution of the newest ActiveMQ.
+const JOLOKIA: &str = "2.6.0";
 const MAVEN_COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy";
 
 /// Sets of jars; each is a profile of `crates/xtask/java/pom.xml`.
@@ -51,6 +52,10 @@ pub const ACTIVEMQ: &str = "activemq";
 pub const ROCKETMQ: &str = "rocketmq";
 
 pub fn rabbitmq() -> Result<(), String> {
+    rabbitmq_package(RabbitmqPackage::NEWEST)
+}
+
+pub fn rabbitmq_package(package: RabbitmqPackage) -> Result<(), String> {
     if !is_root() {
         return Err(
             "RabbitMQ is installed and run in a root file system of its own; run this command as root".into(),
@@ -58,7 +63,7 @@ pub fn rabbitmq() -> Result<(), String> {
     }
     let _lock = lock()?;
     tools(&[DEBOOTSTRAP])?;
-    rabbitmq_root()
+    rabbitmq_root(package)
 }
 
 /// RabbitMQ's load generator.
@@ -95,6 +100,18 @@ pub fn activemq_distribution() -> Result<(), String> {
         quiet("tar", &["-xzf", &archive, "-C", &installed])?;
         fs::remove_file(&archive).map_err(|error| format!("{archive}: {error}"))
     })
+}
+
+/// Jolokia as an agent for the JVM, for an ActiveMQ without its web server. Returns the jar.
+pub fn jolokia_agent() -> Result<PathBuf, String> {
+    let _lock = lock()?;
+    tools(&JVM)?;
+    once("jolokia", JOLOKIA, || {
+        let artifact = format!("-Dartifact=org.jolokia:jolokia-agent-jvm:{JOLOKIA}:jar:javaagent");
+        let to = format!("-DoutputDirectory={}", paths::installed().display());
+        quiet("mvn", &["-q", "-B", MAVEN_COPY, &artifact, &to])
+    })?;
+    Ok(paths::installed().join(format!("jolokia-agent-jvm-{JOLOKIA}-javaagent.jar")))
 }
 
 pub fn rocketmq() -> Result<(), String> {
@@ -254,15 +271,15 @@ fn newest(dir: &Path) -> std::io::Result<SystemTime> {
     Ok(latest)
 }
 
-fn rabbitmq_root() -> Result<(), String> {
-    once("rabbitmq", SUITE, || {
-        let root = paths::rabbitmq_root();
+fn rabbitmq_root(package: RabbitmqPackage) -> Result<(), String> {
+    once(package.folder, package.suite, || {
+        let root = package.root();
         let _ = fs::remove_dir_all(&root);
         let shown = root.display().to_string();
         let mirror = mirror()?;
         quiet(
             "debootstrap",
-            &["--variant=minbase", SUITE, &shown, &mirror, SCRIPT],
+            &["--variant=minbase", package.suite, &shown, &mirror, SCRIPT],
         )?;
         // RabbitMQ 4.3 does not start without a name for localhost.
         copy("/etc/hosts", &root)?;
@@ -277,27 +294,6 @@ fn rabbitmq_root() -> Result<(), String> {
         );
         quiet("unshare", &["--mount", "sh", "-c", &steps])
     })
-}
-
-/// The Debian suite gets updates, so the version is read from the installed files.
-pub fn rabbitmq_version() -> String {
-    let lib = paths::rabbitmq_root().join("usr/lib/rabbitmq/lib");
-    fs::read_dir(lib)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .find_map(|entry| {
-            let name = entry.file_name().into_string().ok()?;
-            Some(name.strip_prefix("rabbitmq_server-")?.to_owned())
-        })
-        .unwrap_or_else(|| "of unknown version".into())
-}
-
-/// The path of one of RabbitMQ's programs in its root file system. Those in `/usr/sbin` change the
-/// user.
-pub fn rabbitmq_program(name: &str) -> String {
-    let version = rabbitmq_version();
-    format!("/usr/lib/rabbitmq/lib/rabbitmq_server-{version}/sbin/{name}")
 }
 
 fn copy(file: &str, root: &Path) -> Result<(), String> {

@@ -3,4 +3,5 @@
 pub mod brokers;
 pub mod install;
 pub mod paths;
+pub mod rabbitmq_package;
 pub mod usage;

@@ -12,11 +12,6 @@ pub fn runs() -> PathBuf {
     crate::root().join("target").join("bench")
 }
 
-/// The root file system of RabbitMQ.
-pub fn rabbitmq_root() -> PathBuf {
-    installed().join("rabbitmq")
-}
-
 /// The directory of a set of jars.
 pub fn jars(set: &str) -> PathBuf {
     installed().join(set)

@@ -42,6 +42,8 @@ pub struct OpenwireSource {
     pub(super) connection: BrokerConnection,
     /// Among the consumers of a queue.
     pub(crate) priority: i8,
+    /// It takes no message, and is ready when the broker has no such subscription any more.
+    pub(crate) only_unsubscribes: bool,
     destination: JmsDestination,
     /// Client id and name of the subscription to a topic.
     subscription: Option<String>,
@@ -74,6 +76,7 @@ impl OpenwireSource {
         OpenwireSource {
             connection: BrokerConnection::new(peer),
             priority: 0,
+            only_unsubscribes: false,
             destination,
             owns_subscription: is_topic && subscription.is_none(),
             subscription: subscription.filter(|_| is_topic),
@@ -124,8 +127,22 @@ impl OpenwireSource {
     ) -> EndResult {
         match incoming {
             Incoming::Nothing | Incoming::Subscriptions(_) => {}
+            Incoming::LoggedIn if self.only_unsubscribes => {
+                let removal = self.subscription_removal();
+                self.connection.request(removal, cx)?;
+            }
             Incoming::LoggedIn => self.consume(cx)?,
             Incoming::Dispatch(dispatch) => self.take(*dispatch, cx)?,
+            Incoming::Answer {
+                result: Err(exception),
+                ..
+            } if self.only_unsubscribes
+                && exception
+                    .to_string()
+                    .contains("InvalidDestinationException") =>
+            {
+                self.is_consuming = true;
+            }
             Incoming::Answer { command_id, result } => {
                 result.map_err(|exception| self.connection.fault(exception))?;
                 self.unanswered.take_if(|last| *last == command_id);
@@ -239,16 +256,18 @@ impl OpenwireSource {
         };
         self.connection
             .notify(OpenwireCommand::RemoveInfo(close), cx)?;
+        let removal = self.subscription_removal();
+        self.connection.notify(removal, cx).map(drop)
+    }
+
+    fn subscription_removal(&mut self) -> OpenwireCommand<'static> {
         let name = self.subscription.as_deref().map(Into::into);
-        let remove = RemoveSubscriptionInfo {
+        OpenwireCommand::RemoveSubscriptionInfo(RemoveSubscriptionInfo {
             connection_id: Some(self.connection.open().ids().connection_id()),
             subscription_name: name.clone(),
             client_id: name,
             ..RemoveSubscriptionInfo::default()
-        };
-        self.connection
-            .notify(OpenwireCommand::RemoveSubscriptionInfo(remove), cx)?;
-        Ok(())
+        })
     }
 }
 

@@ -8,10 +8,11 @@ use serde_json::Value;
 
 use super::jolokia::{JolokiaClient, MbeanReference};
 use crate::failure::CommandFailure;
+use crate::migrate::mirror;
 use crate::migrate::source::SourceGauge;
 
 const BROKERS: &str = "org.apache.activemq:type=Broker,brokerName=*";
-const NAME_BYTES_MAX: usize = 255;
+pub(super) const NAME_BYTES_MAX: usize = 255;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -22,6 +23,7 @@ pub(super) struct BrokerInventory {
     /// URIs by name.
     pub transport_connectors: BTreeMap<String, String>,
     queues: Vec<MbeanReference>,
+    topics: Vec<MbeanReference>,
     durable_topic_subscribers: Vec<MbeanReference>,
     inactive_durable_topic_subscribers: Vec<MbeanReference>,
     #[serde(rename = "JMSJobScheduler")]
@@ -56,6 +58,12 @@ struct SubscriptionAttributes {
     dequeue_counter: i64,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct TopicAttributes {
+    pub name: String,
+}
+
 /// A queue or a durable subscription.
 pub(super) struct HeldDestination {
     pub gauge: SourceGauge,
@@ -79,6 +87,7 @@ impl BrokerInventory {
             "StatisticsEnabled",
             "TransportConnectors",
             "Queues",
+            "Topics",
             "DurableTopicSubscribers",
             "InactiveDurableTopicSubscribers",
             "JMSJobScheduler",
@@ -137,8 +146,19 @@ impl BrokerInventory {
         Ok(checked.collect())
     }
 
+    /// Without the advisories.
+    pub fn topics(&self, api: &JolokiaClient) -> Result<Vec<TopicAttributes>, CommandFailure> {
+        // With one attribute, the form of the answer depends on the version of Jolokia.
+        let mut topics: Vec<TopicAttributes> =
+            api.read(&names(&self.topics), &["Name", "EnqueueCount"])?;
+        topics.retain(|it| !it.name.starts_with("ActiveMQ.Advisory."));
+        Ok(topics)
+    }
+
     fn subscription(&self, it: SubscriptionAttributes) -> (String, HeldDestination) {
-        let reason_to_leave = if self.is_troika() {
+        let reason_to_leave = if mirror::is_added(&it.subscription_name) {
+            Some(mirror::BELONGS_TO_MIRROR)
+        } else if self.is_troika() {
             Some("only ActiveMQ reveals the selector of a subscription")
         } else if it.subscription_name.starts_with("NC-DS_") {
             Some("it belongs to a network bridge")
@@ -179,9 +199,13 @@ fn positive(count: i64) -> u64 {
     count.max(0).unsigned_abs()
 }
 
+/// Whether a consumer of this name would get the messages of other destinations.
+pub(super) fn is_pattern(name: &str) -> bool {
+    name.split('.').any(|word| word == "*" || word == ">") || name.contains([',', '?'])
+}
+
 fn queue(it: QueueAttributes) -> (String, HeldDestination) {
-    let is_wildcard = it.name.split('.').any(|word| word == "*" || word == ">");
-    let reason_to_leave = if is_wildcard || it.name.contains([',', '?']) {
+    let reason_to_leave = if is_pattern(&it.name) {
         Some("a consumer of this name would get the messages of other queues")
     } else if it.name.starts_with("amq.") {
         Some("names that begin with amq. are reserved")
@@ -205,7 +229,7 @@ fn queue(it: QueueAttributes) -> (String, HeldDestination) {
 }
 
 /// The name that the server gives to the queue of a durable subscription.
-fn subscription_queue(client: &str, name: &str) -> String {
+pub(super) fn subscription_queue(client: &str, name: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
     let [client, name] = [client, name].map(|text| utf8_percent_encode(text, ESCAPED));
     format!("amq.sub.{client}.{name}")

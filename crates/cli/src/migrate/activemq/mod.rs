@@ -4,14 +4,15 @@
 //! `activemq.xml`.
 //!
 //! - `jolokia`: the HTTP API. `inventory`: what the broker holds. `place`: the OpenWire port.
+//! - `topics`: what a mirror copies.
 //!
 //! Caveat: a queue or subscription without an MBean is not seen.
 
 mod inventory;
 mod jolokia;
 mod place;
+mod topics;
 
-use std::collections::BTreeMap;
 use std::thread::sleep;
 
 use api::answer::SettingRow;
@@ -19,7 +20,6 @@ use api::question;
 use serde_json::{Value, json};
 use terminal::say::complain;
 
-use super::POLL;
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove, local_uri};
 use super::source::{
@@ -27,11 +27,11 @@ use super::source::{
     SurveyedMove,
 };
 use super::url::SourceAccess;
+use super::{POLL, mirror};
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::count;
-use crate::remote::usage;
-use inventory::{BrokerInventory, HeldDestination};
+use inventory::{BrokerInventory, HeldDestination, subscription_queue};
 use jolokia::JolokiaClient;
 use place::OpenwirePlace;
 
@@ -80,10 +80,6 @@ impl ActivemqSource {
 
 impl MigrationSource for ActivemqSource {
     fn survey(&self, request: &SurveyRequest<'_>) -> Result<SourceSurvey, CommandFailure> {
-        if request.is_mirror {
-            let text = "--mirror is not supported for ActiveMQ: a migration empties its queues";
-            return Err(usage(text.to_owned()));
-        }
         let broker = BrokerInventory::read(&self.api)?;
         if !broker.statistics_enabled {
             let text = "it counts no messages: set enableStatistics=\"true\"";
@@ -94,6 +90,21 @@ impl MigrationSource for ActivemqSource {
             place.exposed_uri(&self.api.access)?,
             jms_vhost(request.server)?,
         );
+        let mut survey = SourceSurvey {
+            product: format!("ActiveMQ {}", broker.broker_version),
+            definitions: json!({ "queues": [] }),
+            ..SourceSurvey::default()
+        };
+        if request.is_mirror {
+            for topic in broker.topics(&self.api)? {
+                let (vhost, name) = (vhost.clone(), topic.name);
+                let topic = MoveName { vhost, name };
+                let surveyed = topics::surveyed(&topic, &uri, request);
+                survey.moves.insert(topic, surveyed);
+            }
+            survey.remarks.push(topics::NOT_COPIED.to_owned());
+            return Ok(survey);
+        }
         let held = broker.destinations(&self.api, true)?;
         let moves = held.into_iter().map(|(name, it)| {
             let vhost = vhost.clone();
@@ -114,11 +125,9 @@ impl MigrationSource for ActivemqSource {
             remarks.push(format!("moved when due: {due}"));
         }
         Ok(SourceSurvey {
-            product: format!("ActiveMQ {}", broker.broker_version),
-            definitions: json!({ "queues": [] }),
-            notes: Vec::new(),
             moves: moves.collect(),
             remarks,
+            ..survey
         })
     }
 
@@ -129,27 +138,32 @@ impl MigrationSource for ActivemqSource {
     ) -> Result<SourceMeasure, CommandFailure> {
         let broker = BrokerInventory::read(&self.api)?;
         let mut held = broker.destinations(&self.api, false)?;
-        let moved = || migration.moves.keys();
+        let of_added = |added: &str| subscription_queue(added, added);
+        let moves = migration.moves.iter();
+        let read = Vec::from_iter(
+            moves.map(|(name, it)| it.added().map_or_else(|| name.name.clone(), of_added)),
+        );
         // The MBean of a subscription is replaced whenever a link connects or leaves.
-        if moved().any(|it| !held.contains_key(&it.name)) {
+        if read.iter().any(|name| !held.contains_key(name)) {
             sleep(POLL / 5);
             held.extend(BrokerInventory::read(&self.api)?.destinations(&self.api, false)?);
         }
-        let is_drained =
-            moved().all(|name| (held.get(&name.name)).is_none_or(|it| it.gauge.backlog == Some(0)));
+        let is_drained = read
+            .iter()
+            .all(|name| (held.get(name)).is_none_or(|it| it.gauge.backlog == Some(0)));
         let mut delayed = Vec::new();
         // The list of all jobs is expensive for the source.
         if is_drained && let due @ 1.. = broker.scheduled(&self.api)?.once {
             let due = count(due, "scheduled message");
             delayed.push(format!("the source has {due}"));
         }
-        let vhost = moved().next().map_or("", |it| &it.vhost);
+        let vhost = migration.moves.keys().next().map_or("", |it| &it.vhost);
         let gauges = held.into_iter().map(|(name, it)| {
             let vhost = vhost.to_owned();
             (MoveName { vhost, name }, it.gauge)
         });
         Ok(SourceMeasure {
-            gauges: BTreeMap::from_iter(gauges),
+            gauges: mirror::gauges(migration, gauges.collect(), of_added),
             obstacles: Vec::new(),
             delayed,
         })
@@ -174,6 +188,14 @@ impl MigrationSource for ActivemqSource {
             complain(format_args!("warning: {line}"));
         }
         Ok(())
+    }
+
+    fn remove_mirror(
+        &self,
+        migration: &Migration,
+        server: &ServerOptions,
+    ) -> Result<(), CommandFailure> {
+        topics::unsubscribe(migration, server)
     }
 }
 

@@ -1,4 +1,4 @@
-//! RabbitMQ's management API. It is only read.
+//! RabbitMQ's management API. Only a mirror changes something through it.
 
 use std::collections::BTreeMap;
 use std::io::BufReader;
@@ -6,7 +6,8 @@ use std::io::BufReader;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use ureq::Agent;
+use ureq::http::{Method, Request, Response};
+use ureq::{Agent, Body};
 
 use crate::failure::CommandFailure;
 use crate::migrate::source::MoveName;
@@ -15,6 +16,7 @@ use crate::output::shown_text;
 use crate::remote::{basic_authorization, http_agent};
 
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
+const REFUSAL_BYTES_MAX: u64 = 4096;
 
 /// The numbers are samples, and are absent for a few seconds after the declaration.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -93,15 +95,52 @@ impl SourceManagement {
         Ok(SourceManagement { access, agent })
     }
 
-    pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CommandFailure> {
-        let (url, place) = (&self.access.url, self.access.url.place());
-        let request = self.agent.get(format!("{place}/api/{path}"));
-        let authorization = basic_authorization(&url.user, self.access.password()?);
-        let response = request.header("authorization", authorization).call();
-        let response = response.map_err(|error| CommandFailure {
+    fn call(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Response<Body>, CommandFailure> {
+        let place = self.access.url.place();
+        let authorization = basic_authorization(&self.access.url.user, self.access.password()?);
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("{place}/api/{path}"))
+            .header("authorization", authorization);
+        let response = match body {
+            None => request.body(()).map(|it| self.agent.run(it)),
+            Some(body) => (request.header("content-type", "application/json"))
+                .body(body.to_string())
+                .map(|it| self.agent.run(it)),
+        };
+        let response = response.unwrap_or_else(|error| Err(error.into()));
+        response.map_err(|error| CommandFailure {
             text: format!("no management API answers at {place}: {error}"),
             exit_code: CommandFailure::UNREACHABLE,
-        })?;
+        })
+    }
+
+    /// It is no failure if a deleted object does not exist.
+    pub fn change(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(), CommandFailure> {
+        let mut response = self.call(method.clone(), path, body)?;
+        let status = response.status().as_u16();
+        if response.status().is_success() || (status == 404 && method == Method::DELETE) {
+            return Ok(());
+        }
+        let answer = response.body_mut().with_config().limit(REFUSAL_BYTES_MAX);
+        let answer: Value = serde_json::from_reader(answer.reader()).unwrap_or_default();
+        let reason = answer["reason"].as_str().unwrap_or("no reason");
+        let text = format!("{method} /api/{path} has answered with status {status}: {reason}");
+        Err(format!("{}: {}", self.access.url, shown_text(&text)).into())
+    }
+
+    pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CommandFailure> {
+        let (url, response) = (&self.access.url, self.call(Method::GET, path, None)?);
         let reason = match response.status().as_u16() {
             200 => {
                 let body = response.into_body().into_with_config();

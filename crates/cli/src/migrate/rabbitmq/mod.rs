@@ -1,12 +1,13 @@
 //! RabbitMQ as the source of a migration: its definitions are imported, and each queue is moved into its namesake.
 //!
 //! - `management`: the HTTP API. `plan`: what is imported, moved and left. `place`: the AMQP port.
-//! - `streams`: they are copied, not emptied.
+//! - `streams`: they are copied, not emptied. `twins`: the queues that a mirror adds.
 
 mod management;
 mod place;
 mod plan;
 mod streams;
+mod twins;
 
 use std::collections::BTreeSet;
 use std::thread::sleep;
@@ -17,7 +18,6 @@ use api::rabbitmq::RabbitParameter;
 use serde_json::{Value, json};
 use terminal::say::complain;
 
-use super::POLL;
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove, local_uri};
 use super::source::{
@@ -25,13 +25,16 @@ use super::source::{
     URL_FORM,
 };
 use super::url::SourceAccess;
+use super::{POLL, mirror};
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
 use crate::output::{count, shown_text};
 use crate::remote::usage;
 use management::{SampledExchange, SampledQueue, SampledQueues, SourceManagement, SourceOverview};
 use place::AmqpPlace;
+use plan::SourceRights;
 use streams::StreamCopies;
+use twins::CopiedBindings;
 
 /// RabbitMQ samples its counters every 5 s, and publishes a sample up to 5 s later.
 const STATISTICS_LAG_S: u64 = 12;
@@ -127,10 +130,6 @@ impl RabbitmqSource {
 
 impl MigrationSource for RabbitmqSource {
     fn survey(&self, request: &SurveyRequest<'_>) -> Result<SourceSurvey, CommandFailure> {
-        if request.is_mirror {
-            let text = "--mirror is not supported for RabbitMQ: a migration empties its queues";
-            return Err(usage(text.to_owned()));
-        }
         let overview: SourceOverview = self.api.get("overview")?;
         let place = self.amqp_place(request, &overview)?;
         self.check_other_broker(&place, request)?;
@@ -142,34 +141,63 @@ impl MigrationSource for RabbitmqSource {
             .iter()
             .map(|it| format!("paused until `troika bridge resume`: {it}"));
         let (user, login) = (&self.api.access.url.user, self.api.access.exposed_login()?);
-        let unreadable = BTreeSet::from_iter(plan::unreadable(&definitions, user, queues.keys()));
+        let rights = SourceRights::of(&definitions, user);
         let used_streams = streams::used_here(&queues, request)?;
+        let bindings = (request.is_mirror).then(|| CopiedBindings::read(&self.api));
+        let bindings = bindings.transpose()?;
         let moves = queues.iter().map(|(name, queue)| {
-            let surveyed = SurveyedMove {
+            let uri = place.uri(&login, &name.vhost);
+            let mut surveyed = SurveyedMove {
                 gauge: gauge(queue),
-                shovel: match plan::reason_to_omit(queue) {
-                    Some(reason) => Err(reason.to_owned()),
-                    None if used_streams.contains(name) => {
-                        Err("the stream here has messages already".to_owned())
-                    }
-                    None => Ok(shovel(queue, &place.uri(&login, &name.vhost))),
-                },
-                problem: (unreadable.contains(name))
+                shovel: Ok(shovel(queue, &queue.name, &uri)),
+                problem: (!rights.permit("read", &name.vhost, &name.name))
                     .then(|| format!("user \"{user}\" lacks the read permission at the source")),
                 detail: Value::Null,
             };
+            if let Some(reason) = plan::reason_to_omit(queue) {
+                surveyed.shovel = Err(reason.to_owned());
+            } else if used_streams.contains(name) {
+                surveyed.shovel = Err("the stream here has messages already".to_owned());
+            } else if let Some(bindings) = bindings.as_ref().filter(|_| !queue.is_stream()) {
+                let twin = mirror::added_name(request, name);
+                let missing = bindings.missing_right(name, &twin, &rights);
+                surveyed = SurveyedMove {
+                    gauge: SourceGauge::of_new(),
+                    shovel: match bindings.has(name) {
+                        true => Ok(shovel(queue, &twin, &uri)),
+                        false => Err("it has no binding that can be copied".to_owned()),
+                    },
+                    problem: missing.map(|(action, name)| {
+                        format!("user \"{user}\" lacks the {action} permission for \"{name}\" at the source")
+                    }),
+                    detail: twins::detail(queue, &twin),
+                };
+            }
             (name.clone(), surveyed)
         });
+        let moves = moves.collect();
+        let remarks = [NOT_CARRIED_OVER]
+            .into_iter()
+            .chain(request.is_mirror.then_some(twins::NOT_COPIED));
         Ok(SourceSurvey {
             product: format!("RabbitMQ {}", overview.rabbitmq_version),
-            moves: moves.collect(),
+            moves,
             definitions,
             notes: Vec::new(),
-            remarks: [NOT_CARRIED_OVER.to_owned()]
-                .into_iter()
-                .chain(paused)
-                .collect(),
+            remarks: remarks.map(str::to_owned).chain(paused).collect(),
         })
+    }
+
+    fn add_mirror(&self, migration: &Migration) -> Result<(), CommandFailure> {
+        twins::add(&self.api, migration)
+    }
+
+    fn remove_mirror(
+        &self,
+        migration: &Migration,
+        _: &ServerOptions,
+    ) -> Result<(), CommandFailure> {
+        twins::remove(&self.api, migration)
     }
 
     fn measure(
@@ -184,7 +212,7 @@ impl MigrationSource for RabbitmqSource {
         // Their messages reach the queues when they are due.
         let vhosts = BTreeSet::from_iter(migration.moves.keys().map(|it| &it.vhost));
         let holding = exchanges.iter().filter(|it| it.messages_delayed > 0);
-        let obstacles = holding.filter(|it| vhosts.contains(&it.vhost)).map(|it| {
+        let delayed = holding.filter(|it| vhosts.contains(&it.vhost)).map(|it| {
             let delayed = count(it.messages_delayed, "delayed message");
             shown_text(&format!(
                 "exchange \"{}\" in {}: {delayed}",
@@ -201,9 +229,9 @@ impl MigrationSource for RabbitmqSource {
             (name.clone(), gauge)
         });
         Ok(SourceMeasure {
-            obstacles: obstacles.collect(),
-            gauges: gauges.collect(),
-            delayed: Vec::new(),
+            gauges: mirror::gauges(migration, gauges.collect(), str::to_owned),
+            obstacles: Vec::new(),
+            delayed: delayed.collect(),
         })
     }
 
@@ -252,7 +280,8 @@ fn gauge(queue: &SampledQueue) -> SourceGauge {
     }
 }
 
-fn shovel(queue: &SampledQueue, source_uri: &str) -> Value {
+/// `consumed` is the queue itself, or its twin.
+fn shovel(queue: &SampledQueue, consumed: &str, source_uri: &str) -> Value {
     let arguments = match queue.is_stream() {
         true => json!({ "x-stream-offset": "first" }),
         // Consumers that are still at the source come first.
@@ -260,7 +289,7 @@ fn shovel(queue: &SampledQueue, source_uri: &str) -> Value {
     };
     json!({
         "src-uri": source_uri,
-        "src-queue": queue.name,
+        "src-queue": consumed,
         "src-predeclared": true,
         "src-consumer-args": arguments,
         "dest-uri": local_uri(&queue.vhost),

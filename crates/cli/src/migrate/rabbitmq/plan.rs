@@ -7,6 +7,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 use super::management::{SampledQueue, SampledQueues};
+use crate::migrate::mirror;
 use crate::migrate::source::MoveName;
 
 /// Identifies a cluster, so it is not imported.
@@ -22,6 +23,8 @@ pub(super) fn reason_to_omit(queue: &SampledQueue) -> Option<&'static str> {
         Some("the source has chosen its name")
     } else if !queue.arguments["x-internal-purpose"].is_null() {
         Some("it belongs to a federation link")
+    } else if mirror::is_added(&queue.name) {
+        Some(mirror::BELONGS_TO_MIRROR)
     } else {
         None
     }
@@ -83,25 +86,26 @@ pub(super) fn adapt(
     paused
 }
 
-/// The queues that the user certainly may not consume. A pattern that only RabbitMQ understands permits all.
-pub(super) fn unreadable<'a>(
-    definitions: &Value,
-    user: &str,
-    queues: impl Iterator<Item = &'a MoveName>,
-) -> Vec<&'a MoveName> {
-    let permissions = definitions["permissions"].as_array().into_iter().flatten();
-    let patterns = permissions
-        .filter(|it| it["user"] == user)
-        .filter_map(|it| {
-            let pattern = it["read"].as_str().filter(|pattern| !pattern.is_empty())?;
-            Some((it["vhost"].as_str()?, Regex::new(pattern).ok()))
+/// The patterns of one user at the source, by action and virtual host. One that only RabbitMQ understands is `None`.
+pub(super) struct SourceRights<'a>(BTreeMap<(&'a str, &'a str), Option<Regex>>);
+
+impl<'a> SourceRights<'a> {
+    pub fn of(definitions: &'a Value, user: &str) -> SourceRights<'a> {
+        let permissions = definitions["permissions"].as_array().into_iter().flatten();
+        let patterns = permissions.filter(|it| it["user"] == user).flat_map(|it| {
+            ["configure", "write", "read"].map(|action| {
+                let pattern = it[action].as_str().filter(|pattern| !pattern.is_empty())?;
+                Some(((action, it["vhost"].as_str()?), Regex::new(pattern).ok()))
+            })
         });
-    let patterns: BTreeMap<_, _> = patterns.collect();
-    let may_read = |queue: &MoveName| {
-        let pattern = patterns.get(&*queue.vhost);
-        pattern.is_some_and(|it| it.as_ref().is_none_or(|it| it.is_match(&queue.name)))
-    };
-    queues.filter(|queue| !may_read(queue)).collect()
+        SourceRights(patterns.flatten().collect())
+    }
+
+    /// It is false only if the source certainly refuses.
+    pub fn permit(&self, action: &str, vhost: &str, name: &str) -> bool {
+        let pattern = self.0.get(&(action, vhost));
+        pattern.is_some_and(|it| it.as_ref().is_none_or(|it| it.is_match(name)))
+    }
 }
 
 #[cfg(test)]
@@ -126,10 +130,13 @@ mod tests {
             ("pcre", "a", true),
             ("other", "a", false),
         ] {
-            let (vhost, name) = (vhost.to_owned(), name.to_owned());
-            let queue = MoveName { vhost, name };
-            let found = unreadable(&definitions, "u", [&queue].into_iter());
-            assert_eq!(found.is_empty(), may_read, "{queue}");
+            let rights = SourceRights::of(&definitions, "u");
+            assert_eq!(
+                rights.permit("read", vhost, name),
+                may_read,
+                "{name} in {vhost}"
+            );
+            assert!(!rights.permit("write", vhost, name));
         }
     }
 }

@@ -13,16 +13,39 @@ use crate::peers::{install, paths};
 const SET: &str = "compile";
 
 pub fn run(only: &str, troika: &Path) -> Result<(), String> {
-    let version = install::ACTIVEMQ_DISTRIBUTION;
-    let name = format!("migration from ActiveMQ {version}");
-    if !name.contains(only) {
-        return Ok(());
+    for version in [install::ACTIVEMQ_DISTRIBUTION, "6.3.1"] {
+        let name = format!("migration from ActiveMQ {version}");
+        if name.contains(only) {
+            println!("{name}");
+            let troika = format!("troika={}", troika.display());
+            migrate([vec![troika], source_arguments(version)?].concat())?;
+        }
     }
-    println!("{name}");
+    Ok(())
+}
+
+fn source_arguments(version: &str) -> Result<Vec<String>, String> {
+    if version == install::ACTIVEMQ_DISTRIBUTION {
+        install::activemq_distribution()?;
+        let home = paths::activemq_home(version);
+        return Ok(vec![format!("activemq={}", home.display())]);
+    }
+    install::activemq()?;
+    let main = paths::java().join("ManagedBroker.java");
+    Ok(vec![
+        format!("activemq_main={}", main.display()),
+        format!(
+            "activemq_classes={}",
+            paths::class_path(None, install::ACTIVEMQ)
+        ),
+        format!("jolokia={}", install::jolokia_agent()?.display()),
+    ])
+}
+
+fn migrate(arguments: Vec<String>) -> Result<(), String> {
     for need in ProgramLanguage::Java.prerequisites(SET) {
         need.installed()?;
     }
-    install::activemq_distribution()?;
     let dir = std::env::temp_dir().join(format!("troika-migration-{}", std::process::id()));
     let failed = |error| format!("{}: {error}", dir.display());
     fs::create_dir(&dir).map_err(failed)?;
@@ -30,10 +53,7 @@ pub fn run(only: &str, troika: &Path) -> Result<(), String> {
         language: ProgramLanguage::Java,
         program: "ends.Migration",
         set: SET,
-        arguments: vec![
-            format!("troika={}", troika.display()),
-            format!("activemq={}", paths::activemq_home(version).display()),
-        ],
+        arguments,
         ports: ServerPorts::free(),
         standby: None,
         network: None,

@@ -10,11 +10,8 @@ use crate::peers::brokers::troika_binary;
 
 /// `only` chooses the subjects that have it in their name.
 pub fn run(only: &str, troika: Option<&Path>) -> Result<(), String> {
-    let troika = troika_binary(troika)?;
+    let troika = std::path::absolute(troika_binary(troika)?).map_err(|error| error.to_string())?;
     rabbitmq::run(only, &troika)?;
     activemq_migration::run(only, &troika)?;
-    foreign_ends::run(
-        only,
-        &std::path::absolute(troika).map_err(|error| error.to_string())?,
-    )
+    foreign_ends::run(only, &troika)
 }

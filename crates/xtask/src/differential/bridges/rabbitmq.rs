@@ -7,13 +7,17 @@ use conformance::program::ProgramLaunch;
 use conformance::server::ServerPorts;
 
 use crate::differential::several_brokers::play;
-use crate::peers::brokers::RunningBroker;
+use crate::peers::brokers::{ComparedBroker, RunningBroker};
 use crate::peers::install;
 
 /// A name, its program in `conformance/python`, and the plugins that it needs besides the HTTP API.
 const SUBJECTS: &[(&str, &str, &[&str])] = &[
     ("shovels", "amqp_shovels", &["rabbitmq_shovel"]),
-    ("migration", "amqp_migration", &["rabbitmq_shovel"]),
+    (
+        "migration",
+        "amqp_migration",
+        &["rabbitmq_shovel", "rabbitmq_consistent_hash_exchange"],
+    ),
     ("dialling", "bridge_dialling", &[]),
     (
         "federation",
@@ -22,17 +26,27 @@ const SUBJECTS: &[(&str, &str, &[&str])] = &[
     ),
 ];
 
+/// These also run with the oldest RabbitMQ.
+const WITH_OLD: [&str; 1] = ["migration"];
+
 /// It is long, so it runs only if it is named.
 const ROUNDS: (&str, &str, &[&str]) = ("rounds", "amqp_shovel_rounds", &["rabbitmq_shovel"]);
 
-/// `only` is a subject, or `SUBJECT:PART` for the parts of its program that have this in their name.
+/// `only` is a part of a name such as `migration with RabbitMQ 3.10`. `:PART` after it chooses the parts of the
+/// program that have this in their name.
 pub fn run(only: &str, troika: &Path) -> Result<(), String> {
     let (only, part) = only.split_once(':').unwrap_or((only, ""));
-    let chosen = SUBJECTS.iter().filter(|it| it.0.contains(only));
-    for (name, program, plugins) in chosen.chain((only == ROUNDS.0).then_some(&ROUNDS)) {
-        install::rabbitmq()?;
+    let with_newest = SUBJECTS.iter().map(|it| (ComparedBroker::RabbitMq, it));
+    let with_old = SUBJECTS.iter().filter(|it| WITH_OLD.contains(&it.0));
+    let all = with_newest.chain(with_old.map(|it| (ComparedBroker::OldRabbitMq, it)));
+    let chosen = all.filter(|(kind, (name, ..))| {
+        format!("{name} with RabbitMQ {}", kind.rabbitmq_package().series).contains(only)
+    });
+    let rounds = (only == ROUNDS.0).then_some((ComparedBroker::RabbitMq, &ROUNDS));
+    for (kind, (name, program, plugins)) in chosen.chain(rounds) {
+        install::rabbitmq_package(kind.rabbitmq_package())?;
         let plugins = [&["rabbitmq_management"], *plugins].concat();
-        let (original, dir) = RunningBroker::prepared_rabbitmq(&plugins)?;
+        let (original, dir) = RunningBroker::prepared_rabbitmq(kind, &plugins)?;
         println!("{name}: {} and Troika", original.broker.name());
         play(ProgramLaunch {
             language: ProgramLanguage::Python,

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::{BrokerPorts, ComparedBroker, RunningBroker, guarded};
-use crate::peers::{install, paths};
 
 pub const PLUGINS: [&str; 7] = [
     "rabbitmq_consistent_hash_exchange",
@@ -27,12 +26,15 @@ impl RunningBroker {
 
     /// A RabbitMQ that another program starts and kills, with the script `rabbitmq-server` in the returned
     /// directory. It also has the script `rabbitmqctl`.
-    pub fn prepared_rabbitmq(plugins: &[&str]) -> Result<(RunningBroker, PathBuf), String> {
-        let mut broker = RunningBroker::new(ComparedBroker::RabbitMq, BrokerPorts::free())?;
+    pub fn prepared_rabbitmq(
+        kind: ComparedBroker,
+        plugins: &[&str],
+    ) -> Result<(RunningBroker, PathBuf), String> {
+        let mut broker = RunningBroker::new(kind, BrokerPorts::free())?;
         broker.prepare_rabbitmq(plugins)?;
         let (dir, server) = (
             broker.dir.clone(),
-            install::rabbitmq_program("rabbitmq-server"),
+            kind.rabbitmq_package().program("rabbitmq-server"),
         );
         let text = format!(
             "#!/bin/sh\nexec '{}' {server}\n",
@@ -59,7 +61,7 @@ impl RunningBroker {
             fs::write(self.dir.join(file), text).map_err(|error| error.to_string())?;
         }
         let inside = self.rabbitmq_script()?;
-        let program = install::rabbitmq_program("rabbitmqctl");
+        let program = self.broker.rabbitmq_package().program("rabbitmqctl");
         let text = format!("#!/bin/sh\nexec '{}' {program} \"$@\"\n", inside.display());
         self.script("rabbitmqctl", &text)?;
         let port = self.epmd_port();
@@ -79,7 +81,7 @@ impl RunningBroker {
     }
 
     pub(super) fn spawn_rabbitmq(&mut self) -> Result<(), String> {
-        let server = self.inside(&install::rabbitmq_program("rabbitmq-server"));
+        let server = self.inside(&self.broker.rabbitmq_package().program("rabbitmq-server"));
         self.spawn(server, "rabbitmq")
     }
 
@@ -127,7 +129,7 @@ impl RunningBroker {
             &format!("exec env -i {} \\", environment.join(" ")),
             "  unshare --mount --pid --fork --kill-child=KILL sh -c \\",
             r#"  'mount --bind /proc "$0/proc" && mount --bind /dev "$0/dev" && exec chroot "$0" "$@"' \"#,
-            &format!("  '{}' \"$@\"\n", paths::rabbitmq_root().display()),
+            &format!("  '{}' \"$@\"\n", self.broker.rabbitmq_package().root().display()),
         ]
         .join("\n");
         self.script("inside", &text)

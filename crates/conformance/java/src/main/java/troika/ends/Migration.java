@@ -23,8 +23,9 @@ import troika.rocketmq.BrokerProcess;
 /**
  * {@code troika migrate} from ActiveMQ, while a producer sends.
  *
- * <p>The source is a second Troika, or with {@code activemq=HOME} the original. Only that has durable subscriptions
- * to move, and is killed and paused.
+ * <p>The source is a second Troika, or the original: with {@code activemq=HOME}, or with {@code activemq_main=FILE},
+ * {@code activemq_classes=CLASSPATH} and {@code jolokia=AGENT}. Only that has durable subscriptions to move, and is
+ * killed and paused.
  */
 public final class Migration {
   private static final ActiveMQQueue ORDERS = new ActiveMQQueue("orders");
@@ -61,6 +62,8 @@ public final class Migration {
       cutOver();
       checkMessages();
       moveBack();
+      new MirroredTopics(s, brokers, old, here).run();
+      leaveDelayed();
       s.check(!(brokers.printed() + brokers.here.output()).contains(Servers.PASSWORD), "the password is shown");
       s.ok("no answer and no line of the log has the password");
     } catch (Exception | AssertionError e) {
@@ -79,7 +82,7 @@ public final class Migration {
     return IntStream.range(0, count).mapToObj(String::valueOf).toList();
   }
 
-  private static JsonNode queue(JsonNode answer, String name) {
+  static JsonNode queue(JsonNode answer, String name) {
     for (JsonNode queue : answer.path("queues")) {
       if (queue.path("name").asText().equals(name)) {
         return queue;
@@ -115,7 +118,6 @@ public final class Migration {
   private void plan() throws Exception {
     brokers.isRefused("password is wrong", "start", brokers.url.replace("@", ":wrong@"));
     brokers.isRefused("it is this broker", "start", brokers.ownUrl());
-    brokers.isRefused("--mirror is not supported", "start", brokers.url, "--mirror");
     brokers.isRefused("not ActiveMQ's Jolokia", "start", brokers.url + "/other");
     JsonNode planned = queue(brokers.start("--dry-run"), "orders");
     s.equal(List.of("jms", sent.get()), List.of(planned.path("vhost").asText(), planned.path("backlog").asInt()), "it");
@@ -142,7 +144,7 @@ public final class Migration {
       brokers.startOld();
       awaitFlow("ActiveMQ is killed");
     }
-    brokers.isRefused("has not drained", "cutover", "--timeout", "1");
+    brokers.isRefused("has not drained", "cutover", "--timeout", "0");
     isSending.set(false);
     producer.get();
   }
@@ -177,7 +179,7 @@ public final class Migration {
     brokers.start();
     old.session(null, session -> {
       Message once = session.createTextMessage("when due");
-      once.setLongProperty("AMQ_SCHEDULED_DELAY", 3_000);
+      once.setLongProperty("AMQ_SCHEDULED_DELAY", brokers.isOriginal ? 3_000 : 1_500);
       Message yearly = session.createTextMessage("never");
       yearly.setLongProperty("AMQ_SCHEDULED_DELAY", 3_600_000);
       yearly.setLongProperty("AMQ_SCHEDULED_PERIOD", 3_600_000);
@@ -220,6 +222,18 @@ public final class Migration {
     if (brokers.isOriginal) {
       subscriptions.check();
     }
+  }
+
+  private void leaveDelayed() throws Exception {
+    old.session(null, session -> {
+      Message message = session.createTextMessage("in an hour");
+      message.setLongProperty("AMQ_SCHEDULED_DELAY", 3_600_000);
+      session.createProducer(new ActiveMQQueue("back")).send(message);
+    });
+    brokers.start("--only", "^back$");
+    brokers.isRefused("1 scheduled message", "cutover", "--timeout", "0");
+    brokers.migrate("cutover", "--leave-delayed", "--idle", "0", "--timeout", "30");
+    s.ok("--leave-delayed gives up a scheduled message");
   }
 
   private void moveBack() throws Exception {

@@ -7,11 +7,15 @@ import static troika.rocketmq.BrokerProcess.HOST;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
-import java.net.Socket;
+import java.io.InputStream;
+import java.net.Proxy;
+import java.net.URI;
+import java.net.URLConnection;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Base64;
 import java.util.List;
 import java.util.stream.Stream;
 import troika.Scenario;
@@ -33,9 +37,10 @@ final class MigrationBrokers {
 
   MigrationBrokers(Scenario s) throws IOException {
     this.s = s;
-    isOriginal = !s.arg("activemq", "").isEmpty();
+    boolean isFromJars = !s.arg("activemq_main", "").isEmpty();
+    isOriginal = isFromJars || !s.arg("activemq", "").isEmpty();
     here = troika("new", NEW, "jms");
-    old = isOriginal ? activemq() : troika("old", OLD, "/");
+    old = isFromJars ? activemqFromJars() : isOriginal ? activemq() : troika("old", OLD, "/");
     url = "activemq://" + (isOriginal ? "admin" : USER) + "@" + HOST + ":" + (OLD + API);
   }
 
@@ -93,6 +98,13 @@ final class MigrationBrokers {
     return made;
   }
 
+  private BrokerProcess activemqFromJars() throws IOException {
+    String agent = "-javaagent:%s=host=%s,port=%d,agentContext=/api/jolokia,discoveryEnabled=false,%s"
+        .formatted(s.arg("jolokia"), HOST, OLD + API, "user=admin,password=admin");
+    return BrokerProcess.of("old", HOST, OLD, List.of("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m",
+        agent, "-cp", s.arg("activemq_classes"), s.arg("activemq_main"), HOST + ":" + OLD));
+  }
+
   private static void edit(Path file, String pattern, String replacement) throws IOException {
     Files.writeString(file, Files.readString(file).replaceAll(pattern, replacement));
   }
@@ -101,12 +113,24 @@ final class MigrationBrokers {
   void startOld() throws Exception {
     old.start(s);
     s.await("the HTTP API of the source", 90, () -> {
-      try (Socket socket = new Socket(HOST, OLD + API)) {
-        return socket.isConnected();
+      try {
+        return jolokia("read/org.apache.activemq:type=Broker,brokerName=localhost/Queues").has("value");
       } catch (IOException e) {
         return false;
       }
     });
+  }
+
+  /** The source's answer to a request. */
+  JsonNode jolokia(String path) throws IOException {
+    URI uri = URI.create("http://" + HOST + ":" + (OLD + API) + "/api/jolokia/" + path);
+    URLConnection request = uri.toURL().openConnection(Proxy.NO_PROXY);
+    byte[] login = (isOriginal ? "admin:admin" : USER + ":" + PASSWORD).getBytes(StandardCharsets.UTF_8);
+    request.setRequestProperty("Authorization", "Basic " + Base64.getEncoder().encodeToString(login));
+    request.setRequestProperty("Referer", "http://localhost");
+    try (InputStream answer = request.getInputStream()) {
+      return new ObjectMapper().readTree(answer);
+    }
   }
 
   /** {@code start}, with the user of the source's clients. */
@@ -144,7 +168,7 @@ final class MigrationBrokers {
     boolean hasSucceeded = process.waitFor() == 0;
     String complaint = Files.readString(errors);
     printed.append(said).append(complaint);
-    s.equal(succeeds, hasSucceeded, "success of " + command.get(2) + ", which said " + complaint + said);
+    s.equal(succeeds, hasSucceeded, "success of " + command.get(2) + ", which said " + said + complaint);
     return succeeds ? said : complaint;
   }
 
