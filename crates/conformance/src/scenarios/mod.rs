@@ -35,6 +35,7 @@ const GUIDES: &[&str] = &[
     "docs/cluster.md",
     "docs/bridges.md",
     "docs/federation.md",
+    "docs/networks.md",
     "docs/secure.md",
     "docs/watch.md",
     "docs/backup.md",
