@@ -145,7 +145,8 @@ record OpenwireSteps(Scenario s, Servers servers, Shovels shovels) {
         servers.farJms.session(name, session -> session.unsubscribe(name));
         throw new AssertionError("the subscription has outlived its shovel");
       } catch (JMSException e) {
-        return e instanceof InvalidDestinationException;
+        // ActiveMQ 6 sends a class of jakarta.jms, of which this client keeps only the text.
+        return e instanceof InvalidDestinationException || e.getMessage().startsWith("No durable subscription exists");
       }
     });
     s.ok("the subscription ends with the shovel");
