@@ -11,6 +11,7 @@ use gateway::dial::Endpoint;
 use remoting::body::TopicRouteData;
 use remoting::header::Header;
 use remoting::header::directory::RouteInfo;
+use remoting::header::topic::Topic;
 use remoting::outgoing::{AccessKeys, OutgoingCalls};
 use remoting::{CommandRef, RequestCode, ResponseCode, json};
 
@@ -216,6 +217,18 @@ impl<T> TopicBrokers<T> {
         let (now, out) = (cx.cx.now, cx.cx.connections.out(connection.session));
         let called = connection.calls.call(request, purpose, now.0, out);
         called.map_err(|error| self.fault(broker, error))
+    }
+
+    /// Asks a connected broker for the statistics of the topic.
+    pub fn ask_statistics(
+        &mut self,
+        broker: usize,
+        purpose: T,
+        cx: &mut EndContext<'_, '_>,
+    ) -> EndResult {
+        let topic = self.topic.clone().into();
+        let request = (RequestCode::GetTopicStatsInfo, &Topic { topic }, &[][..]);
+        self.call(broker, request, purpose, cx)
     }
 
     pub fn is_master(&self, session: SessionId) -> bool {

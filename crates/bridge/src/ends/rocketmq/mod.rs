@@ -4,6 +4,7 @@
 //! lists. Slaves are not read. Static topics, and topics that store whole batches, are not supported.
 
 mod brokers;
+mod expired;
 mod message;
 mod mirror;
 mod source;

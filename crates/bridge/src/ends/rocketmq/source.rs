@@ -17,6 +17,7 @@ use remoting::message::{RemotingRecord, sys_flag};
 use remoting::{CommandRef, RequestCode, ResponseCode};
 
 use super::brokers::{BrokerQueues, PeerReply, TopicBrokers, TopicUse};
+use super::expired::{end_of_expired, is_stray};
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::EndContext;
 use crate::ends::RemotePeer;
@@ -36,6 +37,8 @@ enum QueueRequest {
     Probe,
     Pull,
     Commit,
+    /// Ends a pull whose answer was [stray](super::expired).
+    Statistics,
 }
 
 struct PulledQueue {
@@ -143,6 +146,7 @@ impl RocketmqSource {
                     cx,
                 )?;
             }
+            QueueRequest::Statistics => self.brokers.ask_statistics(broker, purpose, cx)?,
             QueueRequest::Commit => {
                 let header = UpdateConsumerOffset {
                     consumer_group,
@@ -201,7 +205,19 @@ impl RocketmqSource {
         use ResponseCode::{
             PullNotFound, PullOffsetMoved, PullRetryImmediately, QueryNotFound, Success,
         };
+        let PulledQueue { broker, id, .. } = self.queues[lane as usize];
         match (request, response.response_code()) {
+            (QueueRequest::Pull, Some(Success))
+                if self.lanes.next(lane) == 0
+                    && is_stray(response.body, &self.brokers.topic, id) =>
+            {
+                (self.brokers).ask_statistics(broker, (lane, QueueRequest::Statistics), cx)?;
+            }
+            (QueueRequest::Statistics, _) => {
+                let end = end_of_expired(response, id).map_err(|it| self.fault(lane, it))?;
+                self.lanes.measured(lane, end);
+                self.lanes.move_to(lane, end);
+            }
             (QueueRequest::Offset, Some(Success)) => {
                 let header = OffsetResponse::parse(&response.ext)
                     .map_err(|error| self.fault(lane, error))?;

@@ -24,6 +24,7 @@ use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
 use remoting::{CommandRef, RequestCode, ResponseCode};
 
 use super::brokers::{BrokerQueues, PeerReply, TopicBrokers, TopicUse};
+use super::expired::{end_of_expired, is_stray};
 use crate::end::{
     EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Source, SourceOutcome, SourceReceipt,
     Target,
@@ -48,6 +49,8 @@ enum MirrorRequest {
     /// Checks the permissions and the last copied message, and finds the end of the queue.
     Probe(usize),
     Pull(usize),
+    /// Ends a pull whose answer was [stray](super::expired).
+    Statistics(usize),
     Cursor(CursorRequest),
 }
 
@@ -160,7 +163,7 @@ impl MirrorSource {
         let header = PullMessage {
             consumer_group: GROUP.into(),
             topic: self.brokers.topic.clone().into(),
-            queue_id: queue.partition.within_group().cast_signed(),
+            queue_id: queue.id(),
             queue_offset: offset.cast_signed(),
             max_msg_nums,
             sys_flag: pull_flag::SUBSCRIPTION | waits,
@@ -184,7 +187,28 @@ impl MirrorSource {
             MirrorRequest::Cursor(request) => self.cursor_answered(request, response, cx),
             MirrorRequest::Pull(number) => {
                 let (range, records) = self.pulled(number, response)?;
+                let queue = &self.queues[number];
+                if queue.next == 0 && is_stray(records, &self.brokers.topic, queue.id()) {
+                    return (self.brokers).ask_statistics(
+                        queue.broker,
+                        MirrorRequest::Statistics(number),
+                        cx,
+                    );
+                }
                 self.store(number, range, records, cx)
+            }
+            MirrorRequest::Statistics(number) => {
+                let end = end_of_expired(response, self.queues[number].id());
+                let end = end.map_err(|reason| self.fault(number, reason))?;
+                self.store(
+                    number,
+                    PulledRange {
+                        min: end,
+                        next: end,
+                    },
+                    &[],
+                    cx,
+                )
             }
             MirrorRequest::Probe(number) => {
                 let (_, records) = self.pulled(number, response)?;

@@ -49,6 +49,8 @@ pub(super) struct MirroredQueue {
     pub is_catching_up: bool,
     /// Of the partition's last message at the start.
     last: Option<SourceStamp>,
+    /// The source had no message before this offset at the start.
+    deleted_below: u64,
 }
 
 impl MirroredQueue {
@@ -63,7 +65,13 @@ impl MirroredQueue {
             starts_at: 0,
             is_catching_up: false,
             last: None,
+            deleted_below: 0,
         }
+    }
+
+    /// At its broker.
+    pub fn id(&self) -> i32 {
+        self.partition.within_group().cast_signed()
     }
 
     pub fn last_offset(&self) -> Option<u64> {
@@ -79,13 +87,17 @@ impl MirroredQueue {
     }
 
     /// Takes the records that the source has from the last copied offset on.
-    pub fn compare_last(&self, records: &[u8]) -> Result<(), String> {
+    pub fn compare_last(&mut self, records: &[u8]) -> Result<(), String> {
         match (self.last, SourceStamp::of(records)) {
             (Some(ours), Some(theirs)) if ours.0 == theirs.0 && ours != theirs => Err(format!(
                 "the source has another message at offset {} than its partition here: delete the topic here, \
                  and start again",
                 ours.0
             )),
+            (Some(ours), theirs) if theirs.is_none_or(|it| it.0 > ours.0) => {
+                self.deleted_below = self.next;
+                Ok(())
+            }
             _ => Ok(()),
         }
     }
@@ -112,11 +124,12 @@ impl MirroredQueue {
     }
 
     /// Whether the partition must start anew, because the source continues at `offset`. That drops its messages, so
-    /// the source must have deleted them, too.
+    /// the source must have deleted them, too. Apache 4 keeps the lowest offset of a queue whose messages have all
+    /// expired: that fails the attempt, and the next one finds that the last copy is deleted there.
     pub fn must_start_at(&self, offset: u64, range: PulledRange) -> Result<bool, String> {
         if offset <= self.next {
             Ok(false)
-        } else if self.first == self.next || range.min >= self.next {
+        } else if self.first == self.next || range.min.max(self.deleted_below) >= self.next {
             Ok(true)
         } else {
             Err(format!(
@@ -157,6 +170,19 @@ mod tests {
             let found = queue(first, next).must_start_at(offset, PulledRange { min, next: offset });
             assert_eq!(found.ok(), starts, "{case}");
         }
+    }
+
+    #[test]
+    fn a_source_without_the_last_copy_has_deleted_all_copies() {
+        let (mut queue, range) = (queue(5, 9), PulledRange { min: 5, next: 20 });
+        queue.last = Some(SourceStamp(8, 0, 0, 0));
+        queue.compare_last(&[]).unwrap();
+        assert_eq!(queue.must_start_at(20, range), Ok(true));
+        queue.next = 10;
+        assert!(
+            queue.must_start_at(20, range).is_err(),
+            "it had a later one"
+        );
     }
 
     #[test]
