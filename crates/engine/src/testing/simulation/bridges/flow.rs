@@ -6,9 +6,11 @@ use broker::command_batch::{
     AckMode, Command, DeliveryOutcome, Destination, IfDeleted, Positions, PublishCommand,
 };
 use broker::event::Event;
-use broker::id::{Durability, NamespaceId, Position, QueueId, Token};
+use broker::id::{Durability, NamespaceId, PartitionId, Position, QueueId, Token};
 use broker::record::{Envelope, Record};
-use broker::topology::{Overflow, QueueSpec, TopologyChange};
+use broker::topology::{
+    AddressSpec, Overflow, PartitionsSpec, QueueSpec, QueueType, Router, TopologyChange,
+};
 use gateway::bridges::LinkStatus;
 use gateway::internal_event::InternalEvent;
 use gateway::language::StoredLanguage;
@@ -22,9 +24,21 @@ use super::{BridgeBug, PASSWORD, Weather, change};
 
 /// Encoded properties with delivery mode 2.
 const PERSISTENT: [u8; 3] = [0x10, 0, 2];
+/// The first offset of a topic, as after a migration.
+const TOPIC_START: Position = Position(70_001);
+
+/// What a shovel reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FlowSource {
+    Queue,
+    Stream,
+    /// With one partition. That of the peer is read with the protocol of RocketMQ.
+    Topic,
+}
 
 pub(super) struct SimFlow {
     pub name: &'static str,
+    source: FlowSource,
     /// Those of the source and of the target.
     brokers: [usize; 2],
     prefetch: u64,
@@ -38,9 +52,16 @@ pub(super) struct SimFlow {
 }
 
 impl SimFlow {
-    pub fn new(name: &'static str, brokers: [usize; 2], may_fill: bool, rng: &mut Rng) -> SimFlow {
+    pub fn new(
+        name: &'static str,
+        source: FlowSource,
+        brokers: [usize; 2],
+        may_fill: bool,
+        rng: &mut Rng,
+    ) -> SimFlow {
         SimFlow {
             name,
+            source,
             brokers,
             prefetch: 1 << rng.below(6),
             body_bytes_max: (may_fill && rng.below(2) == 0).then(|| 520 + rng.below(500)),
@@ -51,7 +72,7 @@ impl SimFlow {
     }
 
     fn queue_name(&self, end: usize) -> String {
-        format!("{}.{end}", self.name)
+        format!("{}-{end}", self.name)
     }
 
     fn queue(&self, end: usize, node: &mut SimNode) -> QueueId {
@@ -62,10 +83,56 @@ impl SimFlow {
         found.expect("it is durable").id
     }
 
+    /// `None` unless the source is a topic.
+    fn partition(&self, node: &mut SimNode) -> Option<PartitionId> {
+        let names = node.engine().node.topology().scope(NamespaceId::DEFAULT);
+        let topic = names.address(&self.queue_name(0))?;
+        let (group, _) = topic.spec.partition_groups().next()?;
+        Some(PartitionId::new(topic.id, group, 0))
+    }
+
+    fn destination(&self, node: &mut SimNode) -> Destination {
+        match self.partition(node) {
+            Some(partition) => Destination::Partition(partition),
+            None => Destination::Queue(self.queue(0, node)),
+        }
+    }
+
+    fn declare_topic(&self, node: &mut SimNode) -> SimResult {
+        change(node, self.topic())?;
+        let start = Command::StartPartition {
+            token: Token(0),
+            partition: self.partition(node).expect("it is declared"),
+            at: TOPIC_START,
+        };
+        node.batch().push(SCENARIO_SESSION, start);
+        node.run_until_idle()
+    }
+
+    fn topic(&self) -> TopologyChange {
+        let partitions = PartitionsSpec {
+            read: 1,
+            write: 1,
+            permissions: 6,
+            ordered: false,
+            system: false,
+            attributes: [].into(),
+        };
+        TopologyChange::SetPartitions(AddressSpec {
+            partitions: Some(partitions),
+            ..AddressSpec::new(self.queue_name(0), Router::Partitioned, Durability::Durable)
+        })
+    }
+
     pub fn declare(&self, brokers: &mut [SimNode; 2]) -> SimResult {
         for (end, at) in self.brokers.into_iter().enumerate() {
             let mut spec = QueueSpec::new(self.queue_name(end), Durability::Durable);
-            if end == 1 && self.body_bytes_max.is_some() {
+            if (end, self.source) == (0, FlowSource::Topic) {
+                self.declare_topic(&mut brokers[at])?;
+                continue;
+            } else if (end, self.source) == (0, FlowSource::Stream) {
+                spec.queue_type = QueueType::Stream;
+            } else if end == 1 && self.body_bytes_max.is_some() {
                 spec.options.body_bytes_max = self.body_bytes_max;
                 spec.options.overflow = Some(Overflow::Refuse);
             }
@@ -83,8 +150,8 @@ impl SimFlow {
                 remote(at)
             }
         };
-        let [source, mut target] = self.brokers.map(uri);
-        if planted == BridgeBug::SeparateEntries && self.brokers == [0, 0] {
+        let [mut source, mut target] = self.brokers.map(uri);
+        if planted == BridgeBug::SeparateEntries(self.name) {
             target = remote(0);
         }
         let ack_mode = match planted {
@@ -92,8 +159,19 @@ impl SimFlow {
             _ => "on-confirm",
         };
         let (name, prefetch) = (self.name, self.prefetch);
+        let key = match self.source {
+            FlowSource::Queue => r#""src-queue""#,
+            FlowSource::Stream => {
+                r#""src-consumer-args": {"x-stream-offset": "first"}, "src-queue""#
+            }
+            FlowSource::Topic if self.brokers[0] == 0 => r#""src-protocol": "local", "src-topic""#,
+            FlowSource::Topic => {
+                source = "rocketmq://1".into();
+                r#""src-protocol": "rocketmq", "src-topic""#
+            }
+        };
         format!(
-            r#"{{"src-uri": "{source}", "src-queue": "{name}.0", "dest-uri": "{target}", "dest-queue": "{name}.1",
+            r#"{{"src-uri": "{source}", {key}: "{name}-0", "dest-uri": "{target}", "dest-queue": "{name}-1",
                 "src-prefetch-count": {prefetch}, "ack-mode": "{ack_mode}", "reconnect-delay": 0.02}}"#
         )
     }
@@ -103,7 +181,7 @@ impl SimFlow {
         let node = &mut brokers[self.brokers[0]];
         let count = if rng.below(16) == 0 { rng.below(12) } else { 0 };
         for _ in 0..count {
-            let (token, queue) = (node.token(), self.queue(0, node));
+            let (token, destination) = (node.token(), self.destination(node));
             let mut body = token.0.to_be_bytes().to_vec();
             body.resize(8 << rng.below(7), 0);
             let start = PERSISTENT.len() as u32;
@@ -115,7 +193,7 @@ impl SimFlow {
             let publish = PublishCommand {
                 token: Some(token),
                 envelope: &envelope,
-                destinations: &[Destination::Queue(queue)],
+                destinations: &[destination],
                 tag_hash: 0,
                 producer: None,
                 if_deleted: IfDeleted::Notify,
@@ -174,7 +252,8 @@ impl SimFlow {
     }
 
     pub fn is_empty(&self, brokers: &mut [SimNode; 2]) -> bool {
-        (0..2).all(|end| {
+        // Streams and topics keep their messages.
+        (usize::from(self.source != FlowSource::Queue)..2).all(|end| {
             let node = &mut brokers[self.brokers[end]];
             let queue = self.queue(end, node);
             let status = node
@@ -185,6 +264,27 @@ impl SimFlow {
                 .status;
             (status.ready, status.unsettled) == (0, 0)
         })
+    }
+
+    /// Whether every confirmed message of a stream or topic has arrived. A queue shows that by being empty.
+    pub fn is_complete(&self) -> bool {
+        self.source == FlowSource::Queue
+            || self
+                .confirmed
+                .is_subset(&self.arrived.values().copied().collect())
+    }
+
+    pub fn check_offsets(&self, brokers: &mut [SimNode; 2]) -> SimResult {
+        let node = &mut brokers[self.brokers[0]];
+        let Some(partition) = self.partition(node) else {
+            return Ok(());
+        };
+        let report = node.engine().node.partition_report(partition);
+        let (name, found) = (self.name, report.first..report.next);
+        let counts = self.arrived.len()..=self.published.len();
+        let is_kept = found.start == TOPIC_START
+            && counts.contains(&((found.end.0 - found.start.0) as usize));
+        ensure(is_kept, || format!("{name} has the offsets {found:?}"))
     }
 
     /// `restarts`: those that operators have ordered, of any link.
@@ -202,7 +302,8 @@ impl SimFlow {
         let lost = Vec::from_iter(self.confirmed.difference(&distinct));
         ensure(lost.is_empty(), || format!("{name} has lost {lost:?}"))?;
         let repeats = (self.arrived.len() - distinct.len()) as u64;
-        let is_exact = self.brokers == [0, 0] || weather == Weather::Calm;
+        let is_exact =
+            self.brokers == [0, 0] || self.source != FlowSource::Queue || weather == Weather::Calm;
         let repeats_max = match weather {
             _ if is_exact => 0,
             Weather::Cuts => (link.counters.reconnects + restarts) * self.prefetch,

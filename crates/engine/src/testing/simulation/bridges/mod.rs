@@ -1,12 +1,14 @@
-//! Two brokers with a shovel of each kind between their queues: local, to the peer, from it, and within it. The first
-//! broker runs them, alone or as a cluster. Connections break and fall silent, peers send nonsense, targets are
-//! full, alarms are raised, operators restart links, and both brokers crash, lose power or change their lead.
+//! Two brokers with a shovel of each kind between their queues: local, to the peer, from it, and within it. Other
+//! shovels read a local stream, a local topic and a topic of the peer. The first broker runs them, alone or as a
+//! cluster. Connections break and fall silent, peers send nonsense, targets are full, alarms are raised, operators
+//! restart links, and both brokers crash, lose power or change their lead.
 //!
 //! The rules:
 //! - Every message that its source has confirmed arrives.
-//! - From a local queue to a local queue it arrives once, and in order.
+//! - From a local queue, a stream or a topic to a local queue it arrives once, and in order.
 //! - Without faults that holds for all shovels.
 //! - While no broker crashes, each reconnect repeats at most one window.
+//! - A topic keeps the offset at which it was started.
 //! - No line of the log has the password.
 //!
 //! Caveat: the checks publish and consume without front ends.
@@ -29,14 +31,32 @@ use super::node::{InjectedBug, SimNode, SimSetup};
 use super::run_all;
 use super::scenario::SCENARIO_SESSION;
 use crate::EngineError;
-use flow::SimFlow;
+use flow::{FlowSource, SimFlow};
 use network::SimWires;
 
 const PASSWORD: &str = "planted-secret";
 const STEPS: u64 = 250;
 /// After the last fault, at 50 ms each. The longest back-off is 30 s.
 const LAST_STEPS_MAX: u64 = 3_000;
+const IDLE_STEPS: u64 = 20;
+/// A link of RocketMQ looks idle until it has noticed a silent peer, after 30 s. These further steps last 1 s.
+const SILENT_STEPS_MAX: u64 = IDLE_STEPS + 40;
 const RESTARTS_MAX: usize = 12;
+
+/// The name, the source, and the brokers of source and target.
+type FlowPlan = (&'static str, FlowSource, usize, usize);
+
+const FROM_QUEUES: &[FlowPlan] = &[
+    ("local", FlowSource::Queue, 0, 0),
+    ("push", FlowSource::Queue, 0, 1),
+    ("pull", FlowSource::Queue, 1, 0),
+    ("remote", FlowSource::Queue, 1, 1),
+];
+const FROM_OFFSETS: &[FlowPlan] = &[
+    ("stream", FlowSource::Stream, 0, 0),
+    ("topic", FlowSource::Topic, 0, 0),
+    ("rocketmq", FlowSource::Topic, 1, 0),
+];
 
 /// A fault in a bridge that the rules must find.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -46,8 +66,9 @@ enum BridgeBug {
     EarlySettlement,
     /// An acknowledgement includes earlier messages that are not confirmed.
     AckOverGap,
-    /// A local message is stored in one log entry, and settled in another.
-    SeparateEntries,
+    /// This flow logs a message in one entry, and its settlement or its source's offset in another: it reaches its
+    /// local target over a connection.
+    SeparateEntries(&'static str),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -82,7 +103,12 @@ fn change(node: &mut SimNode, change: TopologyChange) -> SimResult {
 }
 
 impl BridgeScenario {
-    fn new(seed: u64, weather: Weather, planted: BridgeBug) -> SimResult<BridgeScenario> {
+    fn new(
+        seed: u64,
+        plans: &[FlowPlan],
+        weather: Weather,
+        planted: BridgeBug,
+    ) -> SimResult<BridgeScenario> {
         let mut rng = Rng(seed ^ 0xb1 << 56);
         let first = match seed % 4 {
             3 => SimSetup::Cluster(ALL_DATA),
@@ -99,13 +125,8 @@ impl BridgeScenario {
             )?;
         }
         let mut flows = Vec::new();
-        for (name, from, to) in [
-            ("local", 0, 0),
-            ("push", 0, 1),
-            ("pull", 1, 0),
-            ("remote", 1, 1),
-        ] {
-            let flow = SimFlow::new(name, [from, to], weather != Weather::Calm, &mut rng);
+        for &(name, source, from, to) in plans {
+            let flow = SimFlow::new(name, source, [from, to], weather != Weather::Calm, &mut rng);
             flow.declare(&mut brokers)?;
             flows.push(flow);
         }
@@ -127,8 +148,13 @@ impl BridgeScenario {
         })
     }
 
-    fn run(seed: u64, weather: Weather, planted: BridgeBug) -> SimResult<SimCounters> {
-        let mut scenario = BridgeScenario::new(seed, weather, planted)?;
+    fn run(
+        seed: u64,
+        plans: &[FlowPlan],
+        weather: Weather,
+        planted: BridgeBug,
+    ) -> SimResult<SimCounters> {
+        let mut scenario = BridgeScenario::new(seed, plans, weather, planted)?;
         for _ in 0..STEPS {
             scenario.disturb()?;
             for flow in &mut scenario.flows {
@@ -165,7 +191,7 @@ impl BridgeScenario {
             }
             21 => {
                 let links = self.links();
-                let Some(link) = links.get(self.rng.below(4) as usize) else {
+                let Some(link) = links.get(self.rng.below(self.flows.len() as u64) as usize) else {
                     return Ok(());
                 };
                 self.brokers[0]
@@ -256,7 +282,7 @@ impl BridgeScenario {
         }
         let mut idle_steps = 0;
         for _ in 0..LAST_STEPS_MAX {
-            self.step(50)?;
+            self.step(if idle_steps < IDLE_STEPS { 50 } else { 1_000 })?;
             let links = self.links();
             let is_idle =
                 |link: &LinkStatus| link.state == LinkState::Running && link.unconfirmed == 0;
@@ -265,13 +291,15 @@ impl BridgeScenario {
                 .iter()
                 .all(|flow| flow.is_empty(&mut self.brokers));
             idle_steps = (idle_steps + 1) * u64::from(is_empty && links.iter().all(is_idle));
-            if idle_steps < 20 {
+            let is_complete = || self.flows.iter().all(SimFlow::is_complete);
+            if idle_steps < IDLE_STEPS || (idle_steps < SILENT_STEPS_MAX && !is_complete()) {
                 continue;
             }
             for flow in &self.flows {
                 let link = links.iter().find(|link| *link.id.bridge == *flow.name);
                 let link = link.ok_or_else(|| format!("{} has no link", flow.name))?;
                 flow.check(self.weather, self.restarts, link, &mut self.counters)?;
+                flow.check_offsets(&mut self.brokers)?;
             }
             return Ok(self.counters);
         }
@@ -299,16 +327,36 @@ fn shovels_lose_nothing() {
         "gap",
     ];
     run_all(0..12, &[], &expected, "simulation::bridges", |seed| {
-        let weather = [
-            Weather::Crashes,
-            Weather::Cuts,
-            Weather::Crashes,
-            Weather::Calm,
-            Weather::Crashes,
-        ];
-        BridgeScenario::run(seed, weather[(seed % 5) as usize], BridgeBug::None)
-            .map_err(|failure| format!("seed {seed}: {failure}"))
+        run(seed, FROM_QUEUES)
     });
+}
+
+#[test]
+fn streams_and_topics_arrive_exactly_once() {
+    let expected = [
+        "cut",
+        "restart",
+        "crash",
+        "election",
+        "refusal",
+        "power failure",
+    ];
+    run_all(0..8, &[], &expected, "simulation::bridges", |seed| {
+        run(seed, FROM_OFFSETS)
+    });
+}
+
+fn run(seed: u64, plans: &[FlowPlan]) -> Result<SimCounters, String> {
+    use Weather::{Calm, Crashes, Cuts};
+    let weather = [Crashes, Cuts, Crashes, Calm, Crashes][(seed % 5) as usize];
+    BridgeScenario::run(seed, plans, weather, BridgeBug::None)
+        .map_err(|failure| format!("seed {seed}: {failure}"))
+}
+
+fn assert_detected(plans: &[FlowPlan], planted: BridgeBug, symptom: &str) {
+    let run = |seed| BridgeScenario::run(seed, plans, Weather::Crashes, planted).err();
+    let mut failures = (0..12).filter_map(run).map(|failure| failure.to_string());
+    assert!(failures.any(|words| words.contains(symptom)), "{planted:?}");
 }
 
 #[test]
@@ -316,10 +364,15 @@ fn planted_faults_are_detected() {
     for (planted, symptom) in [
         (BridgeBug::EarlySettlement, "has lost"),
         (BridgeBug::AckOverGap, "has lost"),
-        (BridgeBug::SeparateEntries, "local has repeated"),
+        (BridgeBug::SeparateEntries("local"), "local has repeated"),
     ] {
-        let run = |seed| BridgeScenario::run(seed, Weather::Crashes, planted).err();
-        let mut failures = (0..12).filter_map(run).map(|failure| failure.to_string());
-        assert!(failures.any(|words| words.contains(symptom)), "{planted:?}");
+        assert_detected(FROM_QUEUES, planted, symptom);
+    }
+}
+
+#[test]
+fn an_offset_logged_apart_from_its_message_is_detected() {
+    for plan in FROM_OFFSETS {
+        assert_detected(&[*plan], BridgeBug::SeparateEntries(plan.0), "has repeated");
     }
 }

@@ -1,11 +1,12 @@
-//! The connections that bridges dial. The host of an endpoint is the number of a broker.
+//! The connections that bridges dial. The host of an endpoint is the number of a broker; a route of RocketMQ
+//! has an address, which is that of the second.
 
 use std::net::SocketAddr;
 
 use amqp::{ChannelNumber, DeliveryTag, FrameMax, Method, encode};
 use broker::id::SessionId;
 use gateway::dial::DialFailureKind;
-use gateway::frontend::{Peer, Protocol};
+use gateway::frontend::Peer;
 use store::Rng;
 
 use super::super::frontends::pipes::SimPipe;
@@ -140,14 +141,14 @@ impl SimWires {
             }
             self.opened += 1;
             let (to, accepted) = (
-                endpoint.host.parse::<usize>().unwrap(),
-                Protocol::Amqp.session(self.opened),
+                endpoint.host.parse().unwrap_or(1),
+                endpoint.protocol.session(self.opened),
             );
             brokers[to].event_loop().connections.open(accepted);
             let ends = [(0, dialled), (to, accepted)].map(|(broker, session)| {
                 let address = SocketAddr::from(([127, 0, 0, 1], endpoint.port));
                 let peer = Peer {
-                    protocol: Protocol::Amqp,
+                    protocol: endpoint.protocol,
                     remote: address,
                     local: address,
                 };
