@@ -7,6 +7,7 @@
 //! - [`question`]: ties each request to the types of its answer. [`json`]: any answer as JSON.
 //! - [`client`]: sends them to a server on this machine.
 //! - [`definitions`]: the answer to an import. [`report`]: the state of a server in one file.
+//! - [`message_hash`]: compares messages with those of another broker.
 //! - [`ignored`]: names the unknown keys of a request or a file.
 //! - [`rabbitmq`]: answers with RabbitMQ's fields. [`node`]: the name and the role of a server.
 //! - [`cluster`]: the members of a cluster, as one node sees them.
@@ -25,6 +26,7 @@ pub mod definitions;
 pub mod features;
 pub mod ignored;
 pub mod json;
+pub mod message_hash;
 pub mod message_request;
 pub mod missing;
 pub mod names;

@@ -13,6 +13,7 @@ use crate::answer::{
     TapLoss, TopicRow, TransferOutcome, UserRow, VhostAdmission, VhostRow,
 };
 use crate::client::ControlClientError;
+use crate::message_hash::{HashRequest, MessageHashes};
 use crate::message_request::{
     ExplainRequest, FindRequest, FollowRequest, PeekRequest, ScheduledRequest, SelectedMessages,
     SendRequest,
@@ -224,6 +225,10 @@ pub fn explain(request: ExplainRequest) -> Question<NoRow, Explanation> {
 
 pub fn peek(request: PeekRequest) -> Question<MessageRow, SearchExtent> {
     Question::new(ControlRequest::Peek(request))
+}
+
+pub fn hash_messages(request: HashRequest) -> Question<NoRow, MessageHashes> {
+    Question::new(ControlRequest::HashMessages(request))
 }
 
 pub fn find(request: FindRequest) -> Question<MessageRow, SearchExtent> {

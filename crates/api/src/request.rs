@@ -17,6 +17,7 @@ use super::object_request::{BindingChange, GroupReset, NewExchange, TopicDeclara
 use crate::affiliation::AffiliationCommand;
 use crate::bridge::BridgeChange;
 use crate::cluster::ClusterCommand;
+use crate::message_hash::HashRequest;
 use crate::message_request::{
     ExplainRequest, FindRequest, FollowRequest, PeekRequest, ScheduledRequest, ScheduledSelection,
     SelectedMessages, SendRequest,
@@ -86,6 +87,8 @@ pub enum ControlRequest {
     Explain(ExplainRequest),
     /// Returns the first messages that match. They stay as they are.
     Peek(PeekRequest),
+    /// Returns the hashes of the next messages of a partition.
+    HashMessages(HashRequest),
     /// Returns messages that match, with their queues and topics.
     Find(FindRequest),
     /// Returns messages that are not due yet, the earliest first.

@@ -30,7 +30,7 @@ use server::tls::ServerTls;
 
 use super::diagnosis::group_progress::GroupProgress;
 use super::diagnosis::pauses::SettlementPauses;
-use super::messages::{dead_letters, explain, follow, scheduled, show};
+use super::messages::{dead_letters, explain, follow, hashes, scheduled, show};
 use super::page::EmitRow;
 use super::rabbitmq::parameters::DefaultParameters;
 use super::{
@@ -319,6 +319,7 @@ impl ControlState {
             ControlRequest::Diagnose => result(diagnosis::diagnose(self)),
             ControlRequest::Explain(request) => result(explain::explain(&self.handle, request)),
             ControlRequest::Peek(request) => result(show::peek(&self.handle, request, emit)),
+            ControlRequest::HashMessages(request) => result(hashes::hash(&self.handle, request)),
             ControlRequest::Scheduled(request) => {
                 result(scheduled::list(&self.handle, request, emit))
             }

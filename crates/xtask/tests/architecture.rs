@@ -46,7 +46,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "control",
         &[
-            "amqp", "api", "bridge", "broker", "config", "engine", "gateway", "server", "store",
+            "amqp", "api", "bridge", "broker", "config", "engine", "gateway", "remoting", "server",
+            "store",
         ],
     ),
     (

@@ -40,6 +40,9 @@ pub struct CutoverOptions {
     /// Do not wait for scheduled messages, nor for RocketMQ's retries and transactions; they stay at the source
     #[arg(long)]
     leave_delayed: bool,
+    /// Read RocketMQ's messages again, and fail unless each copy has the same id and body
+    #[arg(long)]
+    verify: bool,
     #[command(flatten)]
     brokers: Brokers,
 }
@@ -67,7 +70,8 @@ pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
     // Visible only on a terminal.
     let style = ProgressStyle::with_template("{bar:24} {pos}/{len} {wide_msg}");
     let bar = ProgressBar::new(0).with_style(style.expect("a valid template"));
-    let drained = await_drained(options, &*source, &bar);
+    let mut verified = None;
+    let drained = await_drained(options, &*source, &bar, &mut verified);
     bar.finish_and_clear();
     let (migration, queues) = drained?;
     let checked = migration.moves.iter().map(|(queue, it)| CheckedQueue {
@@ -82,9 +86,15 @@ pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
     });
     let left = Vec::from_iter(left);
     if server.is_json() {
-        print_json(&json!({ "queues": checked, "left": left }));
+        print_json(&json!({ "queues": checked, "left": left, "verified": verified }));
     } else {
         print_counts(&checked, &left);
+        if let Some(messages) = verified {
+            say!(
+                "verified: {} with equal ids and bodies",
+                count(messages, "message")
+            );
+        }
     }
     let mut checks = checked.iter().map(|it| it.check);
     if !options.force && checks.any(|it| matches!(it, CountCheck::Missing(_))) {
@@ -111,12 +121,18 @@ fn await_drained(
     options: &CutoverOptions,
     source: &dyn MigrationSource,
     bar: &ProgressBar,
+    verified: &mut Option<u64>,
 ) -> Result<(Migration, BTreeMap<MoveName, SourceGauge>), CommandFailure> {
     let (started, server) = (Instant::now(), &options.brokers.server);
     let idle_s = options.idle.unwrap_or(source.lag_s());
     let mut migration = Migration::read(server)?;
     let (mut changed, mut reminded, mut counts) = (started, started, Vec::new());
     loop {
+        // What is copied after this changes the counts, and so is verified in a further turn.
+        if options.verify {
+            let progress = |equal| bar.set_message(format!("{equal} verified"));
+            *verified = Some(source.verify(&migration, server, &progress)?);
+        }
         let measure = source.measure(&migration, server)?;
         let (queues, mut obstacles) = (measure.gauges, measure.obstacles);
         obstacles.extend(

@@ -56,6 +56,19 @@ pub(super) trait MigrationSource {
         server: &ServerOptions,
     ) -> Result<SourceMeasure, CommandFailure>;
 
+    /// For `cutover --verify`, before each measure: compares the copies that are new since the last call with their
+    /// originals, and fails if one differs. Returns how many were compared in all calls, and reports that meanwhile.
+    fn verify(
+        &self,
+        _: &Migration,
+        _: &ServerOptions,
+        _: &dyn Fn(u64),
+    ) -> Result<u64, CommandFailure> {
+        Err(usage(
+            "--verify is only for RocketMQ, which keeps the messages that are copied".to_owned(),
+        ))
+    }
+
     /// How long nothing may change before a measure is known to be current.
     fn lag_s(&self) -> u64;
 

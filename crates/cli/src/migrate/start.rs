@@ -174,7 +174,9 @@ fn planned_queues<'a>(
     let refused: BTreeSet<_> = refused.map(|it| (it.vhost.as_deref(), &*it.name)).collect();
     let planned = survey.moves.iter().map(|(queue, surveyed)| {
         let is_known = earlier.is_some_and(|it| it.moves.contains_key(queue));
-        let is_refused = refused.contains(&(Some(&*queue.vhost), &*queue.name));
+        // The note of a topic has no virtual host.
+        let places = [Some(&*queue.vhost), None];
+        let is_refused = (places.iter()).any(|vhost| refused.contains(&(*vhost, &*queue.name)));
         let left = match &surveyed.shovel {
             Err(reason) => Some(&**reason),
             Ok(_) if is_known => None,

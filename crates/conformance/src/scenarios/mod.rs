@@ -425,6 +425,20 @@ fn by_subject() -> Vec<Case> {
             ..java(program, "rocketmq-5.3")
         });
     }
+    let into_cluster = Program {
+        language: ProgramLanguage::Java,
+        program: "rocketmq.Migration",
+        set: "rocketmq-5.3",
+        arguments: vec!["cluster=true".into()],
+    };
+    cases.push(Case {
+        setup: ServerSetup::Asked,
+        is_long: true,
+        ..Case::new(
+            "rocketmq.Migration into a cluster",
+            CaseKind::Program(vec![into_cluster]),
+        )
+    });
     // Only this set has the clients of all three protocols.
     cases.push(Case {
         name: "shovels with OpenWire and RocketMQ".into(),

@@ -38,6 +38,7 @@ fn every_program_on_disk_is_run() {
         "networks.Traffic".into(),
         "openwire.Jms".into(),
         "rocketmq.BrokerProcess".into(),
+        "rocketmq.MigrationBrokers".into(),
         "rocketmq.Rocket".into(),
         "rocketmq.SigningClient".into(),
         "rocketmq.SigningTool".into(),

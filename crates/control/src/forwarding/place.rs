@@ -31,6 +31,7 @@ impl RequestPlace {
             | ControlRequest::PreviewPolicyDeletion { .. }
             | ControlRequest::Explain(_)
             | ControlRequest::Peek(_)
+            | ControlRequest::HashMessages(_)
             | ControlRequest::Find(_)
             | ControlRequest::Scheduled(_)
             | ControlRequest::OpenTap(_)

@@ -188,7 +188,11 @@ pub(super) struct PartitionBrowser {
 }
 
 impl PartitionBrowser {
-    fn new(session: ControlSession, partition: PartitionId, start: Position) -> PartitionBrowser {
+    pub fn new(
+        session: ControlSession,
+        partition: PartitionId,
+        start: Position,
+    ) -> PartitionBrowser {
         PartitionBrowser {
             session,
             partition,
@@ -198,7 +202,7 @@ impl PartitionBrowser {
         }
     }
 
-    fn next(&mut self) -> Result<Option<BrowsedMessage>, ControlError> {
+    pub fn next(&mut self) -> Result<Option<BrowsedMessage>, ControlError> {
         loop {
             if let Some(message) = self.found.next() {
                 let is_new = self.end.is_some_and(|end| message.position >= end);

@@ -4,7 +4,7 @@
 //!   yet. A [`selection`] says which ones are meant.
 //! - [`show`]: the messages of a queue or topic, or those that match, wherever they are.
 //! - [`scheduled`]: lists and cancels messages that are not due yet. [`jobs`]: only those of ActiveMQ's scheduler.
-//! - [`follow`]: messages while they pass.
+//! - [`follow`]: messages while they pass. [`hashes`]: those of a partition, for a comparison.
 //! - [`dead_letters`]: how many there are, where and why.
 //! - [`transfer`]: moves, retries and deletes messages. [`transferred`]: how many, and why others stay.
 //!   [`resend`]: the same for dead letters of RocketMQ's groups.
@@ -22,6 +22,7 @@ mod described_message;
 pub(crate) mod explain;
 mod explained_queue;
 pub(super) mod follow;
+pub(super) mod hashes;
 mod jms;
 pub mod jobs;
 mod network_notes;

@@ -71,10 +71,20 @@ impl RemotingPeer {
         header: &impl Header<'h>,
         read: impl FnOnce(&CommandRef<'_>) -> Option<T>,
     ) -> Result<T, String> {
-        let result = self.exchange(code, header, |response| match response.response_code() {
+        self.call_any(code, header, |response| match response.response_code() {
             Some(ResponseCode::Success) => read(response).ok_or("the answer is malformed".into()),
             _ => Err(response.refusal()),
-        });
+        })
+    }
+
+    /// `read` gets the response, whatever its code is.
+    pub fn call_any<'h, T>(
+        &mut self,
+        code: RequestCode,
+        header: &impl Header<'h>,
+        read: impl FnOnce(&CommandRef<'_>) -> Result<T, String>,
+    ) -> Result<T, String> {
+        let result = self.exchange(code, header, read);
         result.map_err(|reason| format!("{}, request {}: {reason}", self.label, code.to_wire()))
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::answer::{GroupRow, PartitionRow, SettingRow, TopicRow};
+use api::message_hash::{HashRequest, MessageHash};
 use api::question;
 use api::request::{ListRequest, ListedObjects};
 use serde::Deserialize;
@@ -59,6 +60,22 @@ impl<'a> OwnTopics<'a> {
         }
         let question = question::show_topic(self.vhost.clone(), topic.to_owned());
         Ok(self.server.ask(&question)?.result.partitions)
+    }
+
+    /// Of the next messages from this offset on, with their offsets.
+    pub fn hashes(
+        &self,
+        topic: &str,
+        partition: u32,
+        offset: u64,
+    ) -> Result<Vec<(u64, Option<MessageHash>)>, CommandFailure> {
+        let question = question::hash_messages(HashRequest {
+            vhost: self.vhost.clone(),
+            topic: topic.to_owned(),
+            partition,
+            offset,
+        });
+        Ok(self.server.ask(&question)?.result.messages)
     }
 
     /// `None` if the group does not exist.

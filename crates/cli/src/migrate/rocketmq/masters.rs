@@ -76,30 +76,42 @@ pub(super) struct MasterState {
     pub delayed: Vec<String>,
 }
 
-/// By broker name.
-pub(super) fn read_masters(
-    name_server: &str,
-    keys: Option<&AccessKeys>,
-) -> Result<BTreeMap<String, MasterState>, String> {
-    let mut peer = RemotingPeer::connect("the name server", name_server, keys.cloned())?;
-    let cluster: ClusterInfo = peer.body(RequestCode::GetBrokerClusterInfo, &no_fields())?;
-    if !(1..=MASTERS_MAX).contains(&cluster.broker_addr_table.len()) {
-        let listed = cluster.broker_addr_table.len();
-        return Err(format!("the name server lists {listed} brokers"));
+/// The brokers that a name server lists.
+pub(super) struct ListedBrokers {
+    cluster: ClusterInfo,
+    keys: Option<AccessKeys>,
+}
+
+impl ListedBrokers {
+    pub fn read(name_server: &str, keys: Option<AccessKeys>) -> Result<ListedBrokers, String> {
+        let mut peer = RemotingPeer::connect("the name server", name_server, keys.clone())?;
+        let cluster: ClusterInfo = peer.body(RequestCode::GetBrokerClusterInfo, &no_fields())?;
+        if !(1..=MASTERS_MAX).contains(&cluster.broker_addr_table.len()) {
+            let listed = cluster.broker_addr_table.len();
+            return Err(format!("the name server lists {listed} brokers"));
+        }
+        Ok(ListedBrokers { cluster, keys })
     }
-    let mut own = BTreeSet::from_iter(cluster.broker_addr_table.keys().cloned());
-    for name in cluster.cluster_addr_table.keys() {
-        own.extend([name.clone(), format!("{name}_REPLY_TOPIC")]);
-    }
-    let mut masters = BTreeMap::new();
-    for (name, broker) in cluster.broker_addr_table {
-        let role = format!("broker \"{}\"", shown_text(&name));
-        let address = broker.broker_addrs.get(&MASTER);
+
+    /// To the master of this broker.
+    pub fn connect(&self, name: &str) -> Result<RemotingPeer, String> {
+        let role = format!("broker \"{}\"", shown_text(name));
+        let broker = self.cluster.broker_addr_table.get(name);
+        let address = broker.and_then(|it| it.broker_addrs.get(&MASTER));
         let address = address.ok_or_else(|| format!("{role} has no master"))?;
-        let mut peer = RemotingPeer::connect(&role, address, keys.cloned())?;
-        masters.insert(name, read_master(&mut peer, &own)?);
+        RemotingPeer::connect(&role, address, self.keys.clone())
     }
-    Ok(masters)
+
+    /// By broker name.
+    pub fn masters(&self) -> Result<BTreeMap<String, MasterState>, String> {
+        let names = self.cluster.broker_addr_table.keys();
+        let mut own = BTreeSet::from_iter(names.clone().cloned());
+        for name in self.cluster.cluster_addr_table.keys() {
+            own.extend([name.clone(), format!("{name}_REPLY_TOPIC")]);
+        }
+        let read = |name: &String| Ok((name.clone(), read_master(&mut self.connect(name)?, &own)?));
+        names.map(read).collect()
+    }
 }
 
 fn is_brokers_own(name: &str) -> bool {
@@ -107,7 +119,7 @@ fn is_brokers_own(name: &str) -> bool {
     OWN_NAMES.contains(&name) || OWN_PREFIXES.iter().any(|it| name.starts_with(it))
 }
 
-fn unsigned(number: i64) -> u64 {
+pub(super) fn unsigned(number: i64) -> u64 {
     number.max(0).unsigned_abs()
 }
 
@@ -200,7 +212,13 @@ fn read_queues(
     let stats: TopicStatsTable = peer.body(RequestCode::GetTopicStatsInfo, &header)?;
     let mut queues = BTreeMap::new();
     for (queue, it) in stats.offset_table {
-        let range = unsigned(it.min_offset)..unsigned(it.max_offset);
+        // Apache 4 keeps the lowest offset of a queue whose messages have all expired. Its last one has no time then.
+        let min = if it.last_update_timestamp < 0 {
+            it.max_offset
+        } else {
+            it.min_offset
+        };
+        let range = unsigned(min)..unsigned(it.max_offset);
         queues.extend(u32::try_from(queue.queue_id).ok().map(|id| (id, range)));
     }
     for id in config.write_queue_nums.max(0)..config.read_queue_nums.min(QUEUES_MAX) {

@@ -2,6 +2,7 @@
 //! groups. The source is only read, and the command compares both brokers itself.
 //!
 //! - `client`: a connection. `masters`: what the source has. `here`: what this server has. `topics`: the comparison.
+//! - `verification`: the comparison of the messages.
 //!
 //! Caveat: delayed messages and half messages are copied only once they are in their topic.
 
@@ -9,6 +10,7 @@ mod client;
 mod here;
 mod masters;
 mod topics;
+mod verification;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,8 +30,9 @@ use crate::failure::CommandFailure;
 use crate::output::{count, shown_text};
 use crate::remote::usage;
 use here::OwnTopics;
-use masters::{MasterState, read_masters};
+use masters::{ListedBrokers, MasterState};
 use topics::{CopyDistance, SourceTopic, settings_of, source_topics};
+use verification::Verification;
 
 const NAME_SERVER_PORT: u16 = 9876;
 /// Consumers report their offsets every 5 s.
@@ -43,6 +46,7 @@ pub(super) struct RocketmqMigration {
     access: SourceAccess,
     /// Of the last measure, by topic.
     distances: RefCell<BTreeMap<String, CopyDistance>>,
+    verification: RefCell<Verification>,
 }
 
 /// Host and port of a name server.
@@ -126,11 +130,18 @@ impl RocketmqMigration {
         if access.ca.is_some() {
             return Err(usage("--source-ca is not for RocketMQ".to_owned()));
         }
-        let distances = RefCell::default();
-        Ok(RocketmqMigration { access, distances })
+        Ok(RocketmqMigration {
+            access,
+            distances: RefCell::default(),
+            verification: RefCell::default(),
+        })
     }
 
     fn masters(&self) -> Result<Masters, CommandFailure> {
+        Ok(self.brokers()?.masters()?)
+    }
+
+    fn brokers(&self) -> Result<ListedBrokers, CommandFailure> {
         let (url, (host, port)) = (&self.access.url, name_server(&self.access.url)?);
         let keys = match url.user.is_empty() {
             true => None,
@@ -139,7 +150,7 @@ impl RocketmqMigration {
                 secret_key: self.access.password()?.to_owned(),
             }),
         };
-        Ok(read_masters(&format!("{host}:{port}"), keys.as_ref())?)
+        Ok(ListedBrokers::read(&format!("{host}:{port}"), keys)?)
     }
 
     /// Where the server reaches the name server, with the secret key.
@@ -300,6 +311,35 @@ impl MigrationSource for RocketmqMigration {
         }
         measure.obstacles.extend(unequal_cursors(&moved, &own)?);
         Ok(measure)
+    }
+
+    fn verify(
+        &self,
+        migration: &Migration,
+        server: &ServerOptions,
+        progress: &dyn Fn(u64),
+    ) -> Result<u64, CommandFailure> {
+        let (own, mut verification) = (OwnTopics::read(server)?, self.verification.borrow_mut());
+        let mut by_broker = BTreeMap::<_, Vec<_>>::new();
+        for MoveName { name, .. } in migration.moves.keys() {
+            let partitions = own.partitions(name)?.into_iter();
+            for partition in partitions.filter(|it| verification.is_behind(name, it)) {
+                by_broker
+                    .entry(partition.broker.clone())
+                    .or_default()
+                    .push((name, partition));
+            }
+        }
+        for (broker, partitions) in by_broker {
+            let mut master = self.brokers()?.connect(&broker)?;
+            for (name, partition) in partitions {
+                while verification.is_behind(name, &partition) {
+                    verification.advance((name, &partition), &own, &mut master)?;
+                    progress(verification.equal);
+                }
+            }
+        }
+        Ok(verification.equal)
     }
 
     fn lag_s(&self) -> u64 {

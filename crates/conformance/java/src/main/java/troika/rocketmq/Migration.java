@@ -6,6 +6,7 @@ import static troika.rocketmq.MigrationBrokers.OLD;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
 import java.util.TreeMap;
@@ -16,6 +17,7 @@ import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.PullResult;
+import org.apache.rocketmq.client.consumer.PullStatus;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
@@ -58,6 +60,9 @@ public final class Migration {
   private final Set<String> unconsumed = ConcurrentHashMap.newKeySet();
   private DefaultMQProducer producer;
   private DefaultMQPullConsumer theirs;
+  private DefaultMQPullConsumer ours;
+  /** The messages that the cutover has verified. */
+  private int verified;
 
   private Migration(Scenario s) throws Exception {
     this.s = s;
@@ -75,10 +80,13 @@ public final class Migration {
       fill();
       consumeAtTheSource();
       plan();
+      if (brokers.isApache) shovelExpiredQueue();
       copyUnderLoad();
       cutOver();
       compare();
       goOn();
+      overtakeTheCopy();
+      findAnotherBody();
     } catch (Exception | AssertionError e) {
       brokers.showOutput();
       throw e;
@@ -147,6 +155,34 @@ public final class Migration {
     return message;
   }
 
+  /** Sends to Orders, and removes the older messages of these topics at the first master. Each has so many queues. */
+  private void expire(Map<String, Integer> topics) throws Exception {
+    for (int i = 0; i < (brokers.isApache ? 400 : 6); i++) {
+      producer.send(message("Orders", "old" + i + " ".repeat(3000)), new MessageQueue("Orders", "east", i % 2));
+    }
+    if (brokers.isApache) {
+      brokers.expireFiles();
+      return;
+    }
+    for (Map.Entry<String, Integer> topic : topics.entrySet()) {
+      admin.deleteTopicInBroker(Set.of(MigrationBrokers.master("east")), topic.getKey());
+      declare(topic.getKey(), topic.getValue());
+    }
+  }
+
+  /** Apache 4 keeps the lowest offset of a queue whose messages have all expired. */
+  private static long firstOffset(DefaultMQPullConsumer reader, MessageQueue queue) throws Exception {
+    long next = reader.minOffset(queue);
+    while (next < reader.maxOffset(queue)) {
+      PullResult pulled = reader.pull(queue, "*", next, 1);
+      if (pulled.getPullStatus() == PullStatus.FOUND && !pulled.getMsgFoundList().isEmpty()) {
+        return pulled.getMsgFoundList().get(0).getQueueOffset();
+      }
+      next = pulled.getNextBeginOffset();
+    }
+    return next;
+  }
+
   /** The first master's queues then begin behind offset 0, and one of them is empty. */
   private void fill() throws Exception {
     admin.setNamesrvAddr(OLD);
@@ -159,18 +195,8 @@ public final class Migration {
     for (int i = 0; i < 3; i++) {
       producer.send(message("Drained", "gone" + i), drained);
     }
-    for (int i = 0; i < (brokers.isApache ? 400 : 6); i++) {
-      producer.send(message("Orders", "old" + i + " ".repeat(3000)), new MessageQueue("Orders", "east", i % 2));
-    }
-    if (brokers.isApache) {
-      brokers.expireFirstFile();
-    } else {
-      for (String topic : List.of("Orders", "Drained")) {
-        admin.deleteTopicInBroker(Set.of(MigrationBrokers.master("east")), topic);
-        declare(topic, topic.equals("Orders") ? 2 : 1);
-      }
-    }
-    attempt("the oldest messages are gone", () -> theirs.minOffset(FIRST) > 0 && theirs.minOffset(drained) == 3
+    expire(Map.of("Orders", 2, "Drained", 1));
+    attempt("the oldest messages are gone", () -> theirs.minOffset(FIRST) > 0 && firstOffset(theirs, drained) == 3
         && theirs.fetchSubscribeMessageQueues("Orders").size() == 4);
     for (int i = 0; i < 40; i++) {
       // A long body is compressed.
@@ -214,6 +240,19 @@ public final class Migration {
     s.ok("a dry run");
   }
 
+  /** Apache 4 answers a pull of its very first message with other bytes, once that has expired. */
+  private void shovelExpiredQueue() throws Exception {
+    producer.send(message("Drained", "kept"), new MessageQueue("Drained", "west", 0));
+    String shovel = "{'src-protocol':'rocketmq','src-uri':'rocketmq://%s:%s@%s','src-topic':'Drained',"
+        + "'dest-uri':'amqp://','dest-queue':'drained'}";
+    shovel = shovel.formatted(MigrationBrokers.USER, MigrationBrokers.SECRET, OLD).replace('\'', '"');
+    brokers.troika(0, "bridge add plain " + shovel);
+    s.await("the shovel has read both queues", 90, () -> MqadminTool.shows(
+        brokers.troika(0, "bridge show plain --json"), "\"forwarded\": ?1\\b", "\"backlog\": ?0\\b"));
+    brokers.troika(0, "bridge delete plain");
+    s.ok("a shovel passes a queue whose messages have expired");
+  }
+
   private void copyUnderLoad() throws Exception {
     AtomicBoolean goesOn = new AtomicBoolean(true);
     Thread load = new Thread(() -> {
@@ -239,12 +278,13 @@ public final class Migration {
     }
     early.shutdown();
     s.ok("the copy runs, and its topics are closed");
-    for (BrokerProcess server : List.of(brokers.target, brokers.east)) {
-      awaitSends();
-      server.kill();
-      server.start(s);
-      s.ok(server.name + " was killed");
-    }
+    awaitSends();
+    brokers.killTarget();
+    s.ok("the target was killed");
+    awaitSends();
+    brokers.east.kill();
+    brokers.east.start(s);
+    s.ok("the first master was killed");
     attempt("the first master is back", () -> producer.send(message("Orders", "back"), FIRST) != null
         && theirs.fetchSubscribeMessageQueues("Orders").size() == 4);
     unconsumed.add("back");
@@ -281,11 +321,12 @@ public final class Migration {
     declare("Late", 1);
     producer.send(message("Late", "late"));
     brokers.expect(1, "migrate cutover --timeout 1", "not being moved", "Late");
+    // A start fails while a link waits for its next attempt.
+    s.await("all links run", 90, () -> !brokers.troika(0, "bridge list").contains("retrying"));
     brokers.expect(0, START, "moving 5 ");
     s.ok("a second start adds a new topic");
     if (!brokers.isApache) {
-      brokers.expect(0, "migrate cutover --idle 1 --timeout 100", "Orders +\\d+ +equal", "has ended");
-      s.ok("the cutover");
+      end("--idle 1");
       return;
     }
     commitOne();
@@ -297,7 +338,7 @@ public final class Migration {
     never.setDelayTimeLevel(18);
     producer.send(never, FIRST);
     String waiting = "\"east\" has 1 delayed or retried message\\n";
-    if (s.arg("timers").equals("true")) {
+    if (s.arg("version").startsWith("5")) {
       Message timed = message("Orders", "timed");
       MessageAccessor.putProperty(timed, "TIMER_DELAY_SEC", "7200");
       producer.send(timed, FIRST);
@@ -307,13 +348,19 @@ public final class Migration {
     s.await("only late messages wait", 90,
         () -> MqadminTool.shows(brokers.troika(1, "migrate cutover --timeout 0"), only));
     s.ok("delayed messages hold the cutover");
-    brokers.expect(0, "migrate cutover --leave-delayed --timeout 100", "Orders +\\d+ +equal", "has ended");
+    end("--leave-delayed");
+  }
+
+  private void end(String options) throws Exception {
+    String line = "migrate cutover --verify --timeout 100 " + options;
+    String text = brokers.expect(0, line, "Orders +\\d+ +equal", "Drained +[01] +equal", "has ended");
+    verified = Integer.parseInt(text.replaceAll("(?s).*verified: (\\d+) .*", "$1"));
     s.ok("the cutover");
   }
 
   /** All that a consumer sees of each message, except for the store time and the id of its position. */
   private List<String> contents(DefaultMQPullConsumer reader, MessageQueue queue) throws Exception {
-    long next = reader.minOffset(queue);
+    long next = firstOffset(reader, queue);
     long end = reader.maxOffset(queue);
     List<String> lines = new ArrayList<>(List.of(next + " to " + end));
     while (next < end) {
@@ -328,9 +375,8 @@ public final class Migration {
   }
 
   private void compare() throws Exception {
-    brokers.target.kill();
-    brokers.target.start(s);
-    DefaultMQPullConsumer ours = reader(NEW);
+    brokers.killTarget();
+    ours = reader(NEW);
     int messages = 0;
     for (String topic : TOPICS) {
       Set<MessageQueue> queues = theirs.fetchSubscribeMessageQueues(topic);
@@ -342,9 +388,12 @@ public final class Migration {
           s.equal(wanted.get(i), found.get(i), queue.toString());
         }
         messages += wanted.size() - 1;
-        if (topic.equals("Orders")) s.equal(offsetOf(theirs, queue), offsetOf(ours, queue), "the offset in " + queue);
+        if (topic.matches("Orders|%RETRY%shop")) {
+          s.equal(offsetOf(theirs, queue), offsetOf(ours, queue), "the offset in " + queue);
+        }
       }
     }
+    s.equal(messages, verified, "the verified messages");
     s.equal(1, ours.queryMessage("Orders", "key-back", 9, 0, Long.MAX_VALUE).getMessageList().size(), "found by key");
     s.ok(messages + " messages and the offsets of the group are equal");
   }
@@ -363,5 +412,57 @@ public final class Migration {
     brokers.expect(1, START, "\"Orders\" in /: it has had messages here");
     s.check(!(brokers.printed + brokers.target.output()).contains(MigrationBrokers.SECRET), "the secret is printed");
     s.ok("a topic in use is not copied over");
+  }
+
+  /** The source's retention removes messages that are not copied yet. */
+  private void overtakeTheCopy() throws Exception {
+    MessageQueue queue = new MessageQueue("Gap", "east", 0);
+    declare("Gap", 1);
+    producer.send(message("Gap", "copied"), queue);
+    brokers.expect(0, START + " --only Gap --mirror");
+    attempt("the first copy", () -> ours.maxOffset(queue) == 1);
+    brokers.expect(0, "bridge pause migrate:Gap");
+    s.await("the pause", 90, () -> brokers.troika(0, "bridge list").contains("paused"));
+    producer.send(message("Gap", "missed"), queue);
+    expire(Map.of("Gap", 1));
+    attempt("both are gone", () -> firstOffset(theirs, queue) == 2);
+    brokers.expect(0, "bridge resume migrate:Gap");
+    attempt("the copy continues behind the gap", () -> ours.minOffset(queue) == 2);
+    producer.send(message("Gap", "behind"), queue);
+    brokers.expect(0, "migrate cutover --verify --leave-delayed --idle 0 --timeout 100",
+        "Gap +1 +equal", "verified: 1 ");
+    s.equal(contents(theirs, queue), contents(ours, queue), "the messages behind the gap");
+    s.ok("a gap keeps the offsets equal");
+  }
+
+  private void leaveCompactionTopic() throws Exception {
+    TopicConfig config = new TopicConfig("Compact", 1, 1, 6);
+    // Clients before 5 lack the method.
+    TopicConfig.class.getMethod("setAttributes", Map.class).invoke(config, Map.of("+cleanup.policy", "COMPACTION"));
+    admin.createAndUpdateTopicConfig(MigrationBrokers.master("west"), config);
+    brokers.expect(1, START + " --only Compact", "cleanup.policy", "--force starts anyway");
+    brokers.expect(0, START + " --only Compact --force", "Compact .*stay: its definition is refused");
+    brokers.expect(1, "migrate cutover --timeout 0", "--partial", "Compact");
+    s.ok("a compaction topic is refused");
+  }
+
+  /** The counts and the id agree. */
+  private void findAnotherBody() throws Exception {
+    MessageQueue queue = new MessageQueue("Swapped", "west", 0);
+    Message message = message("Swapped", "one");
+    declare("Swapped", 1);
+    producer.send(message, queue);
+    brokers.expect(0, START + " --only Swapped|Compact");
+    attempt("the copy", () -> ours.maxOffset(queue) == 1);
+    if (s.arg("version", "").startsWith("5")) leaveCompactionTopic();
+    for (String broker : NAMES) {
+      admin.deleteTopicInBroker(Set.of(MigrationBrokers.master(broker)), "Swapped");
+    }
+    declare("Swapped", 1);
+    message.setBody(new byte[] {'t', 'w', 'o'});
+    s.equal(0L, producer.send(message, queue).getQueueOffset(), "the offset of the other message");
+    brokers.expect(1, "migrate cutover --verify --timeout 100", "\"west\", queue 0, offset 0: the id or the body");
+    brokers.expect(0, "migrate abort", "has ended");
+    s.ok("--verify finds a message with another body");
   }
 }

@@ -1,16 +1,19 @@
 package troika.rocketmq;
 
+import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermission;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 import java.util.stream.Stream;
 import troika.Scenario;
 
 /**
  * The servers of a migration. The source has two masters: Apache's with {@code apache=JARS}, or else the broker groups
- * of a Troika. With {@code acl=true}, Apache 4 needs the keys.
+ * of a Troika. With {@code acl=true}, Apache 4 needs the keys. With {@code cluster=true}, the target has three nodes.
  */
 final class MigrationBrokers {
   static final String USER = "operator";
@@ -19,6 +22,12 @@ final class MigrationBrokers {
   static final String OLD = BrokerProcess.HOST + ":7876";
   static final String NEW = BrokerProcess.HOST + ":7877";
   private static final String GROUPS = "broker.groups = [\"east\", \"west\"]";
+  private static final String CLUSTER = """
+      cluster.nodes = ["%s", "%s", "%s"]
+      cluster.advertise = "%s"
+      cluster.listen = "%s"
+      cluster.secret_file = "secret"
+      """;
   private static final String APACHE = """
       brokerName=%s
       brokerIP1=%s
@@ -43,6 +52,7 @@ final class MigrationBrokers {
   final StringBuilder printed = new StringBuilder();
   private final Scenario s;
   private final List<BrokerProcess> all = new ArrayList<>();
+  private final List<BrokerProcess> followers = new ArrayList<>();
 
   MigrationBrokers(Scenario s) throws Exception {
     this.s = s;
@@ -60,8 +70,22 @@ final class MigrationBrokers {
       all.add(BrokerProcess.troika(s, "source", "east", port("east"), 7876, GROUPS));
     }
     east = all.get(isApache ? 1 : 0);
-    target = BrokerProcess.troika(s, "target", "east", 7971, 7877, GROUPS);
+    boolean isCluster = s.arg("cluster", "false").equals("true");
+    target = isCluster ? member(0) : BrokerProcess.troika(s, "target", "east", 7971, 7877, GROUPS);
+    if (isCluster) followers.addAll(List.of(member(1), member(2)));
     all.add(target);
+  }
+
+  private static String node(int number) {
+    return BrokerProcess.HOST + ":" + (7801 + number);
+  }
+
+  private BrokerProcess member(int number) throws Exception {
+    String settings = GROUPS + "\n" + CLUSTER.formatted(node(0), node(1), node(2), node(number), node(number));
+    BrokerProcess made = BrokerProcess.troika(s, "node" + number, "east", 7971 + 100 * number, 7877 + number, settings);
+    Path secret = Files.writeString(made.dir.resolve("secret"), "the secret of this cluster");
+    Files.setPosixFilePermissions(secret, Set.of(PosixFilePermission.OWNER_READ));
+    return made;
   }
 
   private static int port(String broker) {
@@ -73,9 +97,14 @@ final class MigrationBrokers {
   }
 
   void start() throws Exception {
+    for (BrokerProcess follower : followers) {
+      follower.launch();
+    }
     for (BrokerProcess server : all) {
       server.start(s);
     }
+    all.addAll(followers);
+    lead();
     if (isApache) {
       for (BrokerProcess master : all.subList(1, 3)) {
         s.await(master.name + " has started", 90, () -> master.output().contains("boot success"));
@@ -83,31 +112,68 @@ final class MigrationBrokers {
     }
   }
 
-  /** Does what Apache's retention does: it deletes the oldest file of the first master's log. */
-  void expireFirstFile() throws Exception {
+  /** Does what Apache's retention does: it deletes the full files of the first master's log. */
+  void expireFiles() throws Exception {
     east.stop();
+    List<Path> written = new ArrayList<>();
     try (Stream<Path> files = Files.list(east.dir.resolve("store/commitlog"))) {
-      Files.delete(files.sorted().findFirst().orElseThrow());
+      for (Path file : files.sorted().toList()) {
+        // The next file is allocated in advance.
+        if (ByteBuffer.wrap(Files.readAllBytes(file)).getInt() != 0) written.add(file);
+      }
+    }
+    for (Path file : written.subList(0, written.size() - 1)) {
+      Files.delete(file);
     }
     east.start(s);
   }
 
-  /** Runs a command of the target, which must end with this code. Returns its text. */
-  String troika(int code, String line) throws Exception {
+  /** Kills the target, and starts it again. In a cluster it leads before and afterwards, and another node meanwhile. */
+  void killTarget() throws Exception {
+    target.kill();
+    for (BrokerProcess other : followers.stream().limit(1).toList()) {
+      s.await("an election", 90, () -> succeeds(other, "topic list"));
+      // The new leader copies for a while.
+      Thread.sleep(2000);
+    }
+    target.start(s);
+    lead();
+  }
+
+  private void lead() throws Exception {
+    if (!followers.isEmpty()) {
+      s.await("the target leads", 90,
+          () -> succeeds(target, "cluster lead " + node(0)) && succeeds(target, "topic list"));
+    }
+  }
+
+  private boolean succeeds(BrokerProcess server, String line) throws Exception {
+    Process process = launch(server, line);
+    process.getInputStream().readAllBytes();
+    return process.waitFor() == 0;
+  }
+
+  private Process launch(BrokerProcess server, String line) throws Exception {
     List<String> words = new ArrayList<>(List.of(s.arg("troika")));
     words.addAll(List.of((line + " --data-dir data").split(" ")));
-    ProcessBuilder builder = new ProcessBuilder(words).directory(target.dir.toFile()).redirectErrorStream(true);
+    ProcessBuilder builder = new ProcessBuilder(words).directory(server.dir.toFile()).redirectErrorStream(true);
     builder.environment().put("TROIKA_SOURCE_PASSWORD", SECRET);
-    Process process = builder.start();
+    return builder.start();
+  }
+
+  /** Runs a command of the target, which must end with this code. Returns its text. */
+  String troika(int code, String line) throws Exception {
+    Process process = launch(target, line);
     String text = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
     printed.append(text);
     s.equal(code, process.waitFor(), "the exit code of " + line + ", which prints " + text);
     return text;
   }
 
-  void expect(int code, String line, String... patterns) throws Exception {
+  String expect(int code, String line, String... patterns) throws Exception {
     String text = troika(code, line);
     s.check(MqadminTool.shows(text, patterns), line + " must print " + List.of(patterns) + ", not: " + text);
+    return text;
   }
 
   void showOutput() throws Exception {
