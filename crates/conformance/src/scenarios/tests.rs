@@ -32,6 +32,8 @@ fn every_program_on_disk_is_run() {
         "XaRole".into(),
         "neverlose.Xa".into(),
         "rocketmq5.PopClient".into(),
+        "networks.Attributes".into(),
+        "networks.Elections".into(),
         "networks.Member".into(),
         "networks.Relay".into(),
         "networks.Rounds".into(),
