@@ -24,6 +24,8 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         | BenchSubject::Routing
         | BenchSubject::Operator
         | BenchSubject::Backlog
+        | BenchSubject::Limit
+        | BenchSubject::Peer
         | BenchSubject::Instructions => {}
     }
     let troika = troika_binary(plan.troika.as_deref())?;
@@ -58,8 +60,13 @@ pub fn measure(
         let mut runs = (Vec::new(), Vec::new());
         for round in 1..=plan.rounds {
             for broker in [scenario.peer, ComparedBroker::Troika] {
-                let measured = RunningBroker::start(broker, troika)
-                    .and_then(|running| load.measure(&running, plan, troika))?;
+                let running = match (broker, plan.peer) {
+                    (ComparedBroker::Given, Some((address, pid))) => {
+                        RunningBroker::given(address, pid)
+                    }
+                    _ => RunningBroker::start(broker, troika),
+                };
+                let measured = load.measure(&running?, plan, troika)?;
                 println!(
                     "  {round} {:<15} {}",
                     broker.name(),

@@ -6,6 +6,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
@@ -50,7 +51,8 @@ pub fn perf_test(
     plan: &BenchPlan,
 ) -> ForeignGenerator {
     let mut command = java(&paths::class_path(None, install::PERFTEST));
-    let uri = format!("amqp://guest:guest@127.0.0.1:{}", running.ports.amqp());
+    let address = SocketAddr::new(running.host, running.ports.amqp());
+    let uri = format!("amqp://guest:guest@{address}");
     let (pairs, seconds) = (pairs.to_string(), plan.warmup_s + plan.seconds + 20);
     command
         .args([

@@ -315,9 +315,12 @@ fn ours(
     };
     // Of a fanout, each message is received several times.
     let deliveries = number("/received") / number("/confirmed");
+    let messages = number(taken(shape));
     let delay_s = number("/options/delay_ms") / 1000.0;
     let per_second = if shape.consumers == 0 {
         number("/rates/confirmed")
+    } else if shape.window == 0 {
+        number("/rates/received")
     } else if delay_s > 0.0 {
         // ActiveMQ fires hardly any message while producers send, so the time to catch up counts.
         number("/received") / (number("/total_s") - delay_s)
@@ -331,8 +334,16 @@ fn ours(
         refused: number("/errors"),
         undelivered: (number("/confirmed") - number("/received")).max(0.0)
             * f64::from(shape.consumers.min(1)),
-        ..Measurement::new(&spent, per_second, number("/confirmed"), peak)
+        ..Measurement::new(&spent, per_second, messages, peak)
     })
+}
+
+/// Where the results count the messages that the broker has taken.
+fn taken(shape: &LoadShape) -> &'static str {
+    match shape.window {
+        0 => "/received",
+        _ => "/confirmed",
+    }
 }
 
 /// Runs `troika bench` and returns its results.
@@ -368,7 +379,7 @@ fn generate(
         .arg((seconds + grace_s).to_string())
         .arg(troika)
         .args(["bench", protocol, "--port", &port.to_string()])
-        .args(["--size", "1024", "--quiet"])
+        .args(["--host", &running.host.to_string(), "--quiet"])
         .args(["--producers", &shape.producers.to_string()])
         .args(["--consumers", &shape.consumers.to_string()])
         .args(["--window", &shape.window.to_string()])
@@ -380,7 +391,7 @@ fn generate(
     if shape.protocol.has_topics() {
         command.args(["--queue", TOPIC]);
     } else {
-        command.args(["--queues", &shape.queues.to_string(), "--prefetch", "1000"]);
+        command.args(["--queues", &shape.queues.to_string()]);
         command.args(["--user", user, "--password", password]);
     }
     command.args(shape.options);
@@ -406,7 +417,7 @@ fn generate(
     let told = fs::read_to_string(&file).unwrap_or_default();
     let told: Value = serde_json::from_str(&told).unwrap_or(Value::Null);
     let confirmed = told
-        .pointer("/confirmed")
+        .pointer(taken(shape))
         .and_then(Value::as_f64)
         .unwrap_or(0.0);
     let errors = told

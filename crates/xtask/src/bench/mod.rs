@@ -25,16 +25,19 @@ mod compare;
 mod failover;
 mod foreign;
 mod instructions;
+mod limit;
 mod load;
 mod memory;
 mod operator;
 mod operator_jobs;
+mod peer;
 mod picture;
 mod report;
 mod rocketmq_features;
 mod routing;
 mod scenarios;
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 pub use instructions::line as instructions_line;
@@ -42,12 +45,14 @@ pub use instructions::line as instructions_line;
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [rocketmq-features] [bridges] [memory] [backlog] [routing] [operator] [instructions]
+                         [limit] [peer --address IP:PORT --pid N]
                          [--seconds N] [--warmup N] [--rounds N] [--only TEXT] [--quick] [--long] [--troika FILE]";
 
 pub const HELP: &str =
     "bench   beside the real brokers, as a cluster, bridges, memory, the operator's jobs: all of these if none is named;
-        writes docs/benchmarks.md and docs/images. amqp-features, routing and instructions are only printed.
-        backlog needs 40 GB of disk
+        writes docs/benchmarks.md and docs/images. backlog needs 40 GB of disk. These are only printed:
+        amqp-features, routing, instructions; limit, beside a bare program; peer, beside a running AMQP broker
+        --address A  where the peer takes the user guest, and --pid N its process on this machine
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
         --rounds N   runs of each broker, in turn; medians are reported (3)
         --only X     only comparisons whose name contains X; prints, leaves the documents alone
@@ -74,10 +79,14 @@ pub enum BenchSubject {
     Routing,
     Operator,
     Instructions,
+    /// A program that makes only the unavoidable system calls.
+    Limit,
+    /// Any running AMQP broker.
+    Peer,
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 13] = [
+    const ALL: [BenchSubject; 15] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Openwire,
@@ -91,13 +100,19 @@ impl BenchSubject {
         BenchSubject::Routing,
         BenchSubject::Operator,
         BenchSubject::Instructions,
+        BenchSubject::Limit,
+        BenchSubject::Peer,
     ];
 
     /// Whether `docs/benchmarks.md` has a section for it. The others are for developers, and are printed.
     pub fn is_in_manual(self) -> bool {
         !matches!(
             self,
-            BenchSubject::AmqpFeatures | BenchSubject::Routing | BenchSubject::Instructions
+            BenchSubject::AmqpFeatures
+                | BenchSubject::Routing
+                | BenchSubject::Instructions
+                | BenchSubject::Limit
+                | BenchSubject::Peer
         )
     }
 
@@ -116,6 +131,8 @@ impl BenchSubject {
             BenchSubject::Routing => "routing",
             BenchSubject::Operator => "operator",
             BenchSubject::Instructions => "instructions",
+            BenchSubject::Limit => "limit",
+            BenchSubject::Peer => "peer",
         }
     }
 }
@@ -131,6 +148,8 @@ pub struct BenchPlan {
     pub target: ReportTarget,
     pub amount: BenchAmount,
     pub troika: Option<PathBuf>,
+    /// The address and the process id of [`BenchSubject::Peer`].
+    pub peer: Option<(SocketAddr, u32)>,
 }
 
 /// Whether the report replaces the one in `docs/benchmarks.md`.
@@ -161,7 +180,9 @@ impl BenchPlan {
             target: ReportTarget::Documents,
             amount: BenchAmount::Million,
             troika: None,
+            peer: None,
         };
+        let (mut address, mut pid) = (None, None);
         let mut rest = words.iter();
         while let Some(&word) = rest.next() {
             let mut value = || {
@@ -186,6 +207,11 @@ impl BenchPlan {
                 }
                 "--long" => plan.amount = BenchAmount::Long,
                 "--troika" => plan.troika = Some(value()?.into()),
+                "--address" => {
+                    let wrong = |error| format!("--address needs IP:PORT: {error}");
+                    address = Some(value()?.parse::<SocketAddr>().map_err(wrong)?);
+                }
+                "--pid" => pid = u32::try_from(number(word, value()?)?).ok(),
                 other => {
                     let named = BenchSubject::ALL.iter().find(|one| one.name() == other);
                     let unknown = || format!("unknown argument \"{other}\"\n{USAGE}");
@@ -193,6 +219,11 @@ impl BenchPlan {
                 }
             }
         }
+        let has_peer = plan.subjects.contains(&BenchSubject::Peer);
+        if [address.is_some(), pid.is_some()] != [has_peer; 2] {
+            return Err(format!("peer, --address and --pid go together\n{USAGE}"));
+        }
+        plan.peer = address.zip(pid);
         if plan.subjects.is_empty() {
             plan.subjects = BenchSubject::ALL.to_vec();
             plan.subjects
@@ -231,6 +262,8 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::Routing => routing::run()?,
             BenchSubject::Operator => operator::run(&plan)?,
             BenchSubject::Instructions => println!("{}", instructions::line()?),
+            BenchSubject::Limit => limit::run(&plan)?,
+            BenchSubject::Peer => peer::run(&plan)?,
         }
     }
     Ok(())
@@ -272,7 +305,16 @@ mod tests {
             BenchPlan::parse(&["--only", "x"]).unwrap().target,
             ReportTarget::Printed
         );
-        for wrong in [&["stomp"][..], &["am"], &["--rounds", "0"], &["--seconds"]] {
+        let peer = BenchPlan::parse(&["peer", "--address", "[::1]:5672", "--pid", "7"]).unwrap();
+        assert_eq!(peer.peer, Some(("[::1]:5672".parse().unwrap(), 7)));
+        for wrong in [
+            &["stomp"][..],
+            &["peer", "--pid", "7"],
+            &["--pid", "7"],
+            &["am"],
+            &["--rounds", "0"],
+            &["--seconds"],
+        ] {
             assert!(BenchPlan::parse(wrong).is_err(), "{wrong:?}");
         }
     }

@@ -44,12 +44,14 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         BenchSubject::Rocketmq | BenchSubject::RocketmqFeatures => {
             (LoadProtocol::Rocketmq, ComparedBroker::RocketMq)
         }
+        BenchSubject::Peer => (LoadProtocol::Amqp, ComparedBroker::Given),
         BenchSubject::Cluster
         | BenchSubject::Bridges
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
         | BenchSubject::Backlog
+        | BenchSubject::Limit
         | BenchSubject::Instructions => (LoadProtocol::Amqp, ComparedBroker::Troika),
     }
 }
@@ -224,6 +226,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
             },
         ],
         BenchSubject::ActivemqFeatures => activemq_features::scenarios(),
+        BenchSubject::Peer => super::peer::scenarios(),
         BenchSubject::RocketmqFeatures => rocketmq_features::scenarios(),
         BenchSubject::Rocketmq => vec![
             BenchScenario {
@@ -268,6 +271,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         | BenchSubject::Routing
         | BenchSubject::Operator
         | BenchSubject::Backlog
+        | BenchSubject::Limit
         | BenchSubject::Instructions => Vec::new(),
     }
 }

@@ -12,7 +12,7 @@ mod rocketmq;
 pub mod rocketmq_compared;
 
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -49,6 +49,8 @@ pub enum ComparedBroker {
     RocketMqWithProxy,
     /// A `SYNC_MASTER` and its slave.
     RocketMqPair,
+    /// An AMQP broker that somebody else has started.
+    Given,
 }
 
 impl ComparedBroker {
@@ -56,6 +58,7 @@ impl ComparedBroker {
     pub fn name(self) -> String {
         match self {
             ComparedBroker::Troika => "Troika".into(),
+            ComparedBroker::Given => "the peer".into(),
             ComparedBroker::RabbitMq
             | ComparedBroker::RabbitMqWithPlugins
             | ComparedBroker::OldRabbitMq => {
@@ -171,6 +174,7 @@ impl BrokerPorts {
 /// A running broker. On drop, the process is killed and its data deleted.
 pub struct RunningBroker {
     pub broker: ComparedBroker,
+    pub host: IpAddr,
     pub ports: BrokerPorts,
     pub tree: ProcessTree,
     children: Vec<Child>,
@@ -199,9 +203,22 @@ impl RunningBroker {
                 running.rocketmq("ASYNC_MASTER")?
             }
             ComparedBroker::RocketMqPair => running.rocketmq_pair()?,
+            ComparedBroker::Given => return Err("the peer must be running already".into()),
         }
         let roots = running.children.iter().map(Child::id).collect();
         running.tree = ProcessTree::new(roots, &running.dir);
+        Ok(running)
+    }
+
+    /// Its process is only measured: a drop does not end it.
+    pub fn given(address: SocketAddr, pid: u32) -> Result<RunningBroker, String> {
+        if !Path::new(&format!("/proc/{pid}")).exists() {
+            return Err(format!("there is no process {pid}"));
+        }
+        let base = address.port();
+        let mut running = RunningBroker::new(ComparedBroker::Given, BrokerPorts { base })?;
+        running.host = address.ip();
+        running.tree = ProcessTree::new(vec![pid], &running.dir);
         Ok(running)
     }
 
@@ -213,6 +230,7 @@ impl RunningBroker {
             | ComparedBroker::RabbitMqWithPlugins
             | ComparedBroker::OldRabbitMq => broker.rabbitmq_package().root().join("bench"),
             ComparedBroker::Troika
+            | ComparedBroker::Given
             | ComparedBroker::ActiveMq
             | ComparedBroker::ActiveMqWithFeatures
             | ComparedBroker::ActiveMqShipped
@@ -225,6 +243,7 @@ impl RunningBroker {
         fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
         Ok(RunningBroker {
             broker,
+            host: Ipv4Addr::LOCALHOST.into(),
             ports,
             tree: ProcessTree::new(Vec::new(), &dir),
             children: Vec::new(),
