@@ -358,11 +358,7 @@ fn by_subject() -> Vec<Case> {
             .map(|script| differential("activemq", script)),
     );
     cases.extend(suites::ALL.iter().map(suite));
-    let guide = |page: &&'static str| Case {
-        // It takes over a real RabbitMQ, and waits for its statistics.
-        is_long: *page == "docs/from-rabbitmq.md",
-        ..Case::new(format!("guide {page}"), CaseKind::Guide(page))
-    };
+    let guide = |page: &&'static str| Case::new(format!("guide {page}"), CaseKind::Guide(page));
     cases.extend(GUIDES.iter().map(guide));
     // These run in a browser.
     for program in [

@@ -56,6 +56,7 @@ fn every_program_on_disk_is_run() {
         "ends.JmsClient".into(),
         "ends.MigratedSubscriptions".into(),
         "ends.MigrationBrokers".into(),
+        "ends.MirroredTopics".into(),
         "ends.OpenwireSteps".into(),
         "ends.Place".into(),
         "ends.RocketClient".into(),
