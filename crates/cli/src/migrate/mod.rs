@@ -13,6 +13,7 @@
 
 mod abort;
 mod activemq;
+mod answer;
 mod check;
 mod cutover;
 mod mirror;

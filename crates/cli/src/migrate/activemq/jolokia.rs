@@ -1,20 +1,18 @@
 //! ActiveMQ's MBeans, through Jolokia. They are only read.
 
-use std::io::BufReader;
-
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use ureq::Agent;
 
 use crate::failure::CommandFailure;
+use crate::migrate::answer::read_json;
 use crate::migrate::url::SourceAccess;
 use crate::output::shown_text;
 use crate::remote::{basic_authorization, http_agent};
 
 const DEFAULT_PORT: u16 = 8161;
 const DEFAULT_PATH: &str = "api/jolokia";
-const ANSWER_BYTES_MAX: u64 = 256 << 20;
 const READS_PER_REQUEST: usize = 200;
 const NO_JOLOKIA: &str = "this is not ActiveMQ's Jolokia API";
 
@@ -132,14 +130,10 @@ impl JolokiaClient {
             exit_code: CommandFailure::UNREACHABLE,
         })?;
         let reason = match response.status().as_u16() {
-            200 => {
-                let body = response.into_body().into_with_config();
-                let body = BufReader::new(body.limit(ANSWER_BYTES_MAX).reader());
-                match serde_json::from_reader(body) {
-                    Ok(answer) => return Ok(answer),
-                    Err(error) => format!("Jolokia's answer cannot be read: {error}"),
-                }
-            }
+            200 => match read_json(response) {
+                Ok(answer) => return Ok(answer),
+                Err(error) => format!("Jolokia's answer cannot be read: {error}"),
+            },
             401 | 403 => "the password is wrong, or the user may not use Jolokia".to_owned(),
             404 | 405 => NO_JOLOKIA.to_owned(),
             status => format!("Jolokia has answered with status {status}"),

@@ -1,7 +1,6 @@
 //! RabbitMQ's management API. Only a mirror changes something through it.
 
 use std::collections::BTreeMap;
-use std::io::BufReader;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -10,12 +9,12 @@ use ureq::http::{Method, Request, Response};
 use ureq::{Agent, Body};
 
 use crate::failure::CommandFailure;
+use crate::migrate::answer::read_json;
 use crate::migrate::source::MoveName;
 use crate::migrate::url::SourceAccess;
 use crate::output::shown_text;
 use crate::remote::{basic_authorization, http_agent};
 
-const ANSWER_BYTES_MAX: u64 = 256 << 20;
 const REFUSAL_BYTES_MAX: u64 = 4096;
 
 /// The numbers are samples, and are absent for a few seconds after the declaration.
@@ -142,14 +141,10 @@ impl SourceManagement {
     pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CommandFailure> {
         let (url, response) = (&self.access.url, self.call(Method::GET, path, None)?);
         let reason = match response.status().as_u16() {
-            200 => {
-                let body = response.into_body().into_with_config();
-                let body = BufReader::new(body.limit(ANSWER_BYTES_MAX).reader());
-                match serde_json::from_reader(body) {
-                    Ok(answer) => return Ok(answer),
-                    Err(error) => format!("the answer to /api/{path} cannot be read: {error}"),
-                }
-            }
+            200 => match read_json(response) {
+                Ok(answer) => return Ok(answer),
+                Err(error) => format!("the answer to /api/{path} cannot be read: {error}"),
+            },
             401 | 403 => "the password is wrong, or the user is no administrator".to_owned(),
             404 => "this is not RabbitMQ's management API".to_owned(),
             status => format!("/api/{path} has answered with status {status}"),
