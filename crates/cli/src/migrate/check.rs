@@ -56,7 +56,9 @@ impl CountCheck {
         match self {
             CountCheck::Equal => "equal".to_owned(),
             CountCheck::Surplus(more) => format!("{more} more than the source has counted"),
-            CountCheck::Shared(fewer) => format!("{fewer} fewer: the source had other consumers"),
+            CountCheck::Shared(fewer) => {
+                format!("{fewer} fewer, not verified: the source had other consumers")
+            }
             CountCheck::Missing(fewer) => format!("{fewer} missing"),
         }
     }
