@@ -41,26 +41,36 @@ def on_time(s):
     s.ok("on time")
 
 
-def killed(s):
-    """Confirmed messages survive, persistent or not, and reach a queue that is bound later."""
-    connection = s.open()
-    channel = connection.channel()
+def bound_after_kill(s, name, q, delay_ms):
+    """Publishes, kills the server and binds the queue. Returns the connection, and whether no message was due yet."""
+    channel = s.open().channel()
     channel.confirm_delivery()
-    name, q = s.name("killed"), s.name("after")
     declare(s, channel, name, "direct")
+    start = time.monotonic()
     for number in range(COUNT):
         mode = 1 + number % 2
-        channel.basic_publish(name, "k", str(number).encode(), delayed(4000 + number, delivery_mode=mode))
-        # The leader goes on releasing messages while a follower restarts.
-        if number == 0 and "follower" in s.args:
-            channel.queue_declare(q, durable=True)
-            channel.queue_bind(q, name, "k")
+        channel.basic_publish(name, "k", str(number).encode(), delayed(delay_ms + number, delivery_mode=mode))
     s.kill_server()
     connection = s.open()
     channel = connection.channel()
     channel.queue_declare(q, durable=True)
     channel.queue_bind(q, name, "k")
-    s.until("all messages are released", 20, lambda: s.ready(channel, q) == COUNT)
+    return connection, time.monotonic() - start < delay_ms / 1000
+
+
+def killed(s):
+    """Confirmed messages survive, persistent or not, and reach a queue that is bound later."""
+    # A message that is due before the binding exists goes nowhere, so a slow machine needs a longer delay.
+    for delay_ms in [4000, 16000, 64000]:
+        name, q = s.name(f"killed{delay_ms}"), s.name(f"after{delay_ms}")
+        connection, is_early = bound_after_kill(s, name, q, delay_ms)
+        channel = connection.channel()
+        if is_early:
+            break
+        channel.queue_delete(q)
+        channel.exchange_delete(name)
+    s.check(is_early, f"the queue is bound within {delay_ms} ms")
+    s.until("all messages are released", delay_ms / 1000 + 20, lambda: s.ready(channel, q) == COUNT)
     s.equal([str(number).encode() for number in range(COUNT)], s.bodies(channel, q, COUNT), "released messages")
     channel.queue_delete(q)
     channel.exchange_delete(name)

@@ -76,7 +76,8 @@ def compare(arguments):
 def passes(name, section, explanation, arguments):
     """Plays a section and prints the verdict."""
     is_recorded = arguments.rabbitmq is None or recorded(name, section, arguments)
-    kind, details = Comparison(name, section, arguments.troika.play(section)).verdict(explanation)
+    answers = arguments.troika.play(section, explanation.steps if explanation else ())
+    kind, details = Comparison(name, section, answers).verdict(explanation)
     print(f"{kind:9}  {name}", *details.splitlines(), sep="\n           ", flush=True)
     return is_recorded and kind != "different"
 

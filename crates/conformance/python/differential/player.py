@@ -28,8 +28,18 @@ ANSWER_S_MAX = 15
 # The limit for further answers after a difference.
 ANSWER_S_DIFFERENT = 0.3
 
+# The silence after a reject or a nack, which has no answer and can move a message to another queue.
+DEAD_LETTER_QUIET_S = 0.1
+
 CONFIRM = re.compile(r"\d+ basic\.n?ack (\d+)")
 GENERATED = re.compile(r"amq\.(gen-|ctag-|rabbitmq\.reply-to\.)[\w.+/=-]{16,}")
+
+
+def known_answers(step, steps, explained):
+    """The answers that a step can have. Steps with the same command cannot be told apart."""
+    others = [one.answers for one in explained if one.command == step.command]
+    is_explained = len(others) == sum(one.command == step.command for one in steps)
+    return others if is_explained else [step.answers, *others]
 
 
 class Player:
@@ -44,13 +54,14 @@ class Player:
         self.declared = []
         self.patience_s = ANSWER_S_MAX
 
-    def play(self, section):
-        """The answers to each step."""
+    def play(self, section, explained=()):
+        """The answers to each step. `explained` are the steps with other answers than the recorded ones."""
         answers = []
         try:
             for step in section.steps:
-                answers.append(self.perform(step.command, len(step.answers)))
-                if step.answers and answers[-1] != step.answers:
+                known = known_answers(step, section.steps, explained)
+                answers.append(self.perform(step.command, min(map(len, known))))
+                if step.answers and answers[-1] not in known:
                     self.patience_s = ANSWER_S_DIFFERENT
         finally:
             self.clean()
@@ -69,7 +80,7 @@ class Player:
             return self.administer(shlex.split(line)[1:])
         else:
             raise ValueError(f"unknown command {line!r}")
-        self.receive(expected)
+        self.receive(expected, DEAD_LETTER_QUIET_S if re.search(r"basic\.(reject|nack)", line) else 0)
         return self.take_lines(sender)
 
     def send(self, name, command):
@@ -84,12 +95,12 @@ class Player:
                 client = self.clients[name] = Client(self.port, Command(""))
             client.send(command)
 
-    def receive(self, expected):
+    def receive(self, expected, quiet_s_min):
         """Reads until all answers have arrived and the broker is silent."""
         deadline = time.monotonic() + self.patience_s
         while True:
             is_missing = self.count() < expected or any(client.is_waiting() for client in self.clients.values())
-            limit_s = deadline - time.monotonic() if is_missing else self.quiet_s
+            limit_s = deadline - time.monotonic() if is_missing else max(self.quiet_s, quiet_s_min)
             sockets = {client.socket: client for client in self.clients.values() if not client.is_closed}
             ready, *_ = select.select(list(sockets), [], [], max(limit_s, 0))
             if not ready:
