@@ -217,17 +217,18 @@ fn a_message_does_not_circle_while_the_consumer_is_busy() {
     );
 }
 
-fn subscribe(network: &mut BrokerNetwork) -> crate::broker_network::NetworkClient {
-    let mut client = network.client(B);
-    network.brokers[B].disconnect(client.jms.session);
-    client.jms = OpenwireTestClient::open(&mut network.brokers[B], "ID:durable");
+fn subscribe(network: &mut BrokerNetwork, at: usize) -> crate::broker_network::NetworkClient {
+    let mut client = network.client(at);
+    network.brokers[at].disconnect(client.jms.session);
+    client.jms = OpenwireTestClient::open(&mut network.brokers[at], "ID:durable");
     let info = ConsumerInfo {
         subscription_name: Some("s".into()),
         ..client.jms.consumer(1, topic("t"), 9)
     };
-    client
-        .jms
-        .request(&mut network.brokers[B], OpenwireCommand::ConsumerInfo(info));
+    client.jms.request(
+        &mut network.brokers[at],
+        OpenwireCommand::ConsumerInfo(info),
+    );
     network.advance_time(300);
     client
 }
@@ -251,18 +252,34 @@ const COLLECTED: &str = "amq.sub.NC_b_inbound_a.NC-DS_a_t";
 #[test]
 fn a_durable_subscription_collects_while_the_bridge_is_down() {
     let mut network = pair(BridgeOptions::default());
-    let away = subscribe(&mut network);
+    let away = subscribe(&mut network, B);
     network.close(away);
     network.crash(A);
     network.send(A, &topic("t"), "1 2");
     assert_eq!(network.stored(A, COLLECTED), Some(2));
     network.advance_time(300);
-    let mut back = subscribe(&mut network);
+    let mut back = subscribe(&mut network, B);
     assert_eq!(network.take(&mut back), "1 2");
     network.close(back);
     unsubscribe(&mut network);
     network.advance_time(300);
     assert_eq!(network.stored(A, COLLECTED), None);
+}
+
+#[test]
+fn a_relayed_subscription_stays_while_its_binding_waits_for_the_log() {
+    let mut network = chain(&far(2));
+    network.advance_time(300);
+    // The next sweep finds a changed topology.
+    network.send(B, &queue("new"), "0");
+    network.brokers[B].stop_log();
+    let away = subscribe(&mut network, C);
+    network.brokers[B].continue_log();
+    network.close(away);
+    network.advance_time(300);
+    network.send(A, &topic("t"), "1 2");
+    let mut back = subscribe(&mut network, C);
+    assert_eq!(network.take(&mut back), "1 2");
 }
 
 #[test]
@@ -272,7 +289,7 @@ fn only_synchronizing_ends_a_subscription_whose_removal_was_missed() {
             sync_durable_subs,
             ..BridgeOptions::default()
         });
-        let away = subscribe(&mut network);
+        let away = subscribe(&mut network, B);
         network.close(away);
         network.cut(|_| true);
         network.advance_time(300);

@@ -147,6 +147,18 @@ impl Forwarder {
         format!("NC-DS_{}_{topic}", self.own_name)
     }
 
+    /// The demand that a durable subscription of this bridge stands for.
+    pub(super) fn durable_key(&self, name: &str) -> Option<DemandKey> {
+        let topic = name.strip_prefix(&self.subscription_name(""))?;
+        let place = DestinationName::new(DestinationKind::Topic, topic);
+        Some(DemandKey::Durable(place))
+    }
+
+    pub(super) fn wants_subscription(&self, client: &str, name: &str) -> bool {
+        let key = self.durable_key(name).filter(|_| self.client_id == client);
+        key.is_some_and(|key| self.demands.numbers.contains_key(&key))
+    }
+
     /// A dialled peer may have what the lists permit, an accepted one also needs the rights of its user.
     fn may_forward(
         &self,

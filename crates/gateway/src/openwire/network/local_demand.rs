@@ -170,6 +170,15 @@ impl OpenwireScope<'_, '_> {
         let mut ended = std::mem::replace(&mut local.subscriptions, subscriptions);
         ended.retain(|key, _| !local.subscriptions.contains_key(key));
         for ((client, name), topics) in ended {
+            // A bridge advises its subscription before the binding is logged.
+            let is_wanted = (self.others.iter())
+                .flat_map(|it| &it.forwarder)
+                .any(|it| it.wants_subscription(&client, &name));
+            if is_wanted {
+                let local = &mut self.shared.networks.local;
+                local.subscriptions.insert((client, name), topics);
+                continue;
+            }
             for topic in topics {
                 self.advise(&Advisory::of_removed_subscription(&topic, &client, &name));
             }

@@ -15,7 +15,7 @@ use super::options::lists;
 use crate::access::Action;
 use crate::openwire::advisory::announced;
 use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
-use crate::openwire::destination::{ADVISORY, DestinationName, single};
+use crate::openwire::destination::{ADVISORY, single};
 use crate::openwire::manage_destination::{creation, owner};
 use crate::openwire::names::{SubscriptionQueue, subscription_queue};
 use crate::openwire::token::OpenwireToken;
@@ -157,12 +157,8 @@ impl Forwarder {
             {
                 if let Some(SubscriptionQueue::Durable { name, .. }) =
                     SubscriptionQueue::of(&queue.spec.name)
-                    && let Some(topic) = name.strip_prefix(&self.subscription_name(""))
                 {
-                    keys.push(DemandKey::Durable(DestinationName::new(
-                        DestinationKind::Topic,
-                        topic,
-                    )));
+                    keys.extend(self.durable_key(&name));
                 }
             }
         }
