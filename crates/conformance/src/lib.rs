@@ -29,6 +29,7 @@
 //! With `--peer`, the same scenarios run against a running original broker, which shows that they
 //! are correct. Caveat: the caller must provide the command that restarts a peer.
 
+pub mod admission;
 pub mod cache;
 pub mod case;
 pub mod cluster;

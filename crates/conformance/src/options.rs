@@ -14,7 +14,7 @@ pub struct ConformanceOptions {
     pub peer: Option<PeerBroker>,
     /// Only scenarios whose name contains this.
     pub filter: Option<String>,
-    /// The number of scenarios that run in parallel.
+    /// The most scenarios that run in parallel; fewer do on a busy machine.
     pub jobs: usize,
     /// Also the scenarios that only `--long` runs.
     pub is_long: bool,
@@ -40,8 +40,8 @@ pub struct ConformanceOptions {
     pub install: bool,
 }
 
-/// A scenario waits most of its time.
-const JOBS_PER_CORE: usize = 3;
+/// Many scenarios wait most of their time.
+const JOBS_PER_CORE: usize = 4;
 
 /// Kill rounds without `--long`.
 const ROUNDS: u32 = 5;

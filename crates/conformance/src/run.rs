@@ -8,6 +8,7 @@ use std::sync::{Mutex, mpsc};
 use std::thread;
 use std::time::Instant;
 
+use crate::admission::Admission;
 use crate::case::{Case, CaseKind, ClientLocation, ServerSetup};
 use crate::full;
 use crate::guides;
@@ -20,6 +21,7 @@ use crate::process;
 use crate::program::{ProgramEvent, ProgramLaunch, RunningProgram};
 use crate::scenarios;
 use crate::server::{self, ServerUnderTest, TroikaProcess};
+use crate::stall;
 use crate::suites::memory_dir::MemoryDir;
 use crate::suites::{Authorities, PackageSuite};
 use crate::toolchain::{self, ScenarioNeed};
@@ -126,6 +128,7 @@ struct CaseRunner<'a> {
     binary: PathBuf,
     /// The directory for the files of this run.
     dir: PathBuf,
+    admission: Admission,
     total: usize,
     totals: Mutex<CaseTotals>,
 }
@@ -137,6 +140,7 @@ impl CaseRunner<'_> {
             options,
             binary,
             dir: runs.join(std::process::id().to_string()),
+            admission: Admission::new(stall::cores() + 1),
             total,
             totals: Mutex::default(),
         }
@@ -159,13 +163,15 @@ impl CaseRunner<'_> {
     fn run(&self, case: &Case) {
         let mut needed = case.prerequisites().into_iter();
         let installed = needed.try_for_each(|one| one.installed().map(drop));
-        let began = Instant::now();
-        let verdict =
-            installed.and_then(|()| one(self.options, &self.binary, &self.dir(case), case));
-        if verdict.is_ok() {
-            jvm::archive_classes(&self.dir(case));
-        }
-        self.count(case, began, verdict);
+        self.admission.run(|| {
+            let began = Instant::now();
+            let verdict =
+                installed.and_then(|()| one(self.options, &self.binary, &self.dir(case), case));
+            if verdict.is_ok() {
+                jvm::archive_classes(&self.dir(case));
+            }
+            self.count(case, began, verdict);
+        });
     }
 
     /// Installs the package of each suite, and sends those that can run. The others have failed.
