@@ -16,7 +16,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(300);
 const SPARE_SHARE_MIN: f64 = 0.2;
 
 /// Admits scenarios in the order in which they ask.
-pub struct Admission {
+pub struct CaseAdmission {
     /// So many run whatever the load is.
     running_min: usize,
     running: AtomicUsize,
@@ -26,9 +26,9 @@ pub struct Admission {
     turn_changed: Condvar,
 }
 
-impl Admission {
-    pub fn new(running_min: usize) -> Admission {
-        Admission {
+impl CaseAdmission {
+    pub fn new(running_min: usize) -> CaseAdmission {
+        CaseAdmission {
             running_min,
             running: AtomicUsize::new(0),
             next_ticket: AtomicUsize::new(0),
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn work_above_the_minimum_waits_for_spare_time() {
-        let (admission, samples) = (Admission::new(1), Cell::new(0));
+        let (admission, samples) = (CaseAdmission::new(1), Cell::new(0));
         let third_is_spare = || {
             samples.set(samples.get() + 1);
             samples.get() == 3

@@ -8,7 +8,7 @@ use std::sync::{Mutex, mpsc};
 use std::thread;
 use std::time::Instant;
 
-use crate::admission::Admission;
+use crate::admission::CaseAdmission;
 use crate::case::{Case, CaseKind, ClientLocation, ServerSetup};
 use crate::full;
 use crate::guides;
@@ -128,7 +128,7 @@ struct CaseRunner<'a> {
     binary: PathBuf,
     /// The directory for the files of this run.
     dir: PathBuf,
-    admission: Admission,
+    admission: CaseAdmission,
     total: usize,
     totals: Mutex<CaseTotals>,
 }
@@ -140,7 +140,7 @@ impl CaseRunner<'_> {
             options,
             binary,
             dir: runs.join(std::process::id().to_string()),
-            admission: Admission::new(stall::cores() + 1),
+            admission: CaseAdmission::new(stall::cores() + 1),
             total,
             totals: Mutex::default(),
         }
