@@ -8,9 +8,10 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 133] = [
+pub(super) const KEYS: [&str; 134] = [
     "data_dir",
     "standby",
+    "io_threads",
     "cluster.nodes",
     "cluster.advertise",
     "cluster.secret_file",
@@ -375,7 +376,8 @@ impl ConfigValueKind {
             | "listeners.auto"
             | "listeners.auto_tls" => ConfigValueKind::PortOrFalse,
             "listeners.web_origins" => ConfigValueKind::Origins,
-            "tls.cert_login_san_index"
+            "io_threads"
+            | "tls.cert_login_san_index"
             | "cluster.election_timeout_ms"
             | "cluster.machine_version_max"
             | "cluster.copy_bytes_per_second" => ConfigValueKind::Number,

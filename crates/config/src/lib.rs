@@ -15,6 +15,7 @@ mod effective;
 mod error;
 mod flags;
 pub mod foreign;
+mod io_threads;
 mod keys;
 mod limits;
 mod list;
@@ -92,6 +93,8 @@ pub struct ServerConfig {
     pub data_dir: DataDir,
     /// Waits while another server uses the data directory, and takes over when that one ends.
     pub standby: bool,
+    /// Threads that read, write and run TLS for clients. Default: see [`ServerConfig::io_thread_count`].
+    pub io_threads: Option<usize>,
     /// `None` for a single node.
     pub cluster: Option<ClusterConfig>,
     /// The section `[cluster]` of a single node that can join another, or be joined.
@@ -483,6 +486,7 @@ impl ServerConfig {
             return wrong("data_dir must not be empty".into());
         }
         foreign::rocketmq::check_data_dir(&self.data_dir.0)?;
+        self.check_io_threads()?;
         let access = &self.access;
         if let Some(both) = access
             .loopback_users

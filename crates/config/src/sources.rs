@@ -186,6 +186,7 @@ impl ServerConfig {
             foreign: _,
             data_dir,
             standby,
+            io_threads,
             cluster,
             joinable,
             listeners,
@@ -209,6 +210,7 @@ impl ServerConfig {
         let sections = [
             ("data_dir", *data_dir == other.data_dir),
             ("standby", *standby == other.standby),
+            ("io_threads", *io_threads == other.io_threads),
             (
                 "cluster",
                 *cluster == other.cluster && *joinable == other.joinable,

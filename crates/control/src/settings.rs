@@ -43,6 +43,7 @@ fn rows(handle: &ControlHandle) -> Result<Vec<SettingRow>, LoopEnded> {
     let configured_memory = config.limits.memory_bytes;
     config.limits.memory_bytes = Some(limits.memory_bytes);
     config.limits.disk_free_bytes = limits.disk_free_bytes;
+    config.io_threads = Some(config.io_thread_count());
     config.listeners.remoting_vip = config.listeners.port(ListenerName::RemotingVip);
     config.listeners.close_unused_defaults();
     config.access.anonymous_networks = Some(users::anonymous(&config).networks);

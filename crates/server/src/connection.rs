@@ -1,5 +1,6 @@
 //! One connection: a socket, the bytes that its front end has not consumed, and the bytes to send.
 
+mod delegated;
 mod framed;
 
 use std::io::{self, Read, Write};
@@ -21,6 +22,7 @@ use crate::tls::TlsMode;
 use crate::tls::stream::TlsStream;
 use crate::transport::ClientTransport;
 use crate::websocket::WebSocketStream;
+use delegated::Delegation;
 
 /// Bytes per read from a socket. Large, because reading is the most expensive system call.
 pub(crate) const READ_BYTES: usize = 256 << 10;
@@ -42,7 +44,10 @@ const DUPLEX_UNSENT_BYTES_MAX: usize = 64 << 20;
 pub struct Connection {
     pub session: SessionId,
     pub peer: Peer,
-    socket: TcpStream,
+    /// `None` while an I/O thread has it.
+    socket: Option<TcpStream>,
+    /// While an I/O thread has the socket and its TLS.
+    delegation: Option<Box<Delegation>>,
     /// Not consumed by the front end yet: an incomplete frame, or commands behind one that waits
     /// for an answer.
     unread: Vec<u8>,
@@ -150,7 +155,8 @@ impl Connection {
         Connection {
             session,
             peer,
-            socket,
+            socket: Some(socket),
+            delegation: None,
             unread: Vec::new(),
             out: Vec::new(),
             sent: 0,
@@ -189,7 +195,7 @@ impl Connection {
     }
 
     pub fn socket_mut(&mut self) -> &mut TcpStream {
-        &mut self.socket
+        own(&mut self.socket)
     }
 
     pub fn out_mut(&mut self) -> &mut Vec<u8> {
@@ -197,7 +203,8 @@ impl Connection {
     }
 
     pub fn unsent(&self) -> usize {
-        self.out.len() - self.sent
+        let handed = self.delegation.as_ref().map_or(0, |it| it.unsent_bytes);
+        self.out.len() - self.sent + handed
     }
 
     pub fn unread_len(&self) -> usize {
@@ -276,7 +283,7 @@ impl Connection {
         }
         let room = &mut scratch[front..front + room];
         loop {
-            match self.socket.read(room) {
+            match own(&mut self.socket).read(room) {
                 Ok(0) => {
                     self.readable = false;
                     return SocketRead::Closed;
@@ -317,7 +324,11 @@ impl Connection {
         let room = room.min(free.len() - records_bytes);
         let (plaintext, records) = free.split_at_mut(room);
         let read = loop {
-            match tls.read(&mut self.socket, plaintext, &mut records[..records_bytes]) {
+            match tls.read(
+                own(&mut self.socket),
+                plaintext,
+                &mut records[..records_bytes],
+            ) {
                 Ok(read) => break read,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
                 Err(e) => {
@@ -346,9 +357,10 @@ impl Connection {
         if let Some(origin) = &self.grpc {
             return origin.tls.clone();
         }
-        match &self.relayed {
-            Some(origin) => origin.tls.clone(),
-            None => self.tls.as_ref().map(|tls| ClientTls {
+        match (&self.relayed, &self.delegation) {
+            (Some(origin), _) => origin.tls.clone(),
+            (None, Some(delegation)) => delegation.client_tls(),
+            (None, None) => self.tls.as_ref().map(|tls| ClientTls {
                 details: tls.details(),
                 user: tls.client_name.clone(),
             }),
@@ -356,9 +368,10 @@ impl Connection {
     }
 
     pub fn tls_identity(&self) -> TlsIdentity {
-        let user = match &self.relayed {
-            Some(origin) => origin.tls.as_ref().map(|tls| &tls.user),
-            None => self.tls.as_ref().map(|tls| &tls.client_name),
+        let user = match (&self.relayed, &self.delegation) {
+            (Some(origin), _) => origin.tls.as_ref().map(|tls| &tls.user),
+            (None, Some(delegation)) => delegation.tls_user.as_ref(),
+            (None, None) => self.tls.as_ref().map(|tls| &tls.client_name),
         };
         // A browser shows its certificate for any page.
         let is_borrowed = self.websocket.as_ref().is_some_and(|it| it.is_foreign_page);
@@ -455,8 +468,8 @@ impl Connection {
     pub fn write_through(&mut self, bytes: &[u8]) {
         debug_assert_eq!(self.unsent(), 0);
         let written = match &mut self.tls {
-            None => self.socket.write(bytes),
-            Some(tls) => tls.write(&mut self.socket, bytes),
+            None => own(&mut self.socket).write(bytes),
+            Some(tls) => tls.write(own(&mut self.socket), bytes),
         };
         self.out.extend_from_slice(&bytes[written.unwrap_or(0)..]);
     }
@@ -477,8 +490,8 @@ impl Connection {
             }
             let unsent = &self.out[self.sent..];
             let written = match &mut self.tls {
-                None => self.socket.write(unsent),
-                Some(tls) => tls.write(&mut self.socket, unsent),
+                None => own(&mut self.socket).write(unsent),
+                Some(tls) => tls.write(own(&mut self.socket), unsent),
             };
             match written {
                 Ok(0) if self.unsent() > 0 => return SocketFlush::Broken,
@@ -524,21 +537,21 @@ impl Connection {
     pub fn shut_down_write(&mut self) {
         self.close_framed();
         if let Some(tls) = &mut self.tls {
-            tls.close(&mut self.socket);
+            tls.close(own(&mut self.socket));
         }
         // Fails only if the connection is broken, which needs no handling.
-        let _ = self.socket.shutdown(std::net::Shutdown::Write);
+        let _ = own(&mut self.socket).shutdown(std::net::Shutdown::Write);
     }
 
     /// Reads once and discards the bytes. Returns their number; 0 if the peer has closed its side.
     pub fn discard(&mut self, scratch: &mut [u8]) -> io::Result<usize> {
         loop {
             let read = match &mut self.tls {
-                None => self.socket.read(scratch),
+                None => own(&mut self.socket).read(scratch),
                 // Only a decrypted stream shows that the peer has closed its side.
                 Some(tls) => {
                     let (plaintext, records) = scratch.split_at_mut(scratch.len() / 2);
-                    let read = tls.read(&mut self.socket, plaintext, records);
+                    let read = tls.read(own(&mut self.socket), plaintext, records);
                     read.map(|read| read.plaintext.max(read.received))
                 }
             };
@@ -560,4 +573,8 @@ impl Connection {
             }
         }
     }
+}
+
+fn own(socket: &mut Option<TcpStream>) -> &mut TcpStream {
+    socket.as_mut().expect("no I/O thread has the socket")
 }

@@ -1,5 +1,6 @@
 //! All connections of the reactor, and the front ends' interface to them.
 
+mod delegating;
 mod dials;
 mod send;
 
@@ -25,6 +26,7 @@ use crate::connection::{Connection, PendingClose};
 use crate::dialling::rules::DialRules;
 use crate::fair_queue::{FairQueue, displaced};
 use crate::grpc_clients::{GrpcOrigin, TlsStream};
+use crate::io_threads::{IoReport, IoThreads};
 use crate::throttle::network;
 pub(crate) use dials::DialOrder;
 
@@ -59,7 +61,11 @@ fn slot_of(session: SessionId) -> ConnectionSlot {
 pub struct ConnectionTable {
     limits: LimitsConfig,
     /// In a cluster: until when this node may write to clients, by [`engine::clock::since_boot`].
-    pub lease_end: Option<Duration>,
+    lease_end: Option<Duration>,
+    /// `None` if the reactor reads and writes all sockets itself.
+    io_threads: Option<IoThreads>,
+    /// Empty between two calls; kept for its memory.
+    io_reports: Vec<IoReport>,
     slots: Vec<SlotState>,
     free: Vec<ConnectionSlot>,
     count: usize,
@@ -281,6 +287,7 @@ impl ConnectionTable {
     /// Removes a connection but keeps its slot in use, because its socket is still registered with
     /// that token. [`ConnectionTable::free`] ends this.
     pub fn take(&mut self, slot: ConnectionSlot) -> Option<Connection> {
+        self.recall_and_flush(slot);
         let connection = self.slots.get_mut(slot.0 as usize)?.connection.take()?;
         self.count -= 1;
         self.local_count -= usize::from(connection.local_user.is_some());
@@ -302,8 +309,11 @@ impl ConnectionTable {
         self.free.push(slot);
     }
 
-    /// Removes all connections. Their sessions are over.
+    /// Removes all connections. Their sessions are over, and their unsent bytes stay unsent.
     pub fn take_all(&mut self) -> Vec<Connection> {
+        for slot in self.slots() {
+            self.recall(slot);
+        }
         let connections = self.slots().filter_map(|slot| self.remove(slot)).collect();
         self.ready.clear();
         self.dirty.clear();
@@ -414,14 +424,21 @@ impl ConnectionTable {
 
     /// Takes an empty send buffer back for reuse.
     fn reclaim(&mut self, slot: ConnectionSlot) {
-        let Some(buffer) = self.at(slot).and_then(Connection::take_drained) else {
-            return;
-        };
-        let is_worth_it = (NEW_BUFFER_BYTES..=SPARE_BUFFER_BYTES_MAX).contains(&buffer.capacity());
-        if is_worth_it && self.spare.len() < SPARE_BUFFERS_MAX {
+        if let Some(buffer) = self.at(slot).and_then(Connection::take_drained) {
+            self.keep_spare(buffer);
+        }
+    }
+
+    fn keep_spare(&mut self, buffer: Vec<u8>) {
+        if is_reusable(&buffer) && self.spare.len() < SPARE_BUFFERS_MAX {
             self.spare.push(buffer);
         }
     }
+}
+
+/// Whether an empty send buffer is worth keeping.
+pub(crate) fn is_reusable(buffer: &Vec<u8>) -> bool {
+    (NEW_BUFFER_BYTES..=SPARE_BUFFER_BYTES_MAX).contains(&buffer.capacity())
 }
 
 impl Connections for ConnectionTable {

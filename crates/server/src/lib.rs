@@ -9,13 +9,14 @@
 //! Invariants:
 //! - Only the reactor's thread uses connections, front ends, the node and the store's owner side.
 //!   The store's threads only wake it. A connection that it gives to the [`relay`] never comes back.
+//!   An I/O thread has only the socket and the TLS of a connection.
 //! - The broker has one clock, which never goes back. Its value is constant within a turn.
 //! - A disk error ends the process with an error that says what failed. Data that was not synced is
 //!   never confirmed.
 //! - A blocked or closed standard output or log never stops the server.
 //! - A default password never works from another machine unless the configuration names its user.
 //!
-//! Caveats: one reactor, so all connections share one core (the log has its own thread); the default
+//! Caveats: one reactor, so all decisions share one core (the log and the sockets can use others); the default
 //! users `guest` and `admin` exist, for this machine only, until a user is configured.
 
 // These macros panic if the stream is closed, which must not stop the server: see `terminal`.
@@ -44,6 +45,7 @@ mod foreign;
 pub mod forwarding;
 pub mod frontends;
 pub mod grpc_clients;
+mod io_threads;
 mod lead_setup;
 mod linger;
 mod listeners;

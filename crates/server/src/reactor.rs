@@ -7,6 +7,8 @@
 //! - after it: write the unsent bytes of each connection at once, close connections, write a
 //!   checkpoint if one is due
 //!
+//! With [I/O threads](crate::io_threads), it exchanges buffers with them instead of reading and writing.
+//!
 //! A node of a cluster also exchanges messages with its peers in each turn (`member`). Without a lead and its
 //! lease, it serves no client. Without a lead it still accepts them, for the relay (`routing`).
 //!
@@ -17,11 +19,12 @@
 //!   answers of the store arrive through the waker.
 //! - The rounds per turn are limited. If work is left, the next turn starts at once.
 //!
-//! Caveats: there is one reactor; the log thread uses the second core. If a sync in the reactor's
+//! Caveats: there is one reactor; only the log and the sockets use other cores. If a sync in the reactor's
 //! thread is unexpectedly slow, it delays all clients once. If a peer disconnects while its front
 //! end waits for an answer, the commands behind that one are lost. None of them was answered.
 
 mod changes;
+mod delegated;
 mod dialling;
 mod discovering;
 mod drops;
@@ -56,7 +59,7 @@ use mio::{Events, Poll, Token, Waker};
 
 use engine::BrokerEngine;
 use engine::clock::{Clock, since_boot};
-use gateway::event_loop::EventLoop;
+use gateway::event_loop::{Engine, EventLoop};
 use gateway::frontend::Alarms;
 
 use crate::access::AccessRules;
@@ -348,8 +351,13 @@ impl Reactor {
         self.time_out_handshakes(start);
         let mut work = self.read_ready();
         work.messages = self.submit()?;
-        self.poll_late_arrivals(&mut work)?;
-        work.messages += self.event_loop.commit()?.unwrap_or(0);
+        if self.event_loop.connections.has_io_threads() {
+            // There are cores to spare, so this thread never waits for the disk.
+            self.event_loop.engine.commit_in_background();
+        } else {
+            self.poll_late_arrivals(&mut work)?;
+            work.messages += self.event_loop.commit()?.unwrap_or(0);
+        }
         self.record_changes();
         self.note_committed_changes();
         self.send_to_peers()?;

@@ -28,6 +28,7 @@ use crate::dialling::rules::DialRules;
 use crate::engine_settings::engine_settings;
 use crate::entropy::Entropy;
 use crate::error::ServerError;
+use crate::io_threads::{FILES_PER_THREAD, IoThreads};
 use crate::mailbox::mailbox;
 use crate::node_config::rehearse;
 use crate::parts::{HttpPort, ServerParts, ServiceContext};
@@ -125,7 +126,9 @@ impl Server {
         let config = &affiliation::configuration(config, &*disk)?;
         let http_count = ports.iter().filter(|port| port.name.is_http()).count();
         let cluster_files = config.cluster_section().map_or(0, |_| CLUSTER_FILES);
-        let descriptors = DescriptorBudget::claim(ports.len() + cluster_files, http_count)?;
+        let io_threads = config.io_thread_count();
+        let own_files = ports.len() + cluster_files + io_threads * FILES_PER_THREAD;
+        let descriptors = DescriptorBudget::claim(own_files, http_count)?;
         descriptors.report(config.limits.connections);
         let tls = ServerTls::open(&config.tls)?;
         let changes = Arc::<RecentChanges>::default();
@@ -190,6 +193,10 @@ impl Server {
             report::anonymous(&anonymous.networks);
         }
         let mut connections = ConnectionTable::new(config.limits.clone());
+        if io_threads > 0 {
+            let threads = IoThreads::start(io_threads, &registry, Arc::clone(&waker));
+            connections.use_io_threads(threads.map_err(ServerError::Thread)?);
+        }
         let http_ports = ports.iter().filter(|port| port.name.is_http());
         connections.dial_rules = DialRules::new(config, http_ports.map(|port| port.at));
         let passwords = Arc::new(PasswordChecker::new()?);

@@ -1,5 +1,7 @@
 //! Writes to the sockets. While a socket is full, deliveries to its session are paused.
 
+use std::time::Duration;
+
 use broker::command_batch::{Command, CommandBatch};
 use engine::clock::since_boot;
 use gateway::frontend::{CloseMode, Connections};
@@ -16,6 +18,7 @@ impl ConnectionTable {
                 self.send(slot, commands);
             }
         }
+        self.post_io_orders();
     }
 
     /// Sends unsent bytes beyond the limit early, and pauses deliveries if the socket is full: the
@@ -33,6 +36,15 @@ impl ConnectionTable {
                 self.mark_dirty(slot);
             }
         }
+        self.post_io_orders();
+    }
+
+    /// `None`: no lease is needed.
+    pub fn set_lease_end(&mut self, end: Option<Duration>) {
+        self.lease_end = end;
+        if let Some(threads) = &self.io_threads {
+            threads.set_lease_end(end);
+        }
     }
 
     /// Another node may lead by now, so nothing must be written.
@@ -48,7 +60,10 @@ impl ConnectionTable {
             return;
         };
         let session = connection.session;
-        let flushed = connection.flush();
+        let flushed = match &mut self.io_threads {
+            None => connection.flush(),
+            Some(threads) => connection.flush_or_hand_over(slot, threads, &self.limits),
+        };
         let unsent = connection.unsent();
         if flushed == SocketFlush::Broken {
             self.close(session, CloseMode::Now);

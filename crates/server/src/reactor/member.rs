@@ -63,7 +63,8 @@ impl Reactor {
         self.audit.set_term(term);
         // Without a lead, only TLS handshakes are written.
         let lease_end = lease_end.unwrap_or(Duration::ZERO);
-        self.event_loop.connections.lease_end = (!self.only_greets()).then_some(lease_end);
+        let lease_end = (!self.only_greets()).then_some(lease_end);
+        self.event_loop.connections.set_lease_end(lease_end);
         Ok(())
     }
 

@@ -31,6 +31,7 @@ const LARGE_FRAMES_BYTES_MAX: usize = 64 << 20;
 
 impl Reactor {
     pub(super) fn note_readiness(&mut self) {
+        self.event_loop.connections.note_io_reports();
         for event in &self.events {
             let token = event.token();
             if token == WAKER || token == SIGNAL {
@@ -259,6 +260,8 @@ impl Reactor {
             work.read_bytes += bytes;
             work.reads += usize::from(bytes > 0);
         }
+        // The threads read on while these bytes are processed.
+        self.event_loop.connections.post_io_orders();
         work
     }
 
@@ -298,6 +301,9 @@ impl Reactor {
         let Some(connection) = self.event_loop.connections.at(slot) else {
             return 0;
         };
+        if connection.is_delegated() {
+            return self.read_delegated(slot, session, bytes_max);
+        }
         let in_front = connection.unread_is_short();
         let before = if in_front { connection.unread_len() } else { 0 };
         let (is_encrypted, is_framed) = (connection.tls.is_some(), connection.websocket.is_some());
@@ -332,12 +338,7 @@ impl Reactor {
         }
         if in_front {
             let scratch = std::mem::take(&mut self.scratch);
-            let offered = &scratch[..bytes];
-            let consumed = self.offer(session, offered);
-            if let Some(connection) = self.event_loop.connections.of(session) {
-                connection.copy_unread(&offered[consumed..]);
-                connection.note_backpressure(&self.lead.config.limits);
-            }
+            self.offer_and_keep(session, &scratch[..bytes]);
             self.scratch = scratch;
         } else {
             self.event_loop.offer_unread(session);
@@ -373,6 +374,15 @@ impl Reactor {
                 tracing::warn!(%remote, suppressed, "{reason}");
             }
             self.remove_connection(slot);
+        }
+    }
+
+    /// Offers the unread bytes with new ones behind them, and keeps those that are not consumed.
+    pub(super) fn offer_and_keep(&mut self, session: SessionId, bytes: &[u8]) {
+        let consumed = self.offer(session, bytes);
+        if let Some(connection) = self.event_loop.connections.of(session) {
+            connection.copy_unread(&bytes[consumed..]);
+            connection.note_backpressure(&self.lead.config.limits);
         }
     }
 
@@ -457,6 +467,7 @@ impl Reactor {
             let Some(slot) = self.event_loop.connections.find(session) else {
                 continue;
             };
+            self.event_loop.connections.recall_if_peer_closed(slot);
             let Some(connection) = self.event_loop.connections.at(slot) else {
                 continue;
             };

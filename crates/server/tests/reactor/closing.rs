@@ -76,7 +76,7 @@ fn a_lingering_peer_does_not_block_new_connections() {
 }
 
 #[test]
-fn a_stop_reaches_sending_clients() {
+pub(super) fn a_stop_reaches_sending_clients() {
     let dir = tempfile::tempdir().unwrap();
     let server = TestServer::start(config(dir.path()));
     let mut client = server.connect();

@@ -103,7 +103,7 @@ pub(super) fn encrypted(dir: &Path) -> ServerConfig {
 }
 
 #[test]
-fn large_transfers_arrive_whole() {
+pub(super) fn large_transfers_arrive_whole() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = encrypted(dir.path());
     config.limits.outbox_bytes = 64 << 10;
@@ -129,6 +129,20 @@ fn large_transfers_arrive_whole() {
     // The end of the stream is announced.
     assert_eq!(client.request("CLOSE sent"), "BYE");
     assert_eq!(client.lines.read(&mut [0; 10]).unwrap(), 0);
+    server.stop();
+}
+
+#[test]
+pub(super) fn a_damaged_record_ends_the_connection() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = TestServer::start(encrypted(dir.path()));
+    let trusting = client_config(&dir.path().join("tls"), None);
+    let mut client = TlsClient::connect(server.addresses[AMQPS], &trusting);
+    assert_eq!(client.request("PING"), "PONG");
+    let record = [&[23, 3, 3, 0, 32][..], &[0; 32]].concat();
+    client.lines.get_mut().sock.write_all(&record).unwrap();
+    let error = client.lines.read(&mut [0]).unwrap_err().to_string();
+    assert!(error.contains("BadRecordMac"), "{error}");
     server.stop();
 }
 
@@ -175,7 +189,7 @@ fn a_port_for_tls_refuses_plain_clients() {
 
 /// A proxy in front of a port for TLS sends its header in clear text.
 #[test]
-fn a_proxy_header_precedes_the_handshake() {
+pub(super) fn a_proxy_header_precedes_the_handshake() {
     const HEADER: &[u8] = b"PROXY TCP4 192.0.2.7 127.0.0.1 4711 5671\r\n";
     let dir = tempfile::tempdir().unwrap();
     let mut config = encrypted(dir.path());
@@ -195,7 +209,7 @@ fn a_proxy_header_precedes_the_handshake() {
 }
 
 #[test]
-fn clients_are_known_by_their_certificates() {
+pub(super) fn clients_are_known_by_their_certificates() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = encrypted(dir.path());
     let tls = dir.path().join("tls");
@@ -205,6 +219,7 @@ fn clients_are_known_by_their_certificates() {
     let address = server.addresses[AMQPS];
     let ann = client_config(&tls, Some(&tls.join("ann")));
     let mut client = TlsClient::connect(address, &ann);
+    assert_eq!(client.request("PING"), "PONG");
     assert_eq!(client.request("CERTIFICATE"), "User(\"CN=ann\")");
     // Without a certificate, and with one of another authority.
     let strangers = tempfile::tempdir().unwrap();

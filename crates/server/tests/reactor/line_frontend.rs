@@ -13,6 +13,7 @@
 //! PEER           → address of the client and of the server
 //! CERTIFICATE    → who the client is according to its TLS certificate
 //! CLOSE how      now, sent, peer, grace, each after writing BYE
+//! BOTH a, b      two commands at once
 //! ```
 //!
 //! During an alarm, a session is blocked after its first publish, as in AMQP.
@@ -97,6 +98,11 @@ impl LineFrontend {
                 self.probe
                     .unsent_max
                     .fetch_max(cx.connections.unsent(session), Ordering::Relaxed);
+            }
+            // A second line would wait until most of the first answer is sent.
+            "BOTH" => {
+                let (first, second) = rest.split_once(", ").unwrap();
+                return self.command(session, first, cx) && self.command(session, second, cx);
             }
             "PEER" => {
                 let peer = state.peer.expect("opened");

@@ -11,6 +11,7 @@ mod lead;
 mod line_frontend;
 mod proxied;
 mod restart;
+mod threaded;
 mod unauthenticated;
 
 use std::any::Any;
@@ -53,6 +54,7 @@ fn start_control(context: ServiceContext<'_>) -> Result<Box<dyn Any>, ServerErro
 fn config(data_dir: &Path) -> ServerConfig {
     let mut config = ServerConfig {
         data_dir: DataDir(data_dir.into()),
+        io_threads: Some(threaded::IO_THREADS.get()),
         ..ServerConfig::default()
     };
     let listeners = &mut config.listeners;
