@@ -25,7 +25,7 @@
 //!
 //! Caveats: latencies use the process's own clock, so publishers and consumers must be in one
 //! process. The pause between turns (`--pause`) is part of the latencies. On RocketMQ, only the
-//! first broker of a route is used. No TLS.
+//! first broker of a route is used. TLS is for AMQP only.
 
 // These macros panic if the stream is closed: see `terminal`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -44,6 +44,7 @@ mod send_pacer;
 mod socket;
 mod stomp;
 mod tally;
+mod tls;
 mod totals;
 mod worker;
 
@@ -95,7 +96,7 @@ pub fn bench(options: BenchOptions) -> Result<(), String> {
     let target = options.target()?;
     let run = run_id();
     let wire: Box<dyn BenchProtocolClient> = match options.protocol {
-        BenchProtocol::Amqp => Box::new(amqp::BenchAmqp::new(options.clone(), target, run)),
+        BenchProtocol::Amqp => Box::new(amqp::BenchAmqp::new(options.clone(), target, run)?),
         BenchProtocol::OpenWire => {
             Box::new(openwire::BenchOpenwire::new(options.clone(), target, run))
         }

@@ -20,6 +20,7 @@ const WINDOW_MAX: usize = 1 << 20;
 /// Messages per pull, as in Apache's client; Apache's broker returns no more.
 const PULL_MESSAGES: u16 = 32;
 const PREFETCH: u16 = 1000;
+const AMQPS_PORT: u16 = 5671;
 /// More are useless for fill, drain and churn.
 const CONNECTIONS_MAX: usize = 10_000;
 /// The longest `--delay`: ten years.
@@ -128,6 +129,9 @@ pub struct BenchOptions {
     /// [default: 5672, 61616, 61613, or 9876, the NameServer]
     #[arg(long)]
     pub port: Option<u16>,
+    /// AMQP: use TLS, and trust the authorities in this PEM file; the default port is then 5671
+    #[arg(long, value_name = "FILE")]
+    pub tls_ca: Option<PathBuf>,
     /// [default: guest, or admin on OpenWire and STOMP]
     #[arg(long)]
     pub user: Option<String>,
@@ -274,6 +278,9 @@ impl BenchOptions {
         if self.auto_ack && !amqp {
             return Err("--auto-ack is for amqp only".into());
         }
+        if self.tls_ca.is_some() && !amqp {
+            return Err("--tls-ca is for amqp only".into());
+        }
         if self.volatile_queues && !amqp {
             return Err("--volatile-queues is for amqp only".into());
         }
@@ -359,7 +366,8 @@ impl BenchOptions {
     }
 
     pub fn target(&self) -> Result<SocketAddr, String> {
-        let port = self.port.unwrap_or(self.protocol.port());
+        let encrypted = self.tls_ca.as_ref().map(|_| AMQPS_PORT);
+        let port = self.port.or(encrypted).unwrap_or(self.protocol.port());
         resolve(&self.host, port)
     }
 

@@ -1,10 +1,12 @@
 //! Sockets: blocking with requests and answers during setup, non-blocking in the measured part.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read};
 use std::net::{Shutdown, SocketAddr};
 use std::time::Duration;
 
 use mio::net::TcpStream;
+
+use crate::tls::{BenchTls, BenchTrust};
 
 /// How long a broker may take to accept or answer during setup. RabbitMQ takes seconds for its
 /// first queue on a busy machine.
@@ -20,6 +22,7 @@ const INPUT_BYTES_MAX: usize = 64 << 20;
 #[derive(Debug)]
 pub struct SetupSocket {
     stream: std::net::TcpStream,
+    tls: BenchTls,
     input: Vec<u8>,
     /// Output for the next request.
     pub out: Vec<u8>,
@@ -36,9 +39,16 @@ impl SetupSocket {
         };
         Ok(SetupSocket {
             stream: open().map_err(|e| format!("cannot connect to {target}: {e}"))?,
+            tls: BenchTls::default(),
             input: Vec::new(),
             out: Vec::new(),
         })
+    }
+
+    pub fn begin_tls(&mut self, trust: &BenchTrust) -> Result<(), String> {
+        let tls = trust.handshake(&mut self.stream);
+        self.tls = tls.map_err(|e| format!("the TLS handshake failed: {e}"))?;
+        Ok(())
     }
 
     /// Sends `out` and reads until `read` finds the answer to `what`. `read` gets the input that it
@@ -51,7 +61,7 @@ impl SetupSocket {
         let mut chunk = [0; 16 << 10];
         loop {
             self.send().map_err(|e| format!("{what}: {e}"))?;
-            match self.stream.read(&mut chunk) {
+            match self.tls.read(&mut self.stream, &mut chunk) {
                 Ok(0) => return Err(format!("{what}: the broker closed the connection")),
                 Ok(bytes) => self.input.extend_from_slice(&chunk[..bytes]),
                 Err(e) if e.kind() == ErrorKind::Interrupted => continue,
@@ -67,7 +77,7 @@ impl SetupSocket {
     }
 
     pub fn send(&mut self) -> io::Result<()> {
-        self.stream.write_all(&self.out)?;
+        self.tls.write_all(&mut self.stream, &self.out)?;
         self.out.clear();
         Ok(())
     }
@@ -105,6 +115,7 @@ impl ReadBuffer {
 #[derive(Debug)]
 pub struct BenchSocket {
     pub stream: TcpStream,
+    tls: BenchTls,
     /// The start of an incomplete frame.
     incomplete: Vec<u8>,
     /// The output buffer; its first `sent` bytes are sent.
@@ -121,6 +132,7 @@ impl BenchSocket {
         ready.map_err(|e| format!("cannot unblock a socket: {e}"))?;
         Ok(BenchSocket {
             stream: TcpStream::from_std(dialogue.stream),
+            tls: dialogue.tls,
             incomplete: dialogue.input,
             out: dialogue.out,
             sent: 0,
@@ -137,7 +149,7 @@ impl BenchSocket {
     /// Sends as much as the socket accepts.
     pub fn flush(&mut self) -> Result<(), String> {
         while self.writable && self.sent < self.out.len() {
-            match self.stream.write(&self.out[self.sent..]) {
+            match self.tls.write(&mut self.stream, &self.out[self.sent..]) {
                 Ok(0) => return Err("the broker closed the connection".into()),
                 Ok(bytes) => self.sent += bytes,
                 Err(e) if e.kind() == ErrorKind::WouldBlock => self.writable = false,
@@ -152,7 +164,7 @@ impl BenchSocket {
         Ok(())
     }
 
-    /// Reads once and passes the input to `handle`, which returns the number of consumed bytes.
+    /// Reads what has arrived and passes the input to `handle`, which returns the number of consumed bytes.
     /// Returns the bytes read.
     pub fn read(
         &mut self,
@@ -168,22 +180,23 @@ impl BenchSocket {
         }
         let bytes = &mut scratch.bytes[..];
         bytes[..kept].copy_from_slice(&self.incomplete);
-        let read = loop {
-            match self.stream.read(&mut bytes[kept..]) {
-                Ok(0) => return Err("the broker closed the connection".into()),
-                Ok(read) => break read,
-                Err(e) if e.kind() == ErrorKind::WouldBlock => {
-                    self.readable = false;
-                    // Input from the setup was not parsed yet.
-                    break 0;
+        // Input from the setup may not be parsed yet, so it is passed on without new bytes, too.
+        let mut read = 0;
+        while self.readable && kept + read < bytes.len() {
+            let room = &mut bytes[kept + read..];
+            match self.tls.read(&mut self.stream, room) {
+                Ok(count @ 1..) => {
+                    read += count;
+                    // A short read has emptied a plain socket; more data triggers a new event.
+                    self.readable = count == room.len() || self.tls.is_used();
                 }
+                Err(e) if e.kind() == ErrorKind::WouldBlock => self.readable = false,
                 Err(e) if e.kind() == ErrorKind::Interrupted => {}
+                // The broker's last words come first. The next read finds the end again.
+                Ok(0) | Err(_) if read > 0 => break,
+                Ok(0) => return Err("the broker closed the connection".into()),
                 Err(e) => return Err(format!("cannot read: {e}")),
             }
-        };
-        // A short read has emptied the socket; more data triggers a new event.
-        if kept + read < bytes.len() {
-            self.readable = false;
         }
         let all = &bytes[..kept + read];
         let consumed = handle(all, &mut self.out)?;
@@ -193,11 +206,11 @@ impl BenchSocket {
     }
 
     /// Sends the output buffer, then waits for the broker to close, up to [`CLOSE_WAIT`].
-    pub fn close(self) {
+    pub fn close(mut self) {
         let mut stream = std::net::TcpStream::from(self.stream);
         let _ = stream.set_nonblocking(false);
         let _ = stream.set_write_timeout(Some(CLOSE_WAIT));
-        let _ = stream.write_all(&self.out[self.sent..]);
+        let _ = self.tls.write_all(&mut stream, &self.out[self.sent..]);
         drain(&mut stream);
     }
 }

@@ -20,33 +20,42 @@ pub use self::workload::AmqpWorkload;
 use super::options::{BenchMode, BenchOptions, Churn};
 use super::payload::RunId;
 use super::send_pacer::SendPacer;
-use super::socket::BenchSocket;
+use super::socket::{BenchSocket, SetupSocket};
+use super::tls::BenchTrust;
 use super::worker::BenchConnection;
 use super::{BenchProtocolClient, ChurnCycle};
 
 /// The only channel of each connection.
 const CHANNEL: ChannelNumber = ChannelNumber(1);
 
+#[derive(Clone)]
 pub struct BenchAmqp {
     options: BenchOptions,
     target: SocketAddr,
+    trust: Option<BenchTrust>,
     run: RunId,
     /// Whether a queue had messages before the run.
     has_backlog: bool,
 }
 
 impl BenchAmqp {
-    pub fn new(options: BenchOptions, target: SocketAddr, run: RunId) -> BenchAmqp {
-        BenchAmqp {
+    pub fn new(options: BenchOptions, target: SocketAddr, run: RunId) -> Result<BenchAmqp, String> {
+        let load = |ca| BenchTrust::load(ca, &options.host);
+        Ok(BenchAmqp {
+            trust: options.tls_ca.as_deref().map(load).transpose()?,
             options,
             target,
             run,
             has_backlog: false,
-        }
+        })
     }
 
     fn open(&self) -> Result<BenchAmqpSetup, String> {
-        let mut opened = BenchAmqpSetup::connect(&self.options, self.target)?;
+        let mut socket = SetupSocket::connect(self.target)?;
+        if let Some(trust) = &self.trust {
+            socket.begin_tls(trust)?;
+        }
+        let mut opened = BenchAmqpSetup::log_in(&self.options, socket)?;
         opened.call(&Method::ChannelOpen, |method| {
             matches!(method, Method::ChannelOpenOk).then_some(())
         })?;
@@ -201,7 +210,7 @@ impl BenchProtocolClient for BenchAmqp {
     }
 
     fn cycle(&self, number: usize, churn: Churn) -> Result<ChurnCycle, String> {
-        let parts = BenchAmqp::new(self.options.clone(), self.target, self.run);
+        let parts = self.clone();
         match churn {
             Churn::Connections => Ok(Box::new(move || {
                 parts.open()?.close();

@@ -1,7 +1,5 @@
 //! Connection setup, and code shared by producers and consumers.
 
-use std::net::SocketAddr;
-
 use ::amqp::client::{AmqpClient, AmqpClientOptions, bind, exchange};
 use ::amqp::tune::Tuning;
 use ::amqp::value::Table;
@@ -21,8 +19,11 @@ pub struct BenchAmqpSetup {
 }
 
 impl BenchAmqpSetup {
-    /// Connects, logs in and opens the virtual host.
-    pub fn connect(options: &BenchOptions, target: SocketAddr) -> Result<BenchAmqpSetup, String> {
+    /// Logs in and opens the virtual host.
+    pub fn log_in(
+        options: &BenchOptions,
+        mut socket: SetupSocket,
+    ) -> Result<BenchAmqpSetup, String> {
         let capabilities = Table::new()
             .with("basic.nack", true)
             .with("connection.blocked", true)
@@ -32,7 +33,6 @@ impl BenchAmqpSetup {
             .with("product", "troika bench")
             .with("version", env!("CARGO_PKG_VERSION"))
             .with("capabilities", capabilities);
-        let mut socket = SetupSocket::connect(target)?;
         let login = AmqpClientOptions {
             user: options.user().into(),
             password: options.password().into(),

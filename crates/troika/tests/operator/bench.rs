@@ -102,6 +102,25 @@ fn amqp_counts_agree() {
 }
 
 #[test]
+fn amqp_works_with_tls_and_io_threads() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let mut issue = Command::new(env!("CARGO_BIN_EXE_troika"));
+    let issued = issue.arg("certificates").arg(dir).output().unwrap();
+    assert!(issued.status.success());
+    let settings = "io_threads = 2\nlisteners.amqps = 0\nlisteners.openwires = 0\nlisteners.stomps = false\n\
+                    tls.certificate = 'server.pem'\ntls.key = 'server-key.pem'\n";
+    std::fs::write(dir.join("troika.toml"), settings).unwrap();
+    let running = BenchTestServer::start(dir);
+    let ca = dir.join("ca.pem");
+    let line = format!(
+        "amqp --messages 100 --size 100000 --tls-ca {}",
+        ca.display()
+    );
+    assert_eq!(running.bench(dir, "amqps", &line)["received"], 100);
+}
+
+#[test]
 fn openwire_counts_agree() {
     check("openwire", "openwire --messages 2000 --window 100");
     check(
