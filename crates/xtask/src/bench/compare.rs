@@ -20,6 +20,7 @@ pub fn run(subject: BenchSubject, plan: &BenchPlan) -> Result<(), String> {
         BenchSubject::Rocketmq | BenchSubject::RocketmqFeatures => install::rocketmq()?,
         BenchSubject::Cluster
         | BenchSubject::Bridges
+        | BenchSubject::Threads
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator

@@ -270,6 +270,17 @@ pub fn receive(
     generate(running, shape, GeneratorPace::Drain(messages), 0, troika).map(drop)
 }
 
+/// Runs a load at full speed. Returns the number of confirmed messages.
+pub fn confirmed_in(
+    running: &RunningBroker,
+    shape: &LoadShape,
+    seconds: u64,
+    troika: &Path,
+) -> Result<f64, String> {
+    let told = generate(running, shape, GeneratorPace::FullSpeed, seconds, troika)?;
+    Ok(told["confirmed"].as_f64().unwrap_or(f64::NAN))
+}
+
 /// How `troika bench` sends.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum GeneratorPace {
@@ -357,7 +368,11 @@ fn generate(
     let file = paths::runs().join("generator.json");
     fs::create_dir_all(paths::runs()).map_err(|error| error.to_string())?;
     let _ = fs::remove_file(&file);
+    let authority = running.amqps_authority();
     let (protocol, port, user, password) = match shape.protocol {
+        LoadProtocol::Amqp if authority.is_some() => {
+            ("amqp", running.ports.amqps(), "guest", "guest")
+        }
         LoadProtocol::Amqp => ("amqp", running.ports.amqp(), "guest", "guest"),
         LoadProtocol::Openwire => ("openwire", running.ports.openwire(), "admin", "admin"),
         LoadProtocol::Stomp => ("stomp", running.ports.stomp(), "admin", "admin"),
@@ -385,6 +400,9 @@ fn generate(
         .args(["--window", &shape.window.to_string()])
         .arg("--json")
         .arg(&file);
+    if let Some(file) = authority {
+        command.arg("--tls-ca").arg(file);
+    }
     if shape.protocol == LoadProtocol::Grpc {
         command.args(["--grpc", &running.ports.grpc().to_string()]);
     }

@@ -36,6 +36,7 @@ mod report;
 mod rocketmq_features;
 mod routing;
 mod scenarios;
+mod threads;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -45,12 +46,13 @@ pub use instructions::line as instructions_line;
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [rocketmq-features] [bridges] [memory] [backlog] [routing] [operator] [instructions]
-                         [limit] [peer --address IP:PORT --pid N]
+                         [threads] [limit] [peer --address IP:PORT --pid N]
                          [--seconds N] [--warmup N] [--rounds N] [--only TEXT] [--quick] [--long] [--troika FILE]";
 
 pub const HELP: &str =
-    "bench   beside the real brokers, as a cluster, bridges, memory, the operator's jobs: all of these if none is named;
-        writes docs/benchmarks.md and docs/images. backlog needs 40 GB of disk. These are only printed:
+    "bench   beside the real brokers, as a cluster, bridges, I/O threads, memory, the operator's jobs: all of these
+        if none is named; writes docs/benchmarks.md and docs/images. backlog needs 40 GB of disk.
+        These are only printed:
         amqp-features, routing, instructions; limit, beside a bare program; peer, beside a running AMQP broker
         --address A  where the peer takes the user guest, and --pid N its process on this machine
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
@@ -73,6 +75,8 @@ pub enum BenchSubject {
     RocketmqFeatures,
     Cluster,
     Bridges,
+    /// The deciding thread with I/O threads and without.
+    Threads,
     Memory,
     /// 100 million messages in a topic. It needs 40 GB of disk, and so runs only by name.
     Backlog,
@@ -86,7 +90,7 @@ pub enum BenchSubject {
 }
 
 impl BenchSubject {
-    const ALL: [BenchSubject; 15] = [
+    const ALL: [BenchSubject; 16] = [
         BenchSubject::Amqp,
         BenchSubject::AmqpFeatures,
         BenchSubject::Openwire,
@@ -95,6 +99,7 @@ impl BenchSubject {
         BenchSubject::RocketmqFeatures,
         BenchSubject::Cluster,
         BenchSubject::Bridges,
+        BenchSubject::Threads,
         BenchSubject::Memory,
         BenchSubject::Backlog,
         BenchSubject::Routing,
@@ -126,6 +131,7 @@ impl BenchSubject {
             BenchSubject::RocketmqFeatures => "rocketmq-features",
             BenchSubject::Cluster => "cluster",
             BenchSubject::Bridges => "bridges",
+            BenchSubject::Threads => "threads",
             BenchSubject::Memory => "memory",
             BenchSubject::Backlog => "backlog",
             BenchSubject::Routing => "routing",
@@ -257,6 +263,7 @@ pub fn run(words: &[&str]) -> Result<(), String> {
             BenchSubject::RocketmqFeatures => rocketmq_features::run(&plan)?,
             BenchSubject::Cluster => cluster::run(&plan)?,
             BenchSubject::Bridges => bridges::run(&plan)?,
+            BenchSubject::Threads => threads::run(&plan)?,
             BenchSubject::Memory => memory::run(&plan)?,
             BenchSubject::Backlog => backlog::run(&plan)?,
             BenchSubject::Routing => routing::run()?,
@@ -297,6 +304,7 @@ mod tests {
                 "rocketmq-features",
                 "cluster",
                 "bridges",
+                "threads",
                 "memory",
                 "operator"
             ]

@@ -47,6 +47,7 @@ fn peer(subject: BenchSubject) -> (LoadProtocol, ComparedBroker) {
         BenchSubject::Peer => (LoadProtocol::Amqp, ComparedBroker::Given),
         BenchSubject::Cluster
         | BenchSubject::Bridges
+        | BenchSubject::Threads
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator
@@ -267,6 +268,7 @@ pub fn of(subject: BenchSubject) -> Vec<BenchScenario> {
         ],
         BenchSubject::Cluster
         | BenchSubject::Bridges
+        | BenchSubject::Threads
         | BenchSubject::Memory
         | BenchSubject::Routing
         | BenchSubject::Operator

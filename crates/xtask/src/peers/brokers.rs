@@ -10,6 +10,7 @@ pub mod from_xml;
 mod rabbitmq;
 mod rocketmq;
 pub mod rocketmq_compared;
+mod threaded;
 
 use std::fs::{self, File};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -23,6 +24,7 @@ use std::time::{Duration, Instant};
 use super::rabbitmq_package::RabbitmqPackage;
 use super::usage::ProcessTree;
 use super::{install, paths};
+pub use threaded::AmqpTransport;
 
 /// How long a start may take.
 const READY_SECONDS_MAX: u64 = 90;
