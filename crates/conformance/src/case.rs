@@ -102,6 +102,8 @@ pub struct Case {
     pub is_long: bool,
     /// Its server is a follower in a cluster of three.
     pub is_through_follower: bool,
+    /// Its servers have I/O threads, however few cores there are.
+    pub has_io_threads: bool,
 }
 
 /// Where the programs of a case run.
@@ -128,6 +130,7 @@ impl Case {
             client_location: ClientLocation::Local,
             is_long: false,
             is_through_follower: false,
+            has_io_threads: false,
         }
     }
 
@@ -173,6 +176,7 @@ impl Case {
         ) && self.environment.is_empty()
             && self.settings.is_empty()
             && !self.is_through_follower
+            && !self.has_io_threads
             && self.setup == ServerSetup::Ordinary
             && self.client_location == ClientLocation::Local
     }

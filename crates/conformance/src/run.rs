@@ -309,6 +309,7 @@ fn troika(binary: &Path, dir: &Path, case: &Case) -> Result<ServerUnderTest, Str
         fs::write(&file, case.settings).map_err(|error| format!("{}: {error}", file.display()))?;
     }
     let mut environment = case.environment.to_vec();
+    environment.extend(case.has_io_threads.then_some(("TROIKA__IO_THREADS", "2")));
     let server = match case.setup {
         ServerSetup::Ordinary | ServerSetup::Asked => match case.client_location {
             ClientLocation::Local => TroikaProcess::fresh(binary, dir, environment),
@@ -432,7 +433,9 @@ mod tests {
         let options = ConformanceOptions::parse(std::iter::empty()).unwrap();
         let suites: VecDeque<Case> = scenarios::cases()
             .into_iter()
-            .filter(|case| case.suite().is_some() && !case.is_through_follower)
+            .filter(|case| {
+                case.suite().is_some() && !case.is_through_follower && !case.has_io_threads
+            })
             .collect();
         let (total, first) = (suites.len(), suites[0].suite().unwrap().package);
         let runner = CaseRunner::new(&options, PathBuf::new(), total);

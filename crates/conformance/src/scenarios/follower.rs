@@ -17,15 +17,15 @@ pub const QUICK: &[&str] = &[
 
 /// The beginnings of the names of scenarios that assert what only a single server does, with the reason.
 pub const SINGLE_ONLY: &[(&str, &str)] = &[
-    ("amqp_shovel", "start their own servers"),
-    ("amqp_federation", "start their own servers"),
-    ("bridge_dialling", "start their own servers"),
-    ("networks.Networks", "start their own servers"),
-    ("rocketmq.Migration", "start their own servers"),
-    ("rocketmq.SeveralBrokers", "start their own servers"),
-    ("migration from ActiveMQ", "start their own servers"),
-    ("shovels with OpenWire", "start their own servers"),
-    ("amqp_migration", "starts its own servers"),
+    ("amqp_shovel", OWN_SERVERS),
+    ("amqp_federation", OWN_SERVERS),
+    ("bridge_dialling", OWN_SERVERS),
+    ("networks.Networks", OWN_SERVERS),
+    ("rocketmq.Migration", OWN_SERVERS),
+    ("rocketmq.SeveralBrokers", OWN_SERVERS),
+    ("migration from ActiveMQ", OWN_SERVERS),
+    ("shovels with OpenWire", OWN_SERVERS),
+    ("amqp_migration", OWN_SERVERS),
     ("differential http objects", ONE_NODE),
     ("differential http access", ONE_NODE),
     ("differential http node", ONE_NODE),
@@ -36,12 +36,13 @@ pub const SINGLE_ONLY: &[(&str, &str)] = &[
         "scrape metrics of queues, which only the leader has",
     ),
 ];
+const OWN_SERVERS: &str = "start their own servers";
 const ONE_NODE: &str = "compare nodes, roles or members of queues with those of a single broker";
 
 /// Why a scenario cannot run through a follower.
 fn obstacle(case: &Case) -> Option<&'static str> {
     match (&case.kind, case.setup) {
-        (CaseKind::Guide(_) | CaseKind::Hostile, _) => Some("start their own servers"),
+        (CaseKind::Guide(_) | CaseKind::Hostile, _) => Some(OWN_SERVERS),
         (CaseKind::NeverLose(_) | CaseKind::Full(_), _) => Some("crash or fill the only server"),
         (_, ServerSetup::Pair) => Some("need a standby"),
         (_, ServerSetup::Forgetful) => Some("need the test server, which cannot tell its role"),
@@ -51,6 +52,10 @@ fn obstacle(case: &Case) -> Option<&'static str> {
             found.map(|(_, reason)| *reason)
         }
     }
+}
+
+pub fn starts_own_servers(case: &Case) -> bool {
+    obstacle(case) == Some(OWN_SERVERS)
 }
 
 fn for_single_server() -> impl Iterator<Item = Case> {

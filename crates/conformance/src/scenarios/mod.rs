@@ -11,6 +11,7 @@ mod rocketmq_clients;
 mod stomp;
 #[cfg(test)]
 mod tests;
+mod threaded;
 
 use crate::case::{
     Case, CaseKind, ClientLocation, Program, ProgramLanguage, ScarceResource, ServerSetup, java,
@@ -232,6 +233,7 @@ const LONGEST: &[&str] = &[
 pub fn cases() -> Vec<Case> {
     let mut cases = by_subject();
     cases.extend(follower::cases());
+    cases.extend(threaded::cases());
     cases.sort_by_key(|case| {
         let rank = LONGEST
             .iter()

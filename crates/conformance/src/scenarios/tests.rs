@@ -193,6 +193,12 @@ fn the_lists_for_followers_name_scenarios() {
 }
 
 #[test]
+fn the_list_for_io_threads_names_scenarios() {
+    let quick = threaded::cases().filter(|case| !case.is_long);
+    assert_eq!(quick.count(), threaded::QUICK.len());
+}
+
+#[test]
 fn names_are_unique() {
     let cases = cases();
     let unique: BTreeSet<&String> = cases.iter().map(|case| &case.name).collect();
