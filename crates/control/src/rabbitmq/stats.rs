@@ -30,7 +30,8 @@ fn stats(publish: u64, deliveries: &DeliveryCounters, methods: &DeliveryMethods)
         get_empty: methods.fetched_nothing,
         deliver_get: deliveries.delivered,
         redeliver: deliveries.redelivered,
-        ack: deliveries.acknowledged,
+        // RabbitMQ counts no automatic acknowledgement.
+        ack: (deliveries.acknowledged).saturating_sub(methods.settled + methods.fetched_settled),
         ..MessageStats::default()
     }
 }
