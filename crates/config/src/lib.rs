@@ -391,6 +391,7 @@ impl ServerConfig {
         if let Some(node) = node {
             warnings.extend(node.fill(&mut table, is_image));
         }
+        activemq::network_connectors::check_keys(&table)?;
         let mut config: ServerConfig =
             Value::Table(table)
                 .try_into()

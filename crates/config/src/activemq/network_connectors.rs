@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
 
 use super::network_uri::{MulticastUri, NetworkPeers, NetworkUri};
 use super::virtual_destinations::check_count;
 use super::{ActivemqConfig, ConfigError, NAME_MAX, check_pattern, fits_broker_name};
+use crate::spelling::closest;
 use crate::{BridgesConfig, SecretKey};
 
 const KEY: &str = "activemq.network_connectors";
+const DEFAULT_NAME: &str = "NC";
 const CONNECTORS_MAX: usize = 1_000;
 const LISTED_MAX: usize = 256;
 const PREFETCH_MAX: i32 = 32_767;
@@ -52,7 +55,24 @@ pub struct NetworkConnectorConfig {
 
 impl NetworkConnectorConfig {
     pub fn name(&self) -> &str {
-        self.name.as_deref().unwrap_or("NC")
+        self.name.as_deref().unwrap_or(DEFAULT_NAME)
+    }
+
+    /// As in ActiveMQ, a limit of 0 lets nothing cross the bridge.
+    fn check_hops(&self) -> Result<(), String> {
+        let zero = |key, own: Option<i32>| {
+            let key = if own.is_some() { key } else { "network_ttl" };
+            (own.or(self.network_ttl) == Some(0)).then_some(key)
+        };
+        // Static destinations need no news of consumers.
+        let of_consumers = zero("consumer_ttl", self.consumer_ttl)
+            .filter(|_| self.statically_included_destinations.is_empty());
+        match zero("message_ttl", self.message_ttl).or(of_consumers) {
+            Some(key) => Err(format!(
+                "would forward nothing with a {key} of 0; write 1 for one bridge, or -1 for any number"
+            )),
+            None => Ok(()),
+        }
     }
 
     /// The error is the end of a sentence about the connector.
@@ -89,6 +109,7 @@ impl NetworkConnectorConfig {
                 ));
             }
         }
+        self.check_hops()?;
         for (key, user, password) in [
             ("user_name", &self.user_name, &self.password),
             (
@@ -134,6 +155,67 @@ impl NetworkConnectorConfig {
     }
 }
 
+/// `index` is its place in the list, since several connectors can have the default name.
+fn mistake(index: usize, name: &str, why: &str) -> ConfigError {
+    ConfigError::Value(format!("{KEY}: connector {}, {name:?}, {why}", index + 1))
+}
+
+/// Finds unknown keys and values of the wrong type in the whole configuration. The parser would not name the connector.
+pub(crate) fn check_keys(settings: &Table) -> Result<(), ConfigError> {
+    let Some(listed) = settings
+        .get("activemq")
+        .and_then(|it| it.get("network_connectors"))
+    else {
+        return Ok(());
+    };
+    let no_list = || {
+        ConfigError::Value(format!(
+            "{KEY} must be written as [[{KEY}]], with two brackets, once for each connector"
+        ))
+    };
+    for (index, connector) in listed.as_array().ok_or_else(no_list)?.iter().enumerate() {
+        let name = connector.get("name").and_then(Value::as_str);
+        for (key, value) in connector.as_table().ok_or_else(no_list)? {
+            check_key(key, value)
+                .map_err(|why| mistake(index, name.unwrap_or(DEFAULT_NAME), &why))?;
+        }
+    }
+    Ok(())
+}
+
+/// The error is the end of a sentence about the connector, and quotes no value.
+fn check_key(key: &str, value: &Value) -> Result<(), String> {
+    let fits = |value: &Value| {
+        let alone = Table::from_iter([(key.to_owned(), value.clone())]);
+        alone.try_into::<NetworkConnectorConfig>().is_ok()
+    };
+    if fits(value) {
+        return Ok(());
+    }
+    let kinds = [
+        (Value::from(true), "true or false"),
+        (Value::from(0), "a whole number"),
+        (Value::from(""), "a text in quotes"),
+        (Value::Array(Vec::new()), "a list of texts in quotes"),
+    ];
+    match kinds.iter().find(|(example, _)| fits(example)) {
+        Some((example, _)) if example.is_integer() && value.is_integer() => {
+            Err(format!("has a {key} that is out of range"))
+        }
+        Some((_, kind)) => Err(format!("needs {kind} for {key}")),
+        None => {
+            let all = serde_json::json!(NetworkConnectorConfig::default());
+            let known = all.as_object().into_iter().flat_map(|it| it.keys());
+            let hint =
+                closest(&key.to_lowercase(), known).map(|it| format!("; did you mean \"{it}\"?"));
+            Err(format!(
+                "has the unknown key {key:?}{}",
+                hint.unwrap_or_default()
+            ))
+        }
+    }
+}
+
 pub(crate) fn check(config: &ActivemqConfig, bridges: &BridgesConfig) -> Result<(), ConfigError> {
     if let Some(Err(why)) = config
         .discovery_uri
@@ -145,7 +227,7 @@ pub(crate) fn check(config: &ActivemqConfig, bridges: &BridgesConfig) -> Result<
     let connectors = &config.network_connectors;
     check_count("network_connectors", connectors.len(), CONNECTORS_MAX)?;
     let mut names = BTreeSet::new();
-    for connector in connectors {
+    for (index, connector) in connectors.iter().enumerate() {
         let name = connector.name();
         let fits = |c: char| fits_broker_name(c) || matches!(c, ' ' | '>');
         let checked = if !(1..=64).contains(&name.len()) || !name.chars().all(fits) {
@@ -154,12 +236,11 @@ pub(crate) fn check(config: &ActivemqConfig, bridges: &BridgesConfig) -> Result<
                     .into(),
             )
         } else if !names.insert(name) {
-            Err("has the name of another one".into())
+            Err("has the name of another one; give each its own name".into())
         } else {
             connector.check(bridges)
         };
-        checked
-            .map_err(|why| ConfigError::Value(format!("{KEY}: the connector {name:?} {why}")))?;
+        checked.map_err(|why| mistake(index, name, &why))?;
     }
     Ok(())
 }
@@ -171,6 +252,7 @@ mod tests {
     use crate::ServerConfig;
 
     const STATIC: &str = "[[activemq.network_connectors]]\nuri = 'static:(tcp://a:1)'\n";
+    const ALWAYS: &str = "statically_included_destinations = ['queue://a']\n";
 
     fn parse(text: &str) -> Result<ServerConfig, String> {
         ServerConfig::parse(Path::new("troika.toml"), text, [], []).map_err(|it| it.to_string())
@@ -192,15 +274,48 @@ mod tests {
     fn mistakes_are_named() {
         let multicast = "[[activemq.network_connectors]]\nuri = 'multicast://default'";
         parse(&format!("bridges.allow = '10.0.0.0/8'\n{multicast}")).unwrap();
+        parse(&format!("{STATIC}{ALWAYS}consumer_ttl = 0")).unwrap();
         for (text, expected) in [
             (multicast.to_owned(), "needs bridges.allow"),
             ("[[activemq.network_connectors]]".into(), "invalid uri"),
-            (STATIC.repeat(2), "\"NC\" has the name of another"),
+            (
+                STATIC.repeat(2),
+                "connector 2, \"NC\", has the name of another",
+            ),
             (format!("{STATIC}name = ''"), "needs a name"),
             (format!("{STATIC}network_ttl = -2"), "network_ttl from -1"),
             (format!("{STATIC}prefetch_size = 0"), "prefetch_size from 1"),
             (format!("{STATIC}password = 'sesame'"), "no user_name"),
-            (format!("{STATIC}pasword = 'sesame'"), "pasword"),
+            (
+                format!("{STATIC}network_ttl = 0"),
+                "nothing with a network_ttl of 0",
+            ),
+            (
+                format!("{STATIC}consumer_ttl = 0"),
+                "nothing with a consumer_ttl of 0",
+            ),
+            (
+                format!("{STATIC}{ALWAYS}message_ttl = 0"),
+                "nothing with a message_ttl of 0",
+            ),
+            (
+                format!("{STATIC}{STATIC}name = 'b'\npasword = 'sesame'"),
+                "connector 2, \"b\", has the unknown key \"pasword\"; did you mean \"password\"?",
+            ),
+            (format!("{STATIC}networkTTL = 2"), "mean \"network_ttl\"?"),
+            (
+                format!("{STATIC}duplex = 'sesame'"),
+                "connector 1, \"NC\", needs true or false for duplex",
+            ),
+            (
+                format!("{STATIC}password = ['sesame']"),
+                "a text in quotes for password",
+            ),
+            (
+                format!("{STATIC}replay_delay = -1"),
+                "replay_delay that is out of range",
+            ),
+            ("[activemq.network_connectors]".into(), "with two brackets"),
             (
                 format!("{STATIC}excluded_destinations = ['a']"),
                 "write queue://a",

@@ -6,7 +6,9 @@ use broker::id::NamespaceId;
 use broker::topology::{
     ComponentChange, ComponentParameter, Topology, TopologyChange, TopologyScope,
 };
-use gateway::bridges::{BridgeNeeds, LinkId, LinkOrder, OrderOutcome, PAUSED_NETWORKS};
+use gateway::bridges::{
+    BridgeNeeds, LinkId, LinkOrder, OrderOutcome, PAUSED_NETWORKS, is_network_paused,
+};
 use serde_json::Value;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
@@ -70,7 +72,9 @@ pub(crate) fn change(
     match &change.action {
         BridgeAction::Set(value) => return bridge.set(&value.0).map(Vec::from_iter),
         BridgeAction::Delete | BridgeAction::ForceDelete => bridge.delete(),
-        BridgeAction::Pause | BridgeAction::Resume => bridge.pause_or_resume(),
+        BridgeAction::Pause | BridgeAction::Resume => {
+            return bridge.pause_or_resume().map(Vec::from_iter);
+        }
         BridgeAction::Restart(link) => bridge.order(LinkOrder::Restart, link.as_deref()),
         BridgeAction::Skip => bridge.order(LinkOrder::Skip, None),
     }?;
@@ -91,6 +95,20 @@ struct FoundBridge<'a> {
     /// `None` for a network.
     definition: Option<&'a ComponentParameter>,
     links: Vec<LinkId>,
+    /// How many of them a peer has dialled.
+    accepted: usize,
+}
+
+impl FoundBridge<'_> {
+    /// Fails for a network that has no connector here.
+    fn check_own(&self, name: &str) -> Result<(), ControlError> {
+        if self.accepted == 0 || self.accepted < self.links.len() {
+            return Ok(());
+        }
+        Err(ControlError::Refused(format!(
+            "\"{name}\" is a connector of another broker, which has dialled this one: pause, resume or remove it there"
+        )))
+    }
 }
 
 impl<'a> NamedBridge<'a> {
@@ -146,6 +164,7 @@ impl<'a> NamedBridge<'a> {
             let links = links
                 .iter()
                 .filter(|it| status::bridge_kind(it.id.kind) == kind);
+            let accepted = links.clone().filter(|link| link.is_accepted).count();
             let links: Vec<_> = links.map(|link| link.id.clone()).collect();
             let exists = definition.is_some() || (kind == BridgeKind::Network && !links.is_empty());
             let definition = definition.map(|definition| &**definition);
@@ -153,6 +172,7 @@ impl<'a> NamedBridge<'a> {
                 kind,
                 definition,
                 links,
+                accepted,
             })
         });
         let noun = wanted.map_or("bridge", BridgeKind::name);
@@ -172,7 +192,9 @@ impl<'a> NamedBridge<'a> {
     }
 
     fn delete(&self) -> Result<(), ControlError> {
-        let Some(definition) = self.find()?.definition else {
+        let found = self.find()?;
+        found.check_own(&self.change.name)?;
+        let Some(definition) = found.definition else {
             let text = "a network connector is a setting: remove it there, or pause it";
             return Err(ControlError::Refused(text.to_owned()));
         };
@@ -191,10 +213,15 @@ impl<'a> NamedBridge<'a> {
         )
     }
 
-    fn pause_or_resume(&self) -> Result<(), ControlError> {
+    /// Returns a warning.
+    fn pause_or_resume(&self) -> Result<Option<String>, ControlError> {
         let paused = self.change.action == BridgeAction::Pause;
         let (found, name) = (self.find()?, &*self.change.name);
         let Some(definition) = found.definition else {
+            // A connector that was removed from the settings may still be paused.
+            if paused || !is_network_paused(self.topology, name) {
+                found.check_own(name)?;
+            }
             let change = match paused {
                 true => ComponentChange::Set(ComponentParameter::new(PAUSED_NETWORKS, name, "")),
                 false => ComponentChange::Delete {
@@ -202,7 +229,11 @@ impl<'a> NamedBridge<'a> {
                     name: name.into(),
                 },
             };
-            return self.log(NamespaceId::DEFAULT, change);
+            self.log(NamespaceId::DEFAULT, change)?;
+            let text = format!(
+                "another broker has dialled this one with its own connector \"{name}\", which goes on"
+            );
+            return Ok((paused && found.accepted > 0).then_some(text));
         };
         if found.kind == BridgeKind::FederationUpstreamSet {
             let text = "a set has no links of its own: pause or resume its upstreams";
@@ -220,7 +251,8 @@ impl<'a> NamedBridge<'a> {
                 name,
                 paused,
             },
-        )
+        )?;
+        Ok(None)
     }
 
     fn order(&self, order: LinkOrder, link: Option<&str>) -> Result<(), ControlError> {

@@ -97,6 +97,8 @@ pub struct LinkCounters {
 #[derive(Clone, Debug)]
 pub struct LinkStatus {
     pub id: LinkId,
+    /// The peer has dialled it, and has its definition.
+    pub is_accepted: bool,
     pub state: LinkState,
     /// When the state began.
     pub since: Millis,
@@ -123,6 +125,7 @@ impl LinkStatus {
     pub fn new(id: LinkId, state: LinkState, since: Millis) -> LinkStatus {
         LinkStatus {
             id,
+            is_accepted: false,
             state,
             since,
             reason: None,

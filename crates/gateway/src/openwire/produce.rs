@@ -154,6 +154,9 @@ impl OpenwireConnection {
             }
         }
         self.acknowledge_window(message, scope);
+        if self.network.is_some() {
+            self.count_unconfirmed(message, scope);
+        }
         Ok(CommandProgress::Done)
     }
 

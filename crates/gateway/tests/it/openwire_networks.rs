@@ -65,6 +65,28 @@ fn a_queue_is_forwarded_only_while_the_peer_consumes_it() {
 }
 
 #[test]
+fn both_ends_of_a_duplex_bridge_count_both_directions() {
+    let mut network = pair(duplex());
+    for (from, to, destination, texts) in [(A, B, queue("q"), "1 2 3"), (B, A, topic("t"), "4 5")] {
+        let mut consumer = network.consumer(to, destination.clone());
+        network.send(from, &destination, texts);
+        assert_eq!(network.take(&mut consumer), texts);
+    }
+    for (at, is_accepted) in [(A, false), (B, true)] {
+        let link = network.link(at);
+        // The body of a text begins with four bytes for its length.
+        assert_eq!(
+            (link.counters.forwarded, link.counters.forwarded_bytes),
+            (5, 25)
+        );
+        assert_eq!(
+            (link.is_accepted, link.source.uri.is_some()),
+            (is_accepted, is_accepted)
+        );
+    }
+}
+
+#[test]
 fn lists_choose_the_destinations() {
     let mut network = pair(BridgeOptions {
         dynamically_included: vec![queue("in.>"), topic("in.>")],

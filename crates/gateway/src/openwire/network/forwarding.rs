@@ -68,7 +68,9 @@ struct Unconfirmed {
     /// Deliveries of the same message for other subscriptions.
     copies: Vec<Delivery>,
     is_temporary: bool,
+    /// Of its record.
     bytes: usize,
+    body_bytes: usize,
     sent: Millis,
 }
 
@@ -274,7 +276,7 @@ impl Forwarder {
             }
             return Ok(());
         }
-        let command = self.next_command();
+        let (command, body_bytes) = (self.next_command(), super::body_bytes(&message));
         message.base = BaseCommand::request(command);
         conn.keep_alive.count_output(scope.cx.now);
         if let Err(error) = conn
@@ -296,6 +298,7 @@ impl Forwarder {
                 copies: Vec::new(),
                 is_temporary,
                 bytes,
+                body_bytes,
                 sent,
             },
         );
@@ -441,16 +444,17 @@ impl Forwarder {
             let forwarded = Arc::make_mut(&mut scope.shared.networks.forwarded);
             *forwarded.entry(sent.delivery.queue).or_default() += 1;
         }
-        if let Some(link) = scope.shared.networks.link(sent.delivery.session) {
-            link.status.counters.forwarded += 1;
-            link.status.counters.forwarded_bytes += sent.bytes as u64;
-            if link
-                .refused
-                .take_if(|it| *it == sent.delivery.message)
-                .is_some()
-            {
-                link.status.refused_message = None;
-            }
+        let (
+            networks,
+            Delivery {
+                session, message, ..
+            },
+        ) = (&mut scope.shared.networks, sent.delivery);
+        networks.count_forwarded(session, sent.body_bytes);
+        if let Some(link) = networks.link(session)
+            && link.refused.take_if(|it| *it == message).is_some()
+        {
+            link.status.refused_message = None;
         }
     }
 

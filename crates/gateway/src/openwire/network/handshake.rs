@@ -100,11 +100,14 @@ impl OpenwireConnection {
     /// An accepted peer is registered.
     pub fn peer_registered(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         let Some(peer) = &self.network else { return };
-        let link = format!("from {} at {}", peer.name, self.client.peer().remote);
-        scope
-            .shared
-            .networks
-            .accept(self.session, (&quoted(&peer.options.name), &link), scope.cx);
+        let remote = self.client.peer().remote;
+        let link = format!("from {} at {remote}", peer.name);
+        scope.shared.networks.accept(
+            self.session,
+            (&quoted(&peer.options.name), &link),
+            remote,
+            scope.cx,
+        );
         if peer.is_duplex {
             scope.cx.connections.set_duplex(self.session);
         }

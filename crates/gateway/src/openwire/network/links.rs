@@ -1,6 +1,7 @@
 //! The links of all connectors and accepted peers: when they are dialled, and why they have failed.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use broker::id::{MessageRef, Millis, NamespaceId, QueueId, SessionId};
@@ -237,6 +238,14 @@ impl Networks {
         (link.session == Some(session)).then_some(link)
     }
 
+    /// In either direction.
+    pub(super) fn count_forwarded(&mut self, session: SessionId, body_bytes: usize) {
+        if let Some(link) = self.link(session) {
+            link.status.counters.forwarded += 1;
+            link.status.counters.forwarded_bytes += body_bytes as u64;
+        }
+    }
+
     pub(super) fn bridge_sessions(&self) -> Vec<SessionId> {
         self.sessions.keys().copied().collect()
     }
@@ -266,12 +275,14 @@ impl Networks {
         &mut self,
         session: SessionId,
         (bridge, name): (&str, &str),
+        peer: SocketAddr,
         cx: &Context<'_>,
     ) {
         let id = link_id(bridge, name, cx.names.namespace());
         let mut link = NetworkLink::new(id.clone(), None, cx.now);
         std::mem::swap(&mut link.status.source, &mut link.status.target);
-        link.session = Some(session);
+        link.status.source.uri = BridgeUri::parse(&format!("tcp://{peer}")).ok();
+        (link.session, link.status.is_accepted) = (Some(session), true);
         self.links.insert(id.clone(), link);
         self.sessions.insert(session, id);
     }

@@ -42,7 +42,7 @@ use std::sync::Arc;
 
 use broker::bookmark::BookmarkOwner;
 use broker::deduplication_key::DeduplicationKey;
-use openwire::{BrokerId, JavaString};
+use openwire::{BrokerId, JavaString, Message};
 
 use super::connection::{OpenwireConnection, OpenwireScope};
 use crate::frontend::CloseMode;
@@ -67,8 +67,8 @@ pub(super) struct NetworkPeer {
     /// The next ConnectionInfo is executed already.
     has_logged_in_early: bool,
     options: Arc<BridgeOptions>,
-    /// The keys of received messages that are not answered yet, by command id.
-    unanswered: BTreeMap<i32, DeduplicationKey>,
+    /// Key and body size of the received messages that are not answered yet, by command id.
+    unanswered: BTreeMap<i32, (DeduplicationKey, usize)>,
     /// Who sends the received messages; `None` if none are received.
     sender: Option<BookmarkOwner>,
     /// The keys that were in the log when the bridge started, sorted.
@@ -114,6 +114,10 @@ impl OpenwireConnection {
             self.close_connection(CloseMode::AfterFlush, scope);
         }
     }
+}
+
+fn body_bytes(message: &Message<'_>) -> usize {
+    message.content.as_ref().map_or(0, |it| it.len())
 }
 
 /// A text of a peer, for one line of a status or log.

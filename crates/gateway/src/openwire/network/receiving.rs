@@ -9,6 +9,7 @@ use broker::deduplication_key::DeduplicationKey;
 use broker::topology::{ComponentChange, ComponentParameter, TopologyChange};
 use openwire::{Message, MessageDispatch, OpenwireCommand};
 
+use super::body_bytes;
 use super::recent_keys::key_of;
 use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
 use crate::openwire::token::OpenwireToken;
@@ -98,7 +99,8 @@ impl OpenwireConnection {
             return true;
         }
         if peer.unanswered.len() < UNANSWERED_MAX {
-            peer.unanswered.insert(message.base.command_id, key);
+            peer.unanswered
+                .insert(message.base.command_id, (key, body_bytes(message)));
         }
         false
     }
@@ -111,7 +113,7 @@ impl OpenwireConnection {
             .destination
             .as_ref()
             .filter(|it| !it.kind.is_temporary())?;
-        let key = peer
+        let (key, _) = peer
             .unanswered
             .get(&message.base.command_id)
             .filter(|_| message.base.response_required)?;
@@ -124,7 +126,7 @@ impl OpenwireConnection {
 
     /// A command of the peer has succeeded.
     pub fn remember_stored(&mut self, command: i32, scope: &mut OpenwireScope<'_, '_>) {
-        let Some(key) = self.forget_unanswered(command) else {
+        let Some((key, bytes)) = self.forget_unanswered(command) else {
             return;
         };
         let networks = &mut scope.shared.networks;
@@ -133,12 +135,18 @@ impl OpenwireConnection {
                 .received_from(&sender.name, scope.cx.now)
                 .insert(key, command);
         }
-        if let Some(link) = networks.link(self.session) {
-            link.status.counters.forwarded += 1;
+        networks.count_forwarded(self.session, bytes);
+    }
+
+    /// Counts a received message that [`Self::remember_stored`] never sees, since the peer wants no Response.
+    pub fn count_unconfirmed(&self, message: &Message<'_>, scope: &mut OpenwireScope<'_, '_>) {
+        if !message.base.response_required {
+            let networks = &mut scope.shared.networks;
+            networks.count_forwarded(self.session, body_bytes(message));
         }
     }
 
-    pub fn forget_unanswered(&mut self, command: i32) -> Option<DeduplicationKey> {
+    pub fn forget_unanswered(&mut self, command: i32) -> Option<(DeduplicationKey, usize)> {
         self.network.as_mut()?.unanswered.remove(&command)
     }
 

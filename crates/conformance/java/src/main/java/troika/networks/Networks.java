@@ -443,6 +443,7 @@ public final class Networks {
       traffic.awaitBridge(a, b);
       s.check(a.ask("explain", "queue://held").contains("forwards messages to broker one-b"), "explain names the peer");
       s.check(a.ask("bridge", "list").contains("running"), "the connector runs");
+      s.check(!b.isTroika || b.tryToAsk("bridge", "pause", "NC").contains("has dialled this one"), "a pause there");
       a.ask("bridge", "pause", "NC");
       s.await("the connector is paused", 30, () -> !a.ask("explain", "queue://held").contains("one-b"));
       send(from, queue, "waits");
