@@ -83,7 +83,11 @@ def refusals(s, here, peer):
     refused(here, "no administrator", "start", url(peer))
     for broker in (here, peer):
         broker.put(f"users/{USER}", password=PASSWORD, tags="administrator")
-    refused(here, "password is wrong", "start", url(peer, f"{USER}:{PASSWORD}x"))
+    refused(here, "TROIKA_SOURCE_PASSWORD", "start", url(peer, f"{USER}:{PASSWORD}x"))
+    refused(here, "usually 15672", "start", f"http://{USER}@127.0.0.1:{peer.amqp}", code=3)
+    refused(here, "must name the HTTP API", "start", peer.uri(), code=2)
+    refused(here, "lacks its scheme", "start", url(peer).removeprefix("http://"), code=2)
+    refused(here, "name of an administrator", "start", f"http://127.0.0.1:{peer.management}", code=2)
     refused(here, "is this broker", "start", url(here), "--from", f"amqp://127.0.0.1:{peer.amqp}")
     refused(here, "port of this broker", "start", url(peer), "--from", f"amqp://localhost:{here.amqp}")
     refused(here, "without user", "start", url(peer), "--from", peer.uri(), code=2)
@@ -227,6 +231,39 @@ def missing(s, here, peer):
     s.ok("a cutover notices new queues, a full queue and missing messages")
 
 
+def other_consumers(s, here, peer):
+    queues = ["rival.kept", "rival.purged"]
+    with peer.channel() as channel:
+        channel.basic_qos(prefetch_count=1)
+        for queue in queues:
+            peer.declare(queue)
+            peer.publish(queue, numbers(10))
+            channel.basic_consume(queue, lambda *_: None, consumer_tag=queue)
+
+        def counters(queue):
+            found = peer.http("GET", f"queues/%2F/{queue}")[1]
+            stats = found.get("message_stats", {})
+            return [found.get("consumers"), found.get("messages"), *map(stats.get, ["publish", "ack", "get_no_ack"])]
+
+        s.until("the samples", 60, lambda: all(counters(queue)[:3] == [1, 10, 10] for queue in queues))
+        start = ["start", url(peer), "--only", "^rival", "--from"]
+        refused(here, "do not move yet", *start, f"amqp://127.0.0.1:{peer.management}")
+    for queue in queues:
+        peer.expect(queue, 10)
+        peer.take(queue, 2)
+        with peer.channel() as channel:
+            channel.basic_get(queue, auto_ack=True)
+    peer.ctl("purge_queue", "rival.purged")
+    wanted = [0, 0, 10, 2, 1]
+    s.until("automatic acks are no acks", 60, lambda: counters("rival.purged") == wanted, lambda: counters(queues[1]))
+    migrate(here, *start, f"amqp://127.0.0.1:{peer.amqp}")
+    refused(here, "did not arrive", *cutover(peer))
+    checked = by_name(migrate(here, *cutover(peer, "--force", "--json")))
+    found = [(checked[queue]["moved"], checked[queue]["check"], checked[queue]["difference"]) for queue in queues]
+    s.equal([(7, "consumed", 3), (0, "missing", 7)], found, "the checks")
+    s.ok("a cutover tells purged messages from those of the source's own consumers")
+
+
 def aborts(s, here, peer):
     peer.declare("undecided")
     for words, lengths in [([], (10, 0)), (["--back"], (0, 20))]:
@@ -342,4 +379,4 @@ def mirror_aborts(s, here, peer):
     s.ok("an abort removes the added queue or names it, and a copy becomes no dead letter")
 
 
-run(with_brokers(refusals, takeover, missing, aborts, mirror_under_load, mirror_aborts))
+run(with_brokers(refusals, takeover, missing, other_consumers, aborts, mirror_under_load, mirror_aborts))

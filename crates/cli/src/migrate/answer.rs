@@ -6,7 +6,28 @@ use serde::de::DeserializeOwned;
 use ureq::Body;
 use ureq::http::Response;
 
+use crate::failure::CommandFailure;
+
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
+
+/// `advice` says where the API usually is.
+pub(super) fn unanswered(
+    api: &str,
+    url: &str,
+    error: &ureq::Error,
+    advice: &str,
+) -> CommandFailure {
+    let reason = error.to_string();
+    // The error of TLS can be wrapped in one of I/O.
+    let advice = match reason.contains("certificate") {
+        true => "give the host name of its certificate, and its authority with --source-ca",
+        false => advice,
+    };
+    CommandFailure {
+        text: format!("no {api} answers at {url}: {reason}\n{advice}"),
+        exit_code: CommandFailure::UNREACHABLE,
+    }
+}
 
 pub(super) fn read_json<T: DeserializeOwned>(response: Response<Body>) -> serde_json::Result<T> {
     let body = response.into_body().into_with_config();

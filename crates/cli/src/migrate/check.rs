@@ -1,6 +1,7 @@
 //! Whether the move of a queue is done, and whether the counts of both brokers agree.
 //!
-//! The source does not count by consumer. So the counts are compared only if it had no consumer at the start.
+//! The source does not count by consumer. If it had consumers at the start, fewer messages may arrive than it has
+//! counted. Each product then tells from its counters whether messages have left without a consumer.
 
 use api::bridge::BridgeState;
 use serde::Serialize;
@@ -29,7 +30,9 @@ pub(super) enum CountCheck {
     Equal,
     /// Duplicates, or messages that the source has not counted.
     Surplus(u64),
-    /// The source had consumers of its own, and this many more messages than were moved.
+    /// The source's own consumers have taken this many.
+    Consumed(u64),
+    /// The same, but the counters do not tell whether some of these were lost.
     Shared(u64),
     Missing(u64),
 }
@@ -52,10 +55,21 @@ impl CountCheck {
         }
     }
 
+    /// `losses` have left the source without a consumer; `None` if that is unknown.
+    pub fn with_losses(self, losses: Option<u64>) -> CountCheck {
+        match (self, losses) {
+            (CountCheck::Missing(fewer), Some(lost)) => CountCheck::Missing(fewer.max(lost)),
+            (_, Some(lost @ 1..)) => CountCheck::Missing(lost),
+            (CountCheck::Shared(fewer), Some(0)) => CountCheck::Consumed(fewer),
+            (check, Some(0) | None) => check,
+        }
+    }
+
     pub fn text(self) -> String {
         match self {
             CountCheck::Equal => "equal".to_owned(),
             CountCheck::Surplus(more) => format!("{more} more than the source has counted"),
+            CountCheck::Consumed(others) => format!("{others} consumed at the source"),
             CountCheck::Shared(fewer) => {
                 format!("{fewer} fewer, not verified: the source had other consumers")
             }
@@ -86,6 +100,7 @@ mod tests {
                 published: 100,
                 acknowledged: 90,
                 consumers,
+                ..MoveBaseline::default()
             };
             let source = SourceGauge {
                 published,

@@ -99,7 +99,7 @@ pub(super) fn cutover(options: &CutoverOptions) -> Result<(), CommandFailure> {
     let mut checks = checked.iter().map(|it| it.check);
     if !options.force && checks.any(|it| matches!(it, CountCheck::Missing(_))) {
         let text = "the source has counted messages that did not arrive: they may have expired, or were \
-                    purged or consumed there. The migration goes on; --force ends it";
+                    purged, rejected or consumed there. The migration goes on; --force ends it";
         return Err(text.to_owned().into());
     }
     let paused = migration.pause(server)?;

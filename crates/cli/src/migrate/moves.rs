@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::POLL;
+use super::activemq::DequeueCounters;
 use super::source::{MoveName, SourceGauge};
 use super::url::encoded;
 use crate::ServerOptions;
@@ -26,15 +27,23 @@ pub(super) struct MoveBaseline {
     pub published: u64,
     pub acknowledged: u64,
     pub consumers: u64,
+    /// By so many messages the numbers can disagree, because they are samples of different moments.
+    #[serde(default)]
+    pub drift: u64,
+    pub dequeues: Option<DequeueCounters>,
 }
 
 impl MoveBaseline {
-    pub fn of(gauge: &SourceGauge) -> MoveBaseline {
+    /// `lag_s`: how old a sample can be.
+    pub fn of(gauge: &SourceGauge, lag_s: u64) -> MoveBaseline {
+        let per_s = gauge.published_per_s.max(gauge.acknowledged_per_s);
         MoveBaseline {
             backlog: gauge.backlog.unwrap_or(0),
             published: gauge.published,
             acknowledged: gauge.acknowledged,
             consumers: gauge.consumers,
+            drift: (per_s * lag_s as f64).ceil() as u64,
+            dequeues: gauge.dequeues,
         }
     }
 }

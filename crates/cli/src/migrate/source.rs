@@ -9,7 +9,7 @@ use api::definitions::DefinitionNote;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::activemq::ActivemqSource;
+use super::activemq::{ActivemqSource, DequeueCounters};
 use super::check::CountCheck;
 use super::moves::{Migration, QueueMove};
 use super::rabbitmq::RabbitmqSource;
@@ -30,6 +30,9 @@ pub(super) fn open(access: SourceAccess) -> Result<Box<dyn MigrationSource>, Com
         "http" | "https" => Ok(Box::new(RabbitmqSource::new(access)?)),
         "activemq" | "activemqs" => Ok(Box::new(ActivemqSource::new(access)?)),
         "rocketmq" | "rocketmqs" => Ok(Box::new(RocketmqMigration::new(access)?)),
+        "amqp" | "amqps" | "tcp" | "ssl" => Err(usage(format!(
+            "the URL must name the HTTP API, not the port for messages: {URL_FORM}"
+        ))),
         _ => Err(usage(URL_FORM.to_owned())),
     }
 }
@@ -165,8 +168,11 @@ pub(super) struct SourceGauge {
     pub consumers: u64,
     /// This counter and the next may begin anew when the source restarts.
     pub published: u64,
+    /// By all consumers, also automatically.
     pub acknowledged: u64,
     pub published_per_s: f64,
+    pub acknowledged_per_s: f64,
+    pub dequeues: Option<DequeueCounters>,
     /// Whether a `start` would move it. A cutover insists on such a queue.
     pub is_movable: bool,
 }

@@ -138,7 +138,7 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
     source.prepare(&survey, server)?;
     let shovels = planned
         .iter()
-        .filter_map(|it| shovel(it, &url, earlier.as_ref(), options));
+        .filter_map(|it| shovel(it, &url, earlier.as_ref(), options, source.lag_s()));
     let shovels = Vec::from_iter(shovels);
     let moving = shovels.len() as u64;
     if moving > 0 {
@@ -232,6 +232,7 @@ fn shovel(
     url: &SourceUrl,
     earlier: Option<&Migration>,
     options: &StartOptions,
+    lag_s: u64,
 ) -> Option<Value> {
     let PlannedQueue {
         queue, surveyed, ..
@@ -252,7 +253,7 @@ fn shovel(
                 name: queue.name.clone(),
                 only: options.only.clone(),
                 is_mirror: options.mirror,
-                baseline: MoveBaseline::of(&surveyed.gauge),
+                baseline: MoveBaseline::of(&surveyed.gauge, lag_s),
                 detail: surveyed.detail.clone(),
             };
             (moves::shovel_name(&queue.name), record)

@@ -14,6 +14,11 @@ use crate::remote::usage;
 
 const PASSWORD_VARIABLE: &str = "TROIKA_SOURCE_PASSWORD";
 
+/// What to do if the source refuses the login.
+pub(super) fn login_advice(user: &str) -> String {
+    format!("give {user} in the URL, and its password there or in {PASSWORD_VARIABLE}")
+}
+
 pub(super) fn encoded(text: &str) -> String {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
     utf8_percent_encode(text, RESERVED).to_string()
@@ -57,7 +62,8 @@ impl SourceAccess {
     /// No error quotes the text, which may contain a password.
     pub fn parse(text: &str, ca: Option<&Path>) -> Result<SourceAccess, CommandFailure> {
         let wrong = || usage(URL_FORM.to_owned());
-        let (scheme, rest) = text.split_once("://").ok_or_else(wrong)?;
+        let no_scheme = || usage(format!("the URL lacks its scheme: {URL_FORM}"));
+        let (scheme, rest) = text.split_once("://").ok_or_else(no_scheme)?;
         let (login, location) = rest.rsplit_once('@').unwrap_or(("", rest));
         let (user, password) = match login.split_once(':') {
             Some((user, password)) => (user, Some(password)),
@@ -147,7 +153,11 @@ mod tests {
             "http://a:secret@h h",
         ] {
             let failure = SourceAccess::parse(text, None).err();
-            assert_eq!(failure.unwrap().text, URL_FORM, "{text}");
+            let said = failure.unwrap().text;
+            assert!(
+                said.ends_with(URL_FORM) && !said.contains("secret"),
+                "{said}"
+            );
         }
     }
 }

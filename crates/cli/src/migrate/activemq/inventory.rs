@@ -7,8 +7,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::jolokia::{JolokiaClient, MbeanReference};
+use super::losses::DequeueCounters;
 use crate::failure::CommandFailure;
 use crate::migrate::mirror;
+use crate::migrate::moves::short_hash;
 use crate::migrate::source::SourceGauge;
 
 const BROKERS: &str = "org.apache.activemq:type=Broker,brokerName=*";
@@ -40,6 +42,9 @@ struct QueueAttributes {
     consumer_count: i64,
     enqueue_count: i64,
     dequeue_count: i64,
+    expired_count: i64,
+    dispatch_count: i64,
+    in_flight_count: i64,
     /// Older versions lack it.
     #[serde(default)]
     store_message_size: Value,
@@ -116,6 +121,9 @@ impl BrokerInventory {
             "ConsumerCount",
             "EnqueueCount",
             "DequeueCount",
+            "ExpiredCount",
+            "DispatchCount",
+            "InFlightCount",
         ];
         let of_subscriptions = [
             "ClientId",
@@ -135,7 +143,9 @@ impl BrokerInventory {
         let of_queues: &[&str] = if with_bytes { &[] } else { &of_queues };
         let queues = api.read(&names(&self.queues), of_queues)?;
         let subscriptions = subscriptions.into_iter().map(|it| self.subscription(it));
-        let all = queues.into_iter().map(queue).chain(subscriptions);
+        let epoch = short_hash(&self.broker_id) as u32;
+        let queues = queues.into_iter().map(|it| queue(it, epoch));
+        let all = queues.chain(subscriptions);
         let checked = all.map(|(name, mut it)| {
             if name.len() > NAME_BYTES_MAX {
                 it.reason_to_leave = Some("its name here would exceed 255 bytes");
@@ -204,7 +214,7 @@ pub(super) fn is_pattern(name: &str) -> bool {
     name.split('.').any(|word| word == "*" || word == ">") || name.contains([',', '?'])
 }
 
-fn queue(it: QueueAttributes) -> (String, HeldDestination) {
+fn queue(it: QueueAttributes, epoch: u32) -> (String, HeldDestination) {
     let reason_to_leave = if is_pattern(&it.name) {
         Some("a consumer of this name would get the messages of other queues")
     } else if it.name.starts_with("amq.") {
@@ -212,6 +222,7 @@ fn queue(it: QueueAttributes) -> (String, HeldDestination) {
     } else {
         None
     };
+    let in_flight = positive(it.in_flight_count.min(it.queue_size));
     let held = HeldDestination {
         gauge: SourceGauge {
             backlog: Some(positive(it.queue_size)),
@@ -219,6 +230,11 @@ fn queue(it: QueueAttributes) -> (String, HeldDestination) {
             consumers: positive(it.consumer_count),
             published: positive(it.enqueue_count),
             acknowledged: positive(it.dequeue_count),
+            dequeues: Some(DequeueCounters {
+                epoch,
+                expired: positive(it.expired_count),
+                delivered: positive(it.dispatch_count).saturating_sub(in_flight),
+            }),
             ..SourceGauge::default()
         },
         topic: None,

@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 use ureq::Agent;
 
 use crate::failure::CommandFailure;
-use crate::migrate::answer::read_json;
-use crate::migrate::url::SourceAccess;
+use crate::migrate::answer::{read_json, unanswered};
+use crate::migrate::source::URL_FORM;
+use crate::migrate::url::{SourceAccess, login_advice};
 use crate::output::shown_text;
 use crate::remote::{basic_authorization, http_agent};
 
@@ -15,6 +16,8 @@ const DEFAULT_PORT: u16 = 8161;
 const DEFAULT_PATH: &str = "api/jolokia";
 const READS_PER_REQUEST: usize = 200;
 const NO_JOLOKIA: &str = "this is not ActiveMQ's Jolokia API";
+const PORT_ADVICE: &str = "give the port of the web console, not that of OpenWire: usually 8161. By default it \
+                           listens only on localhost, so run this command on ActiveMQ's machine";
 
 #[derive(Deserialize)]
 struct JolokiaAnswer {
@@ -125,17 +128,18 @@ impl JolokiaClient {
             request = request.header("authorization", authorization);
         }
         let response = request.send(json!(requests).to_string());
-        let response = response.map_err(|error| CommandFailure {
-            text: format!("{} does not answer: {error}", self.endpoint),
-            exit_code: CommandFailure::UNREACHABLE,
-        })?;
+        let response =
+            response.map_err(|error| unanswered("Jolokia", &self.endpoint, &error, PORT_ADVICE))?;
         let reason = match response.status().as_u16() {
             200 => match read_json(response) {
                 Ok(answer) => return Ok(answer),
                 Err(error) => format!("Jolokia's answer cannot be read: {error}"),
             },
-            401 | 403 => "the password is wrong, or the user may not use Jolokia".to_owned(),
-            404 | 405 => NO_JOLOKIA.to_owned(),
+            401 | 403 => format!(
+                "the password is wrong, or the user may not use Jolokia; {}",
+                login_advice("a user of the web console")
+            ),
+            404 | 405 => format!("{NO_JOLOKIA}; {URL_FORM}"),
             status => format!("Jolokia has answered with status {status}"),
         };
         Err(self.failure(&reason))

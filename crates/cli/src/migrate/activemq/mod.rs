@@ -4,12 +4,13 @@
 //! `activemq.xml`.
 //!
 //! - `jolokia`: the HTTP API. `inventory`: what the broker holds. `place`: the OpenWire port.
-//! - `topics`: what a mirror copies.
+//! - `topics`: what a mirror copies. `losses`: what the counters say about messages that no consumer has got.
 //!
 //! Caveat: a queue or subscription without an MBean is not seen.
 
 mod inventory;
 mod jolokia;
+mod losses;
 mod place;
 mod topics;
 
@@ -33,6 +34,7 @@ use crate::failure::CommandFailure;
 use crate::output::count;
 use inventory::{BrokerInventory, HeldDestination, subscription_queue};
 use jolokia::JolokiaClient;
+pub(super) use losses::DequeueCounters;
 use place::OpenwirePlace;
 
 /// The counters are current. A producer must merely have paused for this long.
@@ -105,8 +107,11 @@ impl MigrationSource for ActivemqSource {
             survey.remarks.push(topics::NOT_COPIED.to_owned());
             return Ok(survey);
         }
+        // Attributes are read one by one. A delivery between two of them must not look like a purge later.
+        let before = broker.destinations(&self.api, false)?;
         let held = broker.destinations(&self.api, true)?;
-        let moves = held.into_iter().map(|(name, it)| {
+        let moves = held.into_iter().map(|(name, mut it)| {
+            it.gauge.dequeues = before.get(&name).and_then(|it| it.gauge.dequeues);
             let vhost = vhost.clone();
             let name = MoveName { vhost, name };
             let surveyed = SurveyedMove {
@@ -179,7 +184,8 @@ impl MigrationSource for ActivemqSource {
         if it.record.detail["has_selector"] == true {
             baseline.backlog = 0;
         }
-        CountCheck::of(it.moved, baseline, gauge)
+        let losses = gauge.and_then(|now| losses::losses(it.moved, baseline, now));
+        CountCheck::of(it.moved, baseline, gauge).with_losses(losses)
     }
 
     fn hand_over(&self, _: &Migration, _: &ServerOptions) -> Result<(), CommandFailure> {

@@ -9,13 +9,15 @@ use ureq::http::{Method, Request, Response};
 use ureq::{Agent, Body};
 
 use crate::failure::CommandFailure;
-use crate::migrate::answer::read_json;
-use crate::migrate::source::MoveName;
-use crate::migrate::url::SourceAccess;
+use crate::migrate::answer::{read_json, unanswered};
+use crate::migrate::source::{MoveName, URL_FORM};
+use crate::migrate::url::{SourceAccess, login_advice};
 use crate::output::shown_text;
 use crate::remote::{basic_authorization, http_agent};
 
 const REFUSAL_BYTES_MAX: u64 = 4096;
+const PORT_ADVICE: &str = "give the port of the management plugin, not that of AMQP: usually 15672, or 15671 with \
+                           https. `rabbitmq-plugins enable rabbitmq_management` opens it";
 
 /// The numbers are samples, and are absent for a few seconds after the declaration.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -50,7 +52,11 @@ impl SampledQueue {
 pub(super) struct SampledCounters {
     pub publish: u64,
     pub ack: u64,
+    pub deliver_no_ack: u64,
+    pub get_no_ack: u64,
     pub publish_details: SampledRate,
+    pub ack_details: SampledRate,
+    pub deliver_get_details: SampledRate,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -113,10 +119,7 @@ impl SourceManagement {
                 .map(|it| self.agent.run(it)),
         };
         let response = response.unwrap_or_else(|error| Err(error.into()));
-        response.map_err(|error| CommandFailure {
-            text: format!("no management API answers at {place}: {error}"),
-            exit_code: CommandFailure::UNREACHABLE,
-        })
+        response.map_err(|error| unanswered("management API", &place, &error, PORT_ADVICE))
     }
 
     /// It is no failure if a deleted object does not exist.
@@ -145,8 +148,11 @@ impl SourceManagement {
                 Ok(answer) => return Ok(answer),
                 Err(error) => format!("the answer to /api/{path} cannot be read: {error}"),
             },
-            401 | 403 => "the password is wrong, or the user is no administrator".to_owned(),
-            404 => "this is not RabbitMQ's management API".to_owned(),
+            401 | 403 => format!(
+                "the password is wrong, or the user is no administrator; {}",
+                login_advice("a user with the tag administrator")
+            ),
+            404 => format!("this is not RabbitMQ's management API; {URL_FORM}"),
             status => format!("/api/{path} has answered with status {status}"),
         };
         Err(format!("{url}: {}", shown_text(&reason)).into())

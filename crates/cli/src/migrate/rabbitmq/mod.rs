@@ -2,7 +2,9 @@
 //!
 //! - `management`: the HTTP API. `plan`: what is imported, moved and left. `place`: the AMQP port.
 //! - `streams`: they are copied, not emptied. `twins`: the queues that a mirror adds.
+//! - `losses`: what the counters say about messages that no consumer has got.
 
+mod losses;
 mod management;
 mod place;
 mod plan;
@@ -49,7 +51,8 @@ pub(super) struct RabbitmqSource {
 impl RabbitmqSource {
     pub fn new(access: SourceAccess) -> Result<RabbitmqSource, CommandFailure> {
         if access.url.user.is_empty() {
-            return Err(usage(URL_FORM.to_owned()));
+            let text = format!("the URL lacks the name of an administrator: {URL_FORM}");
+            return Err(usage(text));
         }
         let api = SourceManagement::new(access)?;
         Ok(RabbitmqSource {
@@ -236,10 +239,11 @@ impl MigrationSource for RabbitmqSource {
     }
 
     fn check(&self, it: &QueueMove, gauge: Option<&SourceGauge>) -> CountCheck {
-        match it.is_copy() {
-            true => streams::check(it, gauge),
-            false => CountCheck::of(it.moved, it.record.baseline, gauge),
+        if it.is_copy() {
+            return streams::check(it, gauge);
         }
+        let losses = gauge.and_then(|now| losses::losses(it.moved, it.record.baseline, now));
+        CountCheck::of(it.moved, it.record.baseline, gauge).with_losses(losses)
     }
 
     fn lag_s(&self) -> u64 {
@@ -265,13 +269,17 @@ impl MigrationSource for RabbitmqSource {
 
 fn gauge(queue: &SampledQueue) -> SourceGauge {
     let held = [queue.messages_dlx, queue.messages_delayed].into_iter();
+    let counters = &queue.message_stats;
+    let acknowledged = [counters.ack, counters.deliver_no_ack, counters.get_no_ack];
     let gauge = SourceGauge {
         backlog: queue.messages.map(|it| held.flatten().fold(it, u64::max)),
         backlog_bytes: queue.message_bytes.unwrap_or(0),
         consumers: queue.consumers.unwrap_or(0),
-        published: queue.message_stats.publish,
-        acknowledged: queue.message_stats.ack,
-        published_per_s: queue.message_stats.publish_details.rate,
+        published: counters.publish,
+        acknowledged: acknowledged.into_iter().fold(0, u64::saturating_add),
+        published_per_s: counters.publish_details.rate,
+        acknowledged_per_s: (counters.ack_details.rate).max(counters.deliver_get_details.rate),
+        dequeues: None,
         is_movable: plan::reason_to_omit(queue).is_none(),
     };
     match queue.is_stream() {

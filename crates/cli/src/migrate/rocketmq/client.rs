@@ -11,6 +11,7 @@ use remoting::json::Json;
 use remoting::outgoing::{AccessKeys, OutgoingCalls, RESPONSE_MS_MAX, RequestFailure};
 use remoting::{CommandRef, RequestCode, ResponseCode};
 
+use crate::migrate::url::login_advice;
 use crate::output::shown_text;
 
 const CONNECT_MAX: Duration = Duration::from_secs(10);
@@ -37,6 +38,17 @@ fn connect(address: &str) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     stream.set_write_timeout(Some(CONNECT_MAX))?;
     Ok(stream)
+}
+
+fn refusal(response: &CommandRef<'_>) -> String {
+    let text = response.refusal();
+    // RocketMQ 4 has no code for a refused login.
+    if response.response_code() == Some(ResponseCode::NoPermission) || text.contains("AclException")
+    {
+        let advice = login_advice("the AccessKey of an administrator");
+        return format!("{text}\n{advice}; that is its SecretKey");
+    }
+    text
 }
 
 impl RemotingPeer {
@@ -73,7 +85,7 @@ impl RemotingPeer {
     ) -> Result<T, String> {
         self.call_any(code, header, |response| match response.response_code() {
             Some(ResponseCode::Success) => read(response).ok_or("the answer is malformed".into()),
-            _ => Err(response.refusal()),
+            _ => Err(refusal(response)),
         })
     }
 

@@ -84,8 +84,15 @@ pub(super) struct ListedBrokers {
 
 impl ListedBrokers {
     pub fn read(name_server: &str, keys: Option<AccessKeys>) -> Result<ListedBrokers, String> {
-        let mut peer = RemotingPeer::connect("the name server", name_server, keys.clone())?;
-        let cluster: ClusterInfo = peer.body(RequestCode::GetBrokerClusterInfo, &no_fields())?;
+        let advice = "give the port of a name server, not that of a broker or proxy: usually 9876";
+        let cluster: ClusterInfo =
+            RemotingPeer::connect("the name server", name_server, keys.clone())
+                .and_then(|mut peer| peer.body(RequestCode::GetBrokerClusterInfo, &no_fields()))
+                .map_err(|reason| match reason.contains('\n') {
+                    // A refused login has its own advice.
+                    true => reason,
+                    false => format!("{reason}\n{advice}"),
+                })?;
         if !(1..=MASTERS_MAX).contains(&cluster.broker_addr_table.len()) {
             let listed = cluster.broker_addr_table.len();
             return Err(format!("the name server lists {listed} brokers"));

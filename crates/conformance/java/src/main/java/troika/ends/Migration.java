@@ -62,6 +62,7 @@ public final class Migration {
       cutOver();
       checkMessages();
       moveBack();
+      otherConsumers();
       new MirroredTopics(s, brokers, old, here).run();
       leaveDelayed();
       s.check(!(brokers.printed() + brokers.here.output()).contains(Servers.PASSWORD), "the password is shown");
@@ -116,7 +117,9 @@ public final class Migration {
   }
 
   private void plan() throws Exception {
-    brokers.isRefused("password is wrong", "start", brokers.url.replace("@", ":wrong@"));
+    brokers.isRefused("user of the web console", "start", brokers.url.replace("@", ":wrong@"));
+    brokers.isRefused("usually 8161", "start", "activemq://admin@" + brokers.old.address());
+    brokers.isRefused("usually 9876", "start", "rocketmq://" + brokers.old.address());
     brokers.isRefused("it is this broker", "start", brokers.ownUrl());
     brokers.isRefused("not ActiveMQ's Jolokia", "start", brokers.url + "/other");
     JsonNode planned = queue(brokers.start("--dry-run"), "orders");
@@ -222,6 +225,36 @@ public final class Migration {
     if (brokers.isOriginal) {
       subscriptions.check();
     }
+  }
+
+  /** At the start, each queue has a consumer whose selector matches nothing. */
+  private void otherConsumers() throws Exception {
+    List<String> queues = List.of("rival.kept", "rival.purged", "rival.expired");
+    old.session(null, session -> {
+      for (String name : queues) {
+        session.createConsumer(new ActiveMQQueue(name), "absent = 1");
+      }
+      brokers.start("--only", "^rival");
+    });
+    for (String name : queues) {
+      brokers.bridge("pause", "migrate:" + name);
+      s.await("the shovel has left", 30, () -> brokers.ofQueue("read", name, "ConsumerCount").asInt() == 0);
+      old.send(new ActiveMQQueue(name), numbers(3));
+      old.receive(new ActiveMQQueue(name), 3);
+      old.send(new ActiveMQQueue(name), numbers(5));
+    }
+    brokers.ofQueue("exec", "rival.purged", "purge()");
+    old.session(null, session -> session.createProducer(new ActiveMQQueue("rival.expired"))
+        .send(session.createMessage(), DeliveryMode.NON_PERSISTENT, 4, 1_000));
+    Thread.sleep(1_100);
+    for (String name : queues) {
+      brokers.bridge("resume", "migrate:" + name);
+    }
+    brokers.isRefused("did not arrive", "cutover", "--idle", "0", "--timeout", "60");
+    JsonNode checked = brokers.migrate("cutover", "--idle", "0", "--force");
+    s.equal(List.of("consumed 3", "missing 5", "missing 1"), queues.stream().map(name -> queue(checked, name))
+        .map(it -> it.path("check").asText() + " " + it.path("difference")).toList(), "the checks");
+    s.ok("a cutover tells purged and expired messages from those of the source's own consumers");
   }
 
   private void leaveDelayed() throws Exception {

@@ -133,6 +133,18 @@ final class MigrationBrokers {
     }
   }
 
+  /** Reads an attribute of a queue at the source, or executes an operation. */
+  JsonNode ofQueue(String verb, String queue, String member) throws IOException {
+    JsonNode answer = jolokia(verb + "/org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,"
+        + "destinationName=" + queue + "/" + member);
+    s.equal(200, answer.path("status").asInt(), answer.toString());
+    return answer.path("value");
+  }
+
+  void bridge(String verb, String name) throws Exception {
+    run(true, Stream.of("bridge", verb, name, "--vhost", "jms"));
+  }
+
   /** {@code start}, with the user of the source's clients. */
   JsonNode start(String... options) throws Exception {
     List<String> words = new ArrayList<>(List.of("start", url));
@@ -144,17 +156,21 @@ final class MigrationBrokers {
   }
 
   JsonNode migrate(String... words) throws Exception {
-    return new ObjectMapper().readTree(run(true, Stream.concat(Stream.of(words), Stream.of("--json"))));
+    return new ObjectMapper().readTree(run(true, Stream.concat(migration(words), Stream.of("--json"))));
   }
 
   void isRefused(String reason, String... words) throws Exception {
-    String said = run(false, Stream.of(words));
+    String said = run(false, migration(words));
     s.check(said.contains(reason), "expected " + reason + ", found " + said);
+  }
+
+  private static Stream<String> migration(String... words) {
+    return Stream.concat(Stream.of("migrate"), Stream.of(words));
   }
 
   /** Returns the standard output after a success, and otherwise the error. */
   private String run(boolean succeeds, Stream<String> words) throws Exception {
-    List<String> command = new ArrayList<>(List.of(s.arg("troika"), "migrate"));
+    List<String> command = new ArrayList<>(List.of(s.arg("troika")));
     words.forEach(command::add);
     command.addAll(List.of("--data-dir", "data"));
     Path errors = here.dir.resolve("errors");

@@ -237,6 +237,9 @@ public final class Migration {
     s.check(!brokers.troika(0, "topic list").contains("Orders"), "a dry run creates nothing");
     brokers.expect(1, "migrate start rocketmq://" + BrokerProcess.HOST + ":7875", "cannot reach the name server");
     brokers.expect(2, "migrate start rocketmqs://" + OLD, "without TLS");
+    if (s.arg("acl", "").equals("true")) {
+      brokers.expect(1, START.replace("@", ":wrong@"), "that is its SecretKey");
+    }
     s.ok("a dry run");
   }
 
