@@ -27,7 +27,7 @@ const SUBJECTS: &[(&str, &str, &[&str])] = &[
 ];
 
 /// These also run with the oldest RabbitMQ.
-const WITH_OLD: [&str; 1] = ["migration"];
+const WITH_OLD: [&str; 2] = ["shovels", "migration"];
 
 /// It is long, so it runs only if it is named.
 const ROUNDS: (&str, &str, &[&str]) = ("rounds", "amqp_shovel_rounds", &["rabbitmq_shovel"]);
