@@ -116,7 +116,8 @@ final class Member {
         management = 0
         metrics = 0
         activemq_api = 0
-        """.formatted(data, standsBy, moreSettings));
+        %s
+        """.formatted(data, standsBy, moreSettings, sslContext.isEmpty() ? "" : "amqps = 0\nmanagement_tls = 0"));
   }
 
   static String url(int port) {
