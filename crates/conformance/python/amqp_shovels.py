@@ -37,6 +37,10 @@ def await_deleted(broker, name):
     broker.s.until(f"the end of {name}", 30, lambda: broker.http("GET", f"parameters/shovel/%2F/{name}")[0] == 404)
 
 
+def is_old(broker):
+    return broker.http("GET", "overview")[1]["rabbitmq_version"].startswith("3.10.")
+
+
 def layouts(here, peer):
     """A name, the broker that runs the shovel, and broker and URI of its source and its target."""
     yield "local", here, (here, LOCAL), (here, LOCAL)
@@ -134,7 +138,8 @@ def delete_after(s, here, peer):
         await_deleted(runner, name)
         source.expect(a, 30)
         s.equal(numbers(20), target.bodies(b), "the first messages")
-        for mode in ["on-publish", "no-ack"]:
+        # With on-publish, a shovel of RabbitMQ 3.10 sometimes ends before its own queue has the acknowledgements.
+        for mode in ["no-ack"] if is_old(runner) else ["on-publish", "no-ack"]:
             add(runner, name, from_uri, to_uri, src_queue=a, dest_queue=b, delete_after="queue-length", ack_mode=mode)
             await_deleted(runner, name)
             s.equal(numbers(30, 20), target.bodies(b, 30), "the other messages")
@@ -163,15 +168,16 @@ def definitions(s, here, peer):
         ]:
             status, _ = broker.http("PUT", "parameters/shovel/%2F/invalid", {"value": valid | change})
             s.equal(400, status, f"the answer to {change}")
-        keys = {
-            "src_protocol": "local",
-            "dest_protocol": "local",
-            "src_consumer_name": "tag",
-            "src_delete_after_duration": 600,
-            "src_consumer_args": {"x-priority": 1},
-            "src_queue_args": {"x-queue-type": "quorum"},
-            "dest_predeclared": True,
-        }
+        keys = {"src_consumer_args": {"x-priority": 1}, "src_queue_args": {"x-queue-type": "quorum"}}
+        # RabbitMQ 3.10 lacks these keys and the protocol `local`.
+        if not is_old(broker):
+            keys |= {
+                "src_protocol": "local",
+                "dest_protocol": "local",
+                "src_consumer_name": "tag",
+                "src_delete_after_duration": 600,
+                "dest_predeclared": True,
+            }
         broker.declare("valid.b")
         with shovel(broker, "valid", [LOCAL], f"{LOCAL}/%2F", src_queue="valid.a", dest_queue="valid.b", **keys):
             broker.expect("valid.a", 0)
