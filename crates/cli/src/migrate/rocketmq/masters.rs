@@ -9,7 +9,7 @@ use remoting::body::{
     SubscriptionGroupWrapper, TopicConfig, TopicConfigAndMapping, TopicStatsTable, from_slice,
 };
 use remoting::header::Header;
-use remoting::header::offset::{OffsetResponse, QueueOfTopic};
+use remoting::header::offset::{OffsetResponse, QueueOfTopic, SearchOffset};
 use remoting::header::topic::Topic;
 use remoting::json::{JsonLimits, JsonValue};
 use remoting::outgoing::AccessKeys;
@@ -74,6 +74,14 @@ pub(super) struct MasterState {
     pub has_forbidden_topics: bool,
     /// The messages that are not in their topic yet, in words.
     pub delayed: Vec<String>,
+}
+
+impl MasterState {
+    /// Whether a queue can report a lowest offset whose message has expired. Apache 4 keeps it if all messages have
+    /// expired, and also after new ones have arrived, until the next file expires.
+    pub fn has_stale_starts(&self) -> bool {
+        self.version.starts_with("4.")
+    }
 }
 
 /// The brokers that a name server lists.
@@ -244,6 +252,23 @@ fn end_of(
 ) -> Result<u64, String> {
     let topic = topic.into();
     peer.call(code, &QueueOfTopic { topic, queue_id }, |response| {
+        Some(unsigned(OffsetResponse::parse(&response.ext).ok()?.offset))
+    })
+}
+
+/// The offset of the oldest message that has not expired. The broker reads several messages to find it.
+pub(super) fn oldest_offset(
+    peer: &mut RemotingPeer,
+    topic: &str,
+    queue_id: u32,
+) -> Result<u64, String> {
+    let header = SearchOffset {
+        topic: topic.into(),
+        queue_id: queue_id.cast_signed(),
+        timestamp: 0,
+        boundary_type: None,
+    };
+    peer.call(RequestCode::SearchOffsetByTimestamp, &header, |response| {
         Some(unsigned(OffsetResponse::parse(&response.ext).ok()?.offset))
     })
 }

@@ -15,6 +15,7 @@ mod verification;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::answer::PartitionRow;
 use remoting::outgoing::AccessKeys;
 use serde_json::{Value, json};
 
@@ -30,7 +31,7 @@ use crate::failure::CommandFailure;
 use crate::output::{count, shown_text};
 use crate::remote::usage;
 use here::OwnTopics;
-use masters::{ListedBrokers, MasterState};
+use masters::{ListedBrokers, MasterState, oldest_offset};
 use topics::{CopyDistance, SourceTopic, settings_of, source_topics};
 use verification::Verification;
 
@@ -151,6 +152,28 @@ impl RocketmqMigration {
             }),
         };
         Ok(ListedBrokers::read(&format!("{host}:{port}"), keys)?)
+    }
+
+    /// How many of the messages that count as removed here have expired at the source, too.
+    fn expired(
+        &self,
+        (name, topic): (&str, &SourceTopic<'_>),
+        partitions: &[PartitionRow],
+        masters: &Masters,
+    ) -> Result<u64, CommandFailure> {
+        let mut expired = 0;
+        for (broker, _) in masters.iter().filter(|(_, it)| it.has_stale_starts()) {
+            let removed = topic.removed(broker, partitions);
+            if removed.is_empty() {
+                continue;
+            }
+            let mut master = self.brokers()?.connect(broker)?;
+            for (id, offsets) in removed {
+                let oldest = oldest_offset(&mut master, name, id)?;
+                expired += oldest.min(offsets.end).saturating_sub(offsets.start);
+            }
+        }
+        Ok(expired)
     }
 
     /// Where the server reaches the name server, with the secret key.
@@ -294,7 +317,10 @@ impl MigrationSource for RocketmqMigration {
             };
             let mut gauge = gauge(name, topic, &masters);
             if migration.moves.contains_key(&key) {
-                let distance = topic.distance(&own.partitions(name)?);
+                let partitions = own.partitions(name)?;
+                let mut distance = topic.distance(&partitions);
+                let expired = self.expired((name, topic), &partitions, &masters)?;
+                distance.removed = distance.removed.saturating_sub(expired);
                 gauge.backlog = Some(distance.behind);
                 // A send between the two readings looks the same, and then the cutover waits anyway.
                 if distance.ahead > 0 {

@@ -1,6 +1,7 @@
 //! A topic of the source over all its masters, and its comparison with the topic here.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use api::answer::PartitionRow;
 use remoting::body::to_standard_vec;
@@ -126,6 +127,16 @@ impl SourceTopic<'_> {
         all
     }
 
+    /// The queues of one broker that begin later here, each with the offsets that only the source reports.
+    pub fn removed(&self, broker: &str, partitions: &[PartitionRow]) -> Vec<(u32, Range<u64>)> {
+        let own = partitions.iter().filter(|it| it.broker == broker);
+        let removed = own.filter_map(|it| {
+            let range = self.0.get(broker)?.queues.get(&it.queue)?;
+            Some((it.queue, range.start..it.first_offset.min(range.end)))
+        });
+        removed.filter(|(_, it)| !it.is_empty()).collect()
+    }
+
     /// Group, broker, queue and the offset that the group must have here.
     pub fn cursors(&self) -> impl Iterator<Item = (&str, &str, u32, u64)> {
         self.0.iter().flat_map(|(broker, topic)| {
@@ -182,8 +193,10 @@ mod tests {
                 removed,
                 ahead,
             };
-            let found = SourceTopic([("a", &topic)].into()).distance(&[row]);
-            assert_eq!(found, expected, "{case}");
+            let (topic, rows) = (SourceTopic([("a", &topic)].into()), [row]);
+            assert_eq!(topic.distance(&rows), expected, "{case}");
+            let offsets = (removed > 0).then_some((3, first_offset - removed..first_offset));
+            assert_eq!(topic.removed("a", &rows), offsets.as_slice(), "{case}");
         }
     }
 }
