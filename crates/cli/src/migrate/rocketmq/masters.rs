@@ -15,12 +15,14 @@ use remoting::json::{JsonLimits, JsonValue};
 use remoting::outgoing::AccessKeys;
 
 use super::client::{RemotingPeer, no_fields};
+use crate::migrate::POLL;
 use crate::output::{count, shown_text};
 
 pub(super) const RETRY_PREFIX: &str = "%RETRY%";
 const READ: i32 = 4;
 const MASTER: i64 = 0;
 const MASTERS_MAX: usize = 256;
+const FIRST_SAMPLE_POLLS_MAX: usize = 20;
 const DELAY_LEVELS_MAX: usize = 1024;
 /// A topic with more is refused at its import.
 const QUEUES_MAX: i32 = 16_384;
@@ -138,8 +140,20 @@ pub(super) fn unsigned(number: i64) -> u64 {
     number.max(0).unsigned_abs()
 }
 
+/// Apache 4 throws an exception until it has taken the first sample of its rates, a second after its start.
+fn runtime_info(peer: &mut RemotingPeer) -> Result<KvTable, String> {
+    let mut read = || peer.body(RequestCode::GetBrokerRuntimeInfo, &no_fields());
+    for _ in 0..FIRST_SAMPLE_POLLS_MAX {
+        match read() {
+            Err(reason) if reason.contains("NoSuchElementException") => std::thread::sleep(POLL),
+            answer => return answer,
+        }
+    }
+    read()
+}
+
 fn read_master(peer: &mut RemotingPeer, own: &BTreeSet<String>) -> Result<MasterState, String> {
-    let runtime: KvTable = peer.body(RequestCode::GetBrokerRuntimeInfo, &no_fields())?;
+    let runtime = runtime_info(peer)?;
     let number =
         |key: &str| (runtime.table.get(key)).map_or(0, |it| it.parse().map_or(0, unsigned));
     let groups: SubscriptionGroupWrapper =
