@@ -65,6 +65,20 @@ def numbers(count):
     return [str(number).encode() for number in range(count)]
 
 
+def lost_by_source(peer, stream, confirmed):
+    """The numbers that its own stream lacks. Around a crash, RabbitMQ 3.10 confirms some that it does not keep."""
+    length, kept = peer.http("GET", f"queues/%2F/{stream}")[1]["messages"], []
+    with peer.channel() as channel:
+        channel.basic_qos(prefetch_count=1000)
+        for method, _, body in channel.consume(stream, arguments={"x-stream-offset": "first"}, inactivity_timeout=30):
+            peer.s.check(method is not None, f"the source delivers {len(kept)} of {length} messages in {stream}")
+            channel.basic_ack(method.delivery_tag)
+            kept.append(int(body))
+            if len(kept) == length:
+                break
+    return set(range(max(kept))).intersection(confirmed).difference(kept)
+
+
 def read_stream(broker, stream, wanted):
     """The numbers from its beginning until all that are wanted were seen."""
     numbers = []
@@ -190,11 +204,12 @@ def takeover(s, here, peer):
         s.equal(0, peer.ready(queue), f"the rest of {queue} at the source")
         repeated = len(arrived) - len(set(arrived))
         s.ok(f"{queue}: all {len(publisher.confirmed)} messages have arrived, {repeated} twice; {checked[queue]}")
-    streamed = read_stream(here, "stream", set(publisher.confirmed))
+    lost = lost_by_source(peer, "stream", publisher.confirmed) if isinstance(peer, Rabbitmq) else set()
+    streamed = read_stream(here, "stream", set(publisher.confirmed) - lost)
     s.equal(len(set(streamed)), len(streamed), "the messages of the stream, without and with repeats")
     again = by_name(migrate(here, "start", url(peer), "--dry-run", "--json"))
     s.equal("the stream here has messages already", again["stream"]["left"], "a second copy")
-    s.ok(f"stream: all have arrived once; {checked['stream']}")
+    s.ok(f"stream: all have arrived once, except {len(lost)} that the source has lost; {checked['stream']}")
 
     taken = here.take("plain")
     s.equal(numbers(100), [body for _, _, body in taken], "the order")
