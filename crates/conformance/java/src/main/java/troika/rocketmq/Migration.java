@@ -229,6 +229,11 @@ public final class Migration {
       }
     }
     member.shutdown();
+    // Apache writes its offsets every 5 s, and a kill loses newer ones.
+    if (brokers.isApache) {
+      attempt("the stored offsets",
+          () -> MqadminTool.shows(brokers.storedOffsets(), "%RETRY%shop@shop\":\\s*\\{\\s*\"?0\"?:\\s*1"));
+    }
     s.ok("a group has consumed, with a retry and a dead letter");
   }
 
@@ -369,6 +374,8 @@ public final class Migration {
     while (next < end) {
       PullResult pulled = reader.pull(queue, "*", next, 32);
       for (MessageExt it : pulled.getMsgFoundList()) {
+        // The first line has the true start. Apache 4 can name an expired message here.
+        it.getProperties().remove("MIN_OFFSET");
         lines.add(List.of(it.getQueueId(), it.getQueueOffset(), it.getMsgId(), it.getTopic(), it.getBornTimestamp(),
             it.getBornHost(), it.getReconsumeTimes(), new TreeMap<>(it.getProperties()), Rocket.text(it)).toString());
       }

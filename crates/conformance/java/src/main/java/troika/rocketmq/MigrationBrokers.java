@@ -128,6 +128,11 @@ final class MigrationBrokers {
     east.start(s);
   }
 
+  /** The offsets of groups that Apache's first master has on disk. */
+  String storedOffsets() throws Exception {
+    return Files.readString(east.dir.resolve("store/config/consumerOffset.json"));
+  }
+
   /** Kills the target, and starts it again. In a cluster it leads before and afterwards, and another node meanwhile. */
   void killTarget() throws Exception {
     target.kill();
