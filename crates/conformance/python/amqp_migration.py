@@ -66,7 +66,9 @@ def numbers(count):
 
 
 def lost_by_source(peer, stream, confirmed):
-    """The numbers that its own stream lacks. Around a crash, RabbitMQ 3.10 confirms some that it does not keep."""
+    """The numbers that its own stream lacks. RabbitMQ 3.10 confirms some that it does not keep."""
+    if not isinstance(peer, Rabbitmq):
+        return set()
     length, kept = peer.http("GET", f"queues/%2F/{stream}")[1]["messages"], []
     with peer.channel() as channel:
         channel.basic_qos(prefetch_count=1000)
@@ -76,7 +78,8 @@ def lost_by_source(peer, stream, confirmed):
             kept.append(int(body))
             if len(kept) == length:
                 break
-    return set(range(max(kept))).intersection(confirmed).difference(kept)
+    last = max(kept)
+    return {number for number in confirmed if number < last}.difference(kept)
 
 
 def read_stream(broker, stream, wanted):
@@ -204,7 +207,7 @@ def takeover(s, here, peer):
         s.equal(0, peer.ready(queue), f"the rest of {queue} at the source")
         repeated = len(arrived) - len(set(arrived))
         s.ok(f"{queue}: all {len(publisher.confirmed)} messages have arrived, {repeated} twice; {checked[queue]}")
-    lost = lost_by_source(peer, "stream", publisher.confirmed) if isinstance(peer, Rabbitmq) else set()
+    lost = lost_by_source(peer, "stream", publisher.confirmed)
     streamed = read_stream(here, "stream", set(publisher.confirmed) - lost)
     s.equal(len(set(streamed)), len(streamed), "the messages of the stream, without and with repeats")
     again = by_name(migrate(here, "start", url(peer), "--dry-run", "--json"))
@@ -368,8 +371,11 @@ def mirror_under_load(s, here, peer):
     for queue in ("m-classic", "m-quorum"):
         for broker in (here, peer):
             s.equal(set(), set(publisher.confirmed) - set(map(int, broker.bodies(queue))), f"missing in {queue}")
-    streamed = read_stream(here, "m-stream", {-1, *publisher.confirmed})
+    sent = {-1, *publisher.confirmed}
+    lost = lost_by_source(peer, "m-stream", sent)
+    streamed = read_stream(here, "m-stream", sent - lost)
     s.equal(len(set(streamed)), len(streamed), "the messages of the stream, without and with repeats")
+    s.ok(f"m-stream: all have arrived once, except {len(lost)} that the source has lost")
     s.equal(([], []), (twins(peer), twins(here)), "the added queues after the cutover")
     s.ok(f"both brokers have all {len(publisher.confirmed)} messages, and no twin is left; {checked['m-quorum']}")
 
