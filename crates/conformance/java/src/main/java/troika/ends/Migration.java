@@ -179,6 +179,8 @@ public final class Migration {
   private void cutOver() throws Exception {
     old.send(new ActiveMQQueue("late"), List.of("at once"));
     brokers.isRefused("repeat `troika migrate start`", "cutover");
+    // A start fails while a link waits for its next attempt.
+    s.await("all links run", 90, () -> !brokers.migrate("status").toString().contains("retrying"));
     brokers.start();
     old.session(null, session -> {
       Message once = session.createTextMessage("when due");
