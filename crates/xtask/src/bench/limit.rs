@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 use rustix::fs::{FallocateFlags, OFlags, fallocate, fcntl_setfl};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::BenchPlan;
 use super::load::{BenchLoad, median};
 use super::peer::{LARGE_BODIES, ONE_PAIR};
 use super::report::{self, shown};
+use super::{BenchPlan, BenchSubject, ReportTarget};
 use crate::peers::brokers::{ComparedBroker, RunningBroker, troika_binary};
 use crate::peers::paths;
 
@@ -49,8 +49,12 @@ pub fn run(plan: &BenchPlan) -> Result<(), String> {
         let [bare, ours, ratio] = [bare_us, troika_us, troika_us / bare_us].map(shown);
         table += &format!("| {title} | {bare} | {ours} | {ratio} × |\n");
     }
-    println!("{}\n{table}", report::conditions(plan));
-    Ok(())
+    let text = format!("{}\n{table}", report::conditions(plan));
+    println!("{text}");
+    match plan.target {
+        ReportTarget::Documents => report::replace(BenchSubject::Limit.name(), &text),
+        ReportTarget::Printed => Ok(()),
+    }
 }
 
 /// The bare program is this thread. Its clients end when their connections do.

@@ -113,11 +113,7 @@ impl BenchSubject {
     pub fn is_in_manual(self) -> bool {
         !matches!(
             self,
-            BenchSubject::AmqpFeatures
-                | BenchSubject::Routing
-                | BenchSubject::Instructions
-                | BenchSubject::Limit
-                | BenchSubject::Peer
+            BenchSubject::AmqpFeatures | BenchSubject::Routing | BenchSubject::Instructions
         )
     }
 
@@ -156,6 +152,8 @@ pub struct BenchPlan {
     pub troika: Option<PathBuf>,
     /// The address and the process id of [`BenchSubject::Peer`].
     pub peer: Option<(SocketAddr, u32)>,
+    /// Its product and version. Without them, its results are only printed.
+    pub peer_name: Option<String>,
 }
 
 /// Whether the report replaces the one in `docs/benchmarks.md`.
@@ -187,6 +185,7 @@ impl BenchPlan {
             amount: BenchAmount::Million,
             troika: None,
             peer: None,
+            peer_name: None,
         };
         let (mut address, mut pid) = (None, None);
         let mut rest = words.iter();
@@ -217,6 +216,7 @@ impl BenchPlan {
                     let wrong = |error| format!("--address needs IP:PORT: {error}");
                     address = Some(value()?.parse::<SocketAddr>().map_err(wrong)?);
                 }
+                "--name" => plan.peer_name = Some(value()?.into()),
                 "--pid" => pid = u32::try_from(number(word, value()?)?).ok(),
                 other => {
                     let named = BenchSubject::ALL.iter().find(|one| one.name() == other);
@@ -229,11 +229,15 @@ impl BenchPlan {
         if [address.is_some(), pid.is_some()] != [has_peer; 2] {
             return Err(format!("peer, --address and --pid go together\n{USAGE}"));
         }
+        if plan.peer_name.is_some() && !has_peer {
+            return Err(format!("--name is only for peer\n{USAGE}"));
+        }
         plan.peer = address.zip(pid);
         if plan.subjects.is_empty() {
             plan.subjects = BenchSubject::ALL.to_vec();
+            let by_name = [BenchSubject::Backlog, BenchSubject::Peer];
             plan.subjects
-                .retain(|subject| subject.is_in_manual() && *subject != BenchSubject::Backlog);
+                .retain(|subject| subject.is_in_manual() && !by_name.contains(subject));
         }
         Ok(plan)
     }
@@ -306,7 +310,8 @@ mod tests {
                 "bridges",
                 "threads",
                 "memory",
-                "operator"
+                "operator",
+                "limit"
             ]
         );
         assert_eq!(
@@ -319,6 +324,7 @@ mod tests {
             &["stomp"][..],
             &["peer", "--pid", "7"],
             &["--pid", "7"],
+            &["--name", "x"],
             &["am"],
             &["--rounds", "0"],
             &["--seconds"],
