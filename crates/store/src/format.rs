@@ -15,7 +15,8 @@
 //!                      `key_index`; may be missing, and is never synced
 //! log/cold.draft, log/keys.draft   an unfinished compacted segment or block of the key index;
 //!                      removed after a crash
-//! log/<name of a segment>.draft   a segment that a member is deleting; removed after a crash
+//! log/<name of a segment>.draft   an unneeded segment, which is being deleted or serves as a spare;
+//!                      removed at a start
 //! log/spare-<n>        a preallocated, zeroed segment without header
 //! ```
 //!

@@ -100,6 +100,7 @@ mod file_window;
 mod floor;
 mod inspection;
 mod key_index;
+mod leftovers;
 mod loaded_record;
 mod lock;
 mod locked_disk;

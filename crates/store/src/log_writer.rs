@@ -14,9 +14,10 @@ use crate::format::{
     LOG_ENTRY_HEADER_BYTES, LogEntryKind, SEGMENT_HEADER_BYTES, encode_segment_header,
 };
 use crate::ids::{LogIndex, LogShard, LogTime, NodeId, SegmentKey, Term};
+use crate::leftovers::resembles_header;
 use crate::log_entry::{LogEntry, LogEntryBuilder, LogEntryLocation};
 use crate::segment::{LogSegment, SegmentTable, seal_room};
-use crate::spare_segments::SpareSegments;
+use crate::spare_segments::{SpareFile, SpareSegments};
 use crate::truncation::LogTruncation;
 use crate::zeros_ahead::ZerosAhead;
 
@@ -44,6 +45,8 @@ struct ActiveSegment {
     entries_end_max: u64,
     /// Everything before this offset was written, with entries or zeros.
     zeroed_to: u64,
+    /// The file has the bytes of an earlier segment from there on.
+    has_leftovers: bool,
 }
 
 /// The segment that a start continues with.
@@ -55,6 +58,8 @@ pub(crate) struct NextSegment {
     /// that restarts without writes do not cost a segment each.
     pub empty_bytes: Option<u64>,
 }
+
+const PAGE_BYTES: u64 = 4096;
 
 /// Written repeatedly: each page of it counts as memory of the process.
 static ZEROS: [u8; 8 << 10] = [0; 8 << 10];
@@ -201,7 +206,9 @@ impl LogWriter {
         self.announced = self.synced;
         self.active.end = end;
         self.active.zeroed_to = self.active.zeroed_to.max(end + ahead);
+        let is_reusable = !entries.iter().any(|one| resembles_header(&one.sections()));
         let mut table = self.table.lock().expect("no holder of the table panics");
+        table.active().is_reusable &= is_reusable;
         for entry in entries {
             table.note(entry.shard(), entry.index(), entry.disk_bytes());
             table.active().has_keys |= entry.has_keys();
@@ -214,6 +221,14 @@ impl LogWriter {
     fn ahead(&mut self, end: u64) -> u64 {
         let active = &self.active;
         let wanted = self.zeros.after_write(end - active.end);
+        if active.has_leftovers {
+            // A zero word tells the end of the log from a torn entry. Whole pages need not be read first.
+            let zeroed_to = (end + 8).next_multiple_of(PAGE_BYTES);
+            return match end < active.zeroed_to {
+                true => 0,
+                false => zeroed_to.min(active.entries_end_max.max(end) + 8) - end,
+            };
+        }
         match end <= active.zeroed_to {
             true => 0,
             false => wanted.min(active.entries_end_max.saturating_sub(end)),
@@ -355,6 +370,7 @@ fn resume(
         end: SEGMENT_HEADER_BYTES,
         entries_end_max: capacity - seal_room(capacity),
         zeroed_to: SEGMENT_HEADER_BYTES,
+        has_leftovers: false,
     })
 }
 
@@ -378,8 +394,9 @@ fn activate(
     } else {
         None
     };
+    let has_leftovers = ready.as_ref().is_some_and(|spare| spare.is_used);
     let (spare, file) = match ready {
-        Some(spare) => {
+        Some(SpareFile { name: spare, .. }) => {
             let file = disk.open(&spare).map_err(StoreError::io(&spare, "open"))?;
             (spare, file)
         }
@@ -416,5 +433,6 @@ fn activate(
         end: SEGMENT_HEADER_BYTES,
         entries_end_max,
         zeroed_to: SEGMENT_HEADER_BYTES,
+        has_leftovers,
     })
 }

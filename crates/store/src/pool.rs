@@ -20,7 +20,7 @@ use crate::page_file::PageFile;
 use crate::record_reader::RecordReader;
 use crate::recovery::DRAFT_ENDING;
 use crate::segment::{LogSegment, SegmentTable};
-use crate::spare_segments::SpareSegments;
+use crate::spare_segments::{SPARES, SpareSegments};
 use crate::tasks::{CompactionTask, StateEncoder, StoreTask, StoreTasks};
 
 pub(crate) struct StorePool {
@@ -42,6 +42,15 @@ pub(crate) struct StorePool {
     pub settled_below: Arc<AtomicU64>,
     pub compaction_bytes_per_second: u64,
     pub compaction_slice_bytes: usize,
+}
+
+/// What no kept checkpoint needs any more.
+struct UnneededFiles {
+    /// Older checkpoints.
+    outdated: Vec<String>,
+    segments: Vec<SegmentKey>,
+    /// Those of them that may become spares.
+    reusable: Vec<SegmentKey>,
 }
 
 impl StorePool {
@@ -243,7 +252,11 @@ impl StorePool {
             }
         }
         checkpoint.state = Vec::new();
-        let (outdated, segments) = self.take_unneeded(checkpoint);
+        let UnneededFiles {
+            outdated,
+            segments,
+            reusable,
+        } = self.take_unneeded(checkpoint);
         for name in outdated {
             self.disk
                 .remove(&name)
@@ -255,7 +268,7 @@ impl StorePool {
         }
         segments
             .iter()
-            .try_for_each(|key| self.remove_segment(*key))
+            .try_for_each(|key| self.remove_segment(*key, reusable.contains(key)))
     }
 
     /// Only a peer that lags far would read the segments that a single node had deleted. Gigabytes of
@@ -274,8 +287,15 @@ impl StorePool {
         }
     }
 
-    fn remove_segment(&self, key: SegmentKey) -> Result<(), StoreError> {
-        let mut name = key.file();
+    fn remove_segment(&self, key: SegmentKey, is_reusable: bool) -> Result<(), StoreError> {
+        if !(is_reusable && self.spares.reuse(&key.file())?) {
+            self.remove_file(key.file())?;
+        }
+        remove_block(&*self.disk, key);
+        Ok(())
+    }
+
+    fn remove_file(&self, mut name: String) -> Result<(), StoreError> {
         if self.whole.is_member {
             // A member's start keeps unneeded segments, so it must not find one that is half removed.
             let draft = format!("{name}{DRAFT_ENDING}");
@@ -285,14 +305,11 @@ impl StorePool {
                 .map_err(StoreError::io(&name, "remove"))?;
             name = draft;
         }
-        remove_in_pieces(&*self.disk, &name).map_err(StoreError::io(&name, "remove"))?;
-        remove_block(&*self.disk, key);
-        Ok(())
+        remove_in_pieces(&*self.disk, &name).map_err(StoreError::io(&name, "remove"))
     }
 
-    /// Adds a durable checkpoint to the kept ones. Returns the names of older checkpoints and the
-    /// segments that no kept checkpoint needs any more.
-    fn take_unneeded(&self, checkpoint: CheckpointFile) -> (Vec<String>, Vec<SegmentKey>) {
+    /// Adds a durable checkpoint to the kept ones.
+    fn take_unneeded(&self, checkpoint: CheckpointFile) -> UnneededFiles {
         let mut kept = self
             .kept
             .lock()
@@ -306,14 +323,24 @@ impl StorePool {
             true => u64::MAX,
             false => self.whole.start(&table),
         };
-        let mut gone =
-            table.take_unneeded(&|one| one.end_position() <= whole_from && kept.can_spare(one));
+        let is_unneeded =
+            |one: &LogSegment| one.end_position() <= whole_from && kept.can_spare(one);
+        let reusable = table
+            .segments
+            .iter()
+            .filter(|one| one.is_reusable && is_unneeded(one));
+        let reusable = reusable.map(|one| one.key).take(SPARES).collect();
+        let mut segments = table.take_unneeded(&is_unneeded);
         drop(table);
         let mut retired = self
             .retired
             .lock()
             .expect("no holder of the retired panics");
-        gone.extend(retired.extract_if(.., |key| !kept.names(*key)));
-        (outdated, gone)
+        segments.extend(retired.extract_if(.., |key| !kept.names(*key)));
+        UnneededFiles {
+            outdated,
+            segments,
+            reusable,
+        }
     }
 }

@@ -42,6 +42,9 @@ pub(crate) struct LogSegment {
     /// Some message may have search keys. Exact for segments that this process has written, else
     /// always true.
     pub has_keys: bool,
+    /// This process has written the segment, and [its bytes](crate::leftovers) may stay behind
+    /// those of a later one.
+    pub is_reusable: bool,
 }
 
 /// A copy of a shard's range in one segment, for readers that work while the table changes.
@@ -89,6 +92,7 @@ impl LogSegment {
             seal: None,
             ranges: Vec::new(),
             has_keys: true,
+            is_reusable: false,
         }
     }
 
@@ -96,6 +100,7 @@ impl LogSegment {
     pub fn begin(number: u32, base: u64) -> LogSegment {
         LogSegment {
             has_keys: false,
+            is_reusable: true,
             ..LogSegment::new(SegmentKey::uncompacted(number), base)
         }
     }

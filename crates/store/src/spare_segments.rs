@@ -1,17 +1,23 @@
 //! Preallocated segments: one for the next segment, and two more so that a full disk can be
 //! drained. When the disk is full, the key index is deleted first, since it can be rebuilt.
+//!
+//! The file of an unneeded segment takes the place of a zeroed spare. Its blocks are mapped and its
+//! pages cached, so writing it again costs half the CPU time. It has the name of a draft: a start
+//! removes it, and trusts only zeroed spares.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, write_at};
 use crate::error::{StoreError, is_full};
+use crate::format::SEGMENT_HEADER_BYTES;
 use crate::key_index;
+use crate::recovery::DRAFT_ENDING;
 
 /// One for the next segment; two for essential entries and checkpoints while the disk is full.
 pub(crate) const SPARES: usize = 3;
 
-/// The files `log/spare-<n>`: zeroed, with the size of a segment.
+/// Files with the size of a segment.
 pub(crate) struct SpareSegments {
     disk: Arc<dyn Disk>,
     segment_bytes: u64,
@@ -23,8 +29,29 @@ pub(crate) struct SpareSegments {
 
 #[derive(Default)]
 struct SpareSegmentsState {
-    names: Vec<String>,
+    /// The files `log/spare-<n>`.
+    zeroed: Vec<String>,
+    /// Former segments.
+    used: Vec<String>,
     next: u64,
+}
+
+impl SpareSegmentsState {
+    fn count(&self) -> usize {
+        self.zeroed.len() + self.used.len()
+    }
+
+    fn take(&mut self) -> Option<SpareFile> {
+        let is_used = !self.used.is_empty();
+        let name = self.used.pop().or_else(|| self.zeroed.pop())?;
+        Some(SpareFile { name, is_used })
+    }
+}
+
+pub(crate) struct SpareFile {
+    pub name: String,
+    /// Only the header and the word after it are zeroed.
+    pub is_used: bool,
 }
 
 impl SpareSegments {
@@ -40,7 +67,7 @@ impl SpareSegments {
             state.next = state.next.max(number.parse().map_or(0, |n: u64| n + 1));
             let length = disk.open(&name).and_then(|file| file.len());
             if length.map_err(StoreError::io(&name, "open"))? == segment_bytes {
-                state.names.push(name);
+                state.zeroed.push(name);
             } else {
                 disk.remove(&name)
                     .map_err(StoreError::io(&name, "remove"))?;
@@ -73,14 +100,48 @@ impl SpareSegments {
         self.state.lock().expect("no holder of the spares panics")
     }
 
-    pub fn take(&self) -> Option<String> {
-        self.lock().names.pop()
+    pub fn take(&self) -> Option<SpareFile> {
+        self.lock().take()
+    }
+
+    /// Makes an unneeded, reusable segment a spare. `false`: the caller must remove the file.
+    pub fn reuse(&self, name: &str) -> Result<bool, StoreError> {
+        if self.is_full() || self.lock().used.len() >= SPARES {
+            return Ok(false);
+        }
+        let file = self.disk.open(name).map_err(StoreError::io(name, "open"))?;
+        if file.len().map_err(StoreError::io(name, "measure"))? != self.segment_bytes {
+            return Ok(false);
+        }
+        let draft = format!("{name}{DRAFT_ENDING}");
+        let renamed = self.disk.rename(name, &draft);
+        renamed
+            .and_then(|()| self.disk.sync_dir("log"))
+            .map_err(StoreError::io(name, "rename"))?;
+        // The old header must be gone before the file gets the name of another segment.
+        let zeros = vec![0; SEGMENT_HEADER_BYTES as usize + 8];
+        let surplus = match write_at(&*file, &zeros, 0).and_then(|()| file.sync_data()) {
+            Ok(()) => {
+                let mut state = self.lock();
+                state.used.push(draft);
+                let is_surplus = state.count() > SPARES;
+                state.zeroed.pop_if(|_| is_surplus)
+            }
+            // A file system that copies on write.
+            Err(error) if is_full(&error) => Some(draft),
+            Err(error) => return Err(StoreError::io(&draft, "write")(error)),
+        };
+        if let Some(name) = surplus {
+            let removed = self.disk.remove(&name);
+            removed.map_err(StoreError::io(&name, "remove"))?;
+        }
+        Ok(true)
     }
 
     fn take_beyond(&self, kept: usize) -> Option<String> {
         let mut state = self.lock();
-        match state.names.len() > kept {
-            true => state.names.pop(),
+        match state.count() > kept {
+            true => state.take().map(|spare| spare.name),
             false => None,
         }
     }
@@ -107,7 +168,7 @@ impl SpareSegments {
     }
 
     pub fn is_short(&self) -> bool {
-        self.lock().names.len() < SPARES
+        self.lock().count() < SPARES
     }
 
     /// The disk had no space for another spare at the last try.
@@ -121,7 +182,7 @@ impl SpareSegments {
         let mut full = false;
         while self.is_short() && !full {
             match self.make(self.segment_bytes) {
-                Ok((name, _)) => self.lock().names.push(name),
+                Ok((name, _)) => self.lock().zeroed.push(name),
                 Err(error) if error.is_full() => full = !self.release_index(),
                 Err(error) => return Err(error),
             }

@@ -13,6 +13,7 @@ use crate::checkpoint_files::segment_files;
 use crate::disk::{Disk, write_at};
 use crate::error::StoreError;
 use crate::page_file::PageFile;
+use crate::recovery::DRAFT_ENDING;
 
 /// Bytes per copy step.
 const COPY_BYTES: usize = 1 << 20;
@@ -23,7 +24,7 @@ const DRAFT: &str = "takeover.tmp";
 pub(crate) fn replace_with_copies(disk: &dyn Disk) -> Result<String, StoreError> {
     // The spares first: the copies need their space.
     for name in disk.list("log").map_err(StoreError::io("log", "list"))? {
-        if name.starts_with("spare-") {
+        if name.starts_with("spare-") || name.ends_with(DRAFT_ENDING) {
             let name = format!("log/{name}");
             disk.remove(&name)
                 .map_err(StoreError::io(&name, "remove"))?;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use store::{AppendDurability, CrashLoss, SimDisk, Store};
 
 use crate::workload::{
-    AcknowledgedWork, TestStore, check, ids, options, run_with_compaction, run_workload,
+    AcknowledgedWork, TestStore, check, ids, options, run_with_compaction, run_with_reuse,
+    run_workload,
 };
 
 const LOSSES: [CrashLoss; 4] = [
@@ -16,7 +17,8 @@ const LOSSES: [CrashLoss; 4] = [
 ];
 
 /// The workloads that faults are injected into.
-const WORKLOADS: [fn(&SimDisk) -> AcknowledgedWork; 2] = [run_workload, run_with_compaction];
+const WORKLOADS: [fn(&SimDisk) -> AcknowledgedWork; 3] =
+    [run_workload, run_with_compaction, run_with_reuse];
 
 #[test]
 fn a_life_without_faults_is_found_again() {

@@ -3,7 +3,8 @@
 use store::{AppendDurability, AppendError, Completion, CrashLoss, EntryClass, SimDisk};
 
 use crate::workload::{
-    AcknowledgedWork, TestStore, check, entry, options, run_with_compaction, run_workload, segments,
+    AcknowledgedWork, TestStore, check, entry, options, run_with_compaction, run_with_reuse,
+    run_workload, segments,
 };
 
 #[test]
@@ -84,7 +85,7 @@ fn whatever_room_there_is_nothing_confirmed_is_lost() {
 
 #[test]
 fn a_disk_that_fills_up_at_any_step_loses_nothing_and_goes_on_when_it_has_room() {
-    for live in [run_workload, run_with_compaction] {
+    for live in [run_workload, run_with_compaction, run_with_reuse] {
         let whole = SimDisk::new();
         live(&whole);
         for step in 1..=whole.steps() {

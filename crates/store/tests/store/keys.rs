@@ -38,7 +38,7 @@ fn each_sealed_segment_has_a_block_that_dies_with_it() {
         life.step();
     }
     assert_eq!((segments(&disk, ".log").len(), blocks(&disk)), (1, 0));
-    assert_eq!(segments(&disk, ".draft"), [""; 0]);
+    assert_eq!(segments(&disk, "keys.draft"), [""; 0]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests of the store through its public interface, on the simulated disk and on a real one.
 //!
-//! Two workloads are repeated with faults: one with pages and checkpoints, and one with repeated
-//! compaction. A member's workload adds truncations, and is compared with a model.
+//! Three workloads are repeated with faults: with pages and checkpoints, with repeated compaction,
+//! and with reused files. A member's workload adds truncations, and is compared with a model.
 //!
 //! Faults are injected one by one, at all places or at places chosen by a seed. After each fault,
 //! everything that was confirmed is read back and found by its keys, or the start (or the read) is
@@ -9,12 +9,12 @@
 //!
 //! | fault | tried at | where |
 //! |---|---|---|
-//! | crash; nothing unsynced lost, all, or some of it, torn | every I/O step of both workloads | `faults` |
+//! | crash; nothing unsynced lost, all, or some of it, torn | every I/O step of the workloads | `faults` |
 //! | crash, full disk, failing sync during recovery | every step, after crashes at many places | `faults` |
 //! | unsynced pages of 4 KB lost | every subset of the pages of a group | `faults` |
 //! | torn write | every byte of an entry, the rest zero or old | `faults` |
-//! | failing sync | every sync of both workloads, and pages that the kernel wrongly marks as clean | `faults` |
-//! | disk full | from every step of both workloads on; at every 2 KB of capacity | `full` |
+//! | failing sync | every sync of the workloads, and pages that the kernel wrongly marks as clean | `faults` |
+//! | disk full | from every step of the workloads on; at every 2 KB of capacity | `full` |
 //! | crash, failing sync during compaction on a full disk | every step and sync of it | `full` |
 //! | checkpoints and compaction while a backup is copied | between all its files | `backup` |
 //! | repeated starts | twenty on a full disk | `full` |
@@ -47,6 +47,7 @@ mod member_faults;
 mod member_model;
 mod real_disk;
 mod replication;
+mod reuse;
 mod spill;
 mod takeover;
 mod workload;

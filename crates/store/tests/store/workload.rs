@@ -278,6 +278,26 @@ pub fn run_with_compaction(disk: &SimDisk) -> AcknowledgedWork {
     life.acknowledged
 }
 
+/// A workload whose messages are settled at once, so that the files of its segments are reused.
+pub fn run_with_reuse(disk: &SimDisk) -> AcknowledgedWork {
+    let Ok(mut life) = TestStore::begin(disk) else {
+        return AcknowledgedWork::default();
+    };
+    for n in 1..=88u64 {
+        life.append(AppendDurability::Awaited);
+        if n.is_multiple_of(8) && life.store.can_checkpoint() {
+            life.checkpoint(n);
+        }
+        if n.is_multiple_of(4) {
+            life.step();
+        }
+        if life.acknowledged.faulted {
+            break;
+        }
+    }
+    life.acknowledged
+}
+
 /// The workload for fault injection: several segments, pages, three checkpoints.
 pub fn run_workload(disk: &SimDisk) -> AcknowledgedWork {
     let Ok(mut life) = TestStore::begin(disk) else {

@@ -326,7 +326,8 @@ fn shovels_lose_nothing() {
         "power failure",
         "gap",
     ];
-    run_all(0..12, &[], &expected, "simulation::bridges", |seed| {
+    // Only one seed in twelve crashes a cluster.
+    run_all(0..12, &[23], &expected, "simulation::bridges", |seed| {
         run(seed, FROM_QUEUES)
     });
 }
