@@ -127,6 +127,7 @@ pub(super) const KEYS: [&str; 134] = [
     "limits.outbox_bytes",
     "limits.unread_bytes",
     "limits.unsynced_bytes",
+    "limits.sync_pause_us",
     "limits.memory_bytes",
     "limits.memory_percent",
     "limits.volatile_bytes",

@@ -22,6 +22,9 @@ pub struct LimitsConfig {
     pub unread_bytes: usize,
     /// Reading from all connections stops while more than this waits to be written to disk.
     pub unsynced_bytes: usize,
+    /// Under steady traffic, a sync is put off by at most this many microseconds, so that more
+    /// messages share it.
+    pub sync_pause_us: u64,
     /// Publishers are blocked while held messages take more memory than this. Default: see
     /// `memory_percent`.
     pub memory_bytes: Option<u64>,
@@ -41,6 +44,7 @@ impl Default for LimitsConfig {
             outbox_bytes: 1 << 20,
             unread_bytes: 101 << 20,
             unsynced_bytes: 64 << 20,
+            sync_pause_us: 1000,
             memory_bytes: None,
             memory_percent: 60,
             volatile_bytes: 32 << 20,
@@ -66,6 +70,10 @@ impl LimitsConfig {
             if is_zero {
                 return Err(ConfigError::Value(format!("limits.{key} must not be 0")));
             }
+        }
+        if self.sync_pause_us > 10_000 {
+            let text = "limits.sync_pause_us must be at most 10000";
+            return Err(ConfigError::Value(text.into()));
         }
         if !(1..=100).contains(&self.memory_percent) {
             let text = "limits.memory_percent must be from 1 to 100";

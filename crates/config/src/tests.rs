@@ -210,6 +210,11 @@ fn what_cannot_be_used_is_named() {
             "limits.connections must not be 0",
         ),
         (
+            "[limits]\nsync_pause_us = 10001",
+            ("X", ""),
+            "limits.sync_pause_us must be at most 10000",
+        ),
+        (
             "[users]\nname = \"a\"",
             ("X", ""),
             "users in troika.toml must be written as [[users]], with two brackets, once for each user",

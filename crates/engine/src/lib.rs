@@ -47,6 +47,7 @@ mod volatile;
 
 use std::cell::LazyCell;
 use std::collections::{HashMap, VecDeque};
+use std::time::Instant;
 
 use broker::command_batch::CommandBatch;
 use broker::event::{
@@ -229,6 +230,12 @@ impl BrokerEngine {
         self.member.is_none() && self.records.store.commits_itself()
     }
 
+    /// When a single node's next sync is due, if it is put off. A member must answer its peers meanwhile.
+    pub fn sync_pause_end(&self) -> Option<Instant> {
+        let is_single = self.member.is_none();
+        is_single.then(|| self.records.store.sync_pause_end())?
+    }
+
     /// `None` during a handover: the node could not act on it.
     fn node_deadline(&self) -> Option<Millis> {
         let may_decide = self.member.as_deref().is_none_or(EngineMember::may_decide);
@@ -341,7 +348,7 @@ impl Engine for BrokerEngine {
 
     fn complete(&mut self) -> Result<bool, EngineError> {
         let mut must_advance = self.take_spilled()?;
-        for completion in self.records.store.poll() {
+        for completion in self.records.store.poll_keeping_synced() {
             let completion = match &mut self.member {
                 Some(member) => member.replica.completed(completion),
                 None => Some(completion),

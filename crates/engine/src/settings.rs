@@ -1,6 +1,7 @@
 //! What the engine and its node are opened with.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use broker::node::{NodeConfig, Retention};
 use broker::topology::TopologyLimits;
@@ -16,6 +17,8 @@ pub struct EngineSettings {
     pub garbage_bytes_min: u64,
     /// Reads and writes together.
     pub compaction_bytes_per_second: u64,
+    /// See [`store::StoreOptions::sync_pause_max`].
+    pub sync_pause_max: Duration,
     /// Messages of volatile queues beyond this are spilled to disk.
     pub volatile_bytes: usize,
     /// The names of RocketMQ's broker and cluster. Only a directory of an earlier format depends on them.
@@ -35,6 +38,7 @@ impl Default for EngineSettings {
             retention: Retention::default(),
             garbage_bytes_min: 1 << 30,
             compaction_bytes_per_second: 32 << 20,
+            sync_pause_max: Duration::from_millis(1),
             volatile_bytes: 32 << 20,
             broker_name: "broker-a".into(),
             cluster_name: "DefaultCluster".into(),

@@ -300,6 +300,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     /// Passes bytes of a connection to its front end. Returns how many were consumed.
     pub fn received(&mut self, session: SessionId, bytes: &[u8]) -> usize {
         let earlier = self.commands.len();
+        self.commands.begin_read(bytes.len());
         let consumed = self.with_frontend(session, |frontend, cx| {
             frontend.received(session, bytes, cx)
         });

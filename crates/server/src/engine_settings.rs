@@ -1,5 +1,7 @@
 //! Translates the configuration for the engine.
 
+use std::time::Duration;
+
 use broker::node::Retention;
 use broker::topology::TopologyLimits;
 use cluster::ReplicaSettings;
@@ -14,6 +16,7 @@ pub fn engine_settings(config: &ServerConfig) -> EngineSettings {
         retention: retention(&config.retention),
         garbage_bytes_min: config.compaction.garbage_bytes_min,
         compaction_bytes_per_second: config.compaction.bytes_per_second,
+        sync_pause_max: Duration::from_micros(config.limits.sync_pause_us),
         volatile_bytes: cached.min(config.limits.volatile_bytes as u64) as usize,
         broker_name: config.broker.name.clone(),
         cluster_name: config.broker.cluster.clone(),

@@ -75,6 +75,7 @@ use crate::linger::LingeringSockets;
 use crate::listeners::{ClosedPort, Listener, ReservedPort};
 use crate::mailbox::ControlMailbox;
 use crate::reload::Reload;
+use crate::sync_rest::SyncRest;
 use crate::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::tls::ServerTls;
 use crate::tls::client::ClientSettings;
@@ -162,6 +163,7 @@ pub(crate) struct Reactor {
     clock: Clock,
     monitor: ResourceMonitor,
     pacer: TurnPacer,
+    sync_rest: SyncRest,
     /// Space for unread bytes and one read behind them.
     scratch: Vec<u8>,
     lingering: LingeringSockets,
@@ -238,6 +240,7 @@ impl Reactor {
             clock,
             monitor: ResourceMonitor::new(config),
             pacer: TurnPacer::new(Instant::now()),
+            sync_rest: SyncRest::default(),
             scratch: vec![0; 2 * READ_BYTES],
             lingering: LingeringSockets::default(),
             lead,
@@ -337,7 +340,8 @@ impl Reactor {
             commands: gathered,
             read_bytes: work.read_bytes,
         };
-        if let Some(pause) = self.pacer.pause(start, end, turn)
+        let pause = self.pacer.pause(start, end, turn);
+        if let Some(pause) = pause.or_else(|| self.rest_before_sync(end))
             && !self.event_loop.connections.has_ready()
         {
             std::thread::sleep(pause);
@@ -345,7 +349,15 @@ impl Reactor {
         Ok(())
     }
 
+    fn rest_before_sync(&self, now: Instant) -> Option<Duration> {
+        let event_loop = &self.event_loop;
+        let is_idle = || !event_loop.has_work() && !event_loop.connections.has_resumed();
+        let sync_due = || event_loop.engine.sync_pause_end().filter(|_| is_idle());
+        self.sync_rest.pause(now, sync_due)
+    }
+
     fn serve_clients(&mut self, start: Instant) -> Result<TurnWork, ServerError> {
+        let applied = self.event_loop.engine.node().applied();
         self.begin_turn(start)?;
         self.accept();
         self.time_out_handshakes(start);
@@ -363,6 +375,10 @@ impl Reactor {
         self.send_to_peers()?;
         self.report_drops();
         self.report_exhaustions();
+        let has_synced = self.event_loop.engine.node().applied() != applied;
+        if !has_synced && self.event_loop.connections.has_new_output() {
+            self.sync_rest.answered_without_sync(start);
+        }
         self.flush();
         self.release_held();
         self.close_ended();

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::error::{LoadError, StoreError};
 use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, NodeId, PageFileSlot, RecordId, Term};
@@ -26,6 +27,8 @@ pub struct StoreOptions {
     pub read_bytes_max: usize,
     /// A checkpoint is due after this many bytes of log.
     pub checkpoint_bytes: u64,
+    /// The longest that a sync is put off, so that more entries share it.
+    pub sync_pause_max: Duration,
     /// Rate limit for compaction; reads and writes both count. While the log is busy, the limit is
     /// a quarter of this.
     pub compaction_bytes_per_second: u64,
@@ -47,6 +50,7 @@ impl StoreOptions {
             kept_tail_bytes_max: 32 << 20,
             read_bytes_max: 4 << 20,
             checkpoint_bytes: 128 << 20,
+            sync_pause_max: Duration::from_millis(1),
             compaction_bytes_per_second: 32 << 20,
             compaction_slice_bytes: 256 << 10,
             keys: KeyExtractor::NONE,

@@ -33,7 +33,8 @@
 //!   damaged. The synced position is in every later entry, in the start of a later segment, in both
 //!   kept checkpoints, and in the mark that is written after 10 ms without traffic.
 //! - Leftover bytes in reused space are never read as entries: an entry is valid only at its own
-//!   log position, in its own segment, of its own node.
+//!   log position, in its own segment, of its own node. A file is reused only if no message in it
+//!   resembles an entry.
 //! - A page or segment that one of the two kept checkpoints or a running backup needs is neither
 //!   overwritten nor deleted.
 //! - After a failed write or sync the store stops for good ([`Completion::Fault`]): a retry cannot
@@ -118,7 +119,9 @@ mod rewrite;
 mod segment;
 mod spare_segments;
 mod spill;
+mod steady_pacer;
 mod store;
+mod sync_pacer;
 mod takeover;
 mod tasks;
 mod truncation;

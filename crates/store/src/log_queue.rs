@@ -3,7 +3,7 @@
 //! - Awaited entries are taken at once: while one group is synced, the next one gathers.
 //! - Lazy entries wait for the next group, or at most [`LAZY_WAIT`], so that acknowledgements alone
 //!   cause no sync and no thread switch.
-//! - Under dense traffic, [`SyncPacer`] keeps a distance between syncs: a sync per few messages
+//! - Under dense or steady traffic, [`SyncPacer`] keeps a distance between syncs: a sync per few messages
 //!   costs CPU time and gains nothing.
 //! - On a fast disk, the owner of the store writes small groups itself ([`LogQueue::take_small`]):
 //!   waking the log thread and waiting for it would take longer.
@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use crate::ids::PageFileSlot;
 use crate::log_entry::LogEntry;
 use crate::log_thread::CheckpointRequest;
+use crate::sync_pacer::SyncPacer;
 use crate::truncation::LogTruncation;
 
 /// A lazy entry is durable after this time at the latest.
@@ -47,7 +48,6 @@ pub(crate) enum JobPriority {
     Lazy,
 }
 
-#[derive(Default)]
 pub(crate) struct LogQueue {
     waiting: Mutex<PendingLogJobs>,
     wakeup: Condvar,
@@ -88,6 +88,17 @@ pub(crate) enum WakeReason {
 }
 
 impl LogQueue {
+    pub fn new(pause_max: Duration) -> LogQueue {
+        let waiting = PendingLogJobs {
+            sync_pacer: SyncPacer::new(pause_max),
+            ..PendingLogJobs::default()
+        };
+        LogQueue {
+            waiting: Mutex::new(waiting),
+            wakeup: Condvar::new(),
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, PendingLogJobs> {
         self.waiting.lock().expect("no holder of the queue panics")
     }
@@ -189,6 +200,13 @@ impl LogQueue {
             .synced(Instant::now(), messages, took);
     }
 
+    /// When the next sync is due, if steady traffic has put it off.
+    pub fn pause_end(&self) -> Option<Instant> {
+        let waiting = self.lock();
+        let pacer = &waiting.sync_pacer;
+        pacer.steady_pause(Instant::now(), waiting.messages)
+    }
+
     /// The average duration of recent syncs.
     pub fn sync_time(&self) -> Option<Duration> {
         self.lock().sync_pacer.sync
@@ -208,6 +226,9 @@ impl LogQueue {
             let now = Instant::now();
             let (until, sleeper) = if waiting.urgent {
                 break;
+            } else if let Some(until) = waiting.sync_pacer.steady_pause(now, waiting.messages) {
+                // Also without messages, so that the first one need not wake this thread.
+                (until, SleepState::UntilMessages(SyncPacer::DENSE_MESSAGES))
             } else if waiting.messages > 0 {
                 match waiting.sync_pacer.pause(now, waiting.messages) {
                     Some(until) => {
@@ -270,68 +291,6 @@ impl PendingLogJobs {
     }
 }
 
-/// Keeps syncs [`SyncPacer::DISTANCE`] apart, but only if a group of [`SyncPacer::DENSE_MESSAGES`]
-/// gathers in that time. Producers that wait for their confirms would block each other; so after a
-/// pause that did not fill its group there are no pauses for [`SyncPacer::BAR`].
-#[derive(Default)]
-pub(crate) struct SyncPacer {
-    last: Option<Instant>,
-    window: Option<(Instant, u32)>,
-    dense: bool,
-    barred_until: Option<Instant>,
-    /// Moving average of the duration of a sync.
-    sync: Option<Duration>,
-}
-
-impl SyncPacer {
-    pub const DISTANCE: Duration = Duration::from_millis(1);
-    pub const DENSE_MESSAGES: u32 = 100;
-    pub const BAR: Duration = Duration::from_millis(64);
-    /// A faster sync ends before two threads have woken each other.
-    pub const QUICK: Duration = Duration::from_micros(200);
-
-    /// Records the sync of a group: its awaited messages and the duration.
-    pub fn synced(&mut self, now: Instant, messages: u32, took: Duration) {
-        self.sync = Some(match self.sync {
-            // One slow sync is enough to treat the disk as slow.
-            Some(before) if took < 4 * before => (7 * before + took) / 8,
-            Some(_) | None => took,
-        });
-        self.last = Some(now);
-        let (start, before) = self.window.unwrap_or((now, 0));
-        let count = before + messages;
-        let elapsed = now.saturating_duration_since(start);
-        if elapsed >= SyncPacer::DISTANCE {
-            // count / elapsed >= DENSE_MESSAGES / DISTANCE, in whole numbers.
-            let needed = u128::from(SyncPacer::DENSE_MESSAGES) * elapsed.as_nanos();
-            self.dense = u128::from(count) * SyncPacer::DISTANCE.as_nanos() >= needed;
-            self.window = Some((now, 0));
-        } else {
-            self.window = Some((start, count));
-        }
-    }
-
-    /// Syncs are fast, and only few messages wait for each.
-    pub fn is_quick(&self) -> bool {
-        !self.dense && self.sync.is_some_and(|sync| sync < SyncPacer::QUICK)
-    }
-
-    /// How long a group of this many messages should wait for more.
-    pub fn pause(&self, now: Instant, messages: u32) -> Option<Instant> {
-        let until = self.last? + SyncPacer::DISTANCE;
-        let barred = self.barred_until.is_some_and(|bar| now < bar);
-        let pause = self.dense && !barred && messages < SyncPacer::DENSE_MESSAGES && now < until;
-        pause.then_some(until)
-    }
-
-    /// Records the end of a pause, and how many messages the group has.
-    pub fn paused(&mut self, now: Instant, messages: u32) {
-        if messages < SyncPacer::DENSE_MESSAGES {
-            self.barred_until = Some(now + SyncPacer::BAR);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -348,7 +307,7 @@ mod tests {
 
     #[test]
     fn only_a_small_group_on_a_quick_disk_is_for_the_owner() {
-        let queue = LogQueue::default();
+        let queue = LogQueue::new(Duration::ZERO);
         let awaited = |number, bytes| {
             queue.push(
                 LogJob::Append(entry(number, bytes)),
@@ -377,7 +336,7 @@ mod tests {
 
     #[test]
     fn lazy_entries_that_are_hurried_count_as_awaited() {
-        let queue = LogQueue::default();
+        let queue = LogQueue::new(Duration::ZERO);
         queue.synced(1, QUICK);
         queue.hurry();
         assert!(!queue.is_small(), "nothing waits");
@@ -385,31 +344,5 @@ mod tests {
         queue.lock().sleep_state = SleepState::UntilUrgent;
         queue.hurry();
         assert!(queue.is_small() && queue.lock().sleep_state == SleepState::Awake);
-    }
-
-    #[test]
-    fn a_lone_message_never_waits_and_dense_traffic_gathers() {
-        let start = Instant::now();
-        let at = |micros: u64| start + Duration::from_micros(micros);
-        let mut pace = SyncPacer::default();
-        assert_eq!(pace.pause(at(0), 1), None);
-        // One message per 200 µs.
-        for n in 0..50 {
-            pace.synced(at(n * 200), 1, QUICK);
-            assert_eq!(pace.pause(at(n * 200 + 50), 1), None);
-            assert!(pace.is_quick());
-        }
-        // 40 messages per 200 µs.
-        for n in 50..100 {
-            pace.synced(at(n * 200), 40, QUICK);
-        }
-        assert!(!pace.is_quick());
-        let last = 99 * 200;
-        assert_eq!(pace.pause(at(last + 100), 20), Some(at(last + 1000)));
-        assert_eq!(pace.pause(at(last + 100), 100), None);
-        assert_eq!(pace.pause(at(last + 1000), 20), None);
-        // A pause that did not fill its group is not repeated at once.
-        pace.paused(at(last + 1000), 64);
-        assert_eq!(pace.pause(at(last + 100), 20), None);
     }
 }

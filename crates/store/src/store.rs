@@ -165,7 +165,7 @@ impl Store {
         let settled = Arc::new(AtomicU64::new(kept.settled_below()));
         let kept = Arc::new(Mutex::new(kept));
         let slots = PageAllocator::recovered(pages.slots()?, page_maps);
-        let queue = Arc::new(LogQueue::default());
+        let queue = Arc::new(LogQueue::new(options.sync_pause_max));
         let tasks = Arc::new(StoreTasks::default());
         let outbox = Arc::new(StoreEvents::new(options.waker));
         tasks.push(StoreTask::Refill);

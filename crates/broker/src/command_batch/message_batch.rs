@@ -200,6 +200,15 @@ impl BatchSize {
     /// Larger batches grow from here, which costs little for each message.
     const RECORD_BYTES_MAX: usize = 64 << 10;
 
+    /// A read may offer a huge frame, or many without messages.
+    const READ_BYTES_MAX: usize = 512 << 10;
+
+    /// The space for the messages in a read, with their envelopes. `None` for a small one.
+    pub fn record_bytes_of_read(bytes: usize) -> Option<usize> {
+        let bytes = bytes.min(Self::READ_BYTES_MAX);
+        (bytes >= Self::RECORD_BYTES_MAX).then_some(bytes + bytes / 8)
+    }
+
     pub fn of(batch: &MessageBatch) -> BatchSize {
         let record_bytes = batch.records.len().next_power_of_two();
         BatchSize {

@@ -46,6 +46,8 @@ pub struct CommandBatch {
     expected: BatchSize,
     /// The same for the number of commands.
     expected_commands: usize,
+    /// Space for the records of a large read, until the first of them is published.
+    read_record_bytes: Option<usize>,
 }
 
 /// A message to store, already routed.
@@ -137,6 +139,12 @@ impl CommandBatch {
         std::mem::replace(self, next)
     }
 
+    /// The next commands come from this many bytes of one connection. The messages of a large read get a
+    /// log entry of their own, with room for all: a growing one would be copied again and again.
+    pub fn begin_read(&mut self, bytes: usize) {
+        self.read_record_bytes = BatchSize::record_bytes_of_read(bytes);
+    }
+
     pub fn push(&mut self, session: SessionId, command: Command) {
         if self.commands.is_empty() {
             self.commands.reserve(self.expected_commands);
@@ -174,7 +182,14 @@ impl CommandBatch {
                 batch.heads.len() >= MessageBatch::MESSAGES_MAX
                     || (batch.is_full() && !self.in_transaction)
             });
-            if batches.is_empty() {
+            let of_read = self.read_record_bytes.take_if(|_| shard == ShardId::LOG);
+            if let Some(record_bytes) = of_read.filter(|_| !self.in_transaction) {
+                batches.pop_if(|batch| batch.heads.is_empty());
+                batches.push(MessageBatch::with_space(BatchSize {
+                    record_bytes,
+                    ..self.expected
+                }));
+            } else if batches.is_empty() {
                 batches.push(MessageBatch::with_space(self.expected));
             } else if full {
                 batches.push(MessageBatch::default());

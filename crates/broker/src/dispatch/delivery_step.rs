@@ -24,6 +24,12 @@ pub(super) const DELIVERED_BYTES_MAX: u64 = 4 << 20;
 const AHEAD_MESSAGES_MAX: usize = 1024;
 const AHEAD_BYTES_MAX: u64 = 1 << 20;
 
+/// Like [`DELIVERED_BYTES_MAX`], for messages that were not read from disk. Their copies should reach the
+/// sockets while the processor has them cached; but each step also looks at all queues with work.
+pub(super) fn fresh_bytes_max(queues: usize) -> u64 {
+    (queues as u64 * 1024).clamp(512 << 10, DELIVERED_BYTES_MAX)
+}
+
 /// The context of one step of one queue.
 pub(super) struct DeliveryStep<'a> {
     pub id: QueueId,

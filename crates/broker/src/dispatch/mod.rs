@@ -59,7 +59,7 @@ use crate::shard_state::{Fact, QueueState, ShardState};
 use awaited_records::AwaitedRecords;
 use consumers::{Consumer, SessionDispatch};
 use delivery_marks::DeliveryMarks;
-use delivery_step::DELIVERED_BYTES_MAX;
+use delivery_step::{DELIVERED_BYTES_MAX, fresh_bytes_max};
 pub(crate) use demand::DemandWatch;
 use expiry_sweep::ExpirySweep;
 use filters::FilterEvaluator;
@@ -346,11 +346,12 @@ impl Dispatch {
         }
         // Queues that have just got their records load more only behind those that wait.
         self.pending_loads.has_waiting = !self.waiting.is_empty();
-        let mut bytes_left = DELIVERED_BYTES_MAX;
+        let (mut fresh_left, mut loaded_left) =
+            (fresh_bytes_max(self.dirty.len()), DELIVERED_BYTES_MAX);
         // Visits each queue once; a queue that stays dirty continues in the next step, behind those
         // that were not visited.
         for _ in 0..self.dirty.len() {
-            if bytes_left == 0 {
+            if fresh_left == 0 || loaded_left == 0 {
                 self.deliver_loaded(shard_state, now, records, effects);
                 break;
             }
@@ -359,7 +360,11 @@ impl Dispatch {
             };
             if let Some(state) = self.queues.get_mut(&queue) {
                 state.is_dirty = false;
-                self.deliver_step(queue, shard_state, now, records, &mut bytes_left, effects);
+                let bytes_left = match state.was_loaded {
+                    true => &mut loaded_left,
+                    false => &mut fresh_left,
+                };
+                self.deliver_step(queue, shard_state, now, records, bytes_left, effects);
             }
         }
         self.pending_loads.has_waiting = false;

@@ -9,7 +9,15 @@ use gateway::frontend::{CloseMode, Connections};
 use super::{ConnectionSlot, ConnectionTable};
 use crate::connection::SocketFlush;
 
+/// This much is worth a system call. A buffer that grows further would be copied.
+const EARLY_BYTES: usize = 128 << 10;
+
 impl ConnectionTable {
+    /// Whether a connection has got bytes to send since the last flush.
+    pub fn has_new_output(&self) -> bool {
+        !self.dirty.is_empty()
+    }
+
     /// Sends all unsent bytes, as far as the sockets take them.
     pub fn flush(&mut self, commands: &mut CommandBatch) {
         for slot in self.take_dirty() {
@@ -21,11 +29,11 @@ impl ConnectionTable {
         self.post_io_orders();
     }
 
-    /// Sends unsent bytes beyond the limit early, and pauses deliveries if the socket is full: the
+    /// Sends many unsent bytes early, and pauses deliveries if the socket is full: the
     /// next round would add more.
     pub(super) fn flush_full_outboxes(&mut self, commands: &mut CommandBatch) {
         for slot in self.take_dirty() {
-            let limit = self.limits.outbox_bytes;
+            let limit = self.limits.outbox_bytes.min(EARLY_BYTES);
             let Some(connection) = self.at(slot) else {
                 continue;
             };

@@ -13,6 +13,15 @@ use crate::tasks::EntriesTicket;
 impl Store {
     /// Returns the events since the last call. Call it after the waker was called.
     pub fn poll(&mut self) -> Vec<Completion> {
+        let completions = self.poll_keeping_synced();
+        self.trim();
+        completions
+    }
+
+    /// Like [`Store::poll`], but the entries that it reports as synced stay cached until the next poll or
+    /// commit, whatever the budget: their messages are about to be delivered.
+    pub fn poll_keeping_synced(&mut self) -> Vec<Completion> {
+        self.trim();
         let mut completions = Vec::new();
         for event in self.outbox.take() {
             match event {
@@ -21,7 +30,6 @@ impl Store {
                     for (shard, index) in lasts {
                         completions.push(self.synced(shard, index));
                     }
-                    self.trim();
                 }
                 StoreEvent::MemberWritten => completions.push(Completion::MemberWritten),
                 StoreEvent::Entries { ticket, entries } => {

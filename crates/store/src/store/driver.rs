@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
+use std::time::Instant;
 
 use super::Store;
 use super::member_writer::MemberWriter;
@@ -44,6 +45,7 @@ impl Store {
     /// it has written and synced a small group itself, because the log thread is idle and syncs are
     /// fast; then [`Store::poll`] has the result at once.
     pub fn commit(&mut self) -> bool {
+        self.trim();
         let StoreDriver::Threads(engine, _) = &self.driver else {
             return false;
         };
@@ -64,6 +66,11 @@ impl Store {
             return false;
         };
         self.uncommitted && self.queue.is_small() && engine.try_lock().is_ok()
+    }
+
+    /// When the next sync is due, if steady traffic has put it off.
+    pub fn sync_pause_end(&self) -> Option<Instant> {
+        self.queue.pause_end()
     }
 
     /// The same as [`Store::commit`], but always leaves the work to the log thread.

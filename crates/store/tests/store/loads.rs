@@ -7,7 +7,7 @@ use store::{
     LogTime, RecordId, RecordSlot, SimDisk, Store, StoreOptions, Term,
 };
 
-use crate::workload::{NODE, SHARD};
+use crate::workload::{NODE, SHARD, entry, options};
 
 const ENTRIES: u64 = 4;
 const SLOTS: u16 = 300;
@@ -106,4 +106,19 @@ fn a_damaged_record_does_not_fail_its_neighbours() {
         }
     }
     assert_eq!(store.record(damaged), None);
+}
+
+#[test]
+fn synced_entries_can_stay_cached_until_the_next_poll() {
+    let mut options = options();
+    options.tail_bytes_max = 0;
+    let (mut store, _) = Store::open_manual(Arc::new(SimDisk::new()), options).unwrap();
+    let (durability, class) = (AppendDurability::Awaited, EntryClass::Ordinary);
+    store.append(entry(1), durability, class).unwrap();
+    store.step();
+    let completions = store.poll_keeping_synced();
+    assert!(matches!(completions[..], [Completion::Synced { .. }]));
+    assert!(store.cached_bytes().0 > 0);
+    store.poll_keeping_synced();
+    assert_eq!(store.cached_bytes(), (0, 0));
 }
