@@ -8,7 +8,7 @@ use super::activemq::TABLE_KEYS;
 use super::{ConfigError, ConfigOrigin};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
-pub(super) const KEYS: [&str; 134] = [
+pub(super) const KEYS: [&str; 135] = [
     "data_dir",
     "standby",
     "io_threads",
