@@ -75,6 +75,7 @@ impl Store {
 
     /// The same as [`Store::commit`], but always leaves the work to the log thread.
     pub fn commit_in_background(&mut self) {
+        self.trim();
         if std::mem::take(&mut self.uncommitted) {
             self.queue.wake_if_due();
         }

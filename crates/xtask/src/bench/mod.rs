@@ -46,15 +46,16 @@ pub use instructions::line as instructions_line;
 pub const USAGE: &str =
     "       cargo xtask bench [amqp] [amqp-features] [openwire] [activemq-features] [rocketmq] [cluster]
                          [rocketmq-features] [bridges] [memory] [backlog] [routing] [operator] [instructions]
-                         [threads] [limit] [peer --address IP:PORT --pid N]
+                         [threads] [limit] [peer --address IP:PORT --pid N [--name TEXT]]
                          [--seconds N] [--warmup N] [--rounds N] [--only TEXT] [--quick] [--long] [--troika FILE]";
 
 pub const HELP: &str =
-    "bench   beside the real brokers, as a cluster, bridges, I/O threads, memory, the operator's jobs: all of these
-        if none is named; writes docs/benchmarks.md and docs/images. backlog needs 40 GB of disk.
-        These are only printed:
-        amqp-features, routing, instructions; limit, beside a bare program; peer, beside a running AMQP broker
+    "bench   beside the real brokers, as a cluster, bridges, I/O threads, memory, the operator's jobs, beside a bare
+        program (limit): all of these if none is named; writes docs/benchmarks.md and docs/images.
+        Only by name: backlog, which needs 40 GB of disk; peer, beside a running AMQP broker; and, only
+        printed, amqp-features, routing and instructions
         --address A  where the peer takes the user guest, and --pid N its process on this machine
+        --name X     the peer's product and version; without it, its results are only printed
         --seconds N  of each measured run (20), after --warmup N (15) of the same load
         --rounds N   runs of each broker, in turn; medians are reported (3)
         --only X     only comparisons whose name contains X; prints, leaves the documents alone
