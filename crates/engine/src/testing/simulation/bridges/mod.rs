@@ -326,8 +326,8 @@ fn shovels_lose_nothing() {
         "power failure",
         "gap",
     ];
-    // Only one seed in twelve crashes a cluster.
-    run_all(0..12, &[23], &expected, "simulation::bridges", |seed| {
+    // Of the ordinary seeds, only 7 crashes a cluster.
+    run_all(0..12, &[15, 19], &expected, "simulation::bridges", |seed| {
         run(seed, FROM_QUEUES)
     });
 }
