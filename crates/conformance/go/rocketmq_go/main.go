@@ -147,11 +147,12 @@ func order() {
 }
 
 func pull() {
-	p := start("pull", producer.WithDefaultTopicQueueNums(1))
+	// Only one queue keeps an order. The client asks for four, whatever WithDefaultTopicQueueNums says.
+	p := start("pull", producer.WithQueueSelector(producer.NewHashQueueSelector()))
 	sent := []string{"m0", "m1", "m2"}
 	var queue *primitive.MessageQueue
 	for _, text := range sent {
-		queue = send(p, message("pull", text)).MessageQueue
+		queue = send(p, message("pull", text).WithShardingKey("one key")).MessageQueue
 	}
 	c, err := rocketmq.NewPullConsumer(consumerOptions("pull")...)
 	scenario.Must(err, "consumer")
