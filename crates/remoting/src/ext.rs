@@ -88,10 +88,15 @@ impl<'a> ExtFields<'a> {
 
     /// The last value of a key. It scans all fields; to read several fields, parse a typed header.
     pub fn get(&self, key: &str) -> Option<Cow<'a, str>> {
-        self.iter()
-            .filter(|(name, _)| name == key)
-            .last()
-            .map(|(_, value)| value)
+        let ExtFieldsForm::Binary(bytes) = self.form else {
+            let found = self.iter().filter(|(name, _)| name == key).last();
+            return found.map(|(_, value)| value);
+        };
+        // Every request is searched for an access key, so the other fields are not decoded.
+        let mut cursor = RemotingReader::new(bytes);
+        let fields = std::iter::from_fn(|| next_binary(&mut cursor));
+        let found = fields.filter(|(name, _)| *name == key.as_bytes()).last();
+        found.map(|(_, value)| lossy_text(value))
     }
 
     pub fn is_empty(&self) -> bool {
@@ -131,13 +136,36 @@ impl<'a> Iterator for ExtFieldsIter<'a> {
                     return Some((key, value));
                 }
             },
-            ExtFieldsWalk::Binary(cursor) => loop {
-                let key = cursor.sized16()?;
-                let value = cursor.sized32()?;
-                if !key.is_empty() && !value.is_empty() {
-                    return Some((String::from_utf8_lossy(key), String::from_utf8_lossy(value)));
-                }
-            },
+            ExtFieldsWalk::Binary(cursor) => {
+                next_binary(cursor).map(|(key, value)| (lossy_text(key), lossy_text(value)))
+            }
         }
+    }
+}
+
+fn next_binary<'a>(cursor: &mut RemotingReader<'a>) -> Option<(&'a [u8], &'a [u8])> {
+    loop {
+        let (key, value) = (cursor.sized16()?, cursor.sized32()?);
+        if !key.is_empty() && !value.is_empty() {
+            return Some((key, value));
+        }
+    }
+}
+
+/// `from_utf8` checks ASCII by words, `from_utf8_lossy` by bytes.
+fn lossy_text(bytes: &[u8]) -> Cow<'_, str> {
+    str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_binary_field_is_its_last_value_that_is_not_empty() {
+        let bytes = b"\0\x01k\0\0\0\x01a\0\x01k\0\0\0\x02b\xff\0\x01k\0\0\0\0";
+        let fields = ExtFields::from_binary(bytes, 3).unwrap();
+        assert_eq!(fields.get("k").as_deref(), Some("b\u{fffd}"));
+        assert_eq!((fields.get("a"), fields.iter().count()), (None, 2));
     }
 }

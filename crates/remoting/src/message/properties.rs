@@ -148,11 +148,13 @@ pub fn append(text: &mut String, key: &str, value: &str) {
 }
 
 fn is_writable(key: &str, value: &str) -> bool {
-    let is_separator = |byte: u8| byte == 1 || byte == PAIR_END;
-    !key.is_empty()
-        && !value.is_empty()
-        && !key.bytes().any(is_separator)
-        && !value.bytes().any(is_separator)
+    // Without an early exit, the compiler compares many bytes at once.
+    let has_separator = |text: &str| {
+        let is_separator = |byte: u8| byte == 1 || byte == PAIR_END;
+        text.bytes()
+            .fold(false, |has, byte| has | is_separator(byte))
+    };
+    !key.is_empty() && !value.is_empty() && !has_separator(key) && !has_separator(value)
 }
 
 fn needs_separator(text: &str) -> bool {
