@@ -47,7 +47,7 @@ mod volatile;
 
 use std::cell::LazyCell;
 use std::collections::{HashMap, VecDeque};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use broker::command_batch::CommandBatch;
 use broker::event::{
@@ -230,10 +230,19 @@ impl BrokerEngine {
         self.member.is_none() && self.records.store.commits_itself()
     }
 
-    /// When a single node's next sync is due, if it is put off. A member must answer its peers meanwhile.
+    /// When the next sync is due, if it is put off.
     pub fn sync_pause_end(&self) -> Option<Instant> {
-        let is_single = self.member.is_none();
-        is_single.then(|| self.records.store.sync_pause_end())?
+        self.records.store.sync_pause_end()
+    }
+
+    /// Whether a sync that clients wait for runs, or begins at once.
+    pub fn is_syncing_awaited(&self) -> bool {
+        self.records.store.is_syncing_awaited()
+    }
+
+    /// Blocks until the store has finished something, at most for `limit`.
+    pub fn await_completion(&self, limit: Duration) {
+        self.records.store.await_completion(limit);
     }
 
     /// `None` during a handover: the node could not act on it.

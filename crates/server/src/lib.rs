@@ -74,6 +74,7 @@ mod signals;
 mod start;
 mod startup_lock;
 pub mod stored_policy;
+mod stream_rest;
 mod sync_rest;
 pub mod throttle;
 pub mod tls;

@@ -16,7 +16,7 @@
 //! - A front end gets `opened` first and `closed` last, each once, for every session.
 //! - No step waits for a peer: a full socket delays only its own session. Only the commit of a
 //!   small group waits for the disk, while a sync is faster than waking two threads. All other
-//!   answers of the store arrive through the waker.
+//!   answers of the store arrive through the waker. A rest between turns has a limit (`resting`).
 //! - The rounds per turn are limited. If work is left, the next turn starts at once.
 //!
 //! Caveats: there is one reactor; only the log and the sockets use other cores. If a sync in the reactor's
@@ -41,6 +41,7 @@ mod ports;
 mod proxied;
 mod registering;
 mod relayed;
+mod resting;
 mod routing;
 mod serving_nodes;
 mod shared_settings;
@@ -75,11 +76,12 @@ use crate::linger::LingeringSockets;
 use crate::listeners::{ClosedPort, Listener, ReservedPort};
 use crate::mailbox::ControlMailbox;
 use crate::reload::Reload;
+use crate::stream_rest::StreamRest;
 use crate::sync_rest::SyncRest;
 use crate::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::tls::ServerTls;
 use crate::tls::client::ClientSettings;
-use crate::turn_pacer::{TurnPacer, TurnStats};
+use crate::turn_pacer::TurnPacer;
 use drops::ReportedDrops;
 use exhaustions::ReportedExhaustions;
 use handshakes::HandshakeLimits;
@@ -164,6 +166,7 @@ pub(crate) struct Reactor {
     monitor: ResourceMonitor,
     pacer: TurnPacer,
     sync_rest: SyncRest,
+    stream_rest: StreamRest,
     /// Space for unread bytes and one read behind them.
     scratch: Vec<u8>,
     lingering: LingeringSockets,
@@ -181,12 +184,13 @@ pub(crate) struct ReactorRequests {
     pub change_lead: AtomicBool,
 }
 
-/// Work of a turn, for the [`TurnPacer`].
+/// Work of a turn, as far as the rest after it depends on it.
 #[derive(Clone, Copy, Default)]
 struct TurnWork {
     read_bytes: usize,
     reads: usize,
     messages: usize,
+    has_output: bool,
 }
 
 impl Reactor {
@@ -241,6 +245,7 @@ impl Reactor {
             monitor: ResourceMonitor::new(config),
             pacer: TurnPacer::new(Instant::now()),
             sync_rest: SyncRest::default(),
+            stream_rest: StreamRest::default(),
             scratch: vec![0; 2 * READ_BYTES],
             lingering: LingeringSockets::default(),
             lead,
@@ -335,25 +340,8 @@ impl Reactor {
         if let Some(cluster) = &mut self.cluster {
             cluster.turn_ended(end - start);
         }
-        let gathered = work.messages.max(work.reads);
-        let turn = TurnStats {
-            commands: gathered,
-            read_bytes: work.read_bytes,
-        };
-        let pause = self.pacer.pause(start, end, turn);
-        if let Some(pause) = pause.or_else(|| self.rest_before_sync(end))
-            && !self.event_loop.connections.has_ready()
-        {
-            std::thread::sleep(pause);
-        }
+        self.rest(start, end, work);
         Ok(())
-    }
-
-    fn rest_before_sync(&self, now: Instant) -> Option<Duration> {
-        let event_loop = &self.event_loop;
-        let is_idle = || !event_loop.has_work() && !event_loop.connections.has_resumed();
-        let sync_due = || event_loop.engine.sync_pause_end().filter(|_| is_idle());
-        self.sync_rest.pause(now, sync_due)
     }
 
     fn serve_clients(&mut self, start: Instant) -> Result<TurnWork, ServerError> {
@@ -376,7 +364,8 @@ impl Reactor {
         self.report_drops();
         self.report_exhaustions();
         let has_synced = self.event_loop.engine.node().applied() != applied;
-        if !has_synced && self.event_loop.connections.has_new_output() {
+        work.has_output = self.event_loop.connections.has_new_output();
+        if !has_synced && work.has_output {
             self.sync_rest.answered_without_sync(start);
         }
         self.flush();

@@ -58,6 +58,8 @@ struct PendingLogJobs {
     jobs: Vec<LogJob>,
     /// Messages that clients wait for.
     messages: u32,
+    /// Clients wait for the group that is being synced.
+    is_syncing_awaited: bool,
     /// Some job must not wait at all.
     urgent: bool,
     /// When the first lazy job was added.
@@ -195,9 +197,18 @@ impl LogQueue {
 
     /// Records the sync of a group: its awaited messages and the duration.
     pub fn synced(&self, messages: u32, took: Duration) {
-        self.lock()
-            .sync_pacer
-            .synced(Instant::now(), messages, took);
+        let mut waiting = self.lock();
+        waiting.is_syncing_awaited = false;
+        waiting.sync_pacer.synced(Instant::now(), messages, took);
+    }
+
+    /// Whether a sync that clients wait for runs, or begins at once.
+    pub fn is_syncing_awaited(&self) -> bool {
+        let (waiting, now) = (self.lock(), Instant::now());
+        let (pacer, messages) = (&waiting.sync_pacer, waiting.messages);
+        let pause = pacer.steady_pause(now, messages);
+        let is_paused = pause.or(pacer.pause(now, messages)).is_some();
+        waiting.is_syncing_awaited || messages > 0 && !is_paused
     }
 
     /// When the next sync is due, if steady traffic has put it off.
@@ -245,6 +256,9 @@ impl LogQueue {
             } else if waiting.has_idle_work || now >= idle_at {
                 waiting.has_idle_work = false;
                 return WakeReason::Idle;
+            } else if idle_at <= now + LAZY_WAIT {
+                // That is soon enough for a lazy job, so none needs to wake this thread.
+                (idle_at, SleepState::UntilUrgent)
             } else {
                 (idle_at, SleepState::UntilAny)
             };
@@ -283,7 +297,7 @@ impl PendingLogJobs {
     }
 
     fn take(&mut self) -> Vec<LogJob> {
-        self.messages = 0;
+        self.is_syncing_awaited = std::mem::take(&mut self.messages) > 0;
         self.urgent = false;
         self.since = None;
         self.bytes = 0;
@@ -332,6 +346,20 @@ mod tests {
         assert!(queue.take_small(u64::MAX).is_none(), "the disk is slow");
         (0..40).for_each(|_| queue.synced(1, QUICK));
         assert!(queue.take_small(u64::MAX).is_some());
+    }
+
+    #[test]
+    fn a_sync_is_awaited_from_the_first_confirm_in_its_group_to_its_end() {
+        let queue = LogQueue::new(Duration::ZERO);
+        for (priority, is_awaited) in [(JobPriority::Lazy, false), (JobPriority::Confirms(1), true)]
+        {
+            queue.push(LogJob::Append(entry(1, 100)), priority);
+            assert_eq!(queue.is_syncing_awaited(), is_awaited);
+            queue.take();
+            assert_eq!(queue.is_syncing_awaited(), is_awaited);
+            queue.synced(1, QUICK);
+            assert!(!queue.is_syncing_awaited());
+        }
     }
 
     #[test]

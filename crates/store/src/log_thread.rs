@@ -3,8 +3,9 @@
 //! ([`LogThread::commit_small`]).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 
 use crate::api::{SearchError, SearchHit};
 use crate::checkpoint::{CheckpointFile, CheckpointShard};
@@ -65,6 +66,9 @@ pub(crate) enum StoreEvent {
 pub(crate) struct StoreEvents {
     events: Mutex<Vec<StoreEvent>>,
     waker: StoreWaker,
+    /// Set while the owner waits for `arrived`. Changed only under the lock of `events`.
+    is_awaited: AtomicBool,
+    arrived: Condvar,
 }
 
 impl StoreEvents {
@@ -72,6 +76,8 @@ impl StoreEvents {
         StoreEvents {
             events: Mutex::new(Vec::new()),
             waker,
+            is_awaited: AtomicBool::new(false),
+            arrived: Condvar::new(),
         }
     }
 
@@ -83,10 +89,25 @@ impl StoreEvents {
         let mut events = self.lock();
         let first = events.is_empty();
         events.push(event);
+        let is_awaited = self.is_awaited.load(Ordering::Relaxed);
         drop(events);
         if first {
             (self.waker)();
         }
+        if is_awaited {
+            self.arrived.notify_one();
+        }
+    }
+
+    /// Blocks until there is an event, at most for `limit`.
+    pub fn wait(&self, limit: Duration) {
+        let events = self.lock();
+        self.is_awaited.store(true, Ordering::Relaxed);
+        let waited = self
+            .arrived
+            .wait_timeout_while(events, limit, |events| events.is_empty());
+        let _events = waited.expect("no holder of the outbox panics");
+        self.is_awaited.store(false, Ordering::Relaxed);
     }
 
     /// For an owner that polls next anyway.

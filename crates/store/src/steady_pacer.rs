@@ -16,9 +16,10 @@ const WINDOW: Duration = Duration::from_millis(40);
 const PACED_MAX: Duration = Duration::from_secs(2);
 /// The part of that rate which must remain.
 const RATE_MIN: f64 = 0.9;
-/// Messages by which arrivals may fall behind: at first, and after they were ahead.
-const SLACK_AT_FIRST: f64 = 6.0;
-const SLACK_MAX: f64 = 64.0;
+/// Arrivals may fall behind by the messages of this time: at first, and after they were ahead.
+/// Clients send in bursts, and stop for their garbage collectors.
+const SLACK_AT_FIRST: Duration = Duration::from_millis(5);
+const SLACK_MAX: Duration = Duration::from_millis(50);
 /// Pauses that end within this time have failed. Each failure doubles the time to the next attempt.
 const PACED_MIN: Duration = Duration::from_millis(200);
 const BAR_MAX: Duration = Duration::from_secs(5);
@@ -78,13 +79,14 @@ impl SteadyPacer {
                 let seconds = (now - *since).as_secs_f64();
                 let pause = pause_max.min(PAUSE_SYNCS * sync);
                 let cycles = seconds / (pause + sync).as_secs_f64();
+                let rate = RATE_MIN * f64::from(*messages) / seconds;
                 *phase = match f64::from(*syncs) >= JOINED_SYNCS_MIN * cycles {
                     true => PacingPhase::Paced {
                         since: now,
                         last: now,
                         pause,
-                        rate: RATE_MIN * f64::from(*messages) / seconds,
-                        slack: SLACK_AT_FIRST,
+                        rate,
+                        slack: rate * SLACK_AT_FIRST.as_secs_f64(),
                     },
                     false => measuring(now),
                 };
@@ -97,7 +99,8 @@ impl SteadyPacer {
                 ..
             } => {
                 let expected = *rate * now.saturating_duration_since(*last).as_secs_f64();
-                *slack = SLACK_MAX.min(*slack + f64::from(group) - expected);
+                let slack_max = *rate * SLACK_MAX.as_secs_f64();
+                *slack = slack_max.min(*slack + f64::from(group) - expected);
                 *last = now;
                 if *slack < 0.0 || now >= *since + PACED_MAX {
                     self.bar = match now < *since + PACED_MIN {
@@ -167,6 +170,21 @@ mod tests {
         assert!(paced.messages > 7 * paced.syncs / 2, "{paced:?}");
         assert_eq!(paced.longest_pause, PAUSE_SYNCS * SYNC);
         assert_eq!(run(3 * SYNC, independent(9000)).longest_pause, 3 * SYNC);
+    }
+
+    #[test]
+    fn messages_in_bursts_share_their_syncs_too() {
+        // 100 messages in each millisecond, but none in every fourth.
+        let mut next = Duration::ZERO;
+        let paced = run(LIMIT, |_, at| {
+            let mut group = 0;
+            while next <= at {
+                next += Duration::from_micros(10);
+                group += u32::from(next.as_millis() % 4 != 0);
+            }
+            group
+        });
+        assert!(paced.messages > 50 * paced.syncs, "{paced:?}");
     }
 
     #[test]

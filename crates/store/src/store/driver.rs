@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::Store;
 use super::member_writer::MemberWriter;
@@ -71,6 +71,16 @@ impl Store {
     /// When the next sync is due, if steady traffic has put it off.
     pub fn sync_pause_end(&self) -> Option<Instant> {
         self.queue.pause_end()
+    }
+
+    /// Whether a sync that clients wait for runs, or begins at once.
+    pub fn is_syncing_awaited(&self) -> bool {
+        self.queue.is_syncing_awaited()
+    }
+
+    /// Blocks until [`Store::poll`] has something, at most for `limit`.
+    pub fn await_completion(&self, limit: Duration) {
+        self.outbox.wait(limit);
     }
 
     /// The same as [`Store::commit`], but always leaves the work to the log thread.
