@@ -180,7 +180,7 @@ mod tests {
             let mut group = 0;
             while next <= at {
                 next += Duration::from_micros(10);
-                group += u32::from(next.as_millis() % 4 != 0);
+                group += u32::from(!next.as_millis().is_multiple_of(4));
             }
             group
         });
