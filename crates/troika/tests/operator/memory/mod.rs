@@ -170,10 +170,14 @@ impl BacklogSpread {
     }
 }
 
-/// Fills queues, kills the process, and starts it again with all messages.
-fn waiting(messages: u64, spread: BacklogSpread, bar_mb: u64) {
+/// Fills queues, kills the process, and starts it again with all messages. `whole_mb` is the real limit.
+fn waiting(messages: u64, spread: BacklogSpread, whole_mb: u64) {
     let mut server = MemoryTestServer::start();
-    let idle = server.resident(20 * MB);
+    let bar = match MemoryScale::chosen() {
+        MemoryScale::Ordinary => server.resident(20 * MB) + 15 * MB,
+        // The whole size is no base now: it falls when the code of the start is released.
+        MemoryScale::Quick | MemoryScale::Million | MemoryScale::Long => whole_mb * MB,
+    };
     let mut client = MemoryAmqpClient::open(server.amqp_port());
     let names = spread.fill(&mut client, messages);
     let spread = match spread {
@@ -182,7 +186,7 @@ fn waiting(messages: u64, spread: BacklogSpread, bar_mb: u64) {
         BacklogSpread::Priorities(priorities) => format!("with {priorities} priorities"),
     };
     let what = format!("{} waiting messages of 1 KB {spread}", number(messages));
-    check_resident(&what, &server, idle + bar_mb * MB);
+    check_resident(&what, &server, bar);
 
     let start = Instant::now();
     server.kill_and_start();
@@ -191,7 +195,7 @@ fn waiting(messages: u64, spread: BacklogSpread, bar_mb: u64) {
     let found: u64 = names.iter().map(|name| client.count(name)).sum();
     assert_eq!(found, messages, "nothing is lost");
     print_figure("… from SIGKILL until a client is answered", took, "s");
-    check_resident("… after that restart", &server, idle + bar_mb * MB);
+    check_resident("… after that restart", &server, bar);
 }
 
 #[test]
@@ -201,9 +205,9 @@ fn waiting_in_one_queue() {
         MemoryScale::Ordinary => 100_000,
         amount => amount.messages(),
     };
-    waiting(messages, BacklogSpread::Queues(1), 15);
+    waiting(messages, BacklogSpread::Queues(1), 20);
     if MemoryScale::chosen() == MemoryScale::Long {
-        waiting(10_000_000, BacklogSpread::Queues(1), 30);
+        waiting(10_000_000, BacklogSpread::Queues(1), 45);
     }
 }
 
@@ -214,9 +218,9 @@ fn waiting_over_many_queues() {
         MemoryScale::Ordinary => 20_000,
         amount => amount.messages(),
     };
-    waiting(messages, BacklogSpread::Queues(amount.of(100, 1_000)), 15);
+    waiting(messages, BacklogSpread::Queues(amount.of(100, 1_000)), 32);
     if amount == MemoryScale::Long {
-        waiting(10_000_000, BacklogSpread::Queues(1_000), 30);
+        waiting(10_000_000, BacklogSpread::Queues(1_000), 45);
     }
 }
 
@@ -227,9 +231,9 @@ fn waiting_with_priorities() {
         MemoryScale::Ordinary => 20_000,
         amount => amount.messages(),
     };
-    waiting(messages, BacklogSpread::Priorities(255), 15);
+    waiting(messages, BacklogSpread::Priorities(255), 24);
     if amount == MemoryScale::Long {
-        waiting(10_000_000, BacklogSpread::Priorities(255), 30);
+        waiting(10_000_000, BacklogSpread::Priorities(255), 45);
     }
 }
 
