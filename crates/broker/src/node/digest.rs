@@ -28,13 +28,15 @@ use crate::id::ShardId;
 /// * the limits of producers and de-duplication keys, and which of them are evicted;
 /// * from version 2 on, the bytes and the ends of [slices](Node::slice_digest).
 ///
-/// Versions 1 and 2 apply batches alike. Version 3 adds facts and options, which are logged only where
-/// [`Topology::require_version`](crate::topology::Topology::require_version) allows it.
+/// Versions 1 and 2 apply batches alike. Versions 3 and 4 add facts, options and fields of envelopes. These are
+/// logged only where [`Topology::require_version`](crate::topology::Topology::require_version) allows it.
 ///
 /// `tests/golden` has a recorded log of each version, and a test pins its digest.
-pub const MACHINE_VERSION: u32 = 3;
+pub const MACHINE_VERSION: u32 = 4;
 /// The version with prepared branches, repeating jobs, and the options for removal.
 pub const MACHINE_VERSION_THIRD: u32 = 3;
+/// The version in which the parts of a composite destination share a record.
+pub const MACHINE_VERSION_FOURTH: u32 = 4;
 
 /// A SHA-256 hash of the durable state of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]

@@ -94,7 +94,7 @@ use created_queues::CreatedQueues;
 use deferred_work::DeferredWork;
 use delayed_scans::DelayedScans;
 use deleted_targets::DeletedTargets;
-pub use digest::{MACHINE_VERSION, MACHINE_VERSION_THIRD, StateDigest};
+pub use digest::{MACHINE_VERSION, MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD, StateDigest};
 use full_queues::RefusedMessages;
 use history::HistoryCopies;
 pub use lead::LeadRemains;
