@@ -57,3 +57,4 @@ pub mod schedule;
 pub mod shard_state;
 mod state_slice;
 pub mod topology;
+pub mod user_shares;

@@ -47,5 +47,4 @@ pub mod report;
 pub mod rocketmq;
 pub mod selector;
 pub mod serving;
-pub mod user_shares;
 pub mod view;

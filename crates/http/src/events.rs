@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use api::schema::EventStream;
+use broker::user_shares::UserShares;
 use futures_util::stream::{self, Stream};
-use gateway::user_shares::UserShares;
 use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;

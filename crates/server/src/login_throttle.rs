@@ -12,7 +12,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use broker::id::Millis;
-use gateway::user_shares::UserShares;
+use broker::user_shares::UserShares;
 
 use crate::throttle::network;
 

@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use broker::id::{Millis, QueueId};
 use broker::topology::{BindingTarget, TopologyFact, TopologyScope};
+use broker::user_shares::UserShares;
 use openwire::{DestinationKind, MESSAGE_WINDOW_BYTES};
 
 use super::limits::RECOVERY_BUFFER_BYTES_MAX;
 use super::names::{LISTENER, SUBSCRIPTION};
 use super::policy::{DestinationPolicies, RecoveryPolicy};
 use super::produce::PreparedMessage;
-use crate::user_shares::UserShares;
 
 #[derive(Default)]
 pub(super) struct RecoveryBuffers {

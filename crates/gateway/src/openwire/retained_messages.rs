@@ -12,6 +12,7 @@ use broker::budget::OutOfSteps;
 use broker::exhaustion::MatcherKind;
 use broker::filter::Predicate;
 use broker::topology::Pattern;
+use broker::user_shares::UserShares;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
 use openwire::{
     CanonicalMessageRef, Destination, DestinationKind, Message, Stamp, encode_canonical,
@@ -24,7 +25,6 @@ use super::dispatched::{Dispatched, DispatchedId};
 use super::error::OpenwireError;
 use super::limits::RETAINED_BYTES_MAX;
 use super::view::OpenwireView;
-use crate::user_shares::UserShares;
 
 /// The property set by the sender, and the one set on a retained message when it is delivered.
 const RETAIN: &str = "ActiveMQ.Retain";

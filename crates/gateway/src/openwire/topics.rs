@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use broker::id::Millis;
 use broker::topology::{BindingTarget, TopologyScope};
+use broker::user_shares::UserShares;
 use openwire::{DestinationInfo, DestinationKind};
 
 use super::connection::{OpenwireConnection, OpenwireScope};
@@ -17,7 +18,6 @@ use super::destination::{DestinationName, is_wildcard};
 use super::limits::TOPICS_MAX;
 use super::names::{SUBSCRIPTION, TOPICS};
 use crate::report::TopicReport;
-use crate::user_shares::UserShares;
 
 /// Topics that were used and not removed since.
 #[derive(Default)]

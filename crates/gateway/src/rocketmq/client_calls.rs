@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker::id::{Millis, SessionId, Token};
+use broker::user_shares::UserShares;
 use remoting::header::Header;
 use remoting::{CommandRef, Opaque, RequestCode};
 
@@ -15,7 +16,6 @@ use super::coordinator::RocketmqCoordinator;
 use super::error::RocketmqError;
 use super::reply::PendingReply;
 use crate::frontend::Context;
-use crate::user_shares::UserShares;
 
 /// The largest share of a user in the unanswered requests to clients.
 const CALLS_MAX: usize = 4_096;

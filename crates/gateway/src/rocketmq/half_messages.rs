@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::id::{MessageRef, Millis, Position};
+use broker::user_shares::UserShares;
 use remoting::ResponseCode;
 use remoting::header::send::EndTransaction;
 
 use super::error::RocketmqError;
 use super::message::SystemProperties;
 use super::settings::TransactionSettings;
-use crate::user_shares::UserShares;
 
 /// The largest share of a user in the undecided messages; every check round visits them all.
 const UNDECIDED_MAX: usize = 100_000;

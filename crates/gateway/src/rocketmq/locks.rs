@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::id::{BrokerGroup, Millis};
-
-use crate::user_shares::UserShares;
+use broker::user_shares::UserShares;
 
 /// A lock expires if it is not renewed for this time.
 pub const EXPIRY_MS: u64 = 60_000;

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::id::{SessionId, Token};
-
-use crate::user_shares::UserShares;
+use broker::user_shares::UserShares;
 
 #[derive(Debug, Default)]
 pub struct RequestShares {

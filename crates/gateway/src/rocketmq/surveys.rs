@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use broker::id::SessionId;
+use broker::user_shares::UserShares;
 use remoting::RequestCode;
 
 use super::RocketmqFrontend;
@@ -16,7 +17,6 @@ use super::connection::{RocketmqConnection, RocketmqScope};
 use super::deferred::DeferredRequest;
 use super::error::RocketmqError;
 use crate::frontend::Context;
-use crate::user_shares::UserShares;
 
 /// A user's share of the waiting surveys.
 const WAITING_MAX: usize = 4096;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use broker::id::{AddressId, ConsumerGroupId, Millis};
 use broker::map::IdMap;
+use broker::user_shares::UserShares;
 use remoting::body::{BrokerStatsData, BrokerStatsItem};
 
 use super::recent_totals::RecentTotals;
-use crate::user_shares::UserShares;
 
 /// A user's share of the histories in each table. Each needs up to 1.5 KB. The user's further topics
 /// and groups are not counted until others have been idle for a day.

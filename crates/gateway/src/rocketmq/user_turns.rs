@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::user_shares::UserShares;
+use broker::user_shares::UserShares;
 
 /// The first job is in progress and stays the first. The jobs of one user keep their order.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{self, JoinHandle};
 
 use api::answer::AuditRow;
-use gateway::user_shares::UserShares;
+use broker::user_shares::UserShares;
 
 use super::{RecentChanges, parse, text};
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use broker::id::SessionId;
 use broker::topology::TopologyChange;
+use broker::user_shares::has_room;
 
 use crate::rocketmq::connection::RocketmqScope;
 use crate::rocketmq::error::RocketmqError;
-use crate::user_shares::has_room;
 
 /// A user's share of a folder. The broker keeps twice as many.
 const OWNED_MAX: usize = 5000;
