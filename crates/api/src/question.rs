@@ -8,9 +8,9 @@ use serde_json::Value;
 use crate::answer::{
     AuditRow, BackupFileRow, BegunBackup, BindingRow, CertificateRow, ChangeOutcome, ChannelRow,
     ConnectionRow, ConsumerRow, DeadLetterRow, DeadLetterTotal, Diagnosis, ExchangeRow,
-    Explanation, GroupRow, LogLine, LogPosition, MessageRow, OpenedTap, PolicyPreview, QueueRow,
-    RightsRow, SearchExtent, SentMessage, ServerStatus, SettingRow, ShownGroup, ShownTopic,
-    TapLoss, TopicRow, TransferOutcome, UserRow, VhostAdmission, VhostRow,
+    Explanation, FreedTable, GroupRow, LogLine, LogPosition, MessageRow, OpenedTap, PolicyPreview,
+    QueueRow, RightsRow, SearchExtent, SentMessage, ServerStatus, SettingRow, ShownGroup,
+    ShownTopic, TapLoss, TopicRow, TransferOutcome, UserRow, VhostAdmission, VhostRow,
 };
 use crate::client::ControlClientError;
 use crate::message_hash::{HashRequest, MessageHashes};
@@ -217,6 +217,17 @@ pub fn preview_policy_deletion(
         operator,
         name,
     })
+}
+
+pub fn preview_table_freeing(table: String, user: String) -> Question<NoRow, FreedTable> {
+    Question::new(ControlRequest::PreviewTableFreeing { table, user })
+}
+
+pub fn free_table(table: String, user: String) -> Question<NoRow, FreedTable> {
+    Question::new(ControlRequest::Change(ChangeRequest::FreeTable {
+        table,
+        user,
+    }))
 }
 
 pub fn explain(request: ExplainRequest) -> Question<NoRow, Explanation> {

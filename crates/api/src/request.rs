@@ -83,6 +83,11 @@ pub enum ControlRequest {
     Change(ChangeRequest),
     /// Returns what is wrong, with what to do about it.
     Diagnose,
+    /// What [`ChangeRequest::FreeTable`] would do.
+    PreviewTableFreeing {
+        table: String,
+        user: String,
+    },
     /// Returns where a message would go, and why not elsewhere.
     Explain(ExplainRequest),
     /// Returns the first messages that match. They stay as they are.
@@ -289,6 +294,11 @@ pub enum ChangeRequest {
     },
     RollBackTransaction {
         xid: String,
+    },
+    /// Removes the entries of a user, who need not exist, from a table that all users share.
+    FreeTable {
+        table: String,
+        user: String,
     },
     /// Changes a limit of the alarms until the next start.
     SetAlarmLimit {
@@ -534,6 +544,8 @@ pub enum ListedObjects {
     Bridges,
     /// Prepared XA transactions.
     Transactions,
+    /// Tables that all users share.
+    Tables,
     /// The configuration in use, and the place where each key is set.
     Settings,
     /// Of the server and of authorities.

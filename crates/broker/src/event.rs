@@ -181,12 +181,16 @@ pub struct DelayedPlace {
 pub struct BranchReport {
     pub name: Arc<str>,
     pub user: Arc<str>,
+    /// No other branch ever has this number.
+    pub transaction: u64,
     /// When it was prepared.
     pub time: Millis,
     pub sends: u64,
     pub acknowledgements: u64,
-    /// The first of the queues that it uses.
-    pub queues: Vec<QueueId>,
+    /// The queues that it uses, sorted.
+    pub queues: Arc<[QueueId]>,
+    /// It also sends to partitions, or messages that are routed after the commit or to no queue.
+    pub has_other_sends: bool,
 }
 
 /// A message in a partition.

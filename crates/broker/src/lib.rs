@@ -55,6 +55,7 @@ pub mod record;
 pub mod refusal;
 pub mod schedule;
 pub mod shard_state;
+pub mod shared_table;
 mod state_slice;
 pub mod topology;
 pub mod user_shares;

@@ -2,10 +2,14 @@
 //!
 //! A user may hold as much as stays free. The whole is twice the largest share: the first user can
 //! take one half, the next one half of the rest. So no user can take everything, and nothing has to be
-//! taken back.
+//! taken back. [`shared_table`](crate::shared_table) shows such a table to operators.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
+
+use crate::shared_table::{HolderKind, TableHolder, TableUsage};
 
 /// Whether a user who holds `held` of `total` may take `amount` more.
 pub fn has_room((held, total): (usize, usize), amount: usize, share_max: usize) -> bool {
@@ -13,7 +17,7 @@ pub fn has_room((held, total): (usize, usize), amount: usize, share_max: usize) 
 }
 
 /// How much each user holds. Users who hold nothing need no memory.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct UserShares {
     held: BTreeMap<Arc<str>, usize>,
     total: usize,
@@ -29,19 +33,102 @@ impl UserShares {
         has_room((self.held_by(user), self.total), amount, share_max)
     }
 
+    /// What the user may hold at present.
+    pub fn share_of(&self, user: &str, share_max: usize) -> usize {
+        (2 * share_max).saturating_sub(self.total - self.held_by(user)) / 2
+    }
+
+    /// Takes also what has no room, such as stored entries.
     pub fn take(&mut self, user: &Arc<str>, amount: usize) {
+        if amount == 0 {
+            return;
+        }
         *self.held.entry(Arc::clone(user)).or_default() += amount;
         self.total += amount;
     }
 
     /// Returns an amount that this user has taken.
     pub fn release(&mut self, user: &str, amount: usize) {
+        if amount == 0 {
+            return;
+        }
         let held = self.held.get_mut(user).expect("the user has taken it");
         *held -= amount;
         if *held == 0 {
             self.held.remove(user);
         }
         self.total -= amount;
+    }
+
+    pub fn total(&self) -> usize {
+        self.total
+    }
+
+    pub fn usage(&self, share_max: usize) -> TableUsage {
+        let limit = 2 * share_max;
+        let holder = |(name, held): (&Arc<str>, &usize)| TableHolder {
+            name: Arc::clone(name),
+            held: *held,
+            room: limit.saturating_sub(self.total + held) / 2,
+        };
+        TableUsage {
+            used: self.total,
+            limit,
+            kind: HolderKind::User,
+            holders: self.held.iter().map(holder).collect(),
+        }
+    }
+}
+
+/// Shares of a table whose entries are spread over connections. Each entry keeps its [`ShareClaim`].
+#[derive(Debug)]
+pub struct ClaimedShares {
+    shares: Rc<RefCell<UserShares>>,
+    share_max: usize,
+}
+
+/// One entry of a user, until it is dropped.
+#[derive(Debug)]
+pub struct ShareClaim {
+    shares: Rc<RefCell<UserShares>>,
+    user: Arc<str>,
+}
+
+impl ClaimedShares {
+    pub fn new(share_max: usize) -> ClaimedShares {
+        ClaimedShares {
+            shares: Rc::default(),
+            share_max,
+        }
+    }
+
+    pub fn has_room(&self, user: &str, amount: usize) -> bool {
+        self.shares.borrow().has_room(user, amount, self.share_max)
+    }
+
+    pub fn held_by(&self, user: &str) -> usize {
+        self.shares.borrow().held_by(user)
+    }
+
+    /// `None` if the user has no room.
+    pub fn claim(&self, user: &Arc<str>) -> Option<ShareClaim> {
+        self.has_room(user, 1).then(|| {
+            self.shares.borrow_mut().take(user, 1);
+            ShareClaim {
+                shares: Rc::clone(&self.shares),
+                user: Arc::clone(user),
+            }
+        })
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.borrow().usage(self.share_max)
+    }
+}
+
+impl Drop for ShareClaim {
+    fn drop(&mut self) {
+        self.shares.borrow_mut().release(&self.user, 1);
     }
 }
 
@@ -63,5 +150,27 @@ mod tests {
         shares.release("ann", 100);
         assert!(shares.has_room("bob", 37, 100) && !shares.has_room("bob", 38, 100));
         assert_eq!((shares.held.len(), shares.total), (2, 75));
+        let rooms = shares.usage(100).holders.into_iter().map(|one| one.room);
+        assert_eq!(Vec::from_iter(rooms), [37, 50]);
+    }
+
+    #[test]
+    fn stored_entries_may_exceed_the_limit() {
+        let mut shares = UserShares::default();
+        shares.take(&"ann".into(), 500);
+        let usage = shares.usage(100);
+        assert_eq!(
+            (usage.used, usage.limit, usage.holders[0].room),
+            (500, 200, 0)
+        );
+    }
+
+    #[test]
+    fn a_dropped_claim_makes_room() {
+        let (shares, ann) = (ClaimedShares::new(2), Arc::from("ann"));
+        let mut claims = Vec::from_iter(std::iter::from_fn(|| shares.claim(&ann)));
+        assert_eq!(claims.len(), 2);
+        claims.pop();
+        assert!(shares.has_room("ann", 1) && !shares.has_room("ann", 2));
     }
 }

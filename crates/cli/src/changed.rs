@@ -152,6 +152,7 @@ impl ChangedObject {
             | ChangeRequest::RetryMessages(_)
             | ChangeRequest::DeleteMessages(_)
             | ChangeRequest::CancelScheduled(_)
+            | ChangeRequest::FreeTable { .. }
             | ChangeRequest::SetAlarmLimit { .. }
             | ChangeRequest::ForceAlarm { .. }
             | ChangeRequest::SuspendListeners

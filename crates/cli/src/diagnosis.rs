@@ -117,6 +117,7 @@ fn advice(finding: &Finding) -> Option<String> {
         | FindingCode::MemberLags
         | FindingCode::MemberAlarm => "troika cluster status".to_owned(),
         FindingCode::BridgeFails => "troika bridge list".to_owned(),
+        FindingCode::TableNearlyFull => "troika table list".to_owned(),
         FindingCode::NameServerFault | FindingCode::Other => return None,
     })
 }

@@ -2,7 +2,7 @@
 
 use api::answer::{
     BindingRow, CertificateRow, ChannelRow, ConnectionRow, ConsumerRow, ExchangeRow, GroupRow,
-    QueueRow, SettingRow, TopicRow, TransactionRow, UserRow, VhostRow,
+    QueueRow, SettingRow, SharedTableRow, TopicRow, TransactionRow, UserRow, VhostRow,
 };
 use api::bridge::BridgeRow;
 use api::question::ListTotal;
@@ -84,7 +84,7 @@ impl ListKind {
     }
 }
 
-const KINDS: [ListKind; 19] = [
+const KINDS: [ListKind; 20] = [
     ListKind {
         name: "queues",
         objects: ListedObjects::Queues,
@@ -184,6 +184,11 @@ const KINDS: [ListKind; 19] = [
         name: "transactions",
         objects: ListedObjects::Transactions,
         columns: &fields!(TransactionRow: xid, user, age_s, sends, acknowledgements, queues),
+    },
+    ListKind {
+        name: "tables",
+        objects: ListedObjects::Tables,
+        columns: &fields!(SharedTableRow: name, used, limit, unit, counted_by, holder, held),
     },
     ListKind {
         name: "settings",

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use serde_json::Value;
-use terminal::say::{is_hidden, print, printable, say_plainly};
+pub use terminal::say::argument;
+use terminal::say::{print, printable, say_plainly};
 
 use crate::failure::CommandFailure;
 
@@ -124,24 +125,6 @@ pub fn shown_or_dash(text: Option<&String>) -> String {
 /// A body for people. It may have several lines.
 pub fn shown_body(text: &str) -> String {
     printable(text, &['\n', '\t'])
-}
-
-/// A name as an argument of a command to type. A shell must not interpret what a client has chosen.
-pub fn argument(name: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "-_./:@%+,=".contains(c);
-    if name.chars().any(is_hidden) {
-        // bash and zsh read these escapes.
-        let escaped = name.chars().map(|c| match c {
-            '\\' | '\'' => format!("\\{c}"),
-            c if is_hidden(c) => format!("\\u{:04x}", u32::from(c)),
-            c => c.to_string(),
-        });
-        return format!("$'{}'", escaped.collect::<String>());
-    }
-    match !name.is_empty() && name.chars().all(is_plain) {
-        true => name.to_owned(),
-        false => format!("'{}'", name.replace('\'', r"'\''")),
-    }
 }
 
 /// A number with its noun: `1 queue`, `2 queues`.

@@ -202,6 +202,10 @@ impl ControlState {
             ChangeRequest::RollBackTransaction { xid } => {
                 transactions::decide(handle, xid, TransactionDecision::Abort).map(done)
             }
+            ChangeRequest::FreeTable { table, user } => Ok(ChangeResult {
+                json: to_json(&crate::tables::free(self, table, user)?),
+                messages: 0,
+            }),
             ChangeRequest::SetAlarmLimit { resource, bytes } => {
                 let change = AlarmChange::Limit(*resource, *bytes);
                 Ok(done(handle.ask(ChangeAlarm(change))?))

@@ -8,6 +8,7 @@ pub(crate) mod group_progress;
 mod name_servers;
 pub(crate) mod pauses;
 mod queues;
+mod tables;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -122,6 +123,11 @@ pub(crate) fn of_lead(state: &ControlState) -> Result<LeadFindings, ControlError
     let others = found.len().saturating_sub(FINDINGS_MAX) + unnamed;
     found.truncate(FINDINGS_MAX);
     found.extend(name_servers::faults(handle)?);
+    found.extend(
+        crate::tables::reports(state)?
+            .iter()
+            .filter_map(tables::nearly_full),
+    );
     found.extend(queues::dead_ends(&topology));
     found.extend(queues::volatile_targets(&topology));
     let users = logins.default_passwords(&topology).into_iter();

@@ -97,6 +97,7 @@ pub(super) fn list(
         ListedObjects::Parameters => parameters::list(handle, request, emit),
         ListedObjects::Bridges => crate::bridges::status::list(handle, request, emit),
         ListedObjects::Transactions => transactions::list(handle, request, emit),
+        ListedObjects::Tables => unreachable!("the service lists them"),
         ListedObjects::Settings => settings::list(handle, request, emit),
         ListedObjects::Certificates => settings::list_certificates(handle, request, emit),
     }

@@ -171,6 +171,9 @@ fn describe(request: &ChangeRequest) -> Option<(AuditedAction, ChangeReporter)> 
         } => done("end raised alarm", alarm(resource)),
         ChangeRequest::CommitTransaction { xid } => done("commit prepared transaction", xid),
         ChangeRequest::RollBackTransaction { xid } => done("roll back prepared transaction", xid),
+        ChangeRequest::FreeTable { table, user } => {
+            done("free table", &format!("{table} of user {user}"))
+        }
         ChangeRequest::SuspendListeners => done("suspend listeners", ""),
         ChangeRequest::ResumeListeners => done("resume listeners", ""),
         ChangeRequest::CloseClients { reason: _ } => done("close all connections of the node", ""),
@@ -268,6 +271,7 @@ fn describe_for_broker(request: &ChangeRequest) -> Option<AuditedAction> {
         | ChangeRequest::ForceAlarm { .. }
         | ChangeRequest::CommitTransaction { .. }
         | ChangeRequest::RollBackTransaction { .. }
+        | ChangeRequest::FreeTable { .. }
         | ChangeRequest::SuspendListeners
         | ChangeRequest::ResumeListeners
         | ChangeRequest::CloseClients { .. }

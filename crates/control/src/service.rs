@@ -40,6 +40,7 @@ use super::{
 use crate::error::ControlError;
 use crate::forwarding::RequestPlace;
 use crate::rabbitmq;
+use crate::tables::{self, ServiceTables};
 
 /// More connections are closed at once.
 const CONNECTIONS_MAX: usize = 16;
@@ -79,6 +80,7 @@ pub struct ControlState {
     /// The HTTP service records them with its statistics.
     pub pauses: Arc<SettlementPauses>,
     pub group_progress: Arc<GroupProgress>,
+    pub tables: Arc<ServiceTables>,
     pub default_parameters: Arc<DefaultParameters>,
     pub tls: Arc<ServerTls>,
     pub remote_logins: Arc<RemoteLogins>,
@@ -152,6 +154,7 @@ impl ControlState {
             changes: Arc::clone(&context.changes),
             pauses: Arc::default(),
             group_progress: Arc::default(),
+            tables: Arc::default(),
             default_parameters: Arc::default(),
             tls: Arc::clone(&context.tls),
             remote_logins: Arc::clone(&context.remote_logins),
@@ -256,6 +259,9 @@ impl ControlState {
             ControlRequest::List(request) => {
                 let (handle, defaults) = (&self.handle, &self.default_parameters);
                 let total = match (request.fields, request.what) {
+                    (FieldNames::Troika, ListedObjects::Tables) => {
+                        tables::list(self, request, emit)
+                    }
                     (FieldNames::Troika, _) => lists::list(handle, request, emit),
                     (FieldNames::Rabbitmq, ListedObjects::Parameters) => {
                         super::parameters::list_with_defaults(handle, defaults, request, emit)
@@ -317,6 +323,9 @@ impl ControlState {
                 outcome.map(|done| done.json)
             }
             ControlRequest::Diagnose => result(diagnosis::diagnose(self)),
+            ControlRequest::PreviewTableFreeing { table, user } => {
+                result(tables::preview(self, table, user))
+            }
             ControlRequest::Explain(request) => result(explain::explain(&self.handle, request)),
             ControlRequest::Peek(request) => result(show::peek(&self.handle, request, emit)),
             ControlRequest::HashMessages(request) => result(hashes::hash(&self.handle, request)),

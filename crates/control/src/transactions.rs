@@ -3,7 +3,7 @@
 use api::answer::TransactionRow;
 use api::missing::ObjectKind;
 use api::request::ListRequest;
-use broker::command_batch::BranchCommand;
+use broker::command_batch::{BranchCommand, BranchDecider};
 use broker::event::{BranchReport, CommandAnswer, Event};
 use broker::id::Token;
 use broker::refusal::Refusal;
@@ -15,6 +15,9 @@ use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 
 use super::page::{EmitRow, emit_page};
 use crate::error::ControlError;
+
+/// The queues that a row names.
+const SHOWN_QUEUES_MAX: usize = 16;
 
 /// The oldest is the first.
 pub(crate) fn list(
@@ -46,6 +49,7 @@ pub(crate) fn decide(
     let command = BranchCommand::Decide {
         token: Token(0),
         name: xid.to_ascii_lowercase().into(),
+        by: BranchDecider::Operator,
         decision,
     };
     let missing = |_| ControlError::missing(ObjectKind::Other, "prepared transaction", xid);
@@ -64,7 +68,7 @@ fn ask(
 }
 
 fn row(branch: &BranchReport, topology: &Topology) -> TransactionRow {
-    let queues = branch.queues.iter();
+    let queues = branch.queues.iter().take(SHOWN_QUEUES_MAX);
     let queues = queues.filter_map(|id| topology.queue_by_id(*id));
     TransactionRow {
         xid: branch.name.to_string(),

@@ -19,6 +19,11 @@ impl<K: Clone + Eq + Hash> LimitedCounts<K> {
         self.0.get(owner).copied().unwrap_or(0)
     }
 
+    /// In any order.
+    pub fn iter(&self) -> impl Iterator<Item = (&K, u64)> {
+        self.0.iter().map(|(owner, count)| (owner, *count))
+    }
+
     /// Counts a new member, unless there are `max`. Returns whether it is counted.
     pub fn enter(&mut self, owner: &K, max: u64) -> bool {
         let count = self.count(owner);

@@ -3,11 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
 use broker::id::{
     AddressId, ConsumerGroupId, NamespaceId, PartitionId, Position, QueueId, SessionId,
 };
-use broker::topology::ConsumerGroup;
+use broker::shared_table::{SharedTable, TableReport, TableUsage};
+use broker::topology::{ConsumerGroup, Topology};
 
 use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use crate::frontend::{CloseMode, Context};
@@ -25,9 +27,29 @@ pub struct MovedOffsets {
     pub offsets: BTreeMap<PartitionId, Position>,
 }
 
+/// A [shared table](broker::shared_table) of the front end `F`. Freeing returns the commands that the operator's
+/// session must still give. Each must be answered by one event.
+pub(crate) type FrontendTable<F> = SharedTable<
+    fn(&F, &Topology) -> TableUsage,
+    fn(&mut F, &str, &mut Context<'_>) -> Vec<Command>,
+>;
+
+/// Why the connections of a user are closed, for the client and the log.
+pub const TABLE_FREED: &str = "an operator has freed the user's share of a table";
+
 /// One [`Frontend`](crate::frontend::Frontend), as operators see it. The defaults suit a protocol
 /// that has no such objects. No method blocks.
 pub trait OperatedFrontend {
+    fn table_reports(&self, _topology: &Topology) -> Vec<TableReport> {
+        Vec::new()
+    }
+
+    /// Removes a user's entries from a table, unless it has another owner. The operator's session must give the
+    /// returned commands.
+    fn free_table(&mut self, _table: &str, _user: &str, _cx: &mut Context<'_>) -> Vec<Command> {
+        Vec::new()
+    }
+
     /// The operator starts or stops to trace the messages of a namespace; off at first.
     fn set_tracing(&mut self, _namespace: NamespaceId, _is_on: bool) {}
 

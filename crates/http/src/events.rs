@@ -4,12 +4,15 @@
 //! statistics, and one soon after each change of the topology. A follower takes no samples, and has their events all
 //! the same.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use api::schema::EventStream;
+use broker::shared_table::{SharedTable, TableRelease};
 use broker::user_shares::UserShares;
+use control::tables::ServiceTable;
 use futures_util::stream::{self, Stream};
 use server::mailbox::{InAnyRole, TakeTopology};
 use tokio::sync::watch;
@@ -27,24 +30,37 @@ const STREAMS_MAX: usize = 256;
 /// How often changes are looked for, while a page is open.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
+#[derive(Clone)]
 pub(super) struct ConsoleEvents {
     news: watch::Sender<()>,
-    shares: Arc<Mutex<UserShares>>,
+    pages: Arc<Mutex<OpenPages>>,
 }
 
-/// A page that is told, until this is dropped.
+#[derive(Debug, Default)]
+struct OpenPages {
+    /// The user of each, by its number.
+    users: BTreeMap<u64, Arc<str>>,
+    last: u64,
+    shares: UserShares,
+}
+
+/// A page that is told, until this is dropped or an operator ends it.
 #[derive(Debug)]
 pub(super) struct OpenPage {
     news: watch::Receiver<()>,
-    user: Arc<str>,
-    shares: Arc<Mutex<UserShares>>,
+    number: u64,
+    pages: Arc<Mutex<OpenPages>>,
+}
+
+fn lock(pages: &Mutex<OpenPages>) -> MutexGuard<'_, OpenPages> {
+    pages.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Default for ConsoleEvents {
     fn default() -> ConsoleEvents {
         ConsoleEvents {
             news: watch::Sender::new(()),
-            shares: Arc::default(),
+            pages: Arc::default(),
         }
     }
 }
@@ -56,22 +72,47 @@ impl ConsoleEvents {
 
     /// `None` if the user has too many pages.
     fn open(&self, user: Arc<str>) -> Option<OpenPage> {
-        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
-        shares.has_room(&user, 1, STREAMS_MAX).then(|| {
-            shares.take(&user, 1);
+        let pages = &mut *lock(&self.pages);
+        pages.shares.has_room(&user, 1, STREAMS_MAX).then(|| {
+            pages.shares.take(&user, 1);
+            pages.last += 1;
+            pages.users.insert(pages.last, user);
             OpenPage {
                 news: self.news.subscribe(),
-                user,
-                shares: Arc::clone(&self.shares),
+                number: pages.last,
+                pages: Arc::clone(&self.pages),
             }
         })
+    }
+
+    fn end_pages_of(&self, user: &str) {
+        let pages = &mut *lock(&self.pages);
+        pages.users.retain(|_, own| **own != *user);
+        pages.shares.release(user, pages.shares.held_by(user));
+        self.notify();
+    }
+
+    /// The open pages as operators see them.
+    pub fn table(&self) -> ServiceTable {
+        let (pages, events) = (Arc::clone(&self.pages), self.clone());
+        SharedTable {
+            name: "console-pages",
+            unit: "pages with live updates",
+            usage: Box::new(move || lock(&pages).shares.usage(STREAMS_MAX)),
+            release: TableRelease::Free {
+                effect: "ends the live updates of the user's console pages",
+                free: Box::new(move |user| events.end_pages_of(user)),
+            },
+        }
     }
 }
 
 impl Drop for OpenPage {
     fn drop(&mut self) {
-        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
-        shares.release(&self.user, 1);
+        let mut pages = lock(&self.pages);
+        if let Some(user) = pages.users.remove(&self.number) {
+            pages.shares.release(&user, 1);
+        }
     }
 }
 
@@ -86,7 +127,8 @@ pub(super) fn stream(request: &ApiRequest) -> ApiResult<EventStream> {
 pub(super) fn lines(page: OpenPage) -> impl Stream<Item = Result<&'static str, Infallible>> {
     stream::unfold(page, async |mut page| {
         page.news.changed().await.ok()?;
-        Some((Ok("data:\n\n"), page))
+        let is_open = lock(&page.pages).users.contains_key(&page.number);
+        is_open.then_some((Ok("data:\n\n"), page))
     })
 }
 
@@ -113,6 +155,8 @@ pub(super) async fn watch_topology(node: Arc<ApiNode>) {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::{FutureExt, StreamExt};
+
     use super::*;
 
     #[test]
@@ -125,5 +169,15 @@ mod tests {
         assert_eq!(pages.each_ref().map(Vec::len), [256, 128]);
         drop(pages);
         assert_eq!(open_all("bob").len(), 256);
+    }
+
+    #[test]
+    fn an_operator_ends_the_streams_of_one_user() {
+        let events = ConsoleEvents::default();
+        let pages = ["ann", "bob"].map(|user| events.open(user.into()).unwrap());
+        events.end_pages_of("ann");
+        assert_eq!((events.table().usage)().used, 1);
+        let next = pages.map(|page| Box::pin(lines(page)).next().now_or_never());
+        assert_eq!(next, [Some(None), Some(Some(Ok("data:\n\n")))]);
     }
 }

@@ -123,6 +123,10 @@ impl HttpService {
             new_logins: NetworkSlots::new(NEW_LOGINS_MAX),
             forwards: ForwardSlots::default(),
         });
+        let tables = &api.node.control.tables;
+        tables.add(api.bodies.table("http-changes"));
+        tables.add(api.lookups.table("http-lookups"));
+        tables.add(api.node.events.table());
         {
             let _inside = runtime.enter();
             let management = probes::add(router(&api, pages), &api.node);

@@ -4,7 +4,10 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
+use broker::shared_table::{HolderKind, SharedTable, TableHolder, TableRelease, TableUsage};
+use control::tables::ServiceTable;
 use server::throttle::network;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -13,13 +16,23 @@ use super::service::acquire;
 
 /// Places that one administrator leaves free, and all other users together.
 const KEPT_FREE: usize = 2;
+/// Operators see the places of a user who has had operations without a pause for this time. A page of the console
+/// uses its whole share for a moment.
+const BUSY_MIN: Duration = Duration::from_secs(10);
 
 pub(super) struct FairSlots {
     count: usize,
     all: Arc<Semaphore>,
     /// For all users but administrators.
     ordinary: Arc<Semaphore>,
-    users: Mutex<HashMap<(String, bool), Arc<Semaphore>>>,
+    /// By name, and whether the user is an administrator.
+    users: Arc<Mutex<HashMap<(String, bool), UserSlots>>>,
+}
+
+struct UserSlots {
+    free: Arc<Semaphore>,
+    share: usize,
+    since: Instant,
 }
 
 impl FairSlots {
@@ -28,7 +41,7 @@ impl FairSlots {
             count,
             all: Arc::new(Semaphore::new(count)),
             ordinary: Arc::new(Semaphore::new(count - KEPT_FREE)),
-            users: Mutex::default(),
+            users: Arc::default(),
         }
     }
 
@@ -39,13 +52,18 @@ impl FairSlots {
         let own = {
             let mut users = self.users.lock().unwrap_or_else(PoisonError::into_inner);
             // Each waiting or running operation has a reference.
-            users.retain(|_, own| Arc::strong_count(own) > 1);
+            users.retain(|_, own| Arc::strong_count(&own.free) > 1);
             let share = match is_administrator {
                 true => self.count - KEPT_FREE,
                 false => (self.count - KEPT_FREE) / 2,
             };
             let own = users.entry((user.name.clone(), is_administrator));
-            Arc::clone(own.or_insert_with(|| Arc::new(Semaphore::new(share))))
+            let own = own.or_insert_with(|| UserSlots {
+                free: Arc::new(Semaphore::new(share)),
+                share,
+                since: Instant::now(),
+            });
+            Arc::clone(&own.free)
         };
         let mut permits = vec![acquire(&own).await];
         if !is_administrator {
@@ -53,6 +71,51 @@ impl FairSlots {
         }
         permits.push(acquire(&self.all).await);
         permits
+    }
+
+    /// These places as operators see them.
+    pub fn table(&self, name: &'static str) -> ServiceTable {
+        let (users, limit) = (Arc::clone(&self.users), self.count);
+        let usage = move || {
+            busy_users(
+                &users.lock().unwrap_or_else(PoisonError::into_inner),
+                limit,
+                Instant::now(),
+            )
+        };
+        SharedTable {
+            name,
+            unit: "places for requests",
+            usage: Box::new(usage),
+            release: TableRelease::Advice(
+                "a place is free again when its request is done, or its body has not arrived in 60 s",
+            ),
+        }
+    }
+}
+
+fn busy_users(
+    users: &HashMap<(String, bool), UserSlots>,
+    limit: usize,
+    now: Instant,
+) -> TableUsage {
+    let busy = users.iter().filter(|(_, own)| now >= own.since + BUSY_MIN);
+    let holders = busy.map(|((name, _), own)| {
+        let room = own.free.available_permits();
+        TableHolder {
+            name: name.as_str().into(),
+            held: own.share - room,
+            room,
+        }
+    });
+    let holders = Vec::from_iter(holders.filter(|holder| holder.held > 0));
+    let held: usize = holders.iter().map(|holder| holder.held).sum();
+    TableUsage {
+        // An operation that waits for a common place has one of its user.
+        used: held.min(limit),
+        limit,
+        kind: HolderKind::User,
+        holders,
     }
 }
 
@@ -110,6 +173,8 @@ mod tests {
         let taken = ["a", "b", "c"].map(|name| take_all(name, "management"));
         assert_eq!(taken.each_ref().map(Vec::len), [3, 3, 0]);
         assert_eq!(take_all("ops", "administrator").len(), 2);
+        let usage = |after| busy_users(&slots.users.lock().unwrap(), 8, Instant::now() + after);
+        assert_eq!((usage(BUSY_MIN).used, usage(BUSY_MIN).held_by("a")), (6, 3));
         drop(taken);
         assert_eq!(take_all("ops", "administrator").len(), 6);
     }

@@ -337,6 +337,21 @@ impl ConnectionTable {
         self.at(slot)
     }
 
+    /// How many connections are counted for each user.
+    pub fn counts_of_users(&self) -> impl Iterator<Item = (&Arc<str>, u64)> {
+        self.of_users.iter()
+    }
+
+    /// The sessions that are counted for a user.
+    pub fn of_user(&self, user: &str) -> Vec<SessionId> {
+        let open = self
+            .slots
+            .iter()
+            .filter_map(|slot| slot.connection.as_ref());
+        let own = open.filter(|connection| connection.user.as_deref() == Some(user));
+        own.map(|connection| connection.session).collect()
+    }
+
     pub fn slots(&self) -> impl Iterator<Item = ConnectionSlot> + use<> {
         (0..self.slots.len() as u32).map(ConnectionSlot)
     }

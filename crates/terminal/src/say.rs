@@ -91,6 +91,24 @@ pub fn is_hidden(c: char) -> bool {
         )
 }
 
+/// A name as an argument of a command to type. A shell must not interpret what a client has chosen.
+pub fn argument(name: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "-_./:@%+,=".contains(c);
+    if name.chars().any(is_hidden) {
+        // bash and zsh read these escapes.
+        let escaped = name.chars().map(|c| match c {
+            '\\' | '\'' => format!("\\{c}"),
+            c if is_hidden(c) => format!("\\u{:04x}", u32::from(c)),
+            c => c.to_string(),
+        });
+        return format!("$'{}'", escaped.collect::<String>());
+    }
+    match !name.is_empty() && name.chars().all(is_plain) {
+        true => name.to_owned(),
+        false => format!("'{}'", name.replace('\'', r"'\''")),
+    }
+}
+
 /// Prints an error to standard error; ignores a closed pipe.
 pub fn complain(text: Arguments<'_>) {
     complain_plainly(&format!("troika: {text}"));

@@ -85,6 +85,8 @@ enum Verb {
     #[command(subcommand)]
     Transaction(cli::TransactionVerb),
     #[command(subcommand)]
+    Table(cli::TableVerb),
+    #[command(subcommand)]
     User(cli::UserVerb),
     #[command(subcommand)]
     Permission(cli::PermissionVerb),
@@ -192,6 +194,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandFailure> {
         Some(Verb::Policy(verb)) => cli::change_policy(verb)?,
         Some(Verb::Bridge(verb)) => cli::change_bridge(verb)?,
         Some(Verb::Transaction(verb)) => cli::change_transaction(verb)?,
+        Some(Verb::Table(verb)) => cli::change_table(verb)?,
         Some(Verb::Parameter(verb)) => cli::change_parameter(verb)?,
         Some(Verb::Definitions(verb)) => cli::definitions(verb)?,
         Some(Verb::Migrate(verb)) => cli::migrate(verb)?,

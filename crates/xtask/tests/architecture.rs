@@ -47,7 +47,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "control",
         &[
             "amqp", "api", "bridge", "broker", "config", "engine", "gateway", "remoting", "server",
-            "store",
+            "store", "terminal",
         ],
     ),
     (

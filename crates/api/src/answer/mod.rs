@@ -16,6 +16,7 @@ mod message;
 mod node;
 mod object;
 mod policy_preview;
+mod table;
 mod transaction;
 
 use serde::{Deserialize, Deserializer};
@@ -29,6 +30,7 @@ pub use message::*;
 pub use node::*;
 pub use object::*;
 pub use policy_preview::*;
+pub use table::*;
 pub use transaction::*;
 
 /// Reads a field that is there, even if it is `null`.

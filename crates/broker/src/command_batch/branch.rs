@@ -18,14 +18,27 @@ pub enum BranchCommand {
         deliveries: Vec<(QueueId, Vec<Position>)>,
     },
     /// Commits or aborts a prepared branch. Answered by `Done` when this is durable, or refused with
-    /// `NoTransaction`.
+    /// `NoTransaction`. A branch that `by` may not decide stays, and is the answer, as in a list.
     Decide {
         token: Token,
         name: Arc<str>,
+        by: BranchDecider,
         decision: TransactionDecision,
     },
     /// Answered with [`CommandAnswer::Branches`](crate::event::CommandAnswer::Branches).
     List { token: Token },
+}
+
+/// Who decides a prepared branch.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BranchDecider {
+    /// Any branch.
+    Operator,
+    /// Only a branch that this user has prepared.
+    Owner(Arc<str>),
+    /// Only the branch with this [number](crate::event::BranchReport::transaction), for whose queues the rights are
+    /// checked. A later branch can have the same name.
+    Checked { transaction: u64 },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,7 +50,7 @@ pub struct BranchPreparation {
     pub fingerprint: Option<u64>,
     /// The client has reconnected, so the branch may be committed already.
     pub is_reconnected: bool,
-    /// It has no work, and is refused with `NoTransaction` unless it was prepared before.
+    /// It has no work, and is refused with `NoTransaction` unless this user has prepared it before.
     pub only_repeats: bool,
 }
 

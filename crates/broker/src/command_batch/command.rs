@@ -221,6 +221,8 @@ pub enum Command {
     Recall {
         token: Token,
         mark: RecallMark,
+        /// For whose share the mark counts.
+        user: Arc<str>,
     },
     /// Finds messages in partitions by a key. Answered with `Found`.
     Search {

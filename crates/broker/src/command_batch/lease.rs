@@ -12,6 +12,8 @@ use crate::id::{ConsumerGroupId, MessageRef, Millis, PartitionId, Position, Toke
 
 #[derive(Clone, PartialEq, Debug)]
 pub enum LeaseCommand {
+    /// Frees the memory for the partitions without leases that count for a user. Answered by `Done`.
+    ForgetIdle { token: Token, user: Arc<str> },
     /// Answered with [`LeaseAnswer::Taken`], when the leases are durable.
     Take { token: Token, take: LeaseTake },
     /// Ends leases for good. Answered with [`LeaseAnswer::Receipt`], when this and all earlier ones are durable.
@@ -68,6 +70,8 @@ pub struct LeaseTake {
     pub filter: Option<Arc<Predicate>>,
     /// Without a message, waits until this time.
     pub wait_until: Option<Millis>,
+    /// Partitions that the group has not taken from count for this user's share.
+    pub user: Arc<str>,
 }
 
 impl LeaseTake {
@@ -130,7 +134,8 @@ pub struct LeaseLimits {
     pub of_node: u64,
     /// A group may have this many even if others have used up `of_node`.
     pub guaranteed: u64,
-    /// The partitions from which groups have taken during this lead, once for each group. Further takes are refused.
+    /// A user's share of the partitions from which groups have taken during this lead, once for each group.
+    /// Further takes are refused.
     pub partitions: u64,
 }
 

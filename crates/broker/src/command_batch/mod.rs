@@ -7,7 +7,7 @@ mod consume;
 mod lease;
 mod message_batch;
 
-pub use branch::{BranchCommand, BranchPreparation};
+pub use branch::{BranchCommand, BranchDecider, BranchPreparation};
 pub use command::{Command, DeleteCondition, KeySearch, OffsetBoundary, PartitionRead};
 pub use consume::{
     AckMode, ConsumerOptions, Credit, DeliveryOutcome, Exclusivity, ForwardOptions, Positions,

@@ -16,7 +16,8 @@ use std::sync::Arc;
 use super::batch_context::{BatchContext, BatchTransaction};
 use super::{MACHINE_VERSION_THIRD, Node};
 use crate::command_batch::{
-    BranchCommand, BranchPreparation, Command, DeliveryOutcome, Destination, MessageHead,
+    BranchCommand, BranchDecider, BranchPreparation, Command, DeliveryOutcome, Destination,
+    MessageHead,
 };
 use crate::event::{BranchReport, CommandAnswer};
 use crate::id::{Millis, Position, QueueId, SessionId, ShardId, Token};
@@ -24,13 +25,13 @@ use crate::map::IdMap;
 use crate::position_set::PositionSet;
 use crate::refusal::Refusal;
 use crate::shard_state::{Fact, PreparedBranch, TransactionDecision};
+use crate::shared_table::TableUsage;
+use crate::user_shares::UserShares;
 
-/// Prepared branches. One answer lists them all.
+/// A user's share of the prepared branches. One answer lists them all.
 const BRANCHES_MAX: usize = 8_192;
-/// Their messages and acknowledgements together.
-const BRANCH_STEPS_MAX: u64 = 1_000_000;
-/// The queues that a report names.
-const REPORTED_QUEUES_MAX: usize = 16;
+/// A user's share of their messages and acknowledgements together.
+const BRANCH_STEPS_MAX: usize = 1_000_000;
 
 /// The branches that are prepared and not decided, including those whose entries are not applied.
 #[derive(Default)]
@@ -38,7 +39,8 @@ pub(super) struct BranchTable {
     by_name: BTreeMap<Arc<str>, OpenBranch>,
     /// The number of branches that use each queue.
     users: IdMap<QueueId, u32>,
-    steps: u64,
+    branches: UserShares,
+    steps: UserShares,
     /// The fingerprints of commits that are not applied, by transaction.
     committing: BTreeMap<u64, u64>,
 }
@@ -48,6 +50,8 @@ struct OpenBranch {
     user: Arc<str>,
     time: Millis,
     fingerprint: Option<u64>,
+    /// Those of its work, shared with reports.
+    queues: Arc<[QueueId]>,
     work: BranchWork,
     /// The sessions that wait for the outcome.
     waiting: Vec<(SessionId, Token)>,
@@ -57,8 +61,9 @@ struct OpenBranch {
 struct BranchWork {
     sends: u64,
     acknowledged: BTreeMap<QueueId, Vec<Position>>,
-    /// Of both.
+    /// Of both, until the branch is prepared.
     queues: BTreeSet<QueueId>,
+    has_other_sends: bool,
 }
 
 /// A branch while the commands of its transaction are executed.
@@ -80,9 +85,11 @@ enum BranchRepetition {
 impl BranchWork {
     fn add_send(&mut self, head: &MessageHead) {
         self.sends += 1;
+        self.has_other_sends |= head.destinations.as_slice().is_empty();
         for destination in head.destinations.as_slice() {
-            if let Destination::Queue(queue) = destination {
-                self.queues.insert(*queue);
+            match destination {
+                Destination::Queue(queue) => self.queues.extend([*queue]),
+                Destination::Partition(_) | Destination::Timer(_) => self.has_other_sends = true,
             }
         }
     }
@@ -98,6 +105,14 @@ impl BranchWork {
     fn acknowledgements(&self) -> u64 {
         let counts = self.acknowledged.values().map(Vec::len);
         counts.sum::<usize>() as u64
+    }
+
+    fn steps(&self) -> usize {
+        (self.sends + self.acknowledgements()) as usize
+    }
+
+    fn take_queues(&mut self) -> Arc<[QueueId]> {
+        std::mem::take(&mut self.queues).into_iter().collect()
     }
 
     /// Deliveries of volatile queues end with the lead.
@@ -124,10 +139,34 @@ impl BranchDraft {
     }
 }
 
+impl OpenBranch {
+    fn report(&self, name: &Arc<str>) -> BranchReport {
+        BranchReport {
+            name: Arc::clone(name),
+            user: Arc::clone(&self.user),
+            transaction: self.transaction,
+            time: self.time,
+            sends: self.work.sends,
+            acknowledgements: self.work.acknowledgements(),
+            queues: Arc::clone(&self.queues),
+            has_other_sends: self.work.has_other_sends,
+        }
+    }
+
+    fn may_be_decided(&self, by: &BranchDecider) -> bool {
+        match by {
+            BranchDecider::Operator => true,
+            BranchDecider::Owner(user) => *user == self.user,
+            BranchDecider::Checked { transaction } => *transaction == self.transaction,
+        }
+    }
+}
+
 impl BranchTable {
     fn insert(&mut self, name: Arc<str>, branch: OpenBranch) {
-        self.steps += branch.work.sends + branch.work.acknowledgements();
-        for queue in &branch.work.queues {
+        self.branches.take(&branch.user, 1);
+        self.steps.take(&branch.user, branch.work.steps());
+        for queue in branch.queues.iter() {
             *self.users.entry(*queue).or_default() += 1;
         }
         self.by_name.insert(name, branch);
@@ -135,8 +174,9 @@ impl BranchTable {
 
     fn remove(&mut self, name: &str) -> Option<OpenBranch> {
         let branch = self.by_name.remove(name)?;
-        self.steps -= branch.work.sends + branch.work.acknowledgements();
-        for queue in &branch.work.queues {
+        self.branches.release(&branch.user, 1);
+        self.steps.release(&branch.user, branch.work.steps());
+        for queue in branch.queues.iter() {
             let users = self.users.get_mut(queue).expect("counted with the branch");
             *users -= 1;
             if *users == 0 {
@@ -152,18 +192,28 @@ impl BranchTable {
     }
 
     fn reports(&self) -> Vec<BranchReport> {
-        let report = |(name, branch): (&Arc<str>, &OpenBranch)| {
-            let queues = branch.work.queues.iter().take(REPORTED_QUEUES_MAX);
-            BranchReport {
-                name: Arc::clone(name),
-                user: Arc::clone(&branch.user),
-                time: branch.time,
-                sends: branch.work.sends,
-                acknowledgements: branch.work.acknowledgements(),
-                queues: queues.copied().collect(),
-            }
-        };
-        self.by_name.iter().map(report).collect()
+        let branches = self.by_name.iter();
+        branches.map(|(name, branch)| branch.report(name)).collect()
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.branches.usage(BRANCHES_MAX)
+    }
+
+    pub fn usage_of_steps(&self) -> TableUsage {
+        self.steps.usage(BRANCH_STEPS_MAX)
+    }
+
+    /// The commands that roll back all branches of a user.
+    pub fn rollbacks(&self, user: &str) -> Vec<Command> {
+        let own = self.by_name.iter().filter(|(_, one)| *one.user == *user);
+        let rollbacks = own.map(|(name, branch)| BranchCommand::Decide {
+            token: Token(0),
+            name: Arc::clone(name),
+            by: BranchDecider::Owner(Arc::clone(&branch.user)),
+            decision: TransactionDecision::Abort,
+        });
+        rollbacks.map(Command::from).collect()
     }
 }
 
@@ -178,7 +228,7 @@ pub(super) fn preparation_of(rest: &[(SessionId, Command)]) -> Option<&BranchPre
 }
 
 /// The messages and acknowledgements of a transaction. `rest` begins with its commands.
-fn steps_of(rest: &[(SessionId, Command)]) -> u64 {
+fn steps_of(rest: &[(SessionId, Command)]) -> usize {
     let commands = rest.iter().map(|(_, command)| command);
     let commands = commands.take_while(|command| !matches!(command, Command::Commit { .. }));
     let steps = commands.map(|command| {
@@ -189,7 +239,7 @@ fn steps_of(rest: &[(SessionId, Command)]) -> u64 {
         }
         usize::from(matches!(command, Command::Publish { .. }))
     });
-    steps.sum::<usize>() as u64
+    steps.sum()
 }
 
 impl Node {
@@ -204,8 +254,9 @@ impl Node {
         for (transaction, stored) in shard.state.branches() {
             let mut work = BranchWork::default();
             for head in shard.state.prepared_messages(transaction) {
-                if !head.destinations.as_slice().is_empty() {
-                    work.add_send(head);
+                match head.destinations.as_slice() {
+                    [] => work.has_other_sends = true,
+                    [_, ..] => work.add_send(head),
                 }
             }
             for (queue, set) in &stored.acknowledged {
@@ -219,6 +270,7 @@ impl Node {
                 user: Arc::clone(&stored.user),
                 time: stored.time,
                 fingerprint: stored.fingerprint,
+                queues: work.take_queues(),
                 work,
                 waiting: Vec::new(),
             };
@@ -247,24 +299,35 @@ impl Node {
         preparation: &BranchPreparation,
         rest: &[(SessionId, Command)],
     ) -> Result<bool, Refusal> {
-        let limit = |limit, max| Err(Refusal::LimitReached { limit, max });
+        let (user, table) = (&preparation.user, &self.branches);
+        let limit = |limit, max: usize| {
+            let max = max as u64;
+            Err(Refusal::LimitReached { limit, max })
+        };
         match self.repetition_of(preparation) {
             BranchRepetition::OfPrepared => {
-                let known = self.branches.by_name[&preparation.name].fingerprint;
-                let is_same = known.is_some() && known == preparation.fingerprint;
-                match preparation.only_repeats || preparation.is_reconnected && is_same {
-                    true => Ok(false),
-                    false => Err(Refusal::AlreadyPrepared),
+                let known = &table.by_name[&preparation.name];
+                let is_same =
+                    known.fingerprint.is_some() && known.fingerprint == preparation.fingerprint;
+                match (known.user == *user, preparation.only_repeats) {
+                    (true, true) => Ok(false),
+                    (true, false) if preparation.is_reconnected && is_same => Ok(false),
+                    (false, true) => Err(Refusal::NoTransaction),
+                    (_, false) => Err(Refusal::AlreadyPrepared),
                 }
             }
             BranchRepetition::New if preparation.only_repeats => Err(Refusal::NoTransaction),
             repetition @ (BranchRepetition::New | BranchRepetition::OfCommitted) => {
                 self.planned
                     .require_version(MACHINE_VERSION_THIRD, "a prepared transaction")?;
-                if self.branches.by_name.len() >= BRANCHES_MAX {
-                    limit("prepared transactions", BRANCHES_MAX as u64)
-                } else if self.branches.steps + steps_of(rest) > BRANCH_STEPS_MAX {
-                    limit("prepared messages and acknowledgements", BRANCH_STEPS_MAX)
+                if !table.branches.has_room(user, 1, BRANCHES_MAX) {
+                    limit(
+                        "prepared transactions",
+                        table.branches.share_of(user, BRANCHES_MAX),
+                    )
+                } else if !table.steps.has_room(user, steps_of(rest), BRANCH_STEPS_MAX) {
+                    let share = table.steps.share_of(user, BRANCH_STEPS_MAX);
+                    limit("prepared messages and acknowledgements", share)
                 } else {
                     Ok(repetition == BranchRepetition::New)
                 }
@@ -293,10 +356,15 @@ impl Node {
             BranchCommand::Decide {
                 token,
                 name,
+                by,
                 decision,
             } => {
                 // A refusal waits, too: the decision of another session may not be durable yet.
-                let result = self.decide_branch(&name, decision, context);
+                let known = self.branches.by_name.get(&name);
+                let result = match known.filter(|branch| !branch.may_be_decided(&by)) {
+                    Some(foreign) => Ok(CommandAnswer::Branches(vec![foreign.report(&name)])),
+                    None => self.decide_branch(&name, decision, context),
+                };
                 context.answer_when_applied(session, token, result);
             }
             BranchCommand::List { token } => {
@@ -385,6 +453,7 @@ impl Node {
             user: preparation.user,
             time: context.now,
             fingerprint: preparation.fingerprint,
+            queues: work.take_queues(),
             work,
             waiting: transaction.waiting,
         };

@@ -333,7 +333,9 @@ impl Node {
                     context.answer(session, token, Err(refusal));
                 }
             }
-            Command::Recall { token, mark } => self.recall(session, token, mark, context),
+            Command::Recall { token, mark, user } => {
+                self.recall((session, token), mark, user, context)
+            }
             Command::Search { token, search } => {
                 let shard = &mut self.shards[ShardId::LOG];
                 let reads = &mut shard.dispatch.reads;

@@ -9,7 +9,7 @@ use crate::dispatch::LeaseContext;
 use crate::event::CommandAnswer;
 use crate::id::{SessionId, ShardId};
 use crate::refusal::Refusal;
-use crate::shard_state::Fact;
+use crate::shard_state::{Fact, LeaseKey};
 use crate::topology::TopologyFact;
 
 impl Node {
@@ -70,6 +70,16 @@ impl Node {
                     context.answer(session, take, Ok(answer));
                 }
                 return;
+            }
+            LeaseCommand::ForgetIdle { token, user } => {
+                let (state, unapplied) = (&shard.state, &shard.cursors);
+                let stored = |key: LeaseKey| {
+                    state
+                        .cursor(key.1, key.0)
+                        .filter(|_| !unapplied.contains_key(&key))
+                };
+                shard.dispatch.group_leases.table.forget_idle(&user, stored);
+                return context.answer(session, token, Ok(CommandAnswer::Done));
             }
             LeaseCommand::CountWaiting { token, source } => {
                 let answer =

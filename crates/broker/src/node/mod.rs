@@ -69,6 +69,7 @@ mod routing_rules;
 mod shard;
 mod slice_digest;
 mod spill;
+mod tables;
 mod timers;
 mod undelivered;
 mod unsynced_records;

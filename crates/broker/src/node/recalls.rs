@@ -2,6 +2,11 @@
 //!
 //! A recall is accepted only while no message with its due time can have fired, and holds from then on. If a crash
 //! loses its log entry, it also loses every later one that has dropped a message.
+//!
+//! Caveat: the log does not have the user of a mark. The marks of earlier leads count for no user.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::batch_context::BatchContext;
 use super::{MACHINE_VERSION_THIRD, Node};
@@ -11,6 +16,8 @@ use crate::properties::Value;
 use crate::record::Record;
 use crate::refusal::Refusal;
 use crate::shard_state::{Fact, RecallMark, RecallMarks};
+use crate::shared_table::TableUsage;
+use crate::user_shares::{UserShares, has_room};
 
 #[derive(Debug, Default)]
 pub(super) struct RecallProgress {
@@ -18,6 +25,27 @@ pub(super) struct RecallProgress {
     pub decided: RecallMarks,
     /// Messages that are due at or before this time may have fired in this lead.
     pub fired_until: Millis,
+    /// The users of the marks of this lead. The first ones may have ended.
+    users: BTreeMap<RecallMark, Arc<str>>,
+    shares: UserShares,
+}
+
+impl RecallProgress {
+    fn ended<'p>(&'p self, applied: &'p RecallMarks) -> impl Iterator<Item = &'p Arc<str>> {
+        let has_ended = |mark: RecallMark| !applied.contains(mark) && !self.decided.contains(mark);
+        let ended = self
+            .users
+            .iter()
+            .take_while(move |(mark, _)| has_ended(**mark));
+        ended.map(|(_, user)| user)
+    }
+
+    fn release_ended(&mut self, applied: &RecallMarks) {
+        for _ in 0..self.ended(applied).count() {
+            let (_, user) = self.users.pop_first().expect("it was counted");
+            self.shares.release(&user, 1);
+        }
+    }
 }
 
 impl Node {
@@ -26,24 +54,45 @@ impl Node {
         self.shards[ShardId::LOG].state.recalls().len()
     }
 
+    pub(super) fn usage_of_recalls(&self) -> TableUsage {
+        let (applied, progress) = (
+            self.shards[ShardId::LOG].state.recalls(),
+            &self.recall_progress,
+        );
+        let mut shares = progress.shares.clone();
+        progress
+            .ended(applied)
+            .for_each(|user| shares.release(user, 1));
+        let earlier = applied.len().saturating_sub(shares.total());
+        shares.take(&Arc::default(), earlier);
+        shares.usage(self.planned.limits().recall_marks)
+    }
+
     pub(super) fn recall(
         &mut self,
-        session: SessionId,
-        token: Token,
+        (session, token): (SessionId, Token),
         mark: RecallMark,
+        user: Arc<str>,
         context: &mut BatchContext<'_>,
     ) {
-        if let Err(refusal) = self.check_recall(mark, context.now) {
+        let applied = self.shards[ShardId::LOG].state.recalls();
+        self.recall_progress.release_ended(applied);
+        if let Err(refusal) = self.check_recall(mark, &user, context.now) {
             return context.answer(session, token, Err(refusal));
         }
-        self.recall_progress.decided.insert(mark);
+        let progress = &mut self.recall_progress;
+        progress.decided.insert(mark);
+        progress.users.entry(mark).or_insert_with(|| {
+            progress.shares.take(&user, 1);
+            user
+        });
         let draft = context.log_draft();
         draft.fact(Fact::Recalled(mark));
         draft.must_sync = true;
         context.answer_when_applied(session, token, Ok(CommandAnswer::Done));
     }
 
-    fn check_recall(&self, mark: RecallMark, now: Millis) -> Result<(), Refusal> {
+    fn check_recall(&self, mark: RecallMark, user: &str, now: Millis) -> Result<(), Refusal> {
         self.planned
             .require_version(MACHINE_VERSION_THIRD, "the recall of a message")?;
         let (state, progress) = (&self.shards[ShardId::LOG].state, &self.recall_progress);
@@ -55,7 +104,11 @@ impl Node {
         }
         let (marks, marks_max) = (state.recalls(), self.planned.limits().recall_marks);
         // Only a log entry ends marks, so an idle node can have ended ones.
-        let has_room = marks.len() + progress.decided.len() < marks_max
+        let counts = (
+            progress.shares.held_by(user),
+            marks.len() + progress.decided.len(),
+        );
+        let has_room = has_room(counts, 1, marks_max)
             || progress.decided.is_empty() && marks.has_ended(state.timers(), now);
         match has_room || marks.contains(mark) {
             true => Ok(()),

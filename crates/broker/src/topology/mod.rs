@@ -164,7 +164,7 @@ pub struct TopologyLimits {
     pub policies: usize,
     pub permissions: usize,
     pub parameters: usize,
-    /// Marks of recalled messages, of about 45 bytes each.
+    /// A user's share of the marks of recalled messages, of about 120 bytes each.
     pub recall_marks: usize,
     /// The maximum length of names and binding keys.
     pub name_bytes: usize,
@@ -182,7 +182,7 @@ impl Default for TopologyLimits {
             policies: 10_000,
             permissions: 1_000_000,
             parameters: 1_000,
-            recall_marks: 1_000_000,
+            recall_marks: 500_000,
             name_bytes: 255,
         }
     }

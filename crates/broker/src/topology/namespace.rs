@@ -71,6 +71,14 @@ impl Namespace {
         self.names.queues.size()
     }
 
+    pub fn address_count(&self) -> usize {
+        self.names.addresses.size()
+    }
+
+    pub fn group_count(&self) -> usize {
+        self.names.groups.size()
+    }
+
     pub(crate) fn is_open(&self) -> bool {
         self.state == NamespaceState::Open
     }

@@ -1,6 +1,6 @@
 //! Verbs for prepared branches.
 
-use broker::command_batch::{BranchCommand, BranchPreparation};
+use broker::command_batch::{BranchCommand, BranchDecider, BranchPreparation};
 use broker::event::BranchReport;
 use broker::id::SessionId;
 use broker::shard_state::TransactionDecision;
@@ -44,6 +44,7 @@ impl ScriptWorld {
             let decide = BranchCommand::Decide {
                 token,
                 name,
+                by: BranchDecider::Operator,
                 decision,
             };
             decide.into()

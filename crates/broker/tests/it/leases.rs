@@ -58,6 +58,7 @@ impl ScriptWorld {
             tags: words.value("tag").map(|tag| [tag_hash(tag)].into()),
             filter: words.value("filter").map(equals),
             wait_until: words.time("wait").map(|wait| self.world.now.plus(wait)),
+            user: words.value("user").unwrap_or("ann").into(),
         };
         let start = words
             .number("last-unless-fewer")

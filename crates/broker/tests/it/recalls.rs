@@ -13,6 +13,10 @@ impl ScriptWorld {
     pub fn recall(&mut self, words: &ScriptWords<'_>, session: SessionId, line: &str) {
         let due = START.plus(words.time("due").expect("due="));
         let mark = RecallMark::of(due, self.world.namespace, words.plain[1], words.plain[2]);
-        self.ask(session, line, |token| Command::Recall { token, mark });
+        self.ask(session, line, |token| Command::Recall {
+            token,
+            mark,
+            user: "ann".into(),
+        });
     }
 }

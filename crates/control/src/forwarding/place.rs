@@ -29,6 +29,7 @@ impl RequestPlace {
             | ControlRequest::Rights { .. }
             | ControlRequest::PreviewPolicy { .. }
             | ControlRequest::PreviewPolicyDeletion { .. }
+            | ControlRequest::PreviewTableFreeing { .. }
             | ControlRequest::Explain(_)
             | ControlRequest::Peek(_)
             | ControlRequest::HashMessages(_)
@@ -70,6 +71,7 @@ impl RequestPlace {
             | ListedObjects::TopicPermissions
             | ListedObjects::Bridges
             | ListedObjects::Transactions
+            | ListedObjects::Tables
             | ListedObjects::Parameters => RequestPlace::Leader,
         }
     }
@@ -120,6 +122,7 @@ impl RequestPlace {
             | ChangeRequest::Bridge(_)
             | ChangeRequest::CommitTransaction { .. }
             | ChangeRequest::RollBackTransaction { .. }
+            | ChangeRequest::FreeTable { .. }
             | ChangeRequest::Trace { .. }
             | ChangeRequest::CloseConnection { .. } => RequestPlace::Leader,
         }

@@ -78,6 +78,7 @@ pub fn list(
         | ListedObjects::Groups
         | ListedObjects::Bridges
         | ListedObjects::Transactions
+        | ListedObjects::Tables
         | ListedObjects::Settings
         | ListedObjects::Certificates => {
             let text = "RabbitMQ has no such objects";

@@ -1,6 +1,8 @@
 //! The commands for a prepared branch, for tests that drive an engine without front ends.
 
-use broker::command_batch::{BranchCommand, BranchPreparation, Command, CommandBatch};
+use broker::command_batch::{
+    BranchCommand, BranchDecider, BranchPreparation, Command, CommandBatch,
+};
 use broker::id::{Position, QueueId, SessionId, Token};
 use broker::shard_state::TransactionDecision;
 
@@ -30,6 +32,7 @@ pub fn decide(token: Token, name: &str, decision: TransactionDecision) -> Comman
     let decide = BranchCommand::Decide {
         token,
         name: name.into(),
+        by: BranchDecider::Operator,
         decision,
     };
     decide.into()

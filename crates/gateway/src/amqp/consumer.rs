@@ -4,6 +4,7 @@ use broker::command_batch::{AckMode, Credit};
 use broker::counters::DeliveryCounters;
 use broker::id::QueueId;
 use broker::topology::QueueType;
+use broker::user_shares::ShareClaim;
 
 use super::settings::UNSETTLED_PER_CONSUMER_MAX;
 
@@ -19,6 +20,7 @@ pub(super) struct AmqpConsumer {
     pub is_exclusive: bool,
     pub ack_timeout_ms: Option<u64>,
     ack_mode: AmqpAckMode,
+    _claim: ShareClaim,
 }
 
 /// How deliveries of a consumer are settled.
@@ -45,6 +47,7 @@ impl AmqpConsumer {
         queue: QueueId,
         mode: AckMode,
         prefetch: u16,
+        claim: ShareClaim,
     ) -> AmqpConsumer {
         let ack_mode = match mode {
             AckMode::Auto | AckMode::Browse | AckMode::Inspect => AmqpAckMode::Automatic,
@@ -64,6 +67,7 @@ impl AmqpConsumer {
             is_exclusive: false,
             ack_timeout_ms: None,
             ack_mode,
+            _claim: claim,
         }
     }
 

@@ -226,6 +226,15 @@ impl AmqpConnection {
         new: &NewConsumer<'_>,
         scope: &mut AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
+        let user = self
+            .client
+            .user()
+            .map(|user| user.name.clone())
+            .unwrap_or_default();
+        let claim = scope.shared.consumers.claim(&user).ok_or_else(|| {
+            let held = scope.shared.consumers.held_by(&user);
+            AmqpError::not_allowed(format!("reached maximum ({held}) of consumers per user"))
+        })?;
         let channel = self.channels.get(at.channel)?;
         let (prefetch, has_window) = match new.queue_type {
             QueueType::Stream => (channel.stream_prefetch(), false),
@@ -236,7 +245,7 @@ impl AmqpConnection {
             given => given.into(),
         };
         let (id, queue) = (scope.cx.new_consumer(), new.queue);
-        let mut consumer = AmqpConsumer::new(at.channel, tag, queue, new.mode, prefetch);
+        let mut consumer = AmqpConsumer::new(at.channel, tag, queue, new.mode, prefetch, claim);
         consumer.arguments = new.arguments.as_bytes().into();
         consumer.queue_type = new.queue_type;
         consumer.is_exclusive = new.exclusive;

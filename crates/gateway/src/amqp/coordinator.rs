@@ -10,9 +10,10 @@ use broker::id::{NamespaceId, QueueId};
 use broker::map::IdMap;
 use broker::record::Envelope;
 use broker::topology::{Address, QueueType, RouteCache, Topology};
+use broker::user_shares::ClaimedShares;
 
 use super::events::KnownTopology;
-use super::settings::AmqpSettings;
+use super::settings::{AmqpSettings, USER_CONSUMERS_MAX};
 use super::view::AmqpView;
 use crate::frontend::Alarms;
 use crate::limited_counts::LimitedCounts;
@@ -41,6 +42,7 @@ pub(super) struct AmqpCoordinator {
     pub attaching: IdMap<QueueId, u32>,
     /// The open channels of each user.
     pub user_channels: LimitedCounts<Arc<str>>,
+    pub consumers: ClaimedShares,
 }
 
 /// Routing state. Caches are keyed by the topology version, so nothing must be invalidated.
@@ -92,6 +94,7 @@ impl AmqpCoordinator {
             known: KnownTopology::default(),
             attaching: IdMap::default(),
             user_channels: LimitedCounts::default(),
+            consumers: ClaimedShares::new(USER_CONSUMERS_MAX),
         }
     }
 

@@ -70,6 +70,7 @@ mod settings;
 mod settling;
 mod sharding;
 mod stream;
+mod tables;
 mod token;
 mod topology_events;
 mod transaction;

@@ -1,14 +1,29 @@
 //! What the AMQP front end does for operators.
 
+use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, NamespaceId, SessionId};
+use broker::shared_table::{SharedTable, TableReport};
+use broker::topology::Topology;
 
 use super::AmqpFrontend;
+use super::tables::TABLES;
 use crate::frontend::Context;
 use crate::operated::OperatedFrontend;
 use crate::report::{ChurnCounters, ConnectionReport, ConsumerReport, TrafficReport};
 
 impl OperatedFrontend for AmqpFrontend {
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        let tables = TABLES.iter();
+        tables
+            .map(|table| table.report((table.usage)(self, topology)))
+            .collect()
+    }
+
+    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
+        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
+    }
+
     fn set_tracing(&mut self, namespace: NamespaceId, is_on: bool) {
         match is_on {
             true => self.shared.traced.insert(namespace),

@@ -11,6 +11,8 @@ use crate::frontend::TlsIdentity;
 
 /// Maximum consumers per connection.
 pub(super) const CONSUMERS_MAX: usize = 65_536;
+/// A user's share of the consumers of all connections.
+pub(super) const USER_CONSUMERS_MAX: usize = 1_000_000;
 /// Maximum unsettled deliveries of a consumer without a prefetch limit.
 pub(super) const UNSETTLED_PER_CONSUMER_MAX: u32 = 1_000_000;
 /// Maximum unsettled deliveries of a channel; a basic.get beyond it is refused.

@@ -103,6 +103,7 @@ mod stomp;
 mod subscription;
 mod subscription_recovery;
 mod system_usage;
+mod tables;
 mod takeover;
 mod temporaries;
 mod token;

@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
 use broker::id::{AddressId, QueueId, SessionId};
+use broker::shared_table::{SharedTable, TableReport};
+use broker::topology::Topology;
 
 use super::OpenwireFrontend;
 use super::system_usage::SystemStore;
+use super::tables::TABLES;
 use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use crate::frontend::{CloseMode, Context};
 use crate::operated::OperatedFrontend;
@@ -16,6 +20,17 @@ use crate::report::{
 };
 
 impl OperatedFrontend for OpenwireFrontend {
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        let tables = TABLES.iter();
+        tables
+            .map(|table| table.report((table.usage)(self, topology)))
+            .collect()
+    }
+
+    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
+        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
+    }
+
     fn counters(&self) -> ClientCounters {
         self.shared.counters
     }

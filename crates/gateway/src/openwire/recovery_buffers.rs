@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use broker::id::{Millis, QueueId};
+use broker::shared_table::TableUsage;
 use broker::topology::{BindingTarget, TopologyFact, TopologyScope};
 use broker::user_shares::UserShares;
 use openwire::{DestinationKind, MESSAGE_WINDOW_BYTES};
@@ -120,6 +121,22 @@ impl RecoveryBuffers {
         let mut buffer = self.topics.remove(topic).unwrap_or_default();
         while !buffer.messages.is_empty() {
             buffer.drop_oldest(&mut self.shares);
+        }
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.usage(RECOVERY_BUFFER_BYTES_MAX)
+    }
+
+    /// Empties the buffers with messages of a user. With gaps, they could end with an outdated message.
+    pub fn drop_sent_by(&mut self, user: &str) {
+        let is_own = |message: &BufferedMessage| *message.sender == *user;
+        let topics = self
+            .topics
+            .iter()
+            .filter(|(_, buffer)| buffer.messages.iter().any(is_own));
+        for topic in Vec::from_iter(topics.map(|(topic, _)| Arc::clone(topic))) {
+            self.remove(&topic);
         }
     }
 

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use broker::budget::OutOfSteps;
 use broker::exhaustion::MatcherKind;
 use broker::filter::Predicate;
+use broker::shared_table::TableUsage;
 use broker::topology::Pattern;
 use broker::user_shares::UserShares;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map, encode_map};
@@ -111,6 +112,15 @@ impl RetainedMessages {
             self.shares.take(&record.sender, record.bytes.len());
             self.records.insert(topic.into(), (**record).clone());
         }
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.usage(RETAINED_BYTES_MAX)
+    }
+
+    pub fn drop_sent_by(&mut self, user: &str) {
+        self.records.retain(|_, record| *record.sender != *user);
+        self.shares.release(user, self.shares.held_by(user));
     }
 
     /// Whether the record fits its sender's share, in place of the topic's present one.

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::id::SessionId;
+use broker::shared_table::{HolderKind, TableHolder, TableUsage};
 use broker::topology::Topology;
-use openwire::DestinationInfo;
+use openwire::{DestinationInfo, DestinationKind};
 
 use super::destination::DestinationName;
 use super::error::OpenwireError;
@@ -29,7 +30,44 @@ struct OwnedTemporaries {
     places: BTreeMap<DestinationName, DestinationInfo>,
 }
 
+/// How many more destinations of this kind the server may have.
+fn free_room(kind: DestinationKind, topology: &Topology) -> usize {
+    let limits = topology.limits();
+    match kind.is_topic() {
+        true => limits.addresses.saturating_sub(topology.address_count()),
+        false => limits.queues.saturating_sub(topology.queue_count()),
+    }
+}
+
 impl TemporaryDestinations {
+    pub fn usage(&self, kind: DestinationKind, topology: &Topology) -> TableUsage {
+        let free = free_room(kind, topology);
+        let counts = self
+            .counts
+            .iter()
+            .filter(|((_, is_topic), _)| *is_topic == kind.is_topic());
+        let holders = Vec::from_iter(counts.map(|((user, _), held)| TableHolder {
+            name: Arc::clone(user),
+            held: held as usize,
+            room: free.saturating_sub(held as usize).div_ceil(2),
+        }));
+        let used = holders.iter().map(|holder| holder.held).sum();
+        TableUsage {
+            used,
+            limit: used + free,
+            kind: HolderKind::User,
+            holders,
+        }
+    }
+
+    /// The sessions of a user that have destinations of this kind.
+    pub fn owners(&self, kind: DestinationKind, user: &str) -> Vec<SessionId> {
+        let owners = self.owned.iter().filter(|(_, own)| {
+            *own.user == *user && own.places.keys().any(|place| place.kind == kind)
+        });
+        owners.map(|(session, _)| *session).collect()
+    }
+
     /// # Errors
     /// The session has [`TEMPORARIES_MAX`] destinations.
     pub fn check_room(&self, session: SessionId) -> Result<(), OpenwireError> {
@@ -49,11 +87,7 @@ impl TemporaryDestinations {
         place: &DestinationName,
         topology: &Topology,
     ) -> Result<(), OpenwireError> {
-        let (is_topic, limits) = (place.kind.is_topic(), topology.limits());
-        let free = match is_topic {
-            true => limits.addresses.saturating_sub(topology.address_count()),
-            false => limits.queues.saturating_sub(topology.queue_count()),
-        };
+        let (is_topic, free) = (place.kind.is_topic(), free_room(place.kind, topology));
         let count = self.counts.count(&(Arc::clone(user), is_topic)) as usize;
         // Without any room, the broker names its limit.
         match free > 0 && count >= free {

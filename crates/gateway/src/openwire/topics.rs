@@ -9,6 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use broker::id::Millis;
+use broker::shared_table::TableUsage;
 use broker::topology::{BindingTarget, TopologyScope};
 use broker::user_shares::UserShares;
 use openwire::{DestinationInfo, DestinationKind};
@@ -56,6 +57,16 @@ impl KnownTopics {
         };
         self.shares.release(&topic.first_user, 1);
         true
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.usage(TOPICS_MAX)
+    }
+
+    /// Removes the topics that count for a user. They are announced again when they are used.
+    pub fn forget_user(&mut self, user: &str) {
+        self.topics.retain(|_, topic| *topic.first_user != *user);
+        self.shares.release(user, self.shares.held_by(user));
     }
 
     pub fn contains(&self, name: &str) -> bool {

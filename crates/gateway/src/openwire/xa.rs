@@ -18,7 +18,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::command_batch::{BranchCommand, BranchPreparation};
+use broker::command_batch::{BranchCommand, BranchDecider, BranchPreparation};
 use broker::event::BranchReport;
 use broker::id::{Position, QueueId, Token};
 use broker::refusal::Refusal;
@@ -194,6 +194,7 @@ impl OpenwireConnection {
         let decide = BranchCommand::Decide {
             token: self.xa.add(request),
             name,
+            by: BranchDecider::Operator,
             decision,
         };
         scope.cx.commands.push(self.session, decide.into());

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker::id::{Millis, SessionId, Token};
+use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
 use remoting::header::Header;
 use remoting::{CommandRef, Opaque, RequestCode};
@@ -97,6 +98,10 @@ impl ClientCalls {
         let from = (session, Opaque(i32::MIN));
         let (&(owner, opaque), _) = self.pending.range(from..).next()?;
         (owner == session).then(|| self.take(session, opaque))?
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.usage(CALLS_MAX)
     }
 
     pub fn time_skipped(&mut self, ms: u64) {

@@ -23,7 +23,7 @@ use crate::frontend::{Context, Peer};
 pub const UNSENT_BYTES_MAX: usize = 32 << 20;
 
 /// A user's share of the waiting searches by key or by id.
-const LOOKUPS_MAX: usize = KeySearch::WAITING_MAX / 2;
+pub(super) const LOOKUPS_MAX: usize = KeySearch::WAITING_MAX / 2;
 
 /// What a connection may use during a call.
 pub(super) struct RocketmqScope<'a, 'c> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use broker::id::{BrokerGroup, SessionId, Token};
 use broker::refusal::Refusal;
+use broker::shared_table::TableUsage;
 use broker::topology::{ConsumerGroupSpec, TopologyChange};
 use remoting::body::{SubscriptionGroupConfig, to_vec};
 use remoting::header::HeaderError;
@@ -173,6 +174,10 @@ impl PendingChanges {
 
     pub fn has_room_for(&self, user: &str, count: usize) -> bool {
         self.changes.has_room_for(user, count, CHANGES_MAX)
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.changes.usage(CHANGES_MAX)
     }
 
     pub fn count_of(&self, user: &str) -> usize {

@@ -195,6 +195,7 @@ impl RocketmqConnection {
                 .enter_own_namespace(self.session, user)
                 .map_err(entry_error)?;
             scope.shared.connections.set_user(self.session, &user.name);
+            scope.shared.pending.set_user(self.session, &user.name);
             self.has_entered = true;
         }
         if self.identity.has_refused_signer(scope.cx) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use broker::bytes::{ByteReader, ByteWriter, Undecodable};
 use broker::id::{MessageRef, Millis, Position};
+use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
 use remoting::ResponseCode;
 use remoting::header::send::EndTransaction;
@@ -164,6 +165,22 @@ impl HalfMessages {
         self.remove(position);
         self.shares.take(&half.user, 1);
         self.undecided.insert(position, (message, half));
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.usage(UNDECIDED_MAX)
+    }
+
+    /// Begins the decision of all messages of a user that have none yet.
+    pub fn begin_decisions_of(&mut self, user: &str) -> Vec<Position> {
+        let mut positions = Vec::new();
+        for (position, (_, half)) in &mut self.undecided {
+            if self.phase == TransactionPhase::Ready && *half.user == *user && !half.is_deciding {
+                half.is_deciding = true;
+                positions.push(*position);
+            }
+        }
+        positions
     }
 
     pub fn get(&self, position: Position) -> Option<&HalfMessage> {

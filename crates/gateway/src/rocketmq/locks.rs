@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::id::{BrokerGroup, Millis};
+use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
 
 /// A lock expires if it is not renewed for this time.
@@ -115,6 +116,15 @@ impl QueueLocks {
         if let Some(lock) = self.held.remove(key) {
             self.shares.release(&lock.user, lock.weight);
         }
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.usage(LOCKS_MAX)
+    }
+
+    pub fn unlock_all(&mut self, user: &str) {
+        self.held.retain(|_, lock| *lock.user != *user);
+        self.shares.release(user, self.shares.held_by(user));
     }
 
     pub fn time_skipped(&mut self, ms: u64) {

@@ -103,6 +103,7 @@ mod settings;
 mod stats;
 mod storing;
 mod surveys;
+mod tables;
 mod token_map;
 mod tools;
 mod topic;

@@ -63,6 +63,17 @@ impl OpenConnections {
         connection.map_or_else(Arc::default, |connection| Arc::clone(&connection.user))
     }
 
+    /// The sessions that count for a user, sorted.
+    pub fn of_user(&self, user: &str) -> Vec<SessionId> {
+        let own = self
+            .connections
+            .iter()
+            .filter(|(_, one)| *one.user == *user);
+        let mut sessions = Vec::from_iter(own.map(|(session, _)| *session));
+        sessions.sort_unstable();
+        sessions
+    }
+
     pub fn is_open(&self, session: SessionId) -> bool {
         self.connections.contains_key(&session)
     }

@@ -2,19 +2,33 @@
 
 use std::sync::Arc;
 
+use broker::command_batch::Command;
 use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, ConsumerGroupId, PartitionId, SessionId};
-use broker::topology::ConsumerGroup;
+use broker::shared_table::{SharedTable, TableReport};
+use broker::topology::{ConsumerGroup, Topology};
 use remoting::header::offset::ResetClientOffset;
 
 use super::RocketmqFrontend;
 use super::connection::RocketmqConnection;
 use super::registry::NameServerFault;
+use super::tables::TABLES;
 use crate::frontend::Context;
 use crate::operated::{MovedOffsets, OperatedFrontend};
 use crate::report::{ConnectionReport, GroupReport, TrafficReport};
 
 impl OperatedFrontend for RocketmqFrontend {
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        let tables = TABLES.iter();
+        tables
+            .map(|table| table.report((table.usage)(self, topology)))
+            .collect()
+    }
+
+    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
+        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
+    }
+
     fn set_retention_hours(&mut self, hours: Option<u64>) {
         Arc::make_mut(&mut self.shared.settings).retention_hours = hours;
     }
@@ -68,7 +82,11 @@ impl OperatedFrontend for RocketmqFrontend {
 
     fn expect_offsets(&mut self, moved: &MovedOffsets, cx: &mut Context<'_>) -> bool {
         let group = cx.names.group(&moved.group);
-        group.is_none_or(|group| self.shared.expect_offsets(group.id, moved, cx.now).is_ok())
+        group.is_none_or(|group| {
+            self.shared
+                .expect_offsets(group.id, moved, &Arc::default(), cx.now)
+                .is_ok()
+        })
     }
 
     fn offsets_moved(&mut self, moved: &MovedOffsets, cx: &mut Context<'_>) {

@@ -1,14 +1,18 @@
 //! Requests that wait for the broker or for other clients. The node owns them, not the connection:
 //! a response from another connection may complete a request, and a transaction outlives its own.
 
+use std::sync::Arc;
+
 use broker::event::CommandAnswer;
 use broker::id::{MessageRef, Millis, PartitionId, Position, SessionId, Token};
 use broker::map::IdMap;
 use broker::refusal::Refusal;
+use broker::shared_table::TableUsage;
 
 use super::client_calls::{CallOutcome, CallPurpose};
 use super::error::RocketmqError;
 use super::pop::PopContinuation;
+use super::request_shares::RequestShares;
 use super::responder::Responder;
 use super::token_map::{self, TokenMap};
 use super::tools::ToolRequest;
@@ -17,6 +21,10 @@ use super::{batch, consumer_info, lookup, offset, pull, query, reset, retry, sen
 
 /// Maximum number of a connection's requests that wait for the broker.
 pub const IN_FLIGHT_MAX: usize = 16_384;
+/// While fewer requests are pending, a request counts for no user, which is cheaper.
+const UNCOUNTED_MAX: usize = 65_536;
+/// A user's share of the other requests. As many as [`UNCOUNTED_MAX`] remain for the broker's own.
+const COUNTED_MAX: usize = token_map::SLOTS_MAX / 2 - UNCOUNTED_MAX;
 
 #[derive(Debug)]
 pub struct PendingRequest {
@@ -147,11 +155,14 @@ pub struct PendingRequests {
     in_flight: IdMap<SessionId, usize>,
     /// The same for surveys.
     surveys: IdMap<SessionId, usize>,
+    /// Of the open connections.
+    users: IdMap<SessionId, Arc<str>>,
+    counted: RequestShares,
 }
 
 impl PendingRequests {
     /// # Errors
-    /// Busy, if the connection or the node has too many pending requests.
+    /// Busy, if the connection, its user or the node has too many pending requests.
     pub fn add(
         &mut self,
         responder: Responder,
@@ -162,6 +173,10 @@ impl PendingRequests {
         if in_flight >= IN_FLIGHT_MAX && session != TRANSACTION_SESSION {
             return Err(RocketmqError::busy("requests of this connection"));
         }
+        let user = match self.count() < UNCOUNTED_MAX {
+            true => None,
+            false => self.user_with_room(session)?,
+        };
         let request = PendingRequest {
             responder,
             continuation: continuation.into(),
@@ -173,7 +188,29 @@ impl PendingRequests {
         if is_survey {
             *self.surveys.entry(session).or_default() += 1;
         }
+        if let Some(user) = user {
+            self.counted.take(token, session, user);
+        }
         Ok(token)
+    }
+
+    /// `None` for a session without a user.
+    #[cold]
+    fn user_with_room(&self, session: SessionId) -> Result<Option<Arc<str>>, RocketmqError> {
+        match self.users.get(&session) {
+            Some(user) if !self.counted.has_room(user, COUNTED_MAX) => {
+                Err(RocketmqError::busy("requests of this user"))
+            }
+            user => Ok(user.cloned()),
+        }
+    }
+
+    pub fn set_user(&mut self, session: SessionId, user: &Arc<str>) {
+        self.users.insert(session, Arc::clone(user));
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.counted.usage(COUNTED_MAX)
     }
 
     pub fn has_survey(&self, session: SessionId) -> bool {
@@ -187,6 +224,7 @@ impl PendingRequests {
     pub fn take(&mut self, token: Token) -> Option<PendingRequest> {
         let request = self.requests.take(token)?;
         let session = request.responder.session;
+        self.counted.release(token_map::with_part(token, 0));
         count_down(&mut self.in_flight, session);
         if request.continuation.is_survey() {
             count_down(&mut self.surveys, session);
@@ -287,6 +325,8 @@ impl PendingRequests {
 
     /// Removes the requests of a closed connection, except those that outlive it.
     pub fn close(&mut self, session: SessionId) {
+        self.users.remove(&session);
+        self.counted.close(session);
         self.requests.retain(|request| {
             request.responder.session != session || request.continuation.outlives_connection()
         });

@@ -8,6 +8,7 @@ use broker::command_batch::{Command, KeySearch};
 use broker::event::{CommandAnswer, FoundMessage};
 use broker::id::{AddressId, BrokerGroup, MessageRef, Millis, SessionId};
 use broker::refusal::Refusal;
+use broker::shared_table::TableUsage;
 use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::pull::{QueryMessage, QueryMessageResponse, index_type};
@@ -66,6 +67,12 @@ struct QueryReader {
 /// Queries with known results; the messages of the first one are being read.
 #[derive(Debug, Default)]
 pub struct QueryReaders(UserTurns<QueryReader>);
+
+impl QueryReaders {
+    pub fn usage(&self) -> TableUsage {
+        self.0.usage(READERS_MAX)
+    }
+}
 
 impl RocketmqConnection {
     /// Request 12: find messages by key.

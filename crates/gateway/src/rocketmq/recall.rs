@@ -100,7 +100,8 @@ impl RocketmqConnection {
         let mark = RecallMark::of(due, names.namespace(), name, handle.unique);
         let continuation = RequestContinuation::Recall(handle.unique.into());
         let token = scope.shared.pending.add(request.responder, continuation)?;
-        let command = Command::Recall { token, mark };
+        let user = scope.shared.connections.user(self.session);
+        let command = Command::Recall { token, mark, user };
         scope.cx.commands.push(self.session, command);
         Ok(())
     }

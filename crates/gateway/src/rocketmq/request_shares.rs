@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::id::{SessionId, Token};
+use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
 
 #[derive(Debug, Default)]
@@ -16,6 +17,10 @@ pub struct RequestShares {
 impl RequestShares {
     pub fn has_room(&self, user: &str, share_max: usize) -> bool {
         self.shares.has_room(user, 1, share_max)
+    }
+
+    pub fn usage(&self, share_max: usize) -> TableUsage {
+        self.shares.usage(share_max)
     }
 
     pub fn take(&mut self, token: Token, session: SessionId, user: Arc<str>) {

@@ -4,11 +4,14 @@
 //! messages and report older offsets: see [`OffsetResets`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use broker::command_batch::{Command, OffsetBoundary};
 use broker::event::{CommandAnswer, PartitionBounds};
 use broker::id::{ConsumerGroupId, Millis, PartitionId, Position};
 use broker::refusal::Refusal;
+use broker::shared_table::TableUsage;
+use broker::user_shares::UserShares;
 use remoting::body::{ConsumeType, MessageQueue, ResetOffsetBody, ResetOffsetBodyForC, to_vec};
 use remoting::header::Header;
 use remoting::header::offset::{ResetClientOffset, ResetOffset};
@@ -33,13 +36,14 @@ use crate::operated::MovedOffsets;
 /// next rebalance.
 const RESTART_MS: u64 = 40_000;
 
-/// Maximum number of queues whose consumers must restart.
+/// A user's share of the queues whose consumers must restart. Operators have one together.
 const MOVED_MAX: usize = 100_000;
 
 /// Queues whose consumers have not yet adopted the moved offset.
 #[derive(Debug, Default)]
 pub struct OffsetResets {
-    queues: BTreeMap<(ConsumerGroupId, PartitionId), MovedOffset>,
+    queues: BTreeMap<(ConsumerGroupId, PartitionId), (MovedOffset, Arc<str>)>,
+    shares: UserShares,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -50,12 +54,42 @@ struct MovedOffset {
 }
 
 impl OffsetResets {
+    fn insert(&mut self, key: (ConsumerGroupId, PartitionId), moved: MovedOffset, user: &Arc<str>) {
+        self.remove(key);
+        self.shares.take(user, 1);
+        self.queues.insert(key, (moved, Arc::clone(user)));
+    }
+
+    fn remove(&mut self, key: (ConsumerGroupId, PartitionId)) {
+        if let Some((_, user)) = self.queues.remove(&key) {
+            self.shares.release(&user, 1);
+        }
+    }
+
+    fn retain(&mut self, keep: impl Fn(ConsumerGroupId, &str) -> bool) {
+        self.queues.retain(|(group, _), (_, user)| {
+            let is_kept = keep(*group, user);
+            if !is_kept {
+                self.shares.release(user, 1);
+            }
+            is_kept
+        });
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.usage(MOVED_MAX)
+    }
+
+    pub fn forget_user(&mut self, user: &str) {
+        self.retain(|_, by| by != user);
+    }
+
     /// Whether to store an offset that a consumer reports. Offsets from before the reset are
     /// ignored.
     pub fn accept(&mut self, group: ConsumerGroupId, queue: PartitionId, offset: Position) -> bool {
         match self.queues.get(&(group, queue)) {
-            Some(moved) if moved.offset == offset => {
-                self.queues.remove(&(group, queue));
+            Some((moved, _)) if moved.offset == offset => {
+                self.remove((group, queue));
                 true
             }
             Some(_) => false,
@@ -71,11 +105,11 @@ impl OffsetResets {
         offset: Position,
         now: Millis,
     ) -> Option<Position> {
-        let moved = *self.queues.get(&(group, queue))?;
+        let (moved, _) = *self.queues.get(&(group, queue))?;
         if moved.offset != offset && now < moved.redirect_at {
             return None;
         }
-        self.queues.remove(&(group, queue));
+        self.remove((group, queue));
         (moved.offset != offset).then_some(moved.offset)
     }
 }
@@ -288,9 +322,10 @@ impl RocketmqConnection {
             group: reset.group_name,
             topic: reset.topic,
         };
+        let user = scope.shared.connections.user(self.session);
         scope
             .shared
-            .expect_offsets(reset.group, &moved, scope.cx.now)?;
+            .expect_offsets(reset.group, &moved, &user, scope.cx.now)?;
         for (partition, offset) in &moved.offsets {
             let command = Command::SetCursor {
                 group: reset.group,
@@ -341,9 +376,14 @@ impl RocketmqCoordinator {
         &mut self,
         group: ConsumerGroupId,
         moved: &MovedOffsets,
+        user: &Arc<str>,
         now: Millis,
     ) -> Result<(), RocketmqError> {
-        if self.resets.queues.len() + moved.offsets.len() > MOVED_MAX {
+        if !self
+            .resets
+            .shares
+            .has_room(user, moved.offsets.len(), MOVED_MAX)
+        {
             return Err(RocketmqError::busy("queues with a pending offset reset"));
         }
         let Some(members) = self.clients.consumer_group(&moved.group) else {
@@ -360,7 +400,7 @@ impl RocketmqCoordinator {
                 offset: *offset,
                 redirect_at,
             };
-            self.resets.queues.insert((group, *partition), expected);
+            self.resets.insert((group, *partition), expected, user);
         }
         Ok(())
     }
@@ -409,9 +449,7 @@ impl RocketmqCoordinator {
         let online: BTreeSet<ConsumerGroupId> = groups
             .filter_map(|(name, _)| Some(cx.names.group(name)?.id))
             .collect();
-        self.resets
-            .queues
-            .retain(|(group, _), _| online.contains(group));
+        self.resets.retain(|group, _| online.contains(&group));
     }
 }
 
@@ -432,8 +470,9 @@ mod tests {
             offset: Position(offset),
             redirect_at: Millis(100),
         };
-        let queues = BTreeMap::from([((GROUP, queue), moved)]);
-        (queue, OffsetResets { queues })
+        let mut resets = OffsetResets::default();
+        resets.insert((GROUP, queue), moved, &"ann".into());
+        (queue, resets)
     }
 
     #[test]

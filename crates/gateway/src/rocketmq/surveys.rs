@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use broker::id::SessionId;
+use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
 use remoting::RequestCode;
 
@@ -85,6 +86,10 @@ impl Surveys {
         let is_free = current.is_none();
         current.get_or_insert(session);
         is_free
+    }
+
+    pub fn usage(&self) -> TableUsage {
+        self.shares.usage(WAITING_MAX)
     }
 
     /// Removes the waiting surveys of a closed connection.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use broker::id::{AddressId, ConsumerGroupId, Millis};
 use broker::map::IdMap;
+use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
 use remoting::body::{BrokerStatsData, BrokerStatsItem};
 
@@ -155,6 +156,23 @@ impl TopicTraffic {
         pulled.map_or(0.0, |pulled| pulled.rate(now))
     }
 
+    /// Of the fullest table.
+    pub fn usage(&self) -> TableUsage {
+        let tables = [
+            &self.sent.shares,
+            &self.pulled.shares,
+            &self.sent_back.shares,
+        ];
+        let fullest = tables.into_iter().max_by_key(|shares| shares.total());
+        fullest.expect("there are three").usage(HISTORIES_MAX)
+    }
+
+    pub fn forget_user(&mut self, user: &str) {
+        self.sent.forget_user(user);
+        self.pulled.forget_user(user);
+        self.sent_back.forget_user(user);
+    }
+
     /// Forgets what has been idle for a day, also deleted topics and groups.
     pub fn expire(&mut self, now: Millis) {
         self.sent.expire(now);
@@ -195,6 +213,11 @@ impl<K: Eq + Hash> HistoryTable<K> {
             history.count(messages, bytes, now);
             self.histories.insert(key, (history, user));
         }
+    }
+
+    fn forget_user(&mut self, user: &str) {
+        self.histories.retain(|_, (_, first)| **first != *user);
+        self.shares.release(user, self.shares.held_by(user));
     }
 
     fn expire(&mut self, now: Millis) {

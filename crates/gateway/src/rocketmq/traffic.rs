@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use broker::counters::{ClientCounters, ProducerCounters};
 use broker::id::{AddressId, BrokerGroup, MessageRef, Millis, PartitionId};
+use broker::shared_table::TableUsage;
 
 use super::connection::{RocketmqConnection, RocketmqScope};
 use super::message::body_range;
@@ -64,6 +65,20 @@ impl GroupTraffic {
 
     pub fn of_mut(&mut self, group: BrokerGroup) -> &mut Traffic {
         &mut self.groups[group.index().min(self.groups.len() - 1)]
+    }
+
+    /// Of the fullest table of histories.
+    pub fn usage(&self) -> TableUsage {
+        let usages = self.groups.iter().map(|group| group.topics.usage());
+        usages
+            .max_by_key(|usage| usage.used)
+            .expect("there is a broker group")
+    }
+
+    pub fn forget_user(&mut self, user: &str) {
+        for group in &mut self.groups {
+            group.topics.forget_user(user);
+        }
     }
 
     /// Only the first call has an effect.

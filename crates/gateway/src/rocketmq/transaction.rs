@@ -170,6 +170,20 @@ impl RocketmqCoordinator {
         }
     }
 
+    /// Rolls back the undecided transactions of a user, for an operator.
+    pub fn roll_back_sent_by(&mut self, user: &str, cx: &mut Context<'_>) {
+        for position in self.halves.begin_decisions_of(user) {
+            let task = TransactionTask::Decide { position };
+            match self.pending.add(
+                self.transaction_responder(),
+                SharedContinuation::Transaction(task),
+            ) {
+                Ok(token) => self.write_decision(position, Some(token), cx),
+                Err(_) => self.postpone(task, cx),
+            }
+        }
+    }
+
     /// Schedules a retry of a failed step.
     fn postpone(&mut self, task: TransactionTask, cx: &mut Context<'_>) {
         match task {

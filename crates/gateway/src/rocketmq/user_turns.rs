@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use broker::shared_table::TableUsage;
 use broker::user_shares::UserShares;
 
 /// The first job is in progress and stays the first. The jobs of one user keep their order.
@@ -30,6 +31,10 @@ impl<T> UserTurns<T> {
 
     pub fn has_room_for(&self, user: &str, jobs: usize, share_max: usize) -> bool {
         self.shares.has_room(user, jobs, share_max)
+    }
+
+    pub fn usage(&self, share_max: usize) -> TableUsage {
+        self.shares.usage(share_max)
     }
 
     pub fn count_of(&self, user: &str) -> usize {

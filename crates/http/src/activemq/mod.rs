@@ -66,6 +66,7 @@ pub(super) fn router(api: &Arc<Api>, console: Option<ConsolePort>) -> Router {
         subscribers: Arc::default(),
         sends: FairSlots::new(messages::SENDS_MAX),
     });
+    api.node.control.tables.add(site.sends.table("http-sends"));
     tokio::spawn(Subscribers::expire(Arc::downgrade(&site.subscribers)));
     let other = async move |method: Method, uri: Uri, headers: HeaderMap| match console {
         Some(console) => console.answer(&method, &uri, &headers),

@@ -1,6 +1,7 @@
 //! The leases as decided: every change is applied here when its fact is created.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::LeaseContext;
 use crate::command_batch::{LeaseLimits, LeaseReceipt, LeaseStart, ReceiptOutcome, ReceiptRenewal};
@@ -11,11 +12,16 @@ use crate::refusal::Refusal;
 use crate::shard_state::{
     Fact, LeaseChange, LeaseKey, LeaseTerms, PartitionLeases, ShardState, lease_keys_of,
 };
+use crate::shared_table::{HolderKind, TableHolder, TableUsage};
+use crate::topology::Topology;
+use crate::user_shares::UserShares;
 
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTable {
     /// Every group with leases, and those that have taken from a partition during this lead.
     entries: BTreeMap<LeaseKey, LeaseEntry>,
+    /// Of the entries.
+    shares: UserShares,
     /// When to wake the takes of a partition. It may be earlier than the next expiry.
     checks: BTreeSet<(Millis, LeaseKey)>,
     of_groups: IdMap<ConsumerGroupId, u64>,
@@ -28,6 +34,8 @@ pub(crate) struct LeaseTable {
 #[derive(Debug)]
 pub(super) struct LeaseEntry {
     pub leases: PartitionLeases,
+    /// Who has taken first; empty for leases of an earlier lead.
+    user: Arc<str>,
     check: Option<Millis>,
     /// The last take had room for redeliveries only, so the next one prefers new messages.
     pub prefers_new: bool,
@@ -37,15 +45,17 @@ impl LeaseTable {
     /// Call it when a lead begins.
     pub fn restore(&mut self, state: &ShardState) {
         for (key, leases) in state.leases() {
-            self.insert(key, leases.clone());
+            self.insert(key, leases.clone(), &Arc::default());
         }
     }
 
-    fn insert(&mut self, key: LeaseKey, leases: PartitionLeases) {
+    fn insert(&mut self, key: LeaseKey, leases: PartitionLeases, user: &Arc<str>) {
         self.remove(key);
+        self.shares.take(user, 1);
         self.count(key.1, 0, leases.messages());
         let entry = LeaseEntry {
             leases: leases.with_expiries(),
+            user: Arc::clone(user),
             check: None,
             prefers_new: false,
         };
@@ -76,14 +86,51 @@ impl LeaseTable {
     pub(super) fn check_room_for(
         &self,
         keys: impl ExactSizeIterator<Item = LeaseKey>,
+        user: &str,
     ) -> Result<(), Refusal> {
-        let (limit, max) = ("partitions in use by groups", self.limits.partitions);
-        let room = (max as usize).saturating_sub(self.entries.len());
-        match keys.len() <= room
-            || keys.filter(|key| !self.entries.contains_key(key)).count() <= room
-        {
+        let share_max = self.limits.partitions as usize;
+        if self.entries.len() + keys.len() <= share_max {
+            return Ok(());
+        }
+        let new = keys.filter(|key| !self.entries.contains_key(key)).count();
+        match self.shares.has_room(user, new, share_max) {
             true => Ok(()),
-            false => Err(Refusal::LimitReached { limit, max }),
+            false => Err(Refusal::LimitReached {
+                limit: "partitions in use by groups",
+                max: self.shares.share_of(user, share_max) as u64,
+            }),
+        }
+    }
+
+    pub fn usage_of_entries(&self) -> TableUsage {
+        self.shares.usage(self.limits.partitions as usize)
+    }
+
+    pub fn usage_of_messages(&self, topology: &Topology) -> TableUsage {
+        let holders = self.of_groups.iter().filter_map(|(group, held)| {
+            Some(TableHolder {
+                name: Arc::clone(&topology.group_by_id(*group)?.spec.name),
+                held: *held as usize,
+                room: self.room(*group) as usize,
+            })
+        });
+        TableUsage {
+            used: self.messages as usize,
+            limit: self.limits.of_node as usize,
+            kind: HolderKind::Group,
+            holders: holders.collect(),
+        }
+    }
+
+    /// Removes the entries of a user that a new lead would not have either: all their facts are applied.
+    pub fn forget_idle(&mut self, user: &str, stored: impl Fn(LeaseKey) -> Option<Position>) {
+        let idle = self.entries.iter().filter(|(key, entry)| {
+            *entry.user == *user
+                && entry.leases.messages() == 0
+                && stored(**key) == Some(entry.leases.next())
+        });
+        for key in Vec::from_iter(idle.map(|(key, _)| *key)) {
+            self.remove(key);
         }
     }
 
@@ -186,6 +233,7 @@ impl LeaseTable {
         let Some(entry) = self.entries.remove(&key) else {
             return;
         };
+        self.shares.release(&entry.user, 1);
         self.count(key.1, entry.leases.messages(), 0);
         if let Some(check) = entry.check {
             self.checks.remove(&(check, key));
@@ -242,6 +290,7 @@ impl Dispatch {
         &mut self,
         key: LeaseKey,
         start: LeaseStart,
+        user: &Arc<str>,
         context: LeaseContext<'_>,
     ) {
         if self.group_leases.table.entries.contains_key(&key) {
@@ -256,7 +305,7 @@ impl Dispatch {
             (None, LeaseStart::LastUnlessFewer(_)) => first.max(Position(end.0.saturating_sub(1))),
         };
         let leases = PartitionLeases::starting_at(next);
-        self.group_leases.table.insert(key, leases);
+        self.group_leases.table.insert(key, leases, user);
         if cursor != Some(next) {
             self.change_leases(key, LeaseChange::Passed(next));
             self.pending_facts.must_sync = true;

@@ -82,9 +82,11 @@ impl Dispatch {
         let has_room = |count| {
             let keys = (0..count).map(|offset| (source.partition(offset), source.group));
             match pending.take.mode {
-                TakeMode::Lease { .. } => {
-                    self.group_leases.table.check_room_for(keys).map(|()| count)
-                }
+                TakeMode::Lease { .. } => self
+                    .group_leases
+                    .table
+                    .check_room_for(keys, &pending.take.user)
+                    .map(|()| count),
                 TakeMode::Peek | TakeMode::Watch => Ok(count),
             }
         };
@@ -166,7 +168,12 @@ impl Dispatch {
         let room = match take.mode {
             TakeMode::Lease { start, .. } => {
                 for offset in 0..count {
-                    self.open_leases((source.partition(offset), source.group), start, context);
+                    self.open_leases(
+                        (source.partition(offset), source.group),
+                        start,
+                        &take.user,
+                        context,
+                    );
                 }
                 self.group_leases.table.room(source.group)
             }

@@ -2,10 +2,12 @@
 //! when it is its turn: a tool's next request builds on the last one.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use broker::id::{SessionId, Token};
 use broker::node::MACHINE_VERSION_THIRD;
 use broker::refusal::Refusal;
+use broker::shared_table::TableUsage;
 use broker::topology::{
     ACCESS_RULES_MAX, NamespaceAccess, PermissionSpec, TopologyChange, TopologyScope, UserOrigin,
     UserSpec,
@@ -20,11 +22,12 @@ use crate::frontend::Context;
 use crate::refused_change::{ChangeKind, RefusedChange};
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::responder::Responder;
+use crate::rocketmq::user_turns::UserTurns;
 
 /// The internal session for these changes.
 pub const ACL_SESSION: SessionId = crate::rocketmq::own_session(17);
 
-/// Requests that wait for their turn.
+/// A user's share of the requests that wait for their turn.
 const WAITING_MAX: usize = 256;
 
 #[derive(Debug)]
@@ -134,18 +137,26 @@ impl AclRequest {
 #[derive(Debug, Default)]
 pub struct AclChanges {
     /// A change of the first one is in flight.
-    requests: VecDeque<AclRequest>,
+    requests: UserTurns<AclRequest>,
     /// The further changes of the first request.
     steps: VecDeque<TopologyChange>,
 }
 
 impl AclChanges {
-    pub fn add(&mut self, request: AclRequest, cx: &mut Context<'_>) -> Result<(), RocketmqError> {
-        if self.requests.len() == WAITING_MAX {
+    pub fn usage(&self) -> TableUsage {
+        self.requests.usage(WAITING_MAX)
+    }
+
+    pub fn add(
+        &mut self,
+        request: AclRequest,
+        by: Arc<str>,
+        cx: &mut Context<'_>,
+    ) -> Result<(), RocketmqError> {
+        if !self.requests.has_room(&by, WAITING_MAX) {
             return Err(RocketmqError::busy("pending changes of users"));
         }
-        self.requests.push_back(request);
-        if self.requests.len() == 1 {
+        if self.requests.push(by, request) {
             self.begin(cx);
         }
         Ok(())

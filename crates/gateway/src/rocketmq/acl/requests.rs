@@ -75,7 +75,8 @@ impl RocketmqConnection {
             kind,
             code,
         };
-        Ok(scope.shared.acl.add(request, scope.cx)?)
+        let by = scope.shared.connections.user(self.session);
+        Ok(scope.shared.acl.add(request, by, scope.cx)?)
     }
 
     /// Request 52. The counter grows with each change of users or permissions while the server runs.

@@ -24,12 +24,12 @@ use crate::rocketmq::responder::Responder;
 use crate::rocketmq::tools::owned_value;
 use crate::rocketmq::topic::{self, TopicLookup};
 
-const PREFIX: &str = "\0rocketmq.consume-mode/";
+pub const FOLDER: &str = "\0rocketmq.consume-mode/";
 /// How many outdated parameters a change deletes.
 const OUTDATED_MAX: usize = 8;
 
 fn parameter_name(address: AddressId, group: ConsumerGroupId) -> String {
-    format!("{PREFIX}{address}/{group}")
+    format!("{FOLDER}{address}/{group}")
 }
 
 /// Reads the value of a parameter, such as `POP 8`.
@@ -54,9 +54,9 @@ fn all_modes(
             topic: address.spec.name.to_string(),
         })
     };
-    let parameters = topology.parameters_under(PREFIX);
+    let parameters = topology.parameters_under(FOLDER);
     parameters
-        .filter_map(move |(name, value)| Some((name, setting(name.strip_prefix(PREFIX)?, value))))
+        .filter_map(move |(name, value)| Some((name, setting(name.strip_prefix(FOLDER)?, value))))
 }
 
 /// `popShareQueueNum`, if the group pops the topic.
@@ -138,7 +138,7 @@ impl RocketmqConnection {
         let name = parameter_name(address.id, group.id).into();
         let value = format!("{} {}", mode.name(), body.pop_share_queue_num);
         let wanted = match mode {
-            AssignmentMode::Pop => scope.owned_parameter(self.session, PREFIX, name, &value)?,
+            AssignmentMode::Pop => scope.owned_parameter(self.session, FOLDER, name, &value)?,
             AssignmentMode::Pull => TopologyChange::DeleteParameter { name },
         };
         change(wanted, responder, scope);

@@ -109,6 +109,7 @@ impl RocketmqConnection {
             tags,
             filter,
             wait_until: poll_end(born_time, header.poll_time, now),
+            user: scope.shared.connections.user(self.session),
             ..peek_of(source)
         };
         let pop = PopRequest::new(&take, topic);
@@ -222,6 +223,7 @@ fn peek_of(source: LeaseSource) -> LeaseTake {
         tags: None,
         filter: None,
         wait_until: None,
+        user: Arc::default(),
     }
 }
 

@@ -15,7 +15,7 @@ use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::settings::RocketmqSettings;
 use crate::rocketmq::topic::{self, QUEUES_MAX, TopicExtras};
 
-const FOLDER: &str = "\0rocketmq.kv/";
+pub const FOLDER: &str = "\0rocketmq.kv/";
 /// The namespace whose keys are topics, and whose values are `BROKER:QUEUES;…`.
 const ORDER_NAMESPACE: &str = "ORDER_TOPIC_CONFIG";
 /// Of namespace and key together.

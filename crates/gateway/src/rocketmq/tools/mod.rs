@@ -25,9 +25,10 @@ use broker::refusal::Refusal;
 use remoting::RequestCode;
 
 pub use changed_settings::{SettingsEdit, properties_text};
-pub use key_values::order_of;
+pub use forbidden::FOLDER as FORBIDDEN_FOLDER;
+pub use key_values::{FOLDER as KEY_VALUES_FOLDER, order_of};
 pub use lists::ListedChange;
-pub use owned_parameters::owned_value;
+pub use owned_parameters::{owned_deletions, owned_usage, owned_value};
 pub use setting_keys::{BROKER_KEYS, PERMISSION};
 pub use state::ToolState;
 

@@ -3,10 +3,13 @@
 
 use std::sync::Arc;
 
-use broker::id::SessionId;
-use broker::topology::TopologyChange;
-use broker::user_shares::has_room;
+use broker::command_batch::Command;
+use broker::id::{SessionId, Token};
+use broker::shared_table::TableUsage;
+use broker::topology::{Topology, TopologyChange};
+use broker::user_shares::{UserShares, has_room};
 
+use crate::frontend::Context;
 use crate::rocketmq::connection::RocketmqScope;
 use crate::rocketmq::error::RocketmqError;
 
@@ -22,6 +25,27 @@ fn owner_and_value(stored: &str) -> (&str, &str) {
 /// A stored value without its owner.
 pub fn owned_value(stored: &str) -> &str {
     owner_and_value(stored).1
+}
+
+pub fn owned_usage(folder: &str, topology: &Topology) -> TableUsage {
+    let mut shares = UserShares::default();
+    for (_, stored) in topology.parameters_under(folder) {
+        shares.take(&owner_and_value(stored).0.into(), 1);
+    }
+    shares.usage(OWNED_MAX)
+}
+
+/// The commands that delete a user's parameters in `folder`.
+pub fn owned_deletions(folder: &str, user: &str, cx: &Context<'_>) -> Vec<Command> {
+    let stored = cx.topology.parameters_under(folder);
+    let own = stored.filter(|(_, stored)| owner_and_value(stored).0 == user);
+    let changes = own.map(|(name, _)| TopologyChange::DeleteParameter {
+        name: Arc::clone(name),
+    });
+    let namespace = cx.names.namespace();
+    changes
+        .map(|change| Command::change(Token(0), namespace, change))
+        .collect()
 }
 
 impl RocketmqScope<'_, '_> {

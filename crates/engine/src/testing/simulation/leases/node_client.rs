@@ -72,6 +72,7 @@ impl SimLeaseClient for SimLeaseCommands {
                 wait_ms,
             } => {
                 let take = LeaseTake {
+                    user: "ann".into(),
                     source: LeaseSource {
                         group,
                         first: id(partition.unwrap_or(0)),

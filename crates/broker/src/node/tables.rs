@@ -1,0 +1,79 @@
+//! The [shared tables](crate::shared_table) of a node.
+
+use super::Node;
+use crate::command_batch::{Command, LeaseCommand};
+use crate::id::{ShardId, Token};
+use crate::shared_table::{SharedTable, TableRelease, TableReport, TableUsage};
+
+/// Freeing returns commands for the operator's session. Each must be answered by one event.
+type NodeTable = SharedTable<fn(&Node) -> TableUsage, fn(&Node, &str) -> Vec<Command>>;
+
+const ROLLS_BACK: &str = "rolls back the user's prepared XA transactions, whatever their transaction manager has \
+                          decided: their sends are lost, and the messages that they have acknowledged return";
+
+const TABLES: &[NodeTable] = &[
+    SharedTable {
+        name: "xa-transactions",
+        unit: "prepared transactions",
+        usage: |node| node.branches.usage(),
+        release: TableRelease::Free {
+            effect: ROLLS_BACK,
+            free: |node, user| node.branches.rollbacks(user),
+        },
+    },
+    SharedTable {
+        name: "xa-operations",
+        unit: "prepared sends and acknowledgements",
+        usage: |node| node.branches.usage_of_steps(),
+        release: TableRelease::Free {
+            effect: ROLLS_BACK,
+            free: |node, user| node.branches.rollbacks(user),
+        },
+    },
+    SharedTable {
+        name: "recalls",
+        unit: "recalled messages",
+        usage: Node::usage_of_recalls,
+        release: TableRelease::Advice(
+            "a recall ends when its message is due, and cannot be undone",
+        ),
+    },
+    SharedTable {
+        name: "popped-queues",
+        unit: "pairs of group and queue",
+        usage: |node| {
+            let leases = &node.shards[ShardId::LOG].dispatch.group_leases;
+            leases.table.usage_of_entries()
+        },
+        release: TableRelease::Free {
+            effect: "forgets the user's pairs that have no unacknowledged message; their offsets stay",
+            free: |_, user| {
+                let (token, user) = (Token(0), user.into());
+                vec![LeaseCommand::ForgetIdle { token, user }.into()]
+            },
+        },
+    },
+    SharedTable {
+        name: "popped-messages",
+        unit: "unacknowledged messages",
+        usage: |node| {
+            let leases = &node.shards[ShardId::LOG].dispatch.group_leases;
+            leases.table.usage_of_messages(&node.planned)
+        },
+        release: TableRelease::Advice(
+            "`troika group reset` and `troika group delete` end those of a group",
+        ),
+    },
+];
+
+impl Node {
+    pub fn table_reports(&self) -> Vec<TableReport> {
+        let report = |table: &NodeTable| table.report((table.usage)(self));
+        TABLES.iter().map(report).collect()
+    }
+
+    /// The commands that remove a user's entries from a table. Empty for a table of another owner.
+    pub fn table_freeing(&self, table: &str, user: &str) -> Vec<Command> {
+        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user))
+    }
+}

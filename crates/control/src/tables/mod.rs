@@ -1,0 +1,226 @@
+//! Lists the [shared tables](broker::shared_table) of all owners, and removes the entries of a user from one.
+
+mod connections;
+mod objects;
+
+use std::cmp::Reverse;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use api::answer::{FreedTable, SharedTableRow, TableHolderRow};
+use api::missing::ObjectKind;
+use api::request::ListRequest;
+use broker::command_batch::Command;
+use broker::event::Event;
+use broker::id::Token;
+use broker::refusal::Refusal;
+use broker::shared_table::{HolderKind, SharedTable, TableReport, TableUsage};
+use server::mailbox::session::ControlSession;
+use server::mailbox::{LoopEnded, LoopQuery, LoopView, TakeTopology};
+
+use crate::error::ControlError;
+use crate::page::{EmitRow, emit_page};
+use crate::service::ControlState;
+
+/// The holders that a row names.
+const HOLDERS_MAX: usize = 100;
+/// The commands that the event loop gets at once.
+const COMMANDS_MAX: usize = 512;
+
+/// A table of a thread other than the event loop.
+pub type ServiceTable = SharedTable<Box<dyn Fn() -> TableUsage + Send>, Box<dyn Fn(&str) + Send>>;
+
+#[derive(Default)]
+pub struct ServiceTables(Mutex<Vec<ServiceTable>>);
+
+impl ServiceTables {
+    pub fn add(&self, table: ServiceTable) {
+        self.lock().push(table);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<ServiceTable>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+struct TakeTables;
+
+impl LoopQuery for TakeTables {
+    type Answer = Vec<TableReport>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Vec<TableReport> {
+        let mut reports = view.event_loop.engine.node().table_reports();
+        reports.extend(
+            connections::TABLES
+                .iter()
+                .map(|table| table.report((table.usage)(view))),
+        );
+        view.event_loop.for_each_frontend(|frontend, cx| {
+            reports.extend(frontend.table_reports(cx.topology));
+        });
+        reports
+    }
+}
+
+struct BeginFreeing {
+    table: &'static str,
+    user: String,
+}
+
+impl LoopQuery for BeginFreeing {
+    /// What remains to be done.
+    type Answer = Vec<Command>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Vec<Command> {
+        let (table, user) = (self.table, &self.user);
+        if let Some(free) = SharedTable::freeing(connections::TABLES, table) {
+            free(view, user);
+        }
+        let mut commands = view.event_loop.engine.node().table_freeing(table, user);
+        view.event_loop.for_each_frontend(|frontend, cx| {
+            commands.extend(frontend.free_table(table, user, cx));
+        });
+        commands
+    }
+}
+
+/// Sorted by name. In each, the holder with the most is the first.
+pub(crate) fn reports(state: &ControlState) -> Result<Vec<TableReport>, LoopEnded> {
+    let mut reports = state.handle.ask(TakeTables)?;
+    reports.extend(objects::reports(&state.handle.ask(TakeTopology)?));
+    reports.extend(
+        state
+            .tables
+            .lock()
+            .iter()
+            .map(|table| table.report((table.usage)())),
+    );
+    reports.sort_by_key(|report| report.name);
+    for report in &mut reports {
+        let holders = &mut report.usage.holders;
+        holders.sort_by_cached_key(|holder| (Reverse(holder.held), holder.name.clone()));
+    }
+    Ok(reports)
+}
+
+pub(crate) fn list(
+    state: &ControlState,
+    request: &ListRequest,
+    emit: EmitRow<'_>,
+) -> Result<usize, ControlError> {
+    if request.vhost.is_some() {
+        let text = "tables belong to no virtual host";
+        return Err(ControlError::Invalid(text.to_owned()));
+    }
+    let mut reports = reports(state)?;
+    reports.retain(|report| request.matches(&[report.name]));
+    emit_page(request, &reports, emit, |slice| {
+        Ok(slice.iter().map(|report| row(report)).collect())
+    })
+}
+
+pub(crate) fn word_for(kind: HolderKind) -> &'static str {
+    match kind {
+        HolderKind::User => "user",
+        HolderKind::Group => "group",
+        HolderKind::Namespace => "vhost",
+    }
+}
+
+fn row(report: &TableReport) -> SharedTableRow {
+    let usage = &report.usage;
+    let holders = usage
+        .holders
+        .iter()
+        .take(HOLDERS_MAX)
+        .map(|holder| TableHolderRow {
+            name: holder.name.to_string(),
+            held: holder.held,
+            room: holder.room,
+        });
+    let largest = usage.holders.first();
+    SharedTableRow {
+        name: report.name.to_owned(),
+        unit: report.unit.to_owned(),
+        used: usage.used,
+        limit: usage.limit,
+        counted_by: word_for(usage.kind).to_owned(),
+        holder: largest.map(|holder| holder.name.to_string()),
+        held: largest.map_or(0, |holder| holder.held),
+        holders: holders.collect(),
+        can_be_freed: report.can_be_freed,
+        remedy: report.remedy.to_owned(),
+    }
+}
+
+/// # Errors
+/// No such table exists, or it cannot be freed.
+fn find(state: &ControlState, table: &str) -> Result<TableReport, ControlError> {
+    let found = reports(state)?.into_iter().find(|one| one.name == table);
+    let report = found.ok_or_else(|| ControlError::missing(ObjectKind::Other, "table", table))?;
+    match report.can_be_freed {
+        true => Ok(report),
+        false => Err(ControlError::Refused(format!(
+            "table \"{table}\" cannot be freed: {}",
+            report.remedy
+        ))),
+    }
+}
+
+fn unchanged(report: &TableReport, user: &str) -> FreedTable {
+    let held = report.usage.held_by(user);
+    FreedTable {
+        table: report.name.to_owned(),
+        user: user.to_owned(),
+        unit: report.unit.to_owned(),
+        held,
+        left: held,
+        effect: report.remedy.to_owned(),
+    }
+}
+
+pub(crate) fn preview(
+    state: &ControlState,
+    table: &str,
+    user: &str,
+) -> Result<FreedTable, ControlError> {
+    Ok(unchanged(&find(state, table)?, user))
+}
+
+/// Does nothing to a user without entries, so that a wrong name closes no connection.
+pub(crate) fn free(
+    state: &ControlState,
+    table: &str,
+    user: &str,
+) -> Result<FreedTable, ControlError> {
+    let report = find(state, table)?;
+    let before = unchanged(&report, user);
+    if before.held == 0 {
+        return Ok(before);
+    }
+    if let Some(free) = SharedTable::freeing(&state.tables.lock(), table) {
+        free(user);
+    }
+    let mut commands = state.handle.ask(BeginFreeing {
+        table: report.name,
+        user: user.to_owned(),
+    })?;
+    // It also waits for the commands of front ends.
+    commands.push(Command::Barrier { token: Token(0) });
+    let session = ControlSession::open(&state.handle)?;
+    let mut commands = commands.into_iter().peekable();
+    while commands.peek().is_some() {
+        for answer in session.run(commands.by_ref().take(COMMANDS_MAX).collect())? {
+            // An entry may have ended meanwhile.
+            if let Event::Done {
+                result: Err(refusal),
+                ..
+            } = answer
+                && !matches!(refusal, Refusal::NoTransaction | Refusal::NotFound { .. })
+            {
+                return Err(refusal.into());
+            }
+        }
+    }
+    let left = find(state, table)?.usage.held_by(user);
+    Ok(FreedTable { left, ..before })
+}
