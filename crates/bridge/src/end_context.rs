@@ -10,6 +10,7 @@ use gateway::amqp::{bridged, with_native};
 use gateway::bridges::LinkCounters;
 use gateway::dial::{Dialler, Endpoint, local_bridge_session};
 use gateway::frontend::{Alarms, CloseMode, Context};
+use gateway::guard::SessionCommand;
 use gateway::language::StoredLanguage;
 use gateway::partition::PartitionChooser;
 
@@ -147,7 +148,9 @@ impl EndContext<'_, '_> {
             self.cx.connections.resume_reading(session);
             (self.cx.connections).close(session, CloseMode::Grace { limit_ms });
         } else {
-            self.cx.commands.push(session, Command::End { token: None });
+            self.cx
+                .commands
+                .push(session, SessionCommand::End { token: None });
         }
     }
 }

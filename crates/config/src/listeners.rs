@@ -341,12 +341,29 @@ impl ListenerName {
 
     /// Whether it is for OpenWire or STOMP.
     pub(crate) fn is_of_activemq(self) -> bool {
-        use ListenerName::{Amqp, Amqps, Grpc, Nameserver, Remoting, RemotingVip};
-        !self.is_http()
-            && !matches!(
-                self,
-                Amqp | Amqps | Grpc | Nameserver | Remoting | RemotingVip
-            )
+        use ListenerName as Name;
+        match self {
+            Name::Openwire
+            | Name::Openwires
+            | Name::Stomp
+            | Name::Stomps
+            | Name::StompWs
+            | Name::StompWss
+            | Name::WebStomp
+            | Name::WebStompTls
+            | Name::Auto
+            | Name::AutoTls => true,
+            Name::Amqp
+            | Name::Amqps
+            | Name::Grpc
+            | Name::Nameserver
+            | Name::Remoting
+            | Name::RemotingVip
+            | Name::Management
+            | Name::ManagementTls
+            | Name::Metrics
+            | Name::ActivemqApi => false,
+        }
     }
 
     /// Whether its connections always use TLS.

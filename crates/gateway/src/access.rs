@@ -1,26 +1,63 @@
-//! Authentication and authorization, shared by all front ends.
+//! Who a client is, for all front ends. The [`guard`](crate::guard) decides what it may do.
 
-use std::cell::{RefCell, RefMut};
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use broker::id::{NamespaceId, SessionId};
+use broker::id::SessionId;
 pub use broker::topology::{Action, NamespaceAccess};
-use broker::topology::{TopologyFact, TopologyScope};
+use broker::topology::{TopologyFact, TopologyScope, UserSpec};
 
-use crate::frontend::{Context, Peer};
-use crate::rocketmq::denies_topic;
+use crate::frontend::Peer;
 
 /// The name under which RabbitMQ's permissions apply to the default exchange.
 pub const DEFAULT_EXCHANGE: &str = "amq.default";
-/// Decisions that are kept for a connection.
-const DECISIONS_MAX: usize = 16;
+/// The name of clients without credentials. A stored user of this name limits them.
+pub const ANONYMOUS: &str = "anonymous";
 
 /// An authenticated user.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct User {
     pub name: Arc<str>,
     pub tags: Vec<Box<str>>,
+    pub kind: UserKind,
+}
+
+/// Where the rights of a user come from. No name gives any.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum UserKind {
+    /// From its permissions in the topology.
+    Stored,
+    /// A client without credentials has all rights, unless a user named [`ANONYMOUS`] was created to limit it.
+    Anonymous,
+    /// A broker that this one has dialled has what the lists of its connector permit.
+    Connector,
+}
+
+impl User {
+    pub fn stored(spec: &UserSpec) -> User {
+        User {
+            name: Arc::clone(&spec.name),
+            tags: spec.tags.iter().map(|tag| Box::from(&**tag)).collect(),
+            kind: UserKind::Stored,
+        }
+    }
+
+    pub fn anonymous(tags: Vec<Box<str>>) -> User {
+        User {
+            name: ANONYMOUS.into(),
+            tags,
+            kind: UserKind::Anonymous,
+        }
+    }
+
+    /// What the user may do in a namespace.
+    pub fn access<'t>(&self, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
+        match (self.kind, names.topology().user(&self.name)) {
+            (UserKind::Anonymous, None) => NamespaceAccess::Full,
+            (UserKind::Stored, None) | (UserKind::Connector, _) => NamespaceAccess::Refused,
+            (_, Some(stored)) if stored.is_disabled => NamespaceAccess::Refused,
+            (UserKind::Stored | UserKind::Anonymous, Some(_)) => names.access(&self.name),
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -54,7 +91,7 @@ pub enum Resource<'a> {
 
 impl<'a> Resource<'a> {
     /// The name that permissions are compared with.
-    fn name(self) -> &'a str {
+    pub fn name(self) -> &'a str {
         match self {
             Resource::Address("") => DEFAULT_EXCHANGE,
             Resource::Address(name) | Resource::Queue(name) | Resource::Group(name) => name,
@@ -123,116 +160,7 @@ pub trait Access {
     fn has_signing_users(&self) -> bool;
 
     /// What the user may do in a namespace.
-    fn namespace_access<'t>(&self, user: &User, names: TopologyScope<'t>) -> NamespaceAccess<'t>;
-}
-
-/// Decides what a connected user may do. Keeps recent decisions, so that a message costs no pattern,
-/// until a user or a permission changes.
-#[derive(Default)]
-pub struct PermissionCache(RefCell<RecentDecisions>);
-
-#[derive(Default)]
-struct RecentDecisions {
-    /// They are valid for this user in this namespace, and for this version of all permissions.
-    basis: Option<(Arc<str>, NamespaceId, u64)>,
-    has_full_access: bool,
-    is_refused: bool,
-    has_rules: bool,
-    has_topic_permissions: bool,
-    permitted: VecDeque<(Action, Box<str>)>,
-}
-
-impl PermissionCache {
-    /// Whether the user may do this in the namespace of the connection.
-    pub fn permits(
-        &self,
-        user: &User,
-        action: Action,
-        resource: Resource<'_>,
-        cx: &Context<'_>,
-    ) -> bool {
-        let ruled = || match resource {
-            Resource::Address(name) => {
-                denies_topic(cx.names, &user.name, action, name).then_some(false)
-            }
-            Resource::Queue(_) | Resource::Group(_) => None,
-        };
-        self.permits_unless(ruled, user, action, resource, cx)
-    }
-
-    /// Whether the user may work in the namespace of the connection at all.
-    pub fn admits(&self, user: &User, cx: &Context<'_>) -> bool {
-        !self.recent(user, cx).is_refused
-    }
-
-    /// What the patterns permit, unless the user has access rules and `ruled` returns their decision.
-    pub fn permits_unless(
-        &self,
-        ruled: impl FnOnce() -> Option<bool>,
-        user: &User,
-        action: Action,
-        resource: Resource<'_>,
-        cx: &Context<'_>,
-    ) -> bool {
-        let mut recent = self.recent(user, cx);
-        if recent.has_full_access {
-            return true;
-        }
-        if recent.has_rules
-            && let Some(is_allowed) = ruled()
-        {
-            return is_allowed;
-        }
-        let name = resource.name();
-        let mut permitted = recent.permitted.iter();
-        if permitted.any(|(known, on)| *known == action && **on == *name) {
-            return true;
-        }
-        let access = cx.access.namespace_access(user, cx.names);
-        let is_permitted = access.permits(action, name);
-        if is_permitted {
-            if recent.permitted.len() == DECISIONS_MAX {
-                recent.permitted.pop_front();
-            }
-            recent.permitted.push_back((action, name.into()));
-        }
-        is_permitted
-    }
-
-    /// Whether the user may use this key with an address whose keys are patterns.
-    pub fn permits_key(
-        &self,
-        user: &User,
-        action: Action,
-        address: &str,
-        key: &str,
-        cx: &Context<'_>,
-    ) -> bool {
-        if !self.recent(user, cx).has_topic_permissions {
-            return true;
-        }
-        let permission = cx.names.topic_permission(&user.name, address);
-        permission.is_none_or(|permission| permission.permits(action, key))
-    }
-
-    /// The decisions that are still valid.
-    fn recent(&self, user: &User, cx: &Context<'_>) -> RefMut<'_, RecentDecisions> {
-        let mut recent = self.0.borrow_mut();
-        let (namespace, version) = (cx.names.namespace(), cx.topology.access_version());
-        let is_valid = recent.basis.as_ref().is_some_and(|basis| {
-            (basis.1, basis.2) == (namespace, version) && basis.0 == user.name
-        });
-        if !is_valid {
-            let access = cx.access.namespace_access(user, cx.names);
-            *recent = RecentDecisions {
-                basis: Some((Arc::clone(&user.name), namespace, version)),
-                has_full_access: matches!(access, NamespaceAccess::Full),
-                is_refused: matches!(access, NamespaceAccess::Refused),
-                has_rules: !access.rules().is_empty(),
-                has_topic_permissions: cx.names.has_topic_permissions(&user.name),
-                permitted: VecDeque::new(),
-            };
-        }
-        recent
+    fn namespace_access<'t>(&self, user: &User, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
+        user.access(names)
     }
 }

@@ -38,6 +38,7 @@ use crate::frontend::{
     Alarms, Connections, Context, DiskUsage, Frontend, Peer, ProcessMemory, Protocol,
 };
 use crate::frontends::Frontends;
+use crate::guard::GuardedCommands;
 use crate::input_shares::InputShares;
 use crate::internal_event::{InternalEvent, RecordReaders};
 
@@ -424,7 +425,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             ahead_ms: self.ahead_ms,
             topology,
             names: topology.scope(NamespaceId::DEFAULT),
-            commands: &mut self.commands,
+            commands: GuardedCommands::new(&mut self.commands),
             records: self.engine.records(),
             queue_report: &|queue| self.engine.queue_report(queue),
             queue_sizes: &|queue| self.engine.queue_sizes(queue),

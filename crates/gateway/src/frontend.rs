@@ -5,7 +5,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use broker::command_batch::{Command, CommandBatch, DeliveryOutcome, Positions};
+use broker::command_batch::{Command, DeliveryOutcome, Positions};
 use broker::counters::{QueueReport, QueueSizes};
 use broker::event::{Event, Records};
 use broker::id::{
@@ -16,6 +16,7 @@ use broker::topology::{Namespace, Topology, TopologyChange, TopologyFact, Topolo
 
 use crate::access::{Access, Denied, NamespaceAccess, User};
 use crate::dial::{DialFailure, Dialler, DiscoveryRole, Endpoint, MulticastGroup};
+use crate::guard::{Exception, GuardedCommands};
 use crate::operated::OperatedFrontend;
 use crate::refused_change::RefusedChange;
 use crate::rocketmq::registry::{RegistrarOrder, RegistrarReport};
@@ -31,7 +32,23 @@ pub enum Protocol {
     Stomp,
 }
 
+/// The original broker whose rules for logins and rights the clients of a protocol expect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ProtocolFamily {
+    Rabbitmq,
+    Activemq,
+    Rocketmq,
+}
+
 impl Protocol {
+    pub fn family(self) -> ProtocolFamily {
+        match self {
+            Protocol::Amqp => ProtocolFamily::Rabbitmq,
+            Protocol::Openwire | Protocol::Stomp => ProtocolFamily::Activemq,
+            Protocol::Rocketmq => ProtocolFamily::Rocketmq,
+        }
+    }
+
     /// The protocol's usual name.
     pub fn name(self) -> &'static str {
         match self {
@@ -157,7 +174,7 @@ pub struct Context<'a> {
     /// Finds queues, addresses and groups by name, in the namespace of the connection.
     pub names: TopologyScope<'a>,
     /// Collects commands and messages. Submitted when the batch ends.
-    pub commands: &'a mut CommandBatch,
+    pub commands: GuardedCommands<'a>,
     /// Stored records. Records named by an event are readable while the event is handled.
     pub records: &'a dyn Records,
     /// The counts of a queue, without the commands of this batch.
@@ -245,14 +262,13 @@ impl<'a> Context<'a> {
         positions: Positions,
         outcome: DeliveryOutcome,
     ) {
-        self.commands.push(
-            session,
-            Command::Settle {
-                queue,
-                positions,
-                outcome,
-            },
-        );
+        let settle = Command::Settle {
+            queue,
+            positions,
+            outcome,
+        };
+        self.commands
+            .push(session, Exception::HeldDelivery.permit(settle));
     }
 }
 

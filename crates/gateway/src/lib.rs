@@ -31,6 +31,7 @@ pub mod event_loop;
 mod flood_allowance;
 pub mod frontend;
 pub mod frontends;
+pub mod guard;
 pub mod implicit_binding;
 mod input_shares;
 pub mod internal_event;

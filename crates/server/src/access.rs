@@ -9,22 +9,19 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use broker::id::{Millis, SessionId};
-use broker::topology::{NamespaceAccess, Topology, TopologyScope, UserOrigin, UserSpec};
+use broker::topology::{Topology, UserOrigin, UserSpec};
 use config::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
 use config::networks::Network;
 use config::{AccessConfig, password};
-use gateway::access::{Access, Credentials, Denied, Login, User};
+use gateway::access::{ANONYMOUS, Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
-use gateway::frontend::{Peer, Protocol};
+use gateway::frontend::{Peer, Protocol, ProtocolFamily};
 
 use crate::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
 use crate::password_checker::PasswordChecker;
 use crate::pending_logins::{PendingLogin, PendingLogins};
 use crate::remote_logins::{NamedUsers, RemoteLogins};
 use crate::throttle::SourceThrottle;
-
-/// User name of a client without credentials.
-const ANONYMOUS: &str = "anonymous";
 
 pub const DISABLED: &str = "the user is disabled";
 
@@ -227,10 +224,7 @@ impl Authenticator<'_> {
     fn anonymous_user(&self, peer: &Peer) -> User {
         let group = self.rules.anonymous.activemq.group.as_deref();
         let tag = || format!("{GROUP_TAG_PREFIX}{}", group.unwrap_or(ANONYMOUS)).into();
-        User {
-            name: ANONYMOUS.into(),
-            tags: is_of_activemq(peer).then(tag).into_iter().collect(),
-        }
+        User::anonymous(is_of_activemq(peer).then(tag).into_iter().collect())
     }
 
     /// Returns the user with these credentials, or the reason for the refusal. For `check`, see
@@ -334,10 +328,7 @@ impl Authenticator<'_> {
         check: impl FnOnce(&[u8], &str) -> bool,
     ) -> Result<User, Denied> {
         match self.verify_credentials(peer, credentials, check) {
-            Ok(user) => Ok(User {
-                name: Arc::clone(&user.name),
-                tags: user.tags.iter().map(|tag| Box::from(&**tag)).collect(),
-            }),
+            Ok(user) => Ok(User::stored(user)),
             Err(_) if self.admits_unproven(peer, credentials) => Ok(self.anonymous_user(peer)),
             Err(reason) => {
                 self.log_denied(peer, credentials, reason);
@@ -418,21 +409,10 @@ impl Access for Authenticator<'_> {
         let mut users = self.topology.users();
         users.any(|user| user.signing_secret.is_some())
     }
-
-    /// Clients without credentials have all permissions, unless a user of their name was created to
-    /// limit them.
-    fn namespace_access<'t>(&self, user: &User, names: TopologyScope<'t>) -> NamespaceAccess<'t> {
-        let is_anonymous = &*user.name == ANONYMOUS;
-        match is_anonymous && self.topology.user(ANONYMOUS).is_none() {
-            true => NamespaceAccess::Full,
-            false if self.is_disabled(&user.name) => NamespaceAccess::Refused,
-            false => names.access(&user.name),
-        }
-    }
 }
 
 fn is_of_activemq(peer: &Peer) -> bool {
-    !matches!(peer.protocol, Protocol::Amqp | Protocol::Rocketmq)
+    peer.protocol.family() == ProtocolFamily::Activemq
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use broker::deduplication_key::DeduplicationKey;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, SessionId, Token};
 use gateway::frontend::Context;
+use gateway::guard::Exception;
 
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::EndContext;
@@ -77,9 +78,10 @@ impl BookmarkSession {
 
     fn read(&self, cx: &mut EndContext<'_, '_>) {
         let (token, owner) = (TOKEN, Box::new(self.owner().clone()));
-        cx.cx
-            .commands
-            .push(self.session, Command::ReadBookmark { token, owner });
+        cx.cx.commands.push(
+            self.session,
+            Exception::Bridge.permit(Command::ReadBookmark { token, owner }),
+        );
     }
 
     /// Returns the bookmark once. A refusal of any command of the session is an error.
@@ -132,7 +134,10 @@ impl BookmarkSession {
                 offsets,
                 keys,
             });
-            cx.cx.commands.push(self.session, Command::Bookmark(change));
+            cx.cx.commands.push(
+                self.session,
+                Exception::Bridge.permit(Command::Bookmark(change)),
+            );
         }
     }
 }

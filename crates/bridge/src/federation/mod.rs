@@ -25,6 +25,7 @@ use broker::topology::{BindingTarget, BindingTargetName, PolicySpec, Topology, T
 use gateway::amqp::{CLUSTER_NAME, given_cluster_name};
 use gateway::bridges::{LinkId, UPSTREAM, UPSTREAM_SET};
 use gateway::frontend::Context;
+use gateway::guard::Exception;
 
 use crate::links::BridgeLinks;
 use crate::plan::LinkPlan;
@@ -405,7 +406,8 @@ impl Federation {
             queue,
             has_demand,
         };
-        cx.commands.push(self.demand_session, command);
+        cx.commands
+            .push(self.demand_session, Exception::Bridge.permit(command));
     }
 
     pub fn event(&mut self, event: &Event, links: &mut BridgeLinks, cx: &mut Context<'_>) {

@@ -6,6 +6,7 @@ use broker::id::{Millis, NamespaceId, SessionId, Token};
 use broker::topology::TopologyChange;
 use gateway::amqp::CLUSTER_NAME;
 use gateway::frontend::Context;
+use gateway::guard::Exception;
 
 const RETRY_MS: u64 = 5_000;
 
@@ -34,7 +35,8 @@ impl ClusterNaming {
             value: format!("\"troika-{:012x}\"", (cx.entropy)() >> 16).into(),
         };
         let command = Command::change(Token(0), NamespaceId::DEFAULT, change);
-        cx.commands.push(self.session, command);
+        cx.commands
+            .push(self.session, Exception::Bridge.permit(command));
     }
 
     pub fn succeeded(&mut self) {

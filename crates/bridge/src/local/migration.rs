@@ -11,6 +11,7 @@ use broker::deduplication_key::DeduplicationKey;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{SessionId, Token};
 use broker::record::Record;
+use gateway::guard::Exception;
 
 use super::LocalTarget;
 use super::target::COMMIT;
@@ -60,7 +61,10 @@ impl MigrationTarget {
                 offsets: vec![(count_key(), self.logged)],
                 keys: Vec::new(),
             });
-            (cx.cx.commands).push(self.session, Command::Bookmark(change));
+            (cx.cx.commands).push(
+                self.session,
+                Exception::Bridge.permit(Command::Bookmark(change)),
+            );
         }
     }
 }
@@ -69,7 +73,10 @@ impl LinkEnd for MigrationTarget {
     fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.session = cx.open_session();
         let (token, owner) = (READ_TOKEN, Box::new(self.owner.clone()));
-        (cx.cx.commands).push(self.session, Command::ReadBookmark { token, owner });
+        (cx.cx.commands).push(
+            self.session,
+            Exception::Bridge.permit(Command::ReadBookmark { token, owner }),
+        );
         self.target.start(cx)
     }
 

@@ -6,6 +6,7 @@ use broker::event::{Delivery, Event};
 use broker::id::{ConsumerId, Position, QueueId, Token};
 use broker::topology::QueueType;
 use gateway::amqp::bridged::{self, BridgedError};
+use gateway::guard::Exception;
 use gateway::language::StoredLanguage;
 
 use super::session::LocalSession;
@@ -68,7 +69,9 @@ impl LocalSource {
     }
 
     fn command(&mut self, command: Command, cx: &mut EndContext<'_, '_>) {
-        cx.cx.commands.push(self.session().id, command);
+        cx.cx
+            .commands
+            .push(self.session().id, Exception::Bridge.permit(command));
     }
 
     fn deliver(&mut self, delivery: &Delivery, cx: &mut EndContext<'_, '_>) -> EndResult {

@@ -9,6 +9,7 @@ use broker::refusal::Refusal;
 use broker::topology::{Address, OtherTargets};
 use gateway::amqp::bridged::{self, BridgedError};
 use gateway::convert::portable;
+use gateway::guard::Exception;
 use gateway::language::StoredLanguage;
 use gateway::partition::{Order, tag_hash};
 use gateway::view::with_properties;
@@ -119,7 +120,13 @@ impl LocalTarget {
                 false => IfDeleted::Notify,
             },
         };
-        (cx.cx.commands).publish_and_hold(session, publish, others.holds(), &[native]);
+        (cx.cx.commands).publish_and_hold(
+            session,
+            Exception::Bridge.permit_send(),
+            publish,
+            others.holds(),
+            &[native],
+        );
         Ok(is_routed)
     }
 

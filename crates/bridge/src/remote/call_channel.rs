@@ -4,6 +4,7 @@
 use amqp::{Method, encode};
 use broker::event::Event;
 use broker::id::SessionId;
+use gateway::guard::Exception;
 
 use super::CALLS;
 use super::client::unexpected;
@@ -40,7 +41,9 @@ impl CallChannel {
             && let Some(command) = cx.called_change()
         {
             let local = *self.local.get_or_insert_with(|| cx.open_session());
-            cx.cx.commands.push(local, command);
+            cx.cx
+                .commands
+                .push(local, Exception::Bridge.permit(command));
             self.is_changing = true;
         }
     }

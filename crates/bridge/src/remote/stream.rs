@@ -10,6 +10,7 @@ use broker::deduplication_key::DeduplicationKey;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, SessionId, Token};
 use broker::record::Record;
+use gateway::guard::Exception;
 
 use super::{AmqpPeer, AmqpSource};
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
@@ -66,7 +67,10 @@ impl LinkEnd for AmqpStreamSource {
     fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.session = cx.open_session();
         let (token, owner) = (READ_TOKEN, Box::new(self.owner.clone()));
-        (cx.cx.commands).push(self.session, Command::ReadBookmark { token, owner });
+        (cx.cx.commands).push(
+            self.session,
+            Exception::Bridge.permit(Command::ReadBookmark { token, owner }),
+        );
         Ok(())
     }
 
@@ -160,7 +164,10 @@ impl Source for AmqpStreamSource {
                 offsets: vec![(offset_key(), Some(self.offsets[at].1 + 1))],
                 keys: Vec::new(),
             });
-            (cx.cx.commands).push(self.session, Command::Bookmark(change));
+            (cx.cx.commands).push(
+                self.session,
+                Exception::Bridge.permit(Command::Bookmark(change)),
+            );
         }
     }
 }

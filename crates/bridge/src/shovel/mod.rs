@@ -25,6 +25,7 @@ use broker::topology::{
 };
 use gateway::bridges::{LinkId, LinkKind, SHOVEL};
 use gateway::frontend::Context;
+use gateway::guard::Exception;
 
 use crate::links::BridgeLinks;
 use crate::plan::LinkOptions;
@@ -249,7 +250,7 @@ impl Shovels {
             let change = TopologyChange::Component(self.change_of(&id, cx.now));
             (cx.commands).push(
                 self.session,
-                Command::change(Token(0), id.namespace, change),
+                Exception::Bridge.permit(Command::change(Token(0), id.namespace, change)),
             );
             self.logging = Some(id);
         }

@@ -19,15 +19,17 @@ impl AmqpConnection {
         what: AmqpContinuation,
         scope: &mut AmqpScope<'_, '_>,
         command: impl FnOnce(Token) -> Command,
-    ) {
+    ) -> Result<(), AmqpError> {
         let token = self.pending.new_token(at.channel);
+        let command = self.client.rights().permit(command(token), scope.cx)?;
         self.wait(PendingMethod {
             first: token,
             unanswered: 1,
             method: at,
             continuation: what,
         });
-        self.command(command(token), scope);
+        self.command(command, scope);
+        Ok(())
     }
 
     /// Like `request`, but waits until all earlier publishes are stored. Clients expect to count or
@@ -38,7 +40,7 @@ impl AmqpConnection {
         what: AmqpContinuation,
         scope: &mut AmqpScope<'_, '_>,
         command: impl FnOnce(Token) -> Command + Send + 'static,
-    ) {
+    ) -> Result<(), AmqpError> {
         let Some(published) = self.publishes.needs_barrier() else {
             return self.request(at, what, scope, command);
         };
@@ -47,7 +49,7 @@ impl AmqpConnection {
             continuation: Box::new(what),
             command: Box::new(command),
         };
-        self.request(at, what, scope, |token| Command::Barrier { token });
+        self.request(at, what, scope, |token| Command::Barrier { token })
     }
 
     /// Suspends the method's channel until the answers have arrived.
@@ -155,7 +157,7 @@ impl AmqpConnection {
                 command,
             } => {
                 self.publishes.mark_stored(published);
-                self.request(at, *continuation, scope, command);
+                self.request(at, *continuation, scope, command)?;
             }
             AmqpContinuation::DeclareExchange {
                 declaration,

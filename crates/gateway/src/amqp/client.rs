@@ -4,22 +4,22 @@ use std::net::IpAddr;
 
 use amqp::SaslMechanism;
 use amqp::{Table, TableRef};
-use broker::topology::{Address, Router};
+use broker::id::SessionId;
 
-use super::error::{self, AmqpError};
-use crate::access::{Action, DEFAULT_EXCHANGE, PermissionCache, Resource, User};
-use crate::frontend::{Context, Peer};
+use super::error::AmqpError;
+use crate::access::User;
+use crate::frontend::Peer;
+use crate::guard::Rights;
 
 pub(super) struct AmqpClientInfo {
     peer: Peer,
-    user: Option<User>,
+    rights: Rights,
     /// The name that the client gave the connection.
     provided_name: String,
     /// How the client has logged in; empty before.
     mechanism: &'static str,
     /// The encoded properties of start-ok.
     properties: Box<[u8]>,
-    permissions: PermissionCache,
     capabilities: ClientCapabilities,
     /// Set while the server waits for the answer to its challenge.
     pub challenged: Option<ChallengedClient>,
@@ -50,14 +50,13 @@ pub(super) struct ClientCapabilities {
 }
 
 impl AmqpClientInfo {
-    pub fn new(peer: Peer) -> AmqpClientInfo {
+    pub fn new(session: SessionId, peer: Peer) -> AmqpClientInfo {
         AmqpClientInfo {
             peer,
-            user: None,
+            rights: Rights::none(session),
             provided_name: String::new(),
             mechanism: "",
             properties: Box::default(),
-            permissions: PermissionCache::default(),
             capabilities: ClientCapabilities::default(),
             challenged: None,
             awaited_login: None,
@@ -73,8 +72,8 @@ impl AmqpClientInfo {
     }
 
     /// The client has logged in.
-    pub fn set_user(&mut self, user: User, mechanism: SaslMechanism) {
-        self.user = Some(user);
+    pub fn set_user(&mut self, user: User, session: SessionId, mechanism: SaslMechanism) {
+        self.rights = Rights::amqp(user, session);
         self.mechanism = mechanism.name();
     }
 
@@ -131,64 +130,21 @@ impl AmqpClientInfo {
 
     /// `None` before the login.
     pub fn user(&self) -> Option<&User> {
-        self.user.as_ref()
+        self.rights.user()
     }
 
     /// Empty before the login.
     pub fn user_name(&self) -> &str {
-        self.user.as_ref().map_or("", |user| &user.name)
+        self.user().map_or("", |user| &user.name)
     }
 
-    /// # Errors
-    /// 403 with RabbitMQ's text.
-    pub fn authorize(
-        &self,
-        action: Action,
-        resource: Resource<'_>,
-        cx: &Context<'_>,
-    ) -> Result<(), AmqpError> {
-        let user = self.user.as_ref();
-        if user.is_some_and(|user| self.permissions.permits(user, action, resource, cx)) {
-            return Ok(());
-        }
-        let what = name_of(action);
-        let thing = match resource {
-            Resource::Address("") => error::exchange(DEFAULT_EXCHANGE),
-            Resource::Address(name) => error::exchange(name),
-            Resource::Queue(name) => error::queue(name),
-            Resource::Group(name) => format!("group '{name}'"),
-        };
-        let user = self.user_name();
-        Err(AmqpError::refused(format!(
-            "{what} access to {thing} refused for user '{user}'"
-        )))
-    }
-
-    /// Checks the topic permission for a routing or binding key. Only topic exchanges have any.
-    ///
-    /// # Errors
-    /// 403 with RabbitMQ's text.
-    pub fn authorize_key(
-        &self,
-        action: Action,
-        address: &Address,
-        key: &str,
-        cx: &Context<'_>,
-    ) -> Result<(), AmqpError> {
-        let name = &*address.spec.name;
-        let is_permitted = |user| self.permissions.permits_key(user, action, name, key, cx);
-        if address.spec.router != Router::Pattern || self.user.as_ref().is_some_and(is_permitted) {
-            return Ok(());
-        }
-        let (what, exchange, user) = (name_of(action), error::exchange(name), self.user_name());
-        Err(AmqpError::refused(format!(
-            "{what} access to topic '{key}' in {exchange} refused for user '{user}'"
-        )))
+    pub fn rights(&self) -> &Rights {
+        &self.rights
     }
 
     /// Checks the user id that a message claims.
     pub fn check_user_id(&self, claimed: &[u8]) -> Result<(), AmqpError> {
-        let Some(user) = &self.user else {
+        let Some(user) = self.user() else {
             return Ok(());
         };
         let may_impersonate = || user.tags.iter().any(|tag| &**tag == "impersonator");
@@ -210,14 +166,6 @@ fn address_term(address: IpAddr) -> String {
         IpAddr::V6(address) => address.segments().map(|part| part.to_string()).into(),
     };
     format!("{{{}}}", parts.join(","))
-}
-
-fn name_of(action: Action) -> &'static str {
-    match action {
-        Action::Configure => "configure",
-        Action::Write => "write",
-        Action::Read => "read",
-    }
 }
 
 /// The client's name for the log: product, version and connection name.

@@ -2,13 +2,13 @@
 
 use amqp::error::{AmqpMalformed, Severity, Violation};
 use amqp::{ChannelNumber, Method, ReplyCode, encode};
-use broker::command_batch::Command;
 
 use super::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice, MethodRef};
 use super::error::AmqpError;
 use super::pending::{AmqpContinuation, PendingMethod};
 use super::settings::{CLOSE_GRACE_MS, SILENT_GRACE_MS};
 use crate::frontend::{CLOSED_BY_CLIENT, CloseMode};
+use crate::guard::SessionCommand;
 
 impl AmqpConnection {
     /// Handles a protocol violation.
@@ -183,7 +183,7 @@ impl AmqpConnection {
         self.uncount_channels(1, scope);
         for consumer in channel.consumers() {
             let token = self.pending.new_token(number);
-            self.command(Command::Detach { token, consumer }, scope);
+            self.command(SessionCommand::Detach { token, consumer }, scope);
         }
         self.release_all(&mut channel, scope);
         channel.consumers().len() as u32
@@ -193,7 +193,7 @@ impl AmqpConnection {
     pub fn handle_channel_close(&mut self, at: MethodRef, scope: &mut AmqpScope<'_, '_>) {
         let first = self.pending.new_token(at.channel);
         let unanswered = self.detach_channel(at.channel, scope) + 1;
-        self.command(Command::Barrier { token: first }, scope);
+        self.command(SessionCommand::Barrier { token: first }, scope);
         self.wait(PendingMethod {
             first,
             unanswered,

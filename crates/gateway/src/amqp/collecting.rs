@@ -1,10 +1,11 @@
 //! Collects settlements, credit and confirms during a batch and sends them when it ends.
 
 use amqp::ChannelNumber;
-use broker::command_batch::{Command, Credit, DeliveryOutcome, Positions};
+use broker::command_batch::{Credit, DeliveryOutcome, Positions};
 use broker::id::{ConsumerId, Position, QueueId};
 
 use super::connection::{AmqpConnection, AmqpScope};
+use crate::guard::SessionCommand;
 
 /// Space for the acknowledgements of one queue in a usual batch, so that their list rarely grows.
 const ACCEPTED_EXPECTED: usize = 64;
@@ -97,7 +98,7 @@ impl AmqpConnection {
             let settled = consumer.take_settled();
             let has_credit = channel.window.is_none() || !consumer.shares_window();
             if settled > 0 && has_credit {
-                let credit = Command::Credit {
+                let credit = SessionCommand::Credit {
                     consumer: id,
                     credit: Credit::Add(settled),
                 };

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use amqp::tune::Tuning;
 use amqp::{AmqpEvent, ChannelNumber, FrameMax, Method, encode};
-use broker::command_batch::Command;
 use broker::id::{Millis, NamespaceId, SessionId, Token};
 
 use super::channel::AmqpChannels;
@@ -19,6 +18,7 @@ use super::pending::{PendingMethods, UnstoredPublishes};
 use super::settings::AmqpSettings;
 use crate::access::{Action, Resource};
 use crate::frontend::{Context, Peer};
+use crate::guard::{Permitted, SessionCommand};
 
 /// What a connection may use during a call.
 pub(super) struct AmqpScope<'a, 'c> {
@@ -101,7 +101,7 @@ impl AmqpConnection {
                 frame_max: FrameMax::BEFORE_TUNE,
                 heartbeat_s: 0,
             },
-            client: AmqpClientInfo::new(peer),
+            client: AmqpClientInfo::new(session, peer),
             heartbeats: AmqpHeartbeats::new(now, settings.handshake_limit_ms),
             channels: AmqpChannels::default(),
             pending: PendingMethods::default(),
@@ -407,11 +407,11 @@ impl AmqpConnection {
         resource: Resource<'_>,
         scope: &AmqpScope<'_, '_>,
     ) -> Result<(), AmqpError> {
-        self.client.authorize(action, resource, scope.cx)
+        Ok(self.client.rights().check(action, resource, scope.cx)?)
     }
 
     /// Sends a command, after the settlements collected before it.
-    pub fn command(&mut self, command: Command, scope: &mut AmqpScope<'_, '_>) {
+    pub fn command(&mut self, command: impl Into<Permitted>, scope: &mut AmqpScope<'_, '_>) {
         self.flush_accepted(scope);
         scope.cx.commands.push(self.session, command);
     }
@@ -454,6 +454,6 @@ impl AmqpConnection {
         for mut channel in self.channels.close_all() {
             self.release_all(&mut channel, scope);
         }
-        self.command(Command::End { token }, scope);
+        self.command(SessionCommand::End { token }, scope);
     }
 }

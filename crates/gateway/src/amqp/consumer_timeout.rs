@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use broker::command_batch::{Command, DeliveryOutcome, Positions};
+use broker::command_batch::{DeliveryOutcome, Positions};
 use broker::id::{ConsumerId, Position, QueueId};
 use broker::topology::QueueType;
 
 use super::connection::{AmqpConnection, AmqpScope};
 use super::error::AmqpError;
+use crate::guard::SessionCommand;
 
 /// Deliveries that a queue took back.
 pub(super) struct OverdueDeliveries {
@@ -54,7 +55,7 @@ impl AmqpConnection {
                 .take_back(|delivery| delivery.consumer == Some(id));
             // The answer is ignored: it names no channel that waits.
             let token = self.pending.new_token(0);
-            let detach = Command::Detach {
+            let detach = SessionCommand::Detach {
                 token,
                 consumer: id,
             };

@@ -18,7 +18,8 @@ use super::queue::ResolvedQueue;
 use super::settings::{CONSUMERS_MAX, UNSETTLED_PER_CHANNEL_MAX};
 use super::{sharding, stream};
 use crate::access::{Action, Resource};
-use crate::predeclared::{DIRECT_REPLY_TO, is_reply_queue};
+use crate::guard::SessionCommand;
+use crate::predeclared::DIRECT_REPLY_TO;
 
 /// The fields of a basic.consume.
 pub(super) struct ConsumeRequest<'a> {
@@ -109,8 +110,7 @@ impl AmqpConnection {
                     tag: tag.into(),
                     nowait,
                 };
-                self.request(at, what, scope, |token| Command::Detach { token, consumer });
-                Ok(())
+                self.request(at, what, scope, |token| Command::Detach { token, consumer })
             }
             Method::BasicGet { queue, no_ack } => {
                 let name = self.expanded(at.channel, queue)?;
@@ -138,8 +138,7 @@ impl AmqpConnection {
                     holder,
                     ack_mode: mode,
                     ack_timeout_ms,
-                });
-                Ok(())
+                })
             }
             _ => unreachable!("the caller gives methods of this kind only"),
         }
@@ -251,7 +250,6 @@ impl AmqpConnection {
         consumer.is_exclusive = new.exclusive;
         consumer.ack_timeout_ms = new.ack_timeout_ms;
         let credit = consumer.reset_credit(has_window);
-        self.channels.add_consumer(id, consumer);
         let options = ConsumerOptions {
             ack_mode: new.mode,
             exclusivity: match new.exclusive {
@@ -273,7 +271,8 @@ impl AmqpConnection {
             consumer: id,
             queue,
             options,
-        });
+        })?;
+        self.channels.add_consumer(id, consumer);
         Ok(())
     }
 
@@ -319,21 +318,15 @@ impl AmqpConnection {
     /// Cancels the consumers whose queue the user may no longer read. Their unsettled deliveries stay
     /// on the channel.
     pub fn cancel_unauthorized(&mut self, scope: &mut AmqpScope<'_, '_>) {
-        let is_refused = |consumer: &AmqpConsumer| {
-            let queue = scope.cx.topology.queue_by_id(consumer.queue);
-            queue.is_some_and(|queue| {
-                let name = &queue.spec.name;
-                let allowed = self.authorize(Action::Read, Resource::Queue(name), scope);
-                allowed.is_err() && !is_reply_queue(name)
-            })
-        };
+        let rights = self.client.rights();
+        let is_refused = |consumer: &AmqpConsumer| !rights.may_read_queue(consumer.queue, scope.cx);
         let refused = self.channels.consumers().filter(|(_, one)| is_refused(one));
         let refused: Vec<_> = refused.map(|(id, _)| id).collect();
         for id in refused {
             // The answer is ignored: it names no channel that waits.
             let token = self.pending.new_token(0);
             self.command(
-                Command::Detach {
+                SessionCommand::Detach {
                     token,
                     consumer: id,
                 },

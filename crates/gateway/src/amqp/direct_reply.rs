@@ -71,8 +71,7 @@ impl AmqpConnection {
             nowait: asked.nowait,
         };
         let command = scope.cx.change(change);
-        self.request(at, what, scope, command);
-        Ok(())
+        self.request(at, what, scope, command)
     }
 
     pub fn reply_queue_declared(

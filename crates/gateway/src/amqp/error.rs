@@ -6,6 +6,8 @@ use std::borrow::Cow;
 use amqp::ReplyCode;
 use broker::refusal::{DeclaredField, Refusal, ResourceKind};
 
+use crate::guard::{Forbidden, ForbiddenObject};
+
 /// Stands for the virtual host in error texts. The connection knows it, and inserts its name.
 const VHOST: char = '\0';
 
@@ -25,6 +27,24 @@ pub(super) fn queue(name: &str) -> String {
 /// How error texts refer to an exchange.
 pub(super) fn exchange(name: &str) -> String {
     format!("exchange '{name}' in vhost '{VHOST}'")
+}
+
+impl From<Forbidden> for AmqpError {
+    fn from(forbidden: Forbidden) -> AmqpError {
+        let thing = match &forbidden.object {
+            ForbiddenObject::Address(name) => exchange(name),
+            ForbiddenObject::Queue(name) => queue(name),
+            ForbiddenObject::Group(name) => format!("group '{name}'"),
+            ForbiddenObject::Key { address, key } => {
+                format!("topic '{key}' in {}", exchange(address))
+            }
+            ForbiddenObject::Message | ForbiddenObject::Server => format!("vhost '{VHOST}'"),
+        };
+        let (right, user) = (forbidden.right(), &forbidden.user);
+        AmqpError::refused(format!(
+            "{right} access to {thing} refused for user '{user}'"
+        ))
+    }
 }
 
 impl AmqpError {

@@ -276,7 +276,7 @@ impl AmqpConnection {
         result: Result<User, Denied>,
         scope: &mut AmqpScope<'_, '_>,
     ) {
-        let login = result.map(|user| self.client.set_user(user, mechanism));
+        let login = result.map(|user| self.client.set_user(user, self.session, mechanism));
         let key = match login {
             Ok(()) => "user.authentication.success",
             Err(Denied) => "user.authentication.failure",

@@ -8,6 +8,7 @@ use broker::topology::TopologyScope;
 
 use super::connection::AmqpScope;
 use super::view::AmqpView;
+use crate::guard::Exception;
 use crate::language::StoredLanguage;
 use crate::partition::Order;
 use crate::predeclared::EVENTS;
@@ -73,7 +74,7 @@ impl<'c> AmqpScope<'_, 'c> {
             producer: None,
             if_deleted: IfDeleted::Notify,
         };
-        let commands = &mut self.cx.commands;
-        commands.publish_and_hold(session, publish, others.holds(), &[&raw, body]);
+        let (commands, permit) = (&mut self.cx.commands, Exception::Observation.permit_send());
+        commands.publish_and_hold(session, permit, publish, others.holds(), &[&raw, body]);
     }
 }

@@ -8,7 +8,7 @@ use broker::command_batch::{Destination, IfDeleted, PublishCommand};
 use broker::counters::ClientCounters;
 use broker::id::{MessageRef, Token};
 use broker::properties::{Properties, Value};
-use broker::record::{CopyKeys, Envelope};
+use broker::record::Envelope;
 use broker::topology::{Address, OtherTargets};
 
 use super::channel::PublishTarget;
@@ -22,6 +22,7 @@ use super::rendering;
 use super::token::AmqpToken;
 use super::view::AmqpView;
 use crate::access::{Action, Resource};
+use crate::guard::SendPermit;
 use crate::language::StoredLanguage;
 use crate::partition::{Order, tag_hash};
 
@@ -29,6 +30,7 @@ use crate::partition::{Order, tag_hash};
 /// [`Routing::destinations`](super::coordinator::Routing::destinations). With none, it has no route.
 pub(super) struct RoutedMessage<'a> {
     pub envelope: &'a Envelope<'a>,
+    pub permit: SendPermit,
     /// Encoded as in its content header.
     pub properties: &'a [u8],
     pub body: &'a [u8],
@@ -100,7 +102,8 @@ impl AmqpConnection {
             body: start..start + content.body.len() as u32,
             ..Envelope::new(StoredLanguage::Amqp.id(), exchange, key, scope.cx.now)
         };
-        self.authorize_keys(&address, &envelope, scope)?;
+        let rights = self.client.rights();
+        let permit = rights.permit_publish(&address, &envelope, scope.cx)?;
         if let Some(claimed) = properties.user_id {
             self.client.check_user_id(claimed)?;
         }
@@ -136,6 +139,7 @@ impl AmqpConnection {
             && (!mandatory || routing.has_destination(topology, &address, &envelope, &view));
         let message = RoutedMessage {
             envelope: &envelope,
+            permit,
             properties: &raw,
             body: content.body,
             tag_hash: hash,
@@ -195,6 +199,7 @@ impl AmqpConnection {
         };
         scope.cx.commands.publish_and_hold(
             self.session,
+            message.permit,
             publish,
             holds,
             &[message.properties, message.body],
@@ -239,22 +244,6 @@ impl AmqpConnection {
         };
         self.channels.get(number)?.target = Some(target);
         Ok(address)
-    }
-
-    /// Topic permissions apply to the routing key and to all copies.
-    fn authorize_keys(
-        &self,
-        address: &Address,
-        envelope: &Envelope<'_>,
-        scope: &AmqpScope<'_, '_>,
-    ) -> Result<(), AmqpError> {
-        let authorize = |key: &str| {
-            let client = &self.client;
-            client.authorize_key(Action::Write, address, key, scope.cx)
-        };
-        authorize(envelope.key)?;
-        let CopyKeys { cc, bcc } = &envelope.copy_keys;
-        cc.iter().chain(bcc).try_for_each(|key| authorize(key))
     }
 
     fn unroutable(

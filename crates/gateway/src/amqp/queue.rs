@@ -119,8 +119,7 @@ impl AmqpConnection {
                 let name = sharding::declared(scope.cx.names, stripped(queue));
                 self.authorize_any(Resource::Queue(&name), scope)?;
                 let queue = self.resolve_queue(&name, scope)?;
-                self.count_queue(at, queue, nowait, scope);
-                Ok(())
+                self.count_queue(at, queue, nowait, scope)
             }
             Method::QueueDeclare {
                 queue,
@@ -185,8 +184,7 @@ impl AmqpConnection {
                 let command = self.requester().purge(scope.cx.names, &name);
                 let command = command.map_err(|refusal| refusal.to_error(&name))?;
                 let what = AmqpContinuation::Purge { name, nowait };
-                self.request_after_publishes(at, what, scope, command);
-                Ok(())
+                self.request_after_publishes(at, what, scope, command)
             }
             Method::QueueDelete {
                 queue,
@@ -213,8 +211,7 @@ impl AmqpConnection {
                     nowait,
                     cancelled: Vec::new(),
                 };
-                self.request_after_publishes(at, what, scope, command);
-                Ok(())
+                self.request_after_publishes(at, what, scope, command)
             }
             _ => unreachable!("the caller gives methods of this class only"),
         }
@@ -302,21 +299,12 @@ impl AmqpConnection {
         {
             self.compare(&declaration, queue)?;
             let queue = self.resolve_queue(&name, scope)?;
-            self.count_queue(at, queue, nowait, scope);
-            return Ok(());
+            return self.count_queue(at, queue, nowait, scope);
         }
         if known.is_none() && !is_ours && is_reserved_name(&name) {
             return Err(AmqpError::reserved_prefix("queue", &name));
         }
         let mut spec = declaration.spec()?;
-        if let Some(dead_letter) = &spec.options.dead_letter {
-            self.authorize(Action::Read, Resource::Queue(&name), scope)?;
-            self.authorize(
-                Action::Write,
-                Resource::Address(&dead_letter.address),
-                scope,
-            )?;
-        }
         spec.owner = declaration.exclusive.then_some(self.session);
         spec.declared_by = self.client.user().map(|user| Arc::clone(&user.name));
         let adopts = known.is_some();
@@ -329,8 +317,7 @@ impl AmqpConnection {
             nowait,
         };
         let command = scope.cx.change(change);
-        self.request(at, what, scope, command);
-        Ok(())
+        self.request(at, what, scope, command)
     }
 
     /// Checks in RabbitMQ's order: owner, durability, auto-delete, arguments.
@@ -386,8 +373,7 @@ impl AmqpConnection {
             return Ok(());
         }
         let queue = self.resolve_queue(&name, scope)?;
-        self.count_queue(at, queue, nowait, scope);
-        Ok(())
+        self.count_queue(at, queue, nowait, scope)
     }
 
     /// Requests the counts for declare-ok. This also renews the queue's lease.
@@ -397,7 +383,7 @@ impl AmqpConnection {
         queue: ResolvedQueue,
         nowait: bool,
         scope: &mut AmqpScope<'_, '_>,
-    ) {
+    ) -> Result<(), AmqpError> {
         let ResolvedQueue {
             id: queue, name, ..
         } = queue;
@@ -405,7 +391,7 @@ impl AmqpConnection {
         self.request_after_publishes(at, what, scope, move |token| Command::Status {
             token,
             queue,
-        });
+        })
     }
 
     pub fn declare_ok(

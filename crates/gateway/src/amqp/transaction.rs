@@ -27,6 +27,7 @@ use super::publish::RoutedMessage;
 use super::settings::{TRANSACTION_BYTES_MAX, TRANSACTION_SETTLEMENTS_MAX};
 use super::settling::{Settlement, take_many};
 use super::unsettled::UnsettledDelivery;
+use crate::guard::SendPermit;
 use crate::report::TransactionReport;
 
 /// What a channel does at its next commit.
@@ -40,6 +41,7 @@ pub(super) struct AmqpTransaction {
 struct UncommittedMessage {
     /// As the log stores it.
     record: Box<[u8]>,
+    permit: SendPermit,
     destinations: Box<[Destination]>,
     tag_hash: u32,
     mandatory: bool,
@@ -93,6 +95,7 @@ impl UncommittedMessage {
         record.extend_from_slice(message.body);
         UncommittedMessage {
             record: record.into(),
+            permit: message.permit,
             destinations: destinations.into(),
             tag_hash: message.tag_hash,
             mandatory: message.mandatory,
@@ -263,6 +266,7 @@ impl AmqpConnection {
         destinations.extend(remaining);
         let message = RoutedMessage {
             envelope: &envelope,
+            permit: held.permit,
             properties,
             body,
             tag_hash: held.tag_hash,

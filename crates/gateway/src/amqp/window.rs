@@ -14,6 +14,7 @@ use broker::id::ConsumerId;
 use super::connection::{AmqpConnection, AmqpScope};
 use super::error::AmqpError;
 use super::token::AmqpToken;
+use crate::guard::{Exception, SessionCommand};
 
 /// The shared window; see the module documentation.
 #[derive(Debug)]
@@ -111,7 +112,7 @@ impl AmqpConnection {
             {
                 let credit = consumer.reset_credit(limit > 0);
                 let consumer = id;
-                self.command(Command::Credit { consumer, credit }, scope);
+                self.command(SessionCommand::Credit { consumer, credit }, scope);
             }
         }
         Ok(())
@@ -155,7 +156,10 @@ impl AmqpConnection {
                 ack_mode: AckMode::Manual,
                 ack_timeout_ms: consumer.ack_timeout_ms,
             };
-            scope.cx.commands.push(self.session, get);
+            scope
+                .cx
+                .commands
+                .push(self.session, Exception::HeldDelivery.permit(get));
         }
     }
 
@@ -173,7 +177,7 @@ impl AmqpConnection {
                 if delivery.is_none() {
                     window.set_empty(id);
                     // Asks the broker for a notice when the queue has messages again.
-                    let fetch = Command::Fetch {
+                    let fetch = SessionCommand::Fetch {
                         consumer: id,
                         count: 0,
                     };

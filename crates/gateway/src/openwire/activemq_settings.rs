@@ -2,12 +2,13 @@
 
 use super::policy::DestinationPolicies;
 use super::scheduler::SchedulerSettings;
+use crate::guard::AuthorizationEntry;
 
 /// The default is ActiveMQ's behaviour without a configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ActivemqSettings {
     /// If there is a list, clients may do only what it permits.
-    pub authorization: Option<std::sync::Arc<[super::AuthorizationEntry]>>,
+    pub authorization: Option<std::sync::Arc<[AuthorizationEntry]>>,
     /// Queues that are created at start.
     pub queues: Vec<String>,
     /// Topics that exist from the start.

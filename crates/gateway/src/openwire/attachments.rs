@@ -3,12 +3,13 @@
 //! With one queue, the broker has the whole window as credit. Several queues share the window: each
 //! reports when it has messages, and these are fetched as far as there is room.
 
-use broker::command_batch::{AckMode, Command as Ask, Credit};
+use broker::command_batch::{AckMode, Credit};
 use broker::id::{ConsumerId as Attached, QueueId};
 use broker::topology::Pattern;
 use openwire::{Destination, DestinationRef};
 
 use super::limits::ATTACHMENTS_MAX;
+use crate::guard::SessionCommand;
 
 pub(super) struct QueueAttachments {
     parts: Vec<QueueAttachment>,
@@ -154,7 +155,7 @@ impl QueueAttachments {
     }
 
     /// Grants the broker credit for the free part of the window.
-    pub fn grant(&mut self, room: u32, mut send: impl FnMut(Ask)) {
+    pub fn grant(&mut self, room: u32, mut send: impl FnMut(SessionCommand)) {
         if self.is_shared {
             self.fetch(room, send);
             return;
@@ -167,13 +168,13 @@ impl QueueAttachments {
             if credit != Credit::Add(0) {
                 part.credit = room;
                 let consumer = part.attached;
-                send(Ask::Credit { consumer, credit });
+                send(SessionCommand::Credit { consumer, credit });
             }
         }
     }
 
     /// Fetches messages from the queues that have some, in equal parts.
-    fn fetch(&mut self, room: u32, mut send: impl FnMut(Ask)) {
+    fn fetch(&mut self, room: u32, mut send: impl FnMut(SessionCommand)) {
         let ready = self.parts.iter().filter(|part| part.is_ready);
         let ready = ready.count() as u32;
         if room == 0 || ready == 0 {
@@ -189,7 +190,7 @@ impl QueueAttachments {
             left -= count;
             part.is_ready = false;
             let consumer = part.attached;
-            send(Ask::Fetch { consumer, count });
+            send(SessionCommand::Fetch { consumer, count });
         }
     }
 }
@@ -206,7 +207,7 @@ mod tests {
         (attached, to.add(part, room))
     }
 
-    fn grant(attachments: &mut QueueAttachments, room: u32) -> Vec<Ask> {
+    fn grant(attachments: &mut QueueAttachments, room: u32) -> Vec<SessionCommand> {
         let mut sent = Vec::new();
         attachments.grant(room, |command| sent.push(command));
         sent
@@ -220,7 +221,7 @@ mod tests {
         assert!(grant(&mut attachments, 10).is_empty());
         attachments.get_mut(consumer).unwrap().delivered();
         for (room, credit) in [(10, Credit::Add(1)), (4, Credit::Set(4))] {
-            let expected = Ask::Credit { consumer, credit };
+            let expected = SessionCommand::Credit { consumer, credit };
             assert_eq!(grant(&mut attachments, room), [expected]);
         }
     }
@@ -233,7 +234,7 @@ mod tests {
         let (second, _) = attach(&mut attachments, 2, 5);
         assert!(grant(&mut attachments, 5).is_empty());
         assert!(attachments.ready(first) && attachments.ready(second));
-        let fetch = |consumer, count| Ask::Fetch { consumer, count };
+        let fetch = |consumer, count| SessionCommand::Fetch { consumer, count };
         assert_eq!(grant(&mut attachments, 1), [fetch(first, 1)]);
         assert!(attachments.ready(first));
         let expected = [fetch(first, 2), fetch(second, 2)];

@@ -3,41 +3,32 @@
 use std::sync::Arc;
 
 use broker::id::SessionId;
-use openwire::{ConnectionId, ConnectionInfo, DestinationKind, ExceptionClass, JavaString};
+use openwire::{ConnectionId, ConnectionInfo, ExceptionClass, JavaString};
 
-use super::authorization::ClientRights;
-use super::destination::{DestinationName, is_wildcard, pattern};
+use super::destination::{DestinationName, is_temporary_destination};
 use super::error::OpenwireError;
 use super::limits::NAME_SHOWN_MAX;
 use super::manage_destination::owner;
-use super::names::TOPICS;
 use super::network::BridgeOptions;
-use crate::access::{Access, Action, Credentials, Denied, Login, PermissionCache, Resource, User};
+use crate::access::{Access, Action, Credentials, Denied, Login, User, UserKind};
 use crate::frontend::{Context, Peer};
+use crate::guard::{Rights, SendPermit};
 
 pub(super) struct OpenwireClientInfo {
     peer: Peer,
-    user: Option<User>,
+    rights: Rights,
     /// The answer for which the ConnectionInfo has waited.
     pub login: Option<Result<User, Denied>>,
-    permissions: PermissionCache,
-    /// `None` without ActiveMQ's authorization.
-    rights: Option<Box<ClientRights>>,
-    /// Set if the peer is a broker that this one has dialled. Its lists take the place of permissions.
-    connector: Option<Arc<BridgeOptions>>,
     /// Without the password.
     info: ConnectionInfo,
 }
 
 impl OpenwireClientInfo {
-    pub fn new(peer: Peer) -> OpenwireClientInfo {
+    pub fn new(session: SessionId, peer: Peer) -> OpenwireClientInfo {
         OpenwireClientInfo {
             peer,
-            user: None,
+            rights: Rights::none(session),
             login: None,
-            permissions: PermissionCache::default(),
-            rights: None,
-            connector: None,
             info: ConnectionInfo::default(),
         }
     }
@@ -47,11 +38,11 @@ impl OpenwireClientInfo {
     }
 
     pub fn is_authenticated(&self) -> bool {
-        self.user.is_some()
+        self.rights.user().is_some()
     }
 
     pub fn user_name(&self) -> Option<&Arc<str>> {
-        self.user.as_ref().map(|user| &user.name)
+        self.rights.user().map(|user| &user.name)
     }
 
     pub fn info(&self) -> &ConnectionInfo {
@@ -107,14 +98,8 @@ impl OpenwireClientInfo {
     }
 
     /// The client has logged in.
-    pub fn register(
-        &mut self,
-        user: User,
-        rights: Option<Box<ClientRights>>,
-        info: ConnectionInfo,
-    ) {
+    pub fn register(&mut self, rights: Rights, info: ConnectionInfo) {
         self.rights = rights;
-        self.user = Some(user);
         self.info = ConnectionInfo {
             password: None,
             ..info
@@ -122,19 +107,21 @@ impl OpenwireClientInfo {
     }
 
     /// The peer is a dialled broker.
-    pub fn register_dialled(&mut self, connector: Arc<BridgeOptions>) {
-        let name = format!("network connector {}", connector.name).into();
-        self.user = Some(User {
-            name,
-            tags: Vec::new(),
-        });
-        self.connector = Some(connector);
+    pub fn register_dialled(&mut self, session: SessionId, connector: &Arc<BridgeOptions>) {
+        let lists = Arc::clone(connector);
+        self.rights = Rights::connector(
+            &connector.name,
+            session,
+            Arc::new(move |object| lists.permits(&DestinationName::of_object(object))),
+        );
     }
 
-    /// `what` describes the action, as in "write to".
-    ///
-    /// # Errors
-    /// ActiveMQ's error for a missing permission.
+    #[inline]
+    pub fn rights(&self) -> &Rights {
+        &self.rights
+    }
+
+    /// Gives ActiveMQ's error before a command is made. `what` describes the action, as in "write to".
     pub fn authorize(
         &self,
         action: Action,
@@ -142,60 +129,44 @@ impl OpenwireClientInfo {
         what: &str,
         cx: &Context<'_>,
     ) -> Result<(), OpenwireError> {
-        if let Some(connector) = &self.connector {
-            let is_permanent = place.kind.is_temporary() && owner(place, cx) == Some(None);
-            let is_permitted = action == Action::Write && connector.permits(place) && !is_permanent;
-            return is_permitted
-                .then_some(())
-                .ok_or_else(|| self.unauthorized(what, place));
-        }
-        self.check_rights(action, place, what, cx)?;
-        let exchange = place.exchange().filter(|_| action != Action::Configure);
-        let resource = match place.kind {
-            _ if let Some((name, _)) = &exchange => Resource::Address(name),
-            DestinationKind::Queue => Resource::Queue(&place.name),
-            DestinationKind::Topic => Resource::Address(TOPICS),
-            // Temporary destinations need no permission, only their name.
-            DestinationKind::TempQueue | DestinationKind::TempTopic
-                if owner(place, cx) != Some(None) =>
+        let is_permitted = match self.rights.user().map(|user| user.kind) {
+            // Such a peer gets messages only through its demand.
+            Some(UserKind::Connector) if action != Action::Write => false,
+            // Another connection's has an error of its own.
+            _ if action != Action::Write
+                && is_temporary_destination(place.kind, &place.name)
+                && owner(place, cx).flatten().is_some() =>
             {
-                return Ok(());
+                self.rights.entries_permit(action, &place.object())
             }
-            // The name is that of a permanent one.
-            DestinationKind::TempQueue => Resource::Queue(&place.name),
-            DestinationKind::TempTopic => Resource::Address(&place.name),
+            _ => self.rights.permits_jms(action, &place.object(), cx),
         };
-        let is_permitted = |user: &&User| {
-            let mut keys = exchange.iter();
-            self.permissions.permits(user, action, resource, cx)
-                && keys.all(|(name, key)| self.permissions.permits_key(user, action, name, key, cx))
-                && (place.kind != DestinationKind::Topic
-                    || self.permits_topic(user, action, &place.name, cx))
-        };
-        let user = self.user.as_ref();
-        if user.as_ref().is_some_and(is_permitted) {
-            return Ok(());
+        match is_permitted {
+            true => Ok(()),
+            false => Err(self.unauthorized(what, place)),
         }
-        Err(self.unauthorized(what, place))
     }
 
-    pub fn has_rights(&self) -> bool {
-        self.rights.is_some()
+    #[inline]
+    pub fn permit_send(
+        &self,
+        place: &DestinationName,
+        cx: &Context<'_>,
+    ) -> Result<SendPermit, OpenwireError> {
+        let permit = self.rights.permit_jms_send(&place.object(), cx);
+        permit.map_err(|_| self.unauthorized("write to", place))
     }
 
     /// Like [`OpenwireClientInfo::authorize`], with ActiveMQ's authorization alone.
-    #[inline]
-    pub fn check_rights(
+    pub fn check_entries(
         &self,
         action: Action,
         place: &DestinationName,
         what: &str,
-        cx: &Context<'_>,
     ) -> Result<(), OpenwireError> {
-        match (&self.rights, &self.user) {
-            (None, _) => Ok(()),
-            (Some(rights), Some(user)) if rights.permit(user, action, place, cx) => Ok(()),
-            (Some(_), _) => Err(self.unauthorized(what, place)),
+        match self.rights.entries_permit(action, &place.object()) {
+            true => Ok(()),
+            false => Err(self.unauthorized(what, place)),
         }
     }
 
@@ -204,20 +175,10 @@ impl OpenwireClientInfo {
         let place = place
             .exchange()
             .map_or_else(|| place.qualified(), |_| place.name.to_string());
-        let message = format!("User {user} is not authorized to {what}: {place}");
-        OpenwireError::new(ExceptionClass::Security, message)
-    }
-
-    /// A topic is a key of the exchange for topics, so topic permissions apply to its name.
-    fn permits_topic(&self, user: &User, action: Action, topic: &str, cx: &Context<'_>) -> bool {
-        let permissions = &self.permissions;
-        match is_wildcard(topic) {
-            true => permissions.permits_key(user, action, TOPICS, &pattern(topic), cx),
-            false => permissions.permits_key(user, action, TOPICS, topic, cx),
-        }
+        OpenwireError::unauthorized(user, what, &place)
     }
 
     pub fn is_user(&self, name: &str) -> bool {
-        self.user.as_ref().is_some_and(|user| &*user.name == name)
+        self.user_name().is_some_and(|user| **user == *name)
     }
 }

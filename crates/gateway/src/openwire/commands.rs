@@ -251,7 +251,7 @@ impl OpenwireConnection {
             }
             OpenwireToken::Demand => {
                 self.with_forwarder(scope, |it, conn, scope| {
-                    it.provided(number, result, conn.session, scope)
+                    it.provided(number, result, conn, scope)
                 });
                 self.barrier_removed(scope);
             }

@@ -84,7 +84,7 @@ impl OpenwireConnection {
             .iter()
             .find_map(|send| send.destination.missing_queue(scope.cx.names));
         if let Some(name) = missing {
-            self.create_queue(&name, scope);
+            self.create_queue(&name, scope)?;
             return Ok(CommandProgress::Retry);
         }
         let transaction = self.transactions.end(id)?;

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use broker::command_batch::Command as Ask;
 use broker::id::SessionId;
 use openwire::{
     BrokerInfo, ConnectionInfo, ExceptionClass, OpenwireCommand, ShutdownInfo, WireFormatInfo,
     WireFormatOptions, negotiate,
 };
 
-use super::authorization::ClientRights;
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::error::OpenwireError;
 use super::input::CommandProgress;
@@ -19,6 +17,7 @@ use super::requeue::LastDelivered;
 use super::token::OpenwireToken;
 use crate::access::{Denied, User};
 use crate::frontend::{CloseMode, Context, EntryRefusal, TlsIdentity};
+use crate::guard::{Rights, SessionCommand};
 
 impl OpenwireConnection {
     /// Sends the server's options and limits the time of the handshake.
@@ -100,8 +99,12 @@ impl OpenwireConnection {
         let connections = &mut scope.cx.connections;
         connections.set_client(self.session, &user.name, &client.to_str());
         connections.set_authenticated(self.session);
-        let rights = ClientRights::of(self, &user, scope);
-        self.client.register(user, rights, info);
+        // An administrator of the HTTP API can change all rights, so no entry limits it.
+        let is_operator = connections.local_user(self.session).is_some()
+            && user.tags.iter().any(|tag| &**tag == "administrator");
+        let entries = scope.shared.settings.activemq.authorization.clone();
+        let rights = Rights::jms(user, self.session, entries.filter(|_| !is_operator));
+        self.client.register(rights, info);
         self.lifecycle.enter(OpenwirePhase::Open);
         self.sessions.open_default();
         self.codec
@@ -150,7 +153,10 @@ impl OpenwireConnection {
         // The old connection's resources are removed in the same batch; their names are free when
         // this barrier is answered.
         let token = self.barrier(OpenwireToken::Continue, 0);
-        scope.cx.commands.push(self.session, Ask::Barrier { token });
+        scope
+            .cx
+            .commands
+            .push(self.session, SessionCommand::Barrier { token });
     }
 
     /// Closes the connection after a delay, so that the peer can read the error.

@@ -29,6 +29,7 @@ use super::waiting::WaitingCommand;
 use super::xa::XaRequests;
 use super::xa_replay::FailoverReplay;
 use crate::frontend::{Context, Peer, Protocol};
+use crate::guard::Forbidden;
 
 /// What a connection may use during a call.
 pub(super) struct OpenwireScope<'a, 'c> {
@@ -70,7 +71,7 @@ impl OpenwireConnection {
     pub fn new(session: SessionId, peer: Peer, now: Millis) -> OpenwireConnection {
         OpenwireConnection {
             session,
-            client: OpenwireClientInfo::new(peer),
+            client: OpenwireClientInfo::new(session, peer),
             lifecycle: OpenwireLifecycle::new(),
             codec: OpenwireCodec::new(),
             stomp: (peer.protocol == Protocol::Stomp).then(|| Box::new(StompConnection::new())),
@@ -142,22 +143,37 @@ impl OpenwireConnection {
         awaited.token(number)
     }
 
+    /// Gives a command that the user must be allowed. Its answer blocks the next command.
+    pub fn ask_and_wait(
+        &mut self,
+        (awaited, number): (OpenwireToken, u64),
+        command: impl FnOnce(Token) -> Ask,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), Forbidden> {
+        let command = command(awaited.token(number));
+        let command = self.client.rights().permit(command, scope.cx)?;
+        self.waiting.add_barrier();
+        scope.cx.commands.push(self.session, command);
+        Ok(())
+    }
+
     /// Deletes an unused queue, then retries the current command.
-    pub fn delete_queue(&mut self, name: Arc<str>, scope: &mut OpenwireScope<'_, '_>) {
-        let token = self.barrier(OpenwireToken::Retry, 0);
+    pub fn delete_queue(
+        &mut self,
+        name: Arc<str>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), Forbidden> {
         let condition = DeleteCondition {
             if_unused: true,
             if_empty: false,
         };
         let namespace = scope.cx.names.namespace();
-        scope.cx.commands.push(
-            self.session,
-            Ask::DeleteQueue {
-                token,
-                namespace,
-                name,
-                condition,
-            },
-        );
+        let deletion = |token| Ask::DeleteQueue {
+            token,
+            namespace,
+            name,
+            condition,
+        };
+        self.ask_and_wait((OpenwireToken::Retry, 0), deletion, scope)
     }
 }

@@ -1,6 +1,6 @@
 //! Attaches, resizes and closes open consumers.
 
-use broker::command_batch::{AckMode, Command as Ask, ConsumerOptions, StreamStart};
+use broker::command_batch::{AckMode, ConsumerOptions, StreamStart};
 use broker::id::{ConsumerId as Attached, QueueId};
 use openwire::{BaseCommand, ConsumerControl};
 
@@ -12,9 +12,10 @@ use super::input::CommandProgress;
 use super::message_advisories::ConsumedOrder;
 use super::requeue::{LastDelivered, requeue};
 use super::token::OpenwireToken;
+use crate::guard::{Forbidden, SessionCommand};
 
 impl OpenwireConnection {
-    /// Attaches a consumer to one more queue.
+    /// Attaches a consumer to one more queue, if the user may read that.
     pub fn attach(
         &mut self,
         key: ConsumerKey,
@@ -22,13 +23,14 @@ impl OpenwireConnection {
         source: AttachmentSource,
         mode: AckMode,
         scope: &mut OpenwireScope<'_, '_>,
-    ) {
+    ) -> Result<(), Forbidden> {
+        let permit = self.client.rights().permit_consumer(queue, scope.cx)?;
         let attached = scope.cx.new_consumer();
         let Some(consumer) = self.consumers.get_mut(key) else {
-            return;
+            return Ok(());
         };
         if !consumer.attachments.accepts(queue) {
-            return;
+            return Ok(());
         }
         // The binding of a subscription already filters.
         let filter = match source {
@@ -61,15 +63,9 @@ impl OpenwireConnection {
             ack_timeout_ms: None,
         };
         let token = OpenwireToken::Attach.token(attached.0);
-        scope.cx.commands.push(
-            self.session,
-            Ask::Attach {
-                token,
-                consumer: attached,
-                queue,
-                options,
-            },
-        );
+        let attach = permit.attach(token, attached, options);
+        scope.cx.commands.push(self.session, attach);
+        Ok(())
     }
 
     /// A new queue may match a consumer's wildcard or name.
@@ -88,8 +84,10 @@ impl OpenwireConnection {
         }
         let mode = consumer.queue_ack_mode();
         let source = AttachmentSource::Queue(openwire::Destination::queue(name));
-        self.attach(key, queue, source, mode, scope);
-        self.consumers.touch(key);
+        // A wildcard stands for the queues that its user may read.
+        if self.attach(key, queue, source, mode, scope).is_ok() {
+            self.consumers.touch(key);
+        }
     }
 
     /// A queue with a shared window has messages to fetch.
@@ -159,7 +157,7 @@ impl OpenwireConnection {
             };
             scope.cx.commands.push(
                 self.session,
-                Ask::Detach {
+                SessionCommand::Detach {
                     token,
                     consumer: part.attached,
                 },
@@ -196,7 +194,10 @@ impl OpenwireConnection {
     pub fn settle_then_respond(&mut self, base: BaseCommand, scope: &mut OpenwireScope<'_, '_>) {
         if base.response_required {
             let token = OpenwireToken::response(base);
-            scope.cx.commands.push(self.session, Ask::Barrier { token });
+            scope
+                .cx
+                .commands
+                .push(self.session, SessionCommand::Barrier { token });
         }
     }
 }

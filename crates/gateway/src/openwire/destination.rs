@@ -11,7 +11,9 @@ use broker::topology::Pattern;
 use openwire::{Destination, DestinationKind, ExceptionClass};
 
 use super::error::OpenwireError;
+use super::exchange_name::EXCHANGE;
 use super::limits::COMPOSITE_MAX;
+use crate::guard::{JmsObject, shown_temporary_name, stored_temporary_name};
 
 /// Prefix of advisory topics; nothing is stored for them.
 pub(super) const ADVISORY: &str = "ActiveMQ.Advisory.";
@@ -20,6 +22,7 @@ pub(super) const ADVISORY: &str = "ActiveMQ.Advisory.";
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub(super) struct DestinationName {
     pub kind: DestinationKind,
+    /// Of a temporary destination, the [stored](stored_temporary_name) one.
     pub name: Arc<str>,
 }
 
@@ -37,15 +40,53 @@ impl DestinationOptions {
 
 impl DestinationName {
     pub fn new(kind: DestinationKind, name: &str) -> DestinationName {
-        DestinationName {
-            kind,
-            name: name.into(),
+        let name = match is_temporary_destination(kind, name) {
+            true => stored_temporary_name(name).into(),
+            false => name.into(),
+        };
+        DestinationName { kind, name }
+    }
+
+    /// The name that clients know.
+    pub fn shown_name(&self) -> &str {
+        match self.kind.is_temporary() {
+            true => shown_temporary_name(&self.name),
+            false => &self.name,
+        }
+    }
+
+    /// For the guard.
+    #[inline]
+    pub fn object(&self) -> JmsObject<'_> {
+        match self.kind {
+            DestinationKind::Queue => JmsObject::Queue(&self.name),
+            DestinationKind::Topic => JmsObject::Topic(&self.name),
+            DestinationKind::TempQueue => JmsObject::TemporaryQueue(&self.name),
+            DestinationKind::TempTopic => match self.exchange() {
+                Some((name, key)) => JmsObject::Exchange { name, key },
+                None => JmsObject::TemporaryTopic(&self.name),
+            },
+        }
+    }
+
+    /// The inverse of [`DestinationName::object`].
+    pub fn of_object(object: &JmsObject<'_>) -> DestinationName {
+        match object {
+            JmsObject::Queue(name) => DestinationName::new(DestinationKind::Queue, name),
+            JmsObject::Topic(name) => DestinationName::new(DestinationKind::Topic, name),
+            JmsObject::TemporaryQueue(name) => {
+                DestinationName::new(DestinationKind::TempQueue, name)
+            }
+            JmsObject::TemporaryTopic(name) => {
+                DestinationName::new(DestinationKind::TempTopic, name)
+            }
+            JmsObject::Exchange { name, key } => DestinationName::of_exchange(name, key),
         }
     }
 
     /// The protocol's form of this destination.
     pub fn destination(&self) -> Destination {
-        Destination::new(self.kind, &*self.name)
+        Destination::new(self.kind, self.shown_name())
     }
 
     pub fn is_advisory(&self) -> bool {
@@ -58,7 +99,17 @@ impl DestinationName {
 
     /// `queue://orders`.
     pub fn qualified(&self) -> String {
-        format!("{}{}", self.kind.prefix(), self.name)
+        format!("{}{}", self.kind.prefix(), self.shown_name())
+    }
+}
+
+/// An exchange has the kind of a temporary topic, but is none.
+pub fn is_temporary_destination(kind: DestinationKind, name: &str) -> bool {
+    let exchange = name.strip_prefix(EXCHANGE);
+    match kind {
+        DestinationKind::Queue | DestinationKind::Topic => false,
+        DestinationKind::TempQueue => true,
+        DestinationKind::TempTopic => !exchange.is_some_and(|rest| rest.contains('/')),
     }
 }
 
@@ -154,7 +205,7 @@ pub(super) fn is_wildcard(name: &str) -> bool {
 
 /// Normalizes a pattern for the topology. As in ActiveMQ, everything after a `>` is ignored:
 /// `a.>.c` means `a.>`.
-pub(super) fn pattern(name: &str) -> String {
+pub(crate) fn pattern(name: &str) -> String {
     let words: Vec<&str> = name.split('.').take_while(|word| *word != ">").collect();
     let before = words.join(".");
     if before.len() == name.len() {

@@ -3,6 +3,11 @@
 use broker::refusal::{Refusal, ResourceKind};
 use openwire::{ExceptionClass, Throwable};
 
+use super::exchange_name::EXCHANGE;
+use super::names::TOPICS;
+use crate::access::Action;
+use crate::guard::{Forbidden, ForbiddenObject};
+
 /// An exception for the client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct OpenwireError {
@@ -45,7 +50,35 @@ pub(super) enum RefusedOperation<'a> {
     Other,
 }
 
+impl From<Forbidden> for OpenwireError {
+    fn from(forbidden: Forbidden) -> OpenwireError {
+        let place = match &forbidden.object {
+            ForbiddenObject::Queue(name) => format!("queue://{name}"),
+            ForbiddenObject::Key { address, key } if **address == *TOPICS => {
+                format!("topic://{key}")
+            }
+            ForbiddenObject::Key { address, key } => format!("{EXCHANGE}{address}/{key}"),
+            ForbiddenObject::Address(name) | ForbiddenObject::Group(name) => {
+                format!("{EXCHANGE}{name}/")
+            }
+            ForbiddenObject::Message | ForbiddenObject::Server => "this broker".to_owned(),
+        };
+        let what = match forbidden.action {
+            Action::Configure => "create or remove",
+            Action::Write => "write to",
+            Action::Read => "read from",
+        };
+        OpenwireError::unauthorized(&forbidden.user, what, &place)
+    }
+}
+
 impl OpenwireError {
+    /// ActiveMQ's error for a missing right. `what` describes the action, as in "write to".
+    pub fn unauthorized(user: &str, what: &str, place: &str) -> OpenwireError {
+        let message = format!("User {user} is not authorized to {what}: {place}");
+        OpenwireError::new(ExceptionClass::Security, message)
+    }
+
     pub fn new(class: ExceptionClass, message: impl Into<String>) -> OpenwireError {
         OpenwireError {
             class,

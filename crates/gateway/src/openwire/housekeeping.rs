@@ -20,6 +20,7 @@ use super::names::{SUBSCRIPTION, queue_options};
 use super::policy::{DestinationPolicies, DestinationPolicy, RecoveryPolicy};
 use super::topics::KnownTopics;
 use crate::frontend::Protocol;
+use crate::guard::Exception;
 
 /// Its number is never used for a connection.
 pub(super) const HOUSEKEEPING_SESSION: SessionId =
@@ -186,7 +187,10 @@ impl OpenwireScope<'_, '_> {
 
     fn change(&mut self, change: TopologyChange) {
         let command = self.cx.change(change)(HousekeepingToken::Changed.token());
-        self.cx.commands.push(HOUSEKEEPING_SESSION, command);
+        self.cx.commands.push(
+            HOUSEKEEPING_SESSION,
+            Exception::Housekeeping.permit(command),
+        );
     }
 
     /// Must be called for each change of the topology.
@@ -224,9 +228,10 @@ impl OpenwireScope<'_, '_> {
         });
         for queue in kept.filter_map(|place| self.cx.names.queue(&place.name)) {
             let (token, queue) = (HousekeepingToken::Nothing.token(), queue.id);
-            self.cx
-                .commands
-                .push(HOUSEKEEPING_SESSION, Ask::Status { token, queue });
+            self.cx.commands.push(
+                HOUSEKEEPING_SESSION,
+                Exception::Housekeeping.permit(Ask::Status { token, queue }),
+            );
         }
     }
 

@@ -58,7 +58,7 @@ impl OpenwireConnection {
                 self.client
                     .authorize(Action::Configure, &place, "create", scope.cx)?;
                 if let Some(name) = place.missing_queue(scope.cx.names) {
-                    self.create_queue(&name, scope);
+                    self.create_queue(&name, scope)?;
                     return Ok(CommandProgress::Retry);
                 }
             }
@@ -70,7 +70,7 @@ impl OpenwireConnection {
             }
             DestinationKind::TempQueue | DestinationKind::TempTopic => {
                 self.client
-                    .check_rights(Action::Configure, &place, "create", scope.cx)?;
+                    .check_entries(Action::Configure, &place, "create")?;
                 // It needs no right of its own, so it must not get the messages of a virtual topic.
                 if place.kind == DestinationKind::TempQueue
                     && scope.cx.topology.subscribes_by_name(&place.name)
@@ -93,7 +93,7 @@ impl OpenwireConnection {
                             .shared
                             .temporaries
                             .check_share(&user, &place, topology)?;
-                        self.change_topology(creation(&place, session), scope);
+                        self.change_topology(creation(&place, session), scope)?;
                         return Ok(CommandProgress::Retry);
                     }
                     Some(owner) if owner != Some(session) => {
@@ -128,7 +128,7 @@ impl OpenwireConnection {
         match place.kind {
             DestinationKind::Queue | DestinationKind::TempQueue => {
                 if scope.cx.names.queue(&place.name).is_some() {
-                    self.delete_queue(Arc::from(&*place.name), scope);
+                    self.delete_queue(Arc::from(&*place.name), scope)?;
                     return Ok(CommandProgress::Retry);
                 }
             }
@@ -139,7 +139,7 @@ impl OpenwireConnection {
                         name,
                         condition: UnusedCondition::Required,
                     };
-                    self.change_topology(change, scope);
+                    self.change_topology(change, scope)?;
                     return Ok(CommandProgress::Retry);
                 }
             }

@@ -21,6 +21,7 @@ use super::destination::DestinationName;
 use super::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken};
 use super::wildcard::matches;
 use crate::frontend::Context;
+use crate::guard::{Exception, SessionCommand};
 
 /// A measurement that found a destination full is valid for this time.
 pub(super) const FULL_MS: u64 = 50;
@@ -85,7 +86,7 @@ impl MemoryUsage {
             self.last_measurement += 1;
             let token = HousekeepingToken::Synced(self.last_measurement).token();
             cx.commands
-                .push(HOUSEKEEPING_SESSION, Ask::Barrier { token });
+                .push(HOUSEKEEPING_SESSION, SessionCommand::Barrier { token });
             self.last_measurement
         });
         let measurement = self
@@ -136,9 +137,10 @@ impl OpenwireScope<'_, '_> {
             let queues: BTreeSet<_> = parts.map(|part| part.queue).collect();
             let token = HousekeepingToken::Pending(number).token();
             for queue in queues {
-                self.cx
-                    .commands
-                    .push(HOUSEKEEPING_SESSION, Ask::Status { token, queue });
+                self.cx.commands.push(
+                    HOUSEKEEPING_SESSION,
+                    Exception::Housekeeping.permit(Ask::Status { token, queue }),
+                );
             }
         }
         let queue = self
@@ -147,8 +149,8 @@ impl OpenwireScope<'_, '_> {
             .queue(&place.name)
             .filter(|_| !place.kind.is_topic());
         let command = match queue.map(|queue| queue.id) {
-            Some(queue) => Ask::Measure { token, queue },
-            None => Ask::Barrier { token },
+            Some(queue) => Exception::Housekeeping.permit(Ask::Measure { token, queue }),
+            None => SessionCommand::Barrier { token }.into(),
         };
         self.cx.commands.push(HOUSEKEEPING_SESSION, command);
     }

@@ -46,7 +46,6 @@ mod activemq_settings;
 mod advising;
 mod advisory;
 mod attachments;
-mod authorization;
 mod blocked_sends;
 mod client;
 mod cluster_clients;
@@ -67,6 +66,7 @@ mod earlier_copies;
 mod enqueue_times;
 mod error;
 mod exchange_name;
+mod first_use;
 mod flow_control;
 mod housekeeping;
 mod input;
@@ -122,10 +122,11 @@ mod xa_replay;
 mod xid;
 
 pub use self::stomp::STOMP_CONNECTION;
+pub use crate::guard::{AuthorizationEntry, AuthorizedPlaces};
 pub use activemq_settings::ActivemqSettings;
-pub use authorization::{AuthorizationEntry, AuthorizedPlaces};
 pub use cluster_clients::ClusterClientOptions;
 pub use deliver::add_dead_letter_properties;
+pub(crate) use destination::pattern as topic_pattern;
 pub use names::{SubscriptionQueue, TOPICS, queue_options as implicit_options};
 pub use network::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
 pub use plugins::{ActivemqPlugins, TimeStampingPlugin};
@@ -147,6 +148,7 @@ use broker::topology::TopologyFact;
 use crate::access::{Denied, User};
 use crate::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
 use crate::frontend::{Alarms, Context, Frontend, Peer};
+use crate::guard::Exception;
 use crate::operated::OperatedFrontend;
 use crate::serving::ServingNodes;
 use connection::{OpenwireConnection, OpenwireScope};
@@ -494,8 +496,10 @@ impl Frontend for OpenwireFrontend {
         self.touched = touched;
         if let Some(is_watched) = self.shared.watchers.take_removals_change() {
             let namespace = is_watched.then(|| cx.names.namespace());
-            cx.commands
-                .push(HOUSEKEEPING_SESSION, Ask::WatchRemovals(namespace));
+            cx.commands.push(
+                HOUSEKEEPING_SESSION,
+                Exception::Housekeeping.permit(Ask::WatchRemovals(namespace)),
+            );
         }
     }
 

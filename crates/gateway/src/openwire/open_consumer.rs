@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use broker::command_batch::{AckMode, Command as Ask};
+use broker::command_batch::AckMode;
 use broker::counters::DeliveryCounters;
 use broker::filter::Predicate;
 use broker::id::{ConsumerId as Attached, QueueId};
@@ -26,6 +26,7 @@ use super::subscription::TopicSubscription;
 use super::token::OpenwireToken;
 use super::window::PrefetchWindow;
 use crate::access::Action;
+use crate::guard::SessionCommand;
 
 impl OpenwireConnection {
     pub fn open_consumer(
@@ -60,7 +61,7 @@ impl OpenwireConnection {
         for place in &places {
             if place.is_advisory() {
                 self.client
-                    .check_rights(Action::Read, place, "read from", scope.cx)?;
+                    .check_entries(Action::Read, place, "read from")?;
             } else if !place.is_wildcard() {
                 self.authorize_first_use(place, scope)?;
             }
@@ -88,7 +89,10 @@ impl OpenwireConnection {
         // A browser must see everything that this connection sent before it.
         if info.browser && self.waiting.must_synchronize(key) {
             let token = self.barrier(OpenwireToken::Retry, 0);
-            scope.cx.commands.push(self.session, Ask::Barrier { token });
+            scope
+                .cx
+                .commands
+                .push(self.session, SessionCommand::Barrier { token });
             return Ok(CommandProgress::Retry);
         }
         self.waiting.synchronized();
@@ -107,6 +111,7 @@ impl OpenwireConnection {
             }
             match self.prepare_subscription(key, &subscription, scope)? {
                 Some(queue) => {
+                    self.client.rights().permit_consumer(queue, scope.cx)?;
                     if !self.recover_durable(key, &subscription, queue, scope)? {
                         return Ok(CommandProgress::Retry);
                     }
@@ -145,7 +150,7 @@ impl OpenwireConnection {
             // all matching topics.
             Some(name) if !place.is_wildcard() || scope.cx.topology.subscribes_by_name(&name) => {
                 self.authorize_first_use(place, scope)?;
-                self.create_queue(&name, scope);
+                self.create_queue(&name, scope)?;
                 Ok(CommandProgress::Retry)
             }
             Some(_) | None => Ok(CommandProgress::Done),
@@ -193,20 +198,20 @@ impl OpenwireConnection {
         if !wanted.advisories.is_empty() {
             self.watch(key, &wanted.advisories, scope);
         }
-        for place in &wanted.queues {
-            for (queue, place) in matching(place, scope.cx) {
-                let source = AttachmentSource::Queue(place.destination());
-                self.attach(key, queue, source, mode, scope);
+        let rights = self.client.rights();
+        let queues = wanted
+            .queues
+            .iter()
+            .flat_map(|it| matching(it, rights, scope.cx));
+        let queues = queues
+            .map(|(queue, place)| (queue, AttachmentSource::Queue(place.destination()), mode));
+        let topics =
+            subscribed.map(|(queue, mode)| (queue, AttachmentSource::Topic { last: None }, mode));
+        for (queue, source, mode) in Vec::from_iter(queues.chain(topics)) {
+            if let Err(forbidden) = self.attach(key, queue, source, mode, scope) {
+                self.close_consumer(key, LastDelivered::Nothing, scope);
+                return Err(forbidden.into());
             }
-        }
-        if let Some((queue, mode)) = subscribed {
-            self.attach(
-                key,
-                queue,
-                AttachmentSource::Topic { last: None },
-                mode,
-                scope,
-            );
         }
         if has_wildcard {
             scope.shared.followers.insert((self.session, key));

@@ -37,7 +37,7 @@ impl OpenwireConnection {
             let parts = destination.and_then(|named| split_composite(named).ok());
             for place in parts.iter().flat_map(|(places, _)| places) {
                 self.client
-                    .check_rights(Action::Write, place, "write to", scope.cx)?;
+                    .check_entries(Action::Write, place, "write to")?;
                 self.authorize_first_use(place, scope)?;
             }
             let place = destination.and_then(|named| single(named).ok());
@@ -49,7 +49,7 @@ impl OpenwireConnection {
                 if !place.is_wildcard()
                     && let Some(name) = place.missing_queue(scope.cx.names)
                 {
-                    self.create_queue(&name, scope);
+                    self.create_queue(&name, scope)?;
                     return Ok(CommandProgress::Retry);
                 }
                 self.register_topic(place, scope);

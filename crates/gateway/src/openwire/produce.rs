@@ -18,15 +18,14 @@ use super::destination::{DestinationName, is_plain, split_composite};
 use super::error::OpenwireError;
 use super::exchange_name::check_exchange;
 use super::input::CommandProgress;
-use super::names::TOPICS;
 use super::retained_messages::RetainAction;
 use super::scheduler::{ScheduledJob, is_management};
 use super::system_usage::SystemStore;
 use super::token::OpenwireToken;
 use super::view::OpenwireView;
 use super::virtual_destinations::missing_target;
-use crate::access::Action;
 use crate::frontend::Context;
+use crate::guard::{Forbidden, SendPermit};
 use crate::language::StoredLanguage;
 use crate::partition::{self, Order};
 use crate::predeclared::is_reply_queue;
@@ -34,6 +33,7 @@ use crate::predeclared::is_reply_queue;
 /// A message encoded for one destination.
 pub(super) struct PreparedMessage {
     pub destination: DestinationName,
+    pub permit: SendPermit,
     /// The encoded record.
     pub record: Vec<u8>,
     pub body: Range<usize>,
@@ -80,13 +80,17 @@ pub fn message_group(message: &Message<'_>) -> Option<MessageGroup> {
 
 impl OpenwireConnection {
     /// Creates a queue on first use. The current command is retried when it exists.
-    pub fn create_queue(&mut self, name: &str, scope: &mut OpenwireScope<'_, '_>) {
+    pub fn create_queue(
+        &mut self,
+        name: &str,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), Forbidden> {
         let spec = QueueSpec {
             implicit: true,
             options: scope.shared.settings.activemq.policies.queue_options(name),
             ..QueueSpec::new(name, Durability::Durable)
         };
-        self.change_topology(TopologyChange::DeclareQueue(spec), scope);
+        self.change_topology(TopologyChange::DeclareQueue(spec), scope)
     }
 
     /// Requests a topology change; the current command is retried when it is applied.
@@ -94,13 +98,12 @@ impl OpenwireConnection {
         &mut self,
         mut change: TopologyChange,
         scope: &mut OpenwireScope<'_, '_>,
-    ) {
+    ) -> Result<(), Forbidden> {
         if let TopologyChange::DeclareQueue(spec) = &mut change {
             spec.declared_by = self.client.user_name().cloned();
         }
-        let token = self.barrier(OpenwireToken::Retry, 0);
         let command = scope.cx.change(change);
-        scope.cx.commands.push(self.session, command(token));
+        self.ask_and_wait((OpenwireToken::Retry, 0), command, scope)
     }
 
     pub fn send_message(
@@ -136,21 +139,24 @@ impl OpenwireConnection {
                 return self.manage_jobs(message, scope);
             }
             Some(place) => {
+                let permit = self.check_send(&place, scope.cx)?;
                 if self.prepare(std::slice::from_ref(&place), scope)? == CommandProgress::Retry {
                     return Ok(CommandProgress::Retry);
                 }
                 if !is_known {
                     self.recent.replace(destination, place.clone());
                 }
-                let outgoing = self.prepare_message(message, place, 0, scope)?;
+                let outgoing = self.prepare_message(message, (place, permit), 0, scope)?;
                 self.store_or_enlist(message, outgoing, scope)?;
             }
             None => {
                 let (targets, _) = split_composite(&destination)?;
+                let permits = targets.iter().map(|place| self.check_send(place, scope.cx));
+                let permits = permits.collect::<Result<Vec<_>, _>>()?;
                 if self.prepare(&targets, scope)? == CommandProgress::Retry {
                     return Ok(CommandProgress::Retry);
                 }
-                self.send_copies(message, targets, scope)?;
+                self.send_copies(message, targets.into_iter().zip(permits).collect(), scope)?;
             }
         }
         self.acknowledge_window(message, scope);
@@ -160,21 +166,20 @@ impl OpenwireConnection {
         Ok(CommandProgress::Done)
     }
 
-    /// Checks permissions and creates missing queues. Returns `Retry` if the message must wait.
+    /// Creates missing queues. Returns `Retry` if the message must wait.
     fn prepare(
         &mut self,
         targets: &[DestinationName],
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<CommandProgress, OpenwireError> {
         for place in targets {
-            self.check_send(place, scope.cx)?;
             self.authorize_first_use(place, scope)?;
             self.register_topic(place, scope);
         }
         for place in targets {
             let missing = place.missing_queue(scope.cx.names);
             if let Some(name) = missing.or_else(|| missing_target(place, scope.cx)) {
-                self.create_queue(&name, scope);
+                self.create_queue(&name, scope)?;
                 return Ok(CommandProgress::Retry);
             }
         }
@@ -185,7 +190,7 @@ impl OpenwireConnection {
     fn prepare_message(
         &self,
         message: &mut Message<'_>,
-        place: DestinationName,
+        (place, permit): (DestinationName, SendPermit),
         copy: usize,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<PreparedMessage, OpenwireError> {
@@ -207,6 +212,7 @@ impl OpenwireConnection {
         let producer = resendable.then(|| numbered(self, message, copy)).flatten();
         Ok(PreparedMessage {
             destination: place,
+            permit,
             record,
             body,
             persistent: message.persistent,
@@ -256,20 +262,20 @@ impl OpenwireConnection {
     fn send_copies(
         &mut self,
         message: &mut Message<'_>,
-        targets: Vec<DestinationName>,
+        targets: Vec<(DestinationName, SendPermit)>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         let composite = message.destination.clone();
         let is_composite = targets.len() > 1;
         let mut copies = Vec::new();
-        for (copy, place) in targets.into_iter().enumerate() {
+        for (copy, (place, permit)) in targets.into_iter().enumerate() {
             message.destination = Some(place.destination());
             if is_composite {
                 message.original_destination = composite.clone();
             }
             // Encoding a copy may remove properties; restore them for the next copy.
             let properties = message.marshalled_properties.clone();
-            copies.push(self.prepare_message(message, place, copy, scope)?);
+            copies.push(self.prepare_message(message, (place, permit), copy, scope)?);
             message.marshalled_properties = properties;
         }
         if let Some(id) = &message.transaction_id {
@@ -309,14 +315,8 @@ impl OpenwireConnection {
         if !scope.cx.commands.is_preparing() {
             scope.shared.retained.apply(name, &outgoing.retain);
         }
-        let exchange = outgoing.destination.exchange();
-        let (address, key) = match outgoing.destination.kind {
-            DestinationKind::Queue | DestinationKind::TempQueue => ("", name),
-            DestinationKind::Topic => (TOPICS, name),
-            DestinationKind::TempTopic => {
-                exchange.as_ref().map_or((name, ""), |(to, key)| (to, key))
-            }
-        };
+        let object = outgoing.destination.object();
+        let (address, key) = object.route();
         let Some(routed) = scope.cx.names.address(address) else {
             // A temporary topic was deleted before the commit.
             self.counters.dropped += 1;
@@ -385,6 +385,7 @@ impl OpenwireConnection {
         };
         scope.cx.commands.publish_and_hold(
             self.session,
+            outgoing.permit,
             publish,
             route.others.holds(),
             &[&outgoing.record],
@@ -420,19 +421,18 @@ impl OpenwireConnection {
         &self,
         place: &DestinationName,
         cx: &Context<'_>,
-    ) -> Result<(), OpenwireError> {
-        self.client
-            .authorize(Action::Write, place, "write to", cx)?;
+    ) -> Result<SendPermit, OpenwireError> {
+        let permit = self.client.permit_send(place, cx)?;
         let exists = match place.kind {
             DestinationKind::Queue | DestinationKind::Topic => true,
             DestinationKind::TempQueue => cx.names.queue(&place.name).is_some(),
             DestinationKind::TempTopic => match place.exchange() {
-                Some((exchange, _)) => return check_exchange(&exchange, cx),
+                Some((exchange, _)) => return check_exchange(&exchange, cx).map(|()| permit),
                 None => cx.names.address(&place.name).is_some(),
             },
         };
         if exists {
-            return Ok(());
+            return Ok(permit);
         }
         let class = ExceptionClass::DestinationDoesNotExist;
         Err(OpenwireError::new(class, place.qualified()))

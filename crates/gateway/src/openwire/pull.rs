@@ -12,6 +12,7 @@ use super::input::CommandProgress;
 use super::limits::PULL_IMMEDIATE_MS;
 use super::message_advisories::ConsumedOrder;
 use super::token::OpenwireToken;
+use crate::guard::Exception;
 
 impl OpenwireConnection {
     /// Requests one message for a consumer without a prefetch window.
@@ -44,13 +45,13 @@ impl OpenwireConnection {
                     let token = self.barrier(OpenwireToken::Pull, holder.0);
                     scope.cx.commands.push(
                         session,
-                        Ask::Get {
+                        Exception::HeldDelivery.permit(Ask::Get {
                             token,
                             queue,
                             holder,
                             ack_mode: AckMode::Manual,
                             ack_timeout_ms: None,
-                        },
+                        }),
                     );
                 }
                 None => {

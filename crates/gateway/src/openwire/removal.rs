@@ -1,6 +1,5 @@
 //! Removes what a client has opened: on its request, or when its connection ends.
 
-use broker::command_batch::Command as Ask;
 use openwire::{OpenwireIdentity, RemoveInfo};
 
 use super::connection::{OpenwireConnection, OpenwireScope};
@@ -9,6 +8,7 @@ use super::input::CommandProgress;
 use super::lifecycle::OpenwirePhase;
 use super::requeue::{LastDelivered, requeue};
 use super::token::OpenwireToken;
+use crate::guard::SessionCommand;
 
 impl OpenwireConnection {
     pub fn remove(
@@ -75,7 +75,7 @@ impl OpenwireConnection {
             .values()
             .flat_map(|consumer| consumer.attachments.iter())
         {
-            let detach = Ask::Detach {
+            let detach = SessionCommand::Detach {
                 token: OpenwireToken::Nothing.token(0),
                 consumer: part.attached,
             };
@@ -122,7 +122,7 @@ impl OpenwireConnection {
         self.release_resources(LastDelivered::Unknown, scope);
         if was_released {
             // Also discards what the reactor has queued for this session since.
-            let end = Ask::End { token: None };
+            let end = SessionCommand::End { token: None };
             scope.cx.commands.push(self.session, end);
         }
         self.keep_alive.stop();

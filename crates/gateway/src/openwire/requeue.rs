@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use broker::command_batch::{Command as Ask, DeliveryOutcome, Exclusivity, Positions};
+use broker::command_batch::{DeliveryOutcome, Exclusivity, Positions};
 use broker::id::{QueueId, SessionId};
 
 use super::connection::{OpenwireConnection, OpenwireScope};
@@ -16,6 +16,7 @@ use super::dispatched::Dispatched;
 use super::lifecycle::OpenwirePhase;
 use super::token::OpenwireToken;
 use crate::frontend::Context;
+use crate::guard::SessionCommand;
 
 /// Which messages the client has delivered to its application.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -164,7 +165,10 @@ impl OpenwireConnection {
         self.requeues.last += 1;
         self.requeues.pending.insert(self.requeues.last, rest);
         let token = OpenwireToken::Requeued.token(self.requeues.last);
-        scope.cx.commands.push(self.session, Ask::Barrier { token });
+        scope
+            .cx
+            .commands
+            .push(self.session, SessionCommand::Barrier { token });
     }
 
     pub fn requeued(&mut self, number: u64, scope: &mut OpenwireScope<'_, '_>) {
@@ -187,7 +191,10 @@ impl OpenwireConnection {
         if !self.requeues.ends_session {
             let can_return = self.lifecycle.phase() == OpenwirePhase::Removed;
             let token = can_return.then(|| OpenwireToken::Ended.token(0));
-            scope.cx.commands.push(self.session, Ask::End { token });
+            scope
+                .cx
+                .commands
+                .push(self.session, SessionCommand::End { token });
         }
     }
 

@@ -14,6 +14,7 @@ use super::limits::ATTACHMENTS_MAX;
 use super::names::SUBSCRIPTION;
 use super::view::SENDER;
 use crate::frontend::Context;
+use crate::guard::Rights;
 use crate::selector;
 
 /// The sources of a consumer, by kind.
@@ -42,9 +43,11 @@ pub(super) fn foreign(kind: &str) -> OpenwireError {
     OpenwireError::new(ExceptionClass::InvalidDestination, message)
 }
 
-/// The queues that match a destination. Wildcards do not match queues of subscriptions.
+/// The queues that match a destination. Wildcards match only those that the user may read, and none of a
+/// subscription.
 pub(super) fn matching(
     place: &DestinationName,
+    rights: &Rights,
     cx: &Context<'_>,
 ) -> Vec<(QueueId, DestinationName)> {
     if !place.is_wildcard() {
@@ -58,6 +61,7 @@ pub(super) fn matching(
     cx.names
         .queues()
         .filter(|queue| is_followed(&queue.spec) && pattern.matches(&queue.spec.name))
+        .filter(|queue| rights.may_read_queue(queue.id, cx))
         .take(ATTACHMENTS_MAX)
         .map(|queue| {
             (

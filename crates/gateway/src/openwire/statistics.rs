@@ -4,7 +4,6 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use broker::command_batch::Command as Ask;
 use broker::counters::QueueCounters;
 use broker::id::QueueId;
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, PrimitiveMap, encode_map};
@@ -25,6 +24,7 @@ use super::token::OpenwireToken;
 use super::wildcard;
 use crate::access::Action;
 use crate::frontend::Context;
+use crate::guard::SessionCommand;
 
 const BROKER: &str = "ActiveMQ.Statistics.Broker";
 const DESTINATION: &str = "ActiveMQ.Statistics.Destination";
@@ -148,7 +148,10 @@ impl OpenwireConnection {
         let key = (i64::MIN, request.base.command_id.into());
         if self.waiting.must_synchronize(key) {
             let token = self.barrier(OpenwireToken::Retry, 0);
-            scope.cx.commands.push(self.session, Ask::Barrier { token });
+            scope
+                .cx
+                .commands
+                .push(self.session, SessionCommand::Barrier { token });
             return Ok(Some(CommandProgress::Retry));
         }
         for reply in self.statistics(&place, request, scope)? {

@@ -193,7 +193,7 @@ impl OpenwireConnection {
             if other {
                 // A subscription with another selector or topic replaces the old one; waiting
                 // messages are lost.
-                self.delete_queue(Arc::clone(&subscription.queue), scope);
+                self.delete_queue(Arc::clone(&subscription.queue), scope)?;
                 return Ok(None);
             }
             fresh = false;
@@ -203,7 +203,7 @@ impl OpenwireConnection {
         }
         if fresh {
             self.recovering = subscription.recovers.then(|| SubscriptionRecovery::of(key));
-            self.change_topology(TopologyChange::DeclareQueue(subscription.spec()), scope);
+            self.change_topology(TopologyChange::DeclareQueue(subscription.spec()), scope)?;
         }
         for (source, key) in missing {
             let bind = TopologyChange::Bind {
@@ -213,7 +213,7 @@ impl OpenwireConnection {
                 filter: subscription.filter.clone(),
                 arguments: Arc::clone(&subscription.arguments),
             };
-            self.change_topology(bind, scope);
+            self.change_topology(bind, scope)?;
         }
         Ok(None)
     }
@@ -245,8 +245,8 @@ impl OpenwireConnection {
                 message,
             ));
         }
+        self.delete_queue(queue.as_str().into(), scope)?;
         self.waiting.remove_queue(&queue);
-        self.delete_queue(queue.into(), scope);
         Ok(CommandProgress::Retry)
     }
 }

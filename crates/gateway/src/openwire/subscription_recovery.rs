@@ -29,6 +29,7 @@ use super::names::{SUBSCRIPTION, TOPICS};
 use super::subscription::TopicSubscription;
 use super::token::OpenwireToken;
 use crate::frontend::Context;
+use crate::guard::{Exception, SessionCommand};
 
 /// The recovery of one connection, which opens one consumer at a time.
 pub(super) struct SubscriptionRecovery {
@@ -78,10 +79,9 @@ impl OpenwireConnection {
         if recovering.bytes > RECOVERED_BYTES_MAX {
             // The recovery would be incomplete, so the subscription is removed again.
             let token = OpenwireToken::Nothing.token(0);
-            scope.cx.commands.push(
-                self.session,
-                subscription.deletion(token, scope.cx.names.namespace()),
-            );
+            let deletion = subscription.deletion(token, scope.cx.names.namespace());
+            let deletion = self.client.rights().permit(deletion, scope.cx)?;
+            scope.cx.commands.push(self.session, deletion);
             let what = "openwire-recovered-bytes";
             return Err(OpenwireError::limit(what, RECOVERED_BYTES_MAX));
         }
@@ -108,12 +108,12 @@ impl OpenwireConnection {
             };
             scope.cx.commands.push(
                 self.session,
-                Ask::Attach {
+                Exception::Recovery.permit(Ask::Attach {
                     token: OpenwireToken::Attach.token(browser.0),
                     consumer: browser,
                     queue: source,
                     options,
-                },
+                }),
             );
         }
         if recovering.browsers.is_empty() {
@@ -169,7 +169,7 @@ impl OpenwireConnection {
         }
         scope.cx.commands.push(
             self.session,
-            Ask::Detach {
+            SessionCommand::Detach {
                 token: OpenwireToken::Nothing.token(0),
                 consumer: browser,
             },
@@ -208,10 +208,9 @@ impl OpenwireConnection {
                 if_deleted: IfDeleted::Notify,
             };
             if !destinations.is_empty() {
-                scope
-                    .cx
-                    .commands
-                    .publish(self.session, publish, &[record.native]);
+                let (commands, permit) =
+                    (&mut scope.cx.commands, Exception::Recovery.permit_send());
+                commands.publish(self.session, permit, publish, &[record.native]);
             }
         }
         scope.cx.commands.commit(self.session, token);

@@ -20,6 +20,7 @@ use super::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken};
 use super::memory_usage::{DestinationRoom, FULL_MS};
 use super::names::SubscriptionQueue;
 use crate::frontend::Context;
+use crate::guard::{Exception, SessionCommand};
 use crate::report::UsedBytes;
 
 /// About the size of a message's headers in the log.
@@ -188,7 +189,7 @@ impl SystemUsage {
         self.measurement.get_or_insert_with(|| {
             let token = HousekeepingToken::System(SYNCED).token();
             cx.commands
-                .push(HOUSEKEEPING_SESSION, Ask::Barrier { token });
+                .push(HOUSEKEEPING_SESSION, SessionCommand::Barrier { token });
             SystemMeasurement {
                 included,
                 groups: vec![[0; 2]],
@@ -219,8 +220,10 @@ impl SystemMeasurement {
             let is_durable = queue.spec.is_declared_durable();
             let number = SYNCED + 1 + 2 * group as u64 + u64::from(is_durable);
             let (token, queue) = (HousekeepingToken::System(number).token(), queue.id);
-            cx.commands
-                .push(HOUSEKEEPING_SESSION, Ask::Measure { token, queue });
+            cx.commands.push(
+                HOUSEKEEPING_SESSION,
+                Exception::Housekeeping.permit(Ask::Measure { token, queue }),
+            );
             self.unanswered += 1;
         }
         queues

@@ -261,6 +261,7 @@ mod tests {
 
     fn message(bytes: usize) -> PreparedMessage {
         PreparedMessage {
+            permit: crate::guard::SendPermit::NOWHERE,
             destination: DestinationName::new(DestinationKind::Queue, "q"),
             record: vec![0; bytes],
             body: 0..bytes,

@@ -40,6 +40,7 @@ use super::transactions::{OpenwireTransaction, not_started};
 use super::xa_acks::{BranchAcks, DetachedDeliveries};
 use super::xa_branches::EndedBranch;
 use super::xid::{branch_name, fingerprint, xid_of};
+use crate::guard::Exception;
 
 /// What a connection has asked the broker, by the number of the token.
 #[derive(Default)]
@@ -127,7 +128,7 @@ impl OpenwireConnection {
             TransactionStep::Prepare | TransactionStep::CommitOnePhase
         );
         if stores && let Some(queue) = self.missing_queue_of_branch(id, &name, scope) {
-            self.create_queue(&queue, scope);
+            self.create_queue(&queue, scope)?;
             return Ok(CommandProgress::Retry);
         }
         match step {
@@ -181,7 +182,10 @@ impl OpenwireConnection {
         self.waiting.add_barrier();
         let token = self.xa.add(XaRequest::Recover(base));
         let list = BranchCommand::List { token };
-        scope.cx.commands.push(self.session, list.into());
+        scope
+            .cx
+            .commands
+            .push(self.session, Exception::Branches.permit(list.into()));
     }
 
     fn decide(
@@ -197,7 +201,10 @@ impl OpenwireConnection {
             by: BranchDecider::Operator,
             decision,
         };
-        scope.cx.commands.push(self.session, decide.into());
+        scope
+            .cx
+            .commands
+            .push(self.session, Exception::Branches.permit(decide.into()));
     }
 
     fn prepare_branch(
@@ -359,7 +366,10 @@ impl OpenwireConnection {
     ) {
         let token = self.xa.add(XaRequest::Outcome(part));
         let acknowledge = BranchCommand::Acknowledge { token, deliveries };
-        scope.cx.commands.push(self.session, acknowledge.into());
+        scope.cx.commands.push(
+            self.session,
+            Exception::HeldDelivery.permit(acknowledge.into()),
+        );
     }
 
     /// The broker has answered a request other than RECOVER.

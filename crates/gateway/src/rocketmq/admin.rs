@@ -10,7 +10,7 @@ use remoting::{ResponseCode, Version};
 
 use super::attributes::{RESERVE_TIME, altered, check_version};
 use super::connection::{RocketmqConnection, RocketmqScope};
-use super::creation::{Prerequisite, RequestError};
+use super::creation::{RequestError, RequestedChange};
 use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::group;
@@ -18,7 +18,7 @@ use super::heartbeat::unreadable;
 use super::responder::Responder;
 use super::topic::{self, QUEUES_MAX, TopicExtras, TopicLookup};
 use super::topic_change::{TopicEdit, WantedChange};
-use crate::access::{Action, Resource};
+use crate::access::Resource;
 
 /// All valid permission bits of a topic.
 const PERMISSIONS: i32 = 15;
@@ -42,11 +42,13 @@ impl RocketmqConnection {
         header: &CreateTopic<'_>,
         responder: Responder,
         scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<Prerequisite, RequestError> {
+    ) -> Result<RequestedChange, RequestError> {
         if let Some(fault) = topic::name_error(&header.topic) {
             return Err(RocketmqError::invalid(responder.version, fault).into());
         }
-        self.authorize(Action::Configure, Resource::Address(&header.topic), scope)?;
+        let permit = self
+            .rights()
+            .permit_changes_of(Resource::Address(&header.topic), scope.cx)?;
         if topic::is_system(scope.cx.names, &header.topic) {
             return Err(conflict(responder.version, &header.topic).into());
         }
@@ -92,7 +94,11 @@ impl RocketmqConnection {
         };
         let change = self.topic_change(&header.topic, TopicEdit::Set(partitions));
         let key = format!("update {}", header.topic).into();
-        Ok(Prerequisite { key, change })
+        Ok(RequestedChange {
+            key,
+            change,
+            permit,
+        })
     }
 
     fn topic_change(&self, name: &str, edit: TopicEdit) -> WantedChange {
@@ -114,7 +120,9 @@ impl RocketmqConnection {
                 RocketmqError::invalid(responder.version, "The specified topic is blank.").into(),
             );
         }
-        self.authorize(Action::Configure, Resource::Address(&header.topic), scope)?;
+        let permit = self
+            .rights()
+            .permit_changes_of(Resource::Address(&header.topic), scope.cx)?;
         if topic::is_system(scope.cx.names, &header.topic) {
             return Err(conflict(responder.version, &header.topic).into());
         }
@@ -122,7 +130,14 @@ impl RocketmqConnection {
             TopicLookup::Topic(..) => {
                 let change = self.topic_change(&header.topic, TopicEdit::Delete);
                 let key = format!("delete {}", header.topic).into();
-                scope.request_change(Prerequisite { key, change }, responder);
+                scope.request_change(
+                    RequestedChange {
+                        key,
+                        change,
+                        permit,
+                    },
+                    responder,
+                );
                 Ok(())
             }
             // RocketMQ tools cannot delete an AMQP exchange.
@@ -174,17 +189,15 @@ impl RocketmqConnection {
         config: SubscriptionGroupConfig,
         responder: Responder,
         scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<Prerequisite, RequestError> {
+    ) -> Result<RequestedChange, RequestError> {
         if !group::is_legal(&config.group_name) {
             let remark = "the specified group is blank, too long or contains illegal characters, \
                           allowing only ^[%|a-zA-Z0-9_-]+$";
             return Err(RocketmqError::invalid(responder.version, remark).into());
         }
-        self.authorize(
-            Action::Configure,
-            Resource::Group(&config.group_name),
-            scope,
-        )?;
+        let permit = self
+            .rights()
+            .permit_changes_of(Resource::Group(&config.group_name), scope.cx)?;
         // RocketMQ 5.3 supports no group attributes.
         if let Some(key) = config.attributes.keys().next() {
             let remark = format!("unsupported key: {}", key.trim_start_matches(['+', '-']));
@@ -194,7 +207,11 @@ impl RocketmqConnection {
         let spec = ConsumerGroupSpec::new(name, to_vec(&config));
         let key = format!("update group {name}").into();
         let change = TopologyChange::SetGroup(spec).into();
-        Ok(Prerequisite { key, change })
+        Ok(RequestedChange {
+            key,
+            change,
+            permit,
+        })
     }
 
     /// Request 207: delete a consumer group. Its offsets are kept unless `cleanOffset` is set, which the tools
@@ -206,11 +223,9 @@ impl RocketmqConnection {
     ) -> Result<(), RequestError> {
         let header = DeleteSubscriptionGroup::parse(&request.command.ext)?;
         let responder = request.responder;
-        self.authorize(
-            Action::Configure,
-            Resource::Group(&header.group_name),
-            scope,
-        )?;
+        let permit = self
+            .rights()
+            .permit_changes_of(Resource::Group(&header.group_name), scope.cx)?;
         if *header.group_name == *group::TRANSACTION_GROUP {
             let remark = format!("group[{}] belongs to the broker", group::TRANSACTION_GROUP);
             return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
@@ -222,7 +237,14 @@ impl RocketmqConnection {
             Some(false) | None => TopologyChange::RetireGroup { name },
         }
         .into();
-        scope.request_change(Prerequisite { key, change }, responder);
+        scope.request_change(
+            RequestedChange {
+                key,
+                change,
+                permit,
+            },
+            responder,
+        );
         Ok(())
     }
 

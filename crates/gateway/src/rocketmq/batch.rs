@@ -22,6 +22,7 @@ use super::send::check_size;
 use super::storing::{MessageDraft, REGION, broker_properties};
 use super::token_map::{self, PARTS_MAX};
 use super::unique::InlineKey;
+use crate::guard::SendPermit;
 
 /// A batch with messages that are not stored yet.
 #[derive(Debug)]
@@ -61,7 +62,7 @@ impl RocketmqConnection {
         &mut self,
         request: &Request<'_>,
         header: &SendMessage<'_>,
-        address: &Address,
+        (address, permit): (&Address, SendPermit),
         partition: PartitionId,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
@@ -105,6 +106,7 @@ impl RocketmqConnection {
             let system = SystemProperties::of(&properties);
             let draft = MessageDraft {
                 responder,
+                permit,
                 address,
                 topic: &header.topic,
                 partition,

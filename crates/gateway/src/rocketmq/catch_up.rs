@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use broker::command_batch::{Command, PartitionRead};
 use broker::id::{ConsumerGroupId, Millis, PartitionId, SessionId, Token};
 
 use super::coordinator::RocketmqCoordinator;
 use crate::frontend::Context;
+use crate::guard::Permitted;
 
 /// A group with at least this many unread messages in a partition reads a backlog.
 const BACKLOG_MIN: u64 = 10_000;
@@ -40,7 +40,7 @@ pub struct CatchUpPace {
     /// The time until which the pace is used up, times [`MESSAGES_PER_MS`].
     used_until: u64,
     readers: HashMap<Reader, BacklogReader>,
-    delayed: BTreeMap<(Millis, u64), (SessionId, PartitionRead)>,
+    delayed: BTreeMap<(Millis, u64), (SessionId, Permitted)>,
 }
 
 impl CatchUpPace {
@@ -80,18 +80,18 @@ impl CatchUpPace {
     /// Starts the read of a pull, now or when it is its turn.
     pub fn read(
         &mut self,
-        group: ConsumerGroupId,
+        reader: Reader,
         session: SessionId,
         token: Token,
-        read: PartitionRead,
+        read: Permitted,
         cx: &mut Context<'_>,
     ) {
-        match self.readers.get(&(group, read.partition)) {
+        match self.readers.get(&reader) {
             Some(reader) if reader.next_pull > cx.now && self.delayed.len() < PACED_MAX => {
                 let turn = (reader.next_pull, token.0);
                 self.delayed.insert(turn, (session, read));
             }
-            _ => cx.commands.push(session, Command::Read { token, read }),
+            _ => cx.commands.push(session, read),
         }
     }
 
@@ -110,10 +110,9 @@ impl RocketmqCoordinator {
         while let Some(first) = self.catch_up.delayed.first_entry()
             && first.key().0 <= cx.now
         {
-            let ((_, token), (session, read)) = first.remove_entry();
+            let (session, read) = first.remove();
             if self.connections.is_open(session) {
-                let token = Token(token);
-                cx.commands.push(session, Command::Read { token, read });
+                cx.commands.push(session, read);
             }
         }
     }

@@ -18,6 +18,7 @@ use super::pending::RequestContinuation;
 use super::responder::Responder;
 use crate::access::Access;
 use crate::frontend::{Context, Peer};
+use crate::guard::{Authority, Permitted, Rights};
 
 /// With more unsent bytes, responses with messages are delayed.
 pub const UNSENT_BYTES_MAX: usize = 32 << 20;
@@ -33,20 +34,41 @@ pub(super) struct RocketmqScope<'a, 'c> {
 
 impl RocketmqScope<'_, '_> {
     /// Sends a command to the broker. The request continues when it is answered.
-    pub fn ask_broker(
+    pub fn ask_broker<'r>(
         &mut self,
+        authority: impl Into<Authority<'r>>,
         responder: Responder,
         continuation: RequestContinuation,
         command: impl FnOnce(Token) -> Command,
     ) -> Result<(), RocketmqError> {
+        let (_, command) = self.permit(authority.into(), responder, continuation, command)?;
+        self.cx.commands.push(responder.session, command);
+        Ok(())
+    }
+
+    /// Like [`RocketmqScope::ask_broker`], for a request with several commands. It gives all of them or none.
+    pub fn ask_broker_all<C: IntoIterator<Item = Command>>(
+        &mut self,
+        rights: &Rights,
+        responder: Responder,
+        continuation: RequestContinuation,
+        commands: impl FnOnce(Token) -> C,
+    ) -> Result<(), RocketmqError> {
         let token = self.shared.pending.add(responder, continuation)?;
-        self.cx.commands.push(responder.session, command(token));
+        let commands = commands(token)
+            .into_iter()
+            .map(|it| rights.permit(it, self.cx));
+        let commands = commands.collect::<Result<Vec<_>, _>>();
+        for command in commands.inspect_err(|_| drop(self.shared.pending.take(token)))? {
+            self.cx.commands.push(responder.session, command);
+        }
         Ok(())
     }
 
     /// Like [`RocketmqScope::ask_broker`], for a command that searches the log.
-    pub fn search_log(
+    pub fn search_log<'r>(
         &mut self,
+        authority: impl Into<Authority<'r>>,
         responder: Responder,
         continuation: RequestContinuation,
         command: impl FnOnce(Token) -> Command,
@@ -55,10 +77,26 @@ impl RocketmqScope<'_, '_> {
         if !self.shared.lookups.has_room(&user, LOOKUPS_MAX) {
             return Err(RocketmqError::busy("searches"));
         }
-        let token = self.shared.pending.add(responder, continuation)?;
+        let (token, command) = self.permit(authority.into(), responder, continuation, command)?;
         self.shared.lookups.take(token, responder.session, user);
-        self.cx.commands.push(responder.session, command(token));
+        self.cx.commands.push(responder.session, command);
         Ok(())
+    }
+
+    /// Registers a request, unless its command is forbidden. The caller must give that command.
+    pub fn permit(
+        &mut self,
+        authority: Authority<'_>,
+        responder: Responder,
+        continuation: RequestContinuation,
+        command: impl FnOnce(Token) -> Command,
+    ) -> Result<(Token, Permitted), RocketmqError> {
+        let token = self.shared.pending.add(responder, continuation)?;
+        let command = authority.permit(command(token), self.cx);
+        Ok((
+            token,
+            command.inspect_err(|_| drop(self.shared.pending.take(token)))?,
+        ))
     }
 }
 
@@ -87,7 +125,7 @@ impl RocketmqConnection {
         cx: &Context<'_>,
     ) -> RocketmqConnection {
         let access: &dyn Access = cx.access;
-        let mut identity = ClientIdentity::new(peer, access);
+        let mut identity = ClientIdentity::new(session, peer, access);
         identity.is_grpc = cx.connections.is_grpc(session);
         // The first request of a producer may be a message of any size, with a signature over all
         // of it. If no user can sign requests, unauthenticated peers need only small frames.
@@ -106,6 +144,18 @@ impl RocketmqConnection {
             counters: ClientCounters::default(),
             cancellable_pops: BTreeMap::new(),
         }
+    }
+
+    /// Those of the current request.
+    #[inline]
+    pub fn rights(&self) -> &Rights {
+        self.identity.rights()
+    }
+
+    /// Must be called before a request continues that may give further commands.
+    pub fn continue_request(&mut self, responder: Responder) {
+        self.select_broker_group(responder);
+        self.identity.continue_as(responder.identity);
     }
 
     /// The id by which this client can look a stored message up.

@@ -26,9 +26,10 @@ use super::error::RocketmqError;
 use super::pending::{RequestContinuation, SharedContinuation};
 use super::responder::Responder;
 use super::topic::{self, TopicLookup};
-use crate::access::{Action, Resource, User};
+use crate::access::{Action, Resource};
 use crate::convert::to_rocketmq::RocketmqLocation;
 use crate::frontend::Context;
+use crate::guard::Exception;
 
 /// A request forwarded to one client.
 #[derive(Debug)]
@@ -97,7 +98,6 @@ impl MemberOffsets {
 /// Request 309 while its message is fetched.
 #[derive(Debug)]
 pub struct DirectConsume {
-    user: Option<User>,
     message: MessageRef,
     /// It is in a topic that the user may read.
     is_readable: bool,
@@ -181,7 +181,6 @@ impl RocketmqConnection {
         let known = scope.cx.names.group(group);
         let config = known.map(|group| scope.shared.configs.of(group));
         let direct = DirectConsume {
-            user: self.identity.user().cloned(),
             message,
             is_readable: false,
             session,
@@ -194,9 +193,8 @@ impl RocketmqConnection {
             group_sys_flag: config.map_or(0, |config| config.group_sys_flag),
         };
         let continuation = RequestContinuation::Direct(Box::new(direct));
-        scope.ask_broker(responder, continuation, |token| Command::Find {
-            token,
-            message,
+        scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
+            Command::Find { token, message }
         })?;
         Ok(())
     }
@@ -210,7 +208,6 @@ impl RocketmqConnection {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        self.identity.continue_as(direct.user.clone());
         let message = direct.message;
         let connections = &scope.shared.connections;
         let id = connections
@@ -218,22 +215,21 @@ impl RocketmqConnection {
             .to_string();
         let called = match result {
             Ok(CommandAnswer::Message(_))
-                if !direct.is_readable && self.authorize_message(message, &[], scope).is_err() =>
+                if !direct.is_readable
+                    && self.rights().check_message(message, &[], scope.cx).is_err() =>
             {
                 let continuation = RequestContinuation::Direct(Box::new(direct));
-                scope.search_log(responder, continuation, |token| Command::Locate {
-                    token,
-                    message,
+                scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
+                    Command::Locate { token, message }
                 })
             }
             Ok(CommandAnswer::Found(places)) => {
-                let authorized = self.authorize_message(message, &places, scope);
+                let authorized = self.rights().check_message(message, &places, scope.cx);
                 direct.is_readable = authorized.is_ok();
                 let continuation = RequestContinuation::Direct(Box::new(direct));
-                authorized.and_then(|()| {
-                    scope.ask_broker(responder, continuation, |token| Command::Find {
-                        token,
-                        message,
+                authorized.map_err(RocketmqError::from).and_then(|()| {
+                    scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
+                        Command::Find { token, message }
                     })
                 })
             }

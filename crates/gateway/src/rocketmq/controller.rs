@@ -22,6 +22,7 @@ use super::creation::RequestError;
 use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::heartbeat::unreadable;
+use crate::guard::ChangePermit;
 use crate::serving::ServingNode;
 
 /// Time for the answer to reach the tool before the lead is handed over.
@@ -204,12 +205,10 @@ impl RocketmqConnection {
     pub fn require_administrator(
         &self,
         scope: &RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        if self.identity.is_administrator(scope.cx) {
-            return Ok(());
-        }
+    ) -> Result<ChangePermit, RocketmqError> {
         let remark = "no permission: this request needs a user with the tag administrator";
-        Err(RocketmqError::new(ResponseCode::NoPermission, remark))
+        let permit = self.rights().permit_administration(scope.cx);
+        permit.ok_or_else(|| RocketmqError::new(ResponseCode::NoPermission, remark))
     }
 
     /// In the order of the nodes.

@@ -21,7 +21,9 @@ use super::tools::ListedChange;
 use super::topic;
 use super::topic_change::{TopicEdit, WantedChange};
 use super::user_turns::UserTurns;
+use crate::access::Resource;
 use crate::frontend::Context;
+use crate::guard::{ChangePermit, Forbidden, Rights};
 
 /// The internal session for all topology changes.
 pub const SETUP_SESSION: SessionId = super::own_session(1);
@@ -37,7 +39,37 @@ pub struct Prerequisite {
     pub change: WantedChange,
 }
 
+/// A change with the proof that it may be made.
+#[derive(Debug)]
+pub struct RequestedChange {
+    pub key: Box<str>,
+    pub change: WantedChange,
+    pub permit: ChangePermit,
+}
+
 impl Prerequisite {
+    /// Whoever may use a topic or a group may cause its creation.
+    pub fn for_user(&self, rights: &Rights, cx: &Context<'_>) -> Result<ChangePermit, Forbidden> {
+        let resource = match &self.change {
+            WantedChange::Topic { name, .. } => Resource::Address(name),
+            WantedChange::Fixed(change) if let TopologyChange::SetGroup(spec) = &**change => {
+                Resource::Group(&spec.name)
+            }
+            WantedChange::Fixed(_) | WantedChange::Settings(_) => {
+                unreachable!("only topics and groups are prerequisites")
+            }
+        };
+        rights.permit_first_use(resource, cx)
+    }
+
+    pub fn with(self, permit: ChangePermit) -> RequestedChange {
+        let Prerequisite { key, change } = self;
+        RequestedChange {
+            key,
+            change,
+            permit,
+        }
+    }
     /// A topic that `group` lacks. If it is new, all `groups` get it.
     pub fn topic(
         name: &str,
@@ -82,6 +114,12 @@ impl From<RocketmqError> for RequestError {
     }
 }
 
+impl From<Forbidden> for RequestError {
+    fn from(forbidden: Forbidden) -> RequestError {
+        RequestError::Refused(forbidden.into())
+    }
+}
+
 impl From<HeaderError> for RequestError {
     fn from(error: HeaderError) -> RequestError {
         RequestError::Refused(error.into())
@@ -119,6 +157,7 @@ impl ChangeWaiter {
 pub struct PendingChange {
     pub key: Box<str>,
     change: WantedChange,
+    permit: ChangePermit,
     pub waiters: Vec<ChangeWaiter>,
 }
 
@@ -141,7 +180,7 @@ impl PendingChanges {
     /// Requests a change, or joins an equal pending one.
     pub fn join(
         &mut self,
-        wanted: Prerequisite,
+        wanted: RequestedChange,
         user: Arc<str>,
         waiter: ChangeWaiter,
         cx: &mut Context<'_>,
@@ -160,7 +199,7 @@ impl PendingChanges {
     /// want another result.
     pub fn request(
         &mut self,
-        wanted: Prerequisite,
+        wanted: RequestedChange,
         user: Arc<str>,
         responder: Responder,
         cx: &mut Context<'_>,
@@ -187,15 +226,20 @@ impl PendingChanges {
     /// Requests a change without checking the room for it.
     pub fn push(
         &mut self,
-        wanted: Prerequisite,
+        wanted: RequestedChange,
         user: Arc<str>,
         waiter: ChangeWaiter,
         cx: &mut Context<'_>,
     ) {
-        let Prerequisite { key, change } = wanted;
+        let RequestedChange {
+            key,
+            change,
+            permit,
+        } = wanted;
         let pending = PendingChange {
             key,
             change,
+            permit,
             waiters: vec![waiter],
         };
         if self.changes.push(user, pending) {
@@ -212,7 +256,8 @@ impl PendingChanges {
 
     fn send_first(&mut self, cx: &mut Context<'_>) {
         if let Some(first) = self.changes.front() {
-            let command = cx.change(first.change.resolve(cx.names))(Token(0));
+            let change = first.change.resolve(cx.names);
+            let command = first.permit.command(Token(0), cx.names.namespace(), change);
             let requester = first.waiters.first().and_then(ChangeWaiter::session);
             cx.commands
                 .push(SETUP_SESSION, command.requested_by(requester));
@@ -222,7 +267,7 @@ impl PendingChanges {
 
 impl RocketmqScope<'_, '_> {
     /// See [`PendingChanges::request`].
-    pub fn request_change(&mut self, wanted: Prerequisite, responder: Responder) {
+    pub fn request_change(&mut self, wanted: RequestedChange, responder: Responder) {
         let user = self.shared.connections.user(responder.session);
         self.shared
             .changes

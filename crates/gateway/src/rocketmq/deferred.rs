@@ -78,13 +78,14 @@ impl RocketmqConnection {
             return;
         }
         let user = scope.shared.connections.user(self.session);
-        match scope.shared.changes.check_room(&prerequisite.key, &user) {
-            Ok(()) => {
+        let room = scope.shared.changes.check_room(&prerequisite.key, &user);
+        match room.and_then(|()| Ok(prerequisite.for_user(self.rights(), scope.cx)?)) {
+            Ok(permit) => {
                 let waiter = ChangeWaiter::Retry(deferred);
                 scope
                     .shared
                     .changes
-                    .join(prerequisite, user, waiter, scope.cx);
+                    .join(prerequisite.with(permit), user, waiter, scope.cx);
             }
             Err(refused) => self.resume(deferred, &prerequisite.key, Some(refused), scope),
         }

@@ -8,7 +8,7 @@ use super::deferred::{DeferredPayload, DeferredRequest};
 use super::error::RocketmqError;
 use super::responder::Responder;
 use super::surveys::is_survey;
-use super::{acl, refused_change, tools};
+use super::{refused_change, tools};
 use crate::access::{Action, Denied, Resource};
 use crate::frontend::EntryRefusal;
 
@@ -130,6 +130,10 @@ impl RocketmqConnection {
         refused: Vec<(Box<str>, RocketmqError)>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        let responder = Responder {
+            identity: self.identity.current(),
+            ..responder
+        };
         let result = match command.request_code() {
             Some(code) if is_survey(code) && self.has_backlog(scope) => {
                 Err(RocketmqError::busy("unsent bytes on this connection").into())
@@ -211,17 +215,7 @@ impl RocketmqConnection {
         resource: Resource<'_>,
         scope: &RocketmqScope<'_, '_>,
     ) -> Result<(), RocketmqError> {
-        if self.identity.may(action, resource, scope.cx) {
-            return Ok(());
-        }
-        let (_, resource) = acl::by_patterns(action, resource);
-        let name = match resource {
-            Resource::Address(name) | Resource::Queue(name) | Resource::Group(name) => name,
-        };
-        Err(RocketmqError::new(
-            ResponseCode::NoPermission,
-            format!("no permission on {name}"),
-        ))
+        Ok(self.rights().check(action, resource, scope.cx)?)
     }
 
     fn dispatch(

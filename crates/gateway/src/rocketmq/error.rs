@@ -7,12 +7,30 @@ use remoting::header::HeaderError;
 use remoting::{ResponseCode, Version};
 
 use crate::frontend::Alarms;
+use crate::guard::{Forbidden, ForbiddenObject};
 
 /// An error response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RocketmqError {
     pub code: ResponseCode,
     pub remark: Cow<'static, str>,
+}
+
+impl From<Forbidden> for RocketmqError {
+    fn from(forbidden: Forbidden) -> RocketmqError {
+        let name = match &forbidden.object {
+            ForbiddenObject::Address(name)
+            | ForbiddenObject::Queue(name)
+            | ForbiddenObject::Group(name)
+            | ForbiddenObject::Key { address: name, .. } => name,
+            ForbiddenObject::Message => "the topic of the message",
+            ForbiddenObject::Server => "this broker",
+        };
+        RocketmqError::new(
+            ResponseCode::NoPermission,
+            format!("no permission on {name}"),
+        )
+    }
 }
 
 impl RocketmqError {

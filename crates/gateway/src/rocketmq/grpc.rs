@@ -2,7 +2,7 @@
 //! groups, checks the type of a sent message, chooses its queue, cancels pops, and finds the message of a lease.
 //! [`remoting::grpc`] has the wire format.
 
-use broker::command_batch::{Command, LeaseCommand, PartitionRead};
+use broker::command_batch::{Command, PartitionRead};
 use broker::event::ReadResult;
 use broker::id::{BrokerGroup, PartitionId, Position};
 use broker::topology::{Address, PartitionsSpec};
@@ -23,6 +23,7 @@ use super::retry::SendBack;
 use super::topic::{self, TopicExtras, TopicLookup};
 use crate::access::{Action, Resource};
 use crate::frontend::Context;
+use crate::guard::SessionCommand;
 
 impl RocketmqConnection {
     /// A gRPC client has one connection for all broker groups. Must be called whenever a request begins or continues.
@@ -44,8 +45,8 @@ impl RocketmqConnection {
         }
         let header = GrpcCancelPop::parse(&command.ext)?;
         if let Some((take, source)) = self.cancellable_pops.remove(&header.opaque) {
-            let cancel = LeaseCommand::CancelTake { take, source };
-            scope.cx.commands.push(self.session, cancel.into());
+            let cancel = SessionCommand::CancelTake { take, source };
+            scope.cx.commands.push(self.session, cancel);
         }
         responder.done(scope.cx);
         Ok(())
@@ -80,7 +81,7 @@ impl RocketmqConnection {
         };
         let continuation = RequestContinuation::DeadLetter(header.group.as_ref().into(), offset);
         let command = |token| Command::Read { token, read };
-        Ok(scope.ask_broker(request.responder, continuation, command)?)
+        Ok(scope.ask_broker(self.rights(), request.responder, continuation, command)?)
     }
 
     pub fn dead_letter_read(

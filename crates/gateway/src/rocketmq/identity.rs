@@ -6,19 +6,30 @@ use std::sync::Arc;
 use broker::id::SessionId;
 use remoting::{CommandRef, RequestCode};
 
-use super::{acl, topic};
-use crate::access::{Access, Action, Credentials, Denied, PermissionCache, Resource, User};
+use crate::access::{Access, Credentials, Denied, User, UserKind};
 use crate::frontend::{Context, Peer};
+use crate::guard::Rights;
+
+/// Users that may sign requests on one connection.
+const SIGNERS_MAX: usize = 1024;
+
+/// The user and the code of a request. Others may be signed before it continues.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct RequestIdentity {
+    /// Its place among the signers of the connection, counted from 1. 0 without a signature.
+    signer: u16,
+    code: i16,
+}
 
 pub struct ClientIdentity {
     peer: Peer,
     /// The user without credentials; `None` if credentials are required.
     anonymous: Option<User>,
-    /// The user who signed the current request.
-    signer: Option<User>,
-    /// The code of the current request.
-    code: i32,
-    permissions: PermissionCache,
+    /// The users who have signed requests.
+    signers: Vec<User>,
+    /// Of the current request.
+    current: RequestIdentity,
+    rights: Rights,
     /// At least one request was authenticated.
     is_authenticated: bool,
     /// The client's name was logged.
@@ -28,15 +39,15 @@ pub struct ClientIdentity {
 }
 
 impl ClientIdentity {
-    pub fn new(peer: Peer, access: &dyn Access) -> ClientIdentity {
+    pub fn new(session: SessionId, peer: Peer, access: &dyn Access) -> ClientIdentity {
         let anonymous = access.anonymous(&peer);
         ClientIdentity {
             peer,
             is_authenticated: anonymous.is_some(),
+            rights: Rights::rocketmq(anonymous.clone(), session, peer.remote.ip()),
             anonymous,
-            signer: None,
-            code: 0,
-            permissions: PermissionCache::default(),
+            signers: Vec::new(),
+            current: RequestIdentity::default(),
             is_named: false,
             is_grpc: false,
         }
@@ -46,14 +57,31 @@ impl ClientIdentity {
         &self.peer
     }
 
-    /// The user of the current request.
-    pub fn user(&self) -> Option<&User> {
-        self.signer.as_ref().or(self.anonymous.as_ref())
+    /// Those of the current request.
+    #[inline]
+    pub fn rights(&self) -> &Rights {
+        &self.rights
     }
 
-    /// Goes back to the user of an earlier request: others may have signed requests since.
-    pub fn continue_as(&mut self, user: Option<User>) {
-        self.signer = user;
+    /// The user of the current request.
+    pub fn user(&self) -> Option<&User> {
+        self.rights.user()
+    }
+
+    pub fn current(&self) -> RequestIdentity {
+        self.current
+    }
+
+    /// Makes a request the current one.
+    #[inline]
+    pub fn continue_as(&mut self, request: RequestIdentity) {
+        if request.signer != self.current.signer {
+            let signer = usize::from(request.signer).checked_sub(1);
+            let user = signer.map_or(self.anonymous.as_ref(), |at| self.signers.get(at));
+            self.rights.set_user(user.cloned());
+        }
+        self.rights.set_request(request.code.into());
+        self.current = request;
     }
 
     /// The name of the current user; empty if there is none.
@@ -71,16 +99,16 @@ impl ClientIdentity {
         self.is_authenticated = true;
     }
 
-    /// Authenticates a request.
+    /// Authenticates a request, and makes it the current one.
     pub fn authenticate(
         &mut self,
         command: &CommandRef<'_>,
         access: &dyn Access,
     ) -> Result<(), Denied> {
         let credentials = command.access_key();
-        self.signer = match &credentials {
-            None if self.anonymous.is_some() => None,
-            None => Some(access.authenticate(&self.peer, Credentials::Missing)?),
+        let signer = match &credentials {
+            None if self.anonymous.is_some() => 0,
+            None => self.number_of(access.authenticate(&self.peer, Credentials::Missing)?)?,
             Some(name) => {
                 let is_signed_with = |secret: &str| match self.is_grpc {
                     true => command.has_date_signed_with(secret),
@@ -90,67 +118,42 @@ impl ClientIdentity {
                     name,
                     is_signed_with: &is_signed_with,
                 };
-                Some(access.authenticate(&self.peer, credentials)?)
+                self.number_of(access.authenticate(&self.peer, credentials)?)?
             }
         };
-        self.code = command.code;
+        // No request that needs a right has a larger code.
+        let code = i16::try_from(command.code).unwrap_or(0);
+        self.continue_as(RequestIdentity { signer, code });
         self.is_authenticated = true;
         Ok(())
+    }
+
+    fn number_of(&mut self, user: User) -> Result<u16, Denied> {
+        if self.current.signer > 0 && self.user() == Some(&user) {
+            return Ok(self.current.signer);
+        }
+        let known = self.signers.iter().position(|known| *known == user);
+        let at = known.unwrap_or(self.signers.len());
+        match known {
+            Some(_) => {}
+            None if at < SIGNERS_MAX => self.signers.push(user),
+            None => return Err(Denied),
+        }
+        Ok(at as u16 + 1)
     }
 
     /// Whether the current request is signed by a user who may not enter the namespace. The connection
     /// may have entered before that was changed, or as another user.
     pub fn has_refused_signer(&self, cx: &Context<'_>) -> bool {
-        let signer = self.signer.as_ref();
-        signer.is_some_and(|user| !self.permissions.admits(user, cx))
-    }
-
-    /// Whether the user of the current request has a permission.
-    pub fn may(&self, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
-        self.may_in(self.code, action, resource, cx)
-    }
-
-    /// Whether that user may see a message of a topic. The request for it may be an earlier one.
-    pub fn may_view(&self, topic: &str, cx: &Context<'_>) -> bool {
-        let code = RequestCode::ViewMessageById.to_wire();
-        self.may_in(code, Action::Read, Resource::Address(topic), cx)
-    }
-
-    fn may_in(&self, code: i32, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
-        let Some(user) = self.user() else {
-            return false;
-        };
-        let deciding = |rules| {
-            let operations = acl::operations_of(RequestCode::from_wire(code), action);
-            let source = Some(self.peer.remote.ip());
-            acl::decide(rules, &user.name, operations, resource, source, cx.names)
-        };
-        // As in Apache 4, every client may send traces, unless an entry names their topic.
-        if (action, resource) == (Action::Write, Resource::Address(topic::TRACE)) {
-            let rule = deciding(cx.names.access(&user.name).rules());
-            return rule.is_none_or(|rule| rule.allows || rule.is_prefix);
-        }
-        let ruled = || deciding(cx.names.access(&user.name).rules()).map(|rule| rule.allows);
-        let (action, resource) = acl::by_patterns(action, resource);
-        self.permissions
-            .permits_unless(ruled, user, action, resource, cx)
-    }
-
-    /// Whether the user of the current request may operate the cluster. So may a client without credentials, unless
-    /// a user was created to limit such clients.
-    pub fn is_administrator(&self, cx: &Context<'_>) -> bool {
-        self.user()
-            .is_some_and(|user| match cx.topology.user(&user.name) {
-                Some(known) => acl::is_administrator(known),
-                None => self.anonymous.as_ref() == Some(user),
-            })
+        self.current.signer > 0 && !self.rights.is_admitted(cx)
     }
 
     /// Whether the current request comes from another machine, and from no known user.
     pub fn is_remote_stranger(&self, cx: &Context<'_>) -> bool {
-        let is_known = |user: &User| cx.topology.user(&user.name).is_some();
-        !self.peer.remote.ip().to_canonical().is_loopback()
-            && !self.signer.as_ref().is_some_and(is_known)
+        let signer = self.user().filter(|_| self.current.signer > 0);
+        let is_known =
+            |user: &User| user.kind == UserKind::Stored && cx.topology.user(&user.name).is_some();
+        !self.peer.is_loopback() && !signer.is_some_and(is_known)
     }
 
     /// Logs the client's name once.

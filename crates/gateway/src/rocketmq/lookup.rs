@@ -17,13 +17,12 @@ use super::error::RocketmqError;
 use super::pending::RequestContinuation;
 use super::responder::Responder;
 use super::topic;
-use crate::access::User;
 use crate::convert::to_rocketmq::RocketmqLocation;
+use crate::guard::Exception;
 
 /// A lookup in progress.
 #[derive(Clone, Debug)]
 pub struct MessageLookup {
-    user: Option<User>,
     message: MessageRef,
     /// The message's queue positions, once known. A delayed message has none yet.
     positions: Option<Vec<FoundMessage>>,
@@ -42,15 +41,16 @@ impl RocketmqConnection {
             .and_then(MessageRef::from_u64);
         let message = message.ok_or_else(|| no_message(header.offset))?;
         let view = MessageLookup {
-            user: self.identity.user().cloned(),
             message,
             positions: None,
         };
         let continuation = RequestContinuation::View(Box::new(view));
-        scope.search_log(request.responder, continuation, |token| Command::Locate {
-            token,
-            message,
-        })?;
+        scope.search_log(
+            Exception::CheckedAnswer,
+            request.responder,
+            continuation,
+            |token| Command::Locate { token, message },
+        )?;
         Ok(())
     }
 
@@ -61,19 +61,16 @@ impl RocketmqConnection {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        self.identity.continue_as(view.user.clone());
         let message = view.message;
         let next = match (result, view.positions) {
             (Ok(CommandAnswer::Found(places)), None) => {
                 let view = Box::new(MessageLookup {
-                    user: view.user,
                     message,
                     positions: Some(places),
                 });
                 let continuation = RequestContinuation::View(view);
-                scope.ask_broker(responder, continuation, |token| Command::Find {
-                    token,
-                    message,
+                scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
+                    Command::Find { token, message }
                 })
             }
             (Ok(CommandAnswer::Message(_)), Some(places)) => {
@@ -84,39 +81,6 @@ impl RocketmqConnection {
         if let Err(refused) = next {
             responder.refuse(&refused, scope.cx);
         }
-    }
-
-    /// Checks that the user may read a message that it has named by its number. All messages of the
-    /// server have numbers in one sequence, so a client can guess those of other virtual hosts and
-    /// protocols.
-    ///
-    /// `places` are its positions, if they are known. Its record counts if it can be read now.
-    pub fn authorize_message(
-        &self,
-        message: MessageRef,
-        places: &[FoundMessage],
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let own = scope.cx.names.namespace();
-        let may_read = |name: &str| self.identity.may_view(name, scope.cx);
-        let record = scope.cx.records.record(message);
-        let record = record.and_then(|bytes| Record::decode(bytes).ok());
-        let was_sent_here = record.is_some_and(|Record { envelope, .. }| {
-            // Nobody can bind to the exchange without a name.
-            envelope.namespace == own && !envelope.address.is_empty() && may_read(envelope.address)
-        });
-        // Bindings may have routed it to other topics than that of its sender.
-        let topology = scope.cx.topology;
-        let mut topics = places
-            .iter()
-            .filter_map(|found| topology.address_by_id(found.partition.address));
-        if was_sent_here
-            || topics.any(|topic| topic.spec.namespace == own && may_read(&topic.spec.name))
-        {
-            return Ok(());
-        }
-        let remark = "no permission on the topic of the message";
-        Err(RocketmqError::new(ResponseCode::NoPermission, remark))
     }
 
     fn show(
@@ -131,7 +95,7 @@ impl RocketmqConnection {
         let Some((bytes, record)) = record else {
             return Err(no_message(message.as_u64() as i64));
         };
-        self.authorize_message(message, places, scope)?;
+        self.rights().check_message(message, places, scope.cx)?;
         let topic = record.envelope.address;
         let is_sent_to = |found: &&FoundMessage| {
             let address = scope.cx.topology.address_by_id(found.partition.address);

@@ -40,7 +40,7 @@
 //!
 //! Caveats: static, lite and compaction topics are refused; see `docs/protocols/rocketmq.md`.
 
-mod acl;
+pub(crate) mod acl;
 mod admin;
 mod answers;
 mod assignment;
@@ -117,7 +117,6 @@ mod unique;
 mod user_turns;
 pub mod view;
 
-use broker::command_batch::Command;
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, SessionId, Token};
 use broker::map::IdMap;
@@ -130,12 +129,14 @@ pub use group::{declare as declare_group, is_internal_group, retries as group_re
 pub use message::body_range;
 pub use resend::ResentMessage;
 pub use settings::{RocketmqSettings, TransactionSettings, configured_topics, predeclared};
+pub(crate) use topic::TRACE as TRACE_TOPIC;
 pub use topic::{
     DEAD_PREFIX, RETRY_PREFIX, dead_letter_group, declare as declare_topic,
     is_legal as is_legal_name, retry_topic,
 };
 
 use crate::frontend::{Alarms, Context, DiskUsage, Frontend, Peer, Protocol};
+use crate::guard::SessionCommand;
 use crate::serving::ServingNodes;
 use connection::{RocketmqConnection, RocketmqScope};
 use coordinator::RocketmqCoordinator;
@@ -201,7 +202,7 @@ impl RocketmqFrontend {
         match request.continuation {
             RocketmqContinuation::Request(continuation) => {
                 self.with(responder.session, cx, |connection, scope| {
-                    connection.select_broker_group(responder);
+                    connection.continue_request(responder);
                     connection.done(responder, continuation, result, scope);
                 });
             }
@@ -224,7 +225,7 @@ impl RocketmqFrontend {
                 ChangeWaiter::Retry(deferred) => {
                     let refused = refused.clone();
                     self.with(deferred.responder.session, cx, |connection, scope| {
-                        connection.select_broker_group(deferred.responder);
+                        connection.continue_request(deferred.responder);
                         connection.resume(deferred, &change.key, refused, scope);
                     });
                 }
@@ -324,7 +325,7 @@ impl Frontend for RocketmqFrontend {
                 match request.continuation {
                     RocketmqContinuation::Request(continuation) => {
                         self.with(responder.session, cx, |connection, scope| {
-                            connection.select_broker_group(responder);
+                            connection.continue_request(responder);
                             connection.read(responder, continuation, &result, scope);
                         });
                     }
@@ -379,7 +380,8 @@ impl Frontend for RocketmqFrontend {
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
         if self.connections.remove(&session).is_some() {
             self.shared.close(session, cx);
-            cx.commands.push(session, Command::End { token: None });
+            cx.commands
+                .push(session, SessionCommand::End { token: None });
         }
     }
 

@@ -20,6 +20,7 @@ use super::pending::RequestContinuation;
 use super::responder::Responder;
 use super::topic::{self, TopicLookup};
 use crate::access::{Action, Resource};
+use crate::guard::{Exception, Forbidden};
 
 /// In a queue with fewer messages, a new group starts at the first message. Apache does the same
 /// while the whole queue is in memory. That includes an empty queue: a client that gets no offset asks
@@ -52,9 +53,12 @@ impl RocketmqConnection {
         partition: PartitionId,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RocketmqError> {
-        scope.ask_broker(responder, RequestContinuation::Offset(asked), |token| {
-            Command::Bounds { token, partition }
-        })?;
+        scope.ask_broker(
+            self.rights(),
+            responder,
+            RequestContinuation::Offset(asked),
+            |token| Command::Bounds { token, partition },
+        )?;
         Ok(())
     }
 
@@ -88,13 +92,16 @@ impl RocketmqConnection {
                     partition,
                     zero_if_none,
                 };
-                scope.ask_broker(responder, RequestContinuation::Offset(asked), |token| {
-                    Command::Cursor {
+                scope.ask_broker(
+                    self.rights(),
+                    responder,
+                    RequestContinuation::Offset(asked),
+                    |token| Command::Cursor {
                         token,
                         group,
                         partition,
-                    }
-                })?;
+                    },
+                )?;
             }
             None if zero_if_none => {
                 self.ask_bounds(responder, OffsetQuery::Start, partition, scope)?;
@@ -112,15 +119,17 @@ impl RocketmqConnection {
         partition: PartitionId,
         offset: Position,
         scope: &mut RocketmqScope<'_, '_>,
-    ) {
+    ) -> Result<(), Forbidden> {
+        let command = Command::SetCursor {
+            group,
+            partition,
+            offset,
+        };
+        let command = self.rights().permit(command, scope.cx)?;
         if scope.shared.resets.accept(group, partition, offset) {
-            let command = Command::SetCursor {
-                group,
-                partition,
-                offset,
-            };
             scope.cx.commands.push(session, command);
         }
+        Ok(())
     }
 
     /// Request 15: store the offset of a group.
@@ -152,10 +161,11 @@ impl RocketmqConnection {
             return Err(RocketmqError::invalid(responder.version, remark).into());
         };
         let partition = PartitionId::new(address, self.broker_group, number);
-        self.set_cursor(responder.session, group, partition, Position(offset), scope);
+        self.set_cursor(responder.session, group, partition, Position(offset), scope)?;
         // Answer after the offset is stored: the client may query it next.
         if !responder.oneway {
             scope.ask_broker(
+                self.rights(),
                 responder,
                 RequestContinuation::Offset(OffsetQuery::Stored),
                 |token| Command::Barrier { token },
@@ -188,6 +198,7 @@ impl RocketmqConnection {
             Some(_) | None => OffsetBoundary::Lower,
         };
         scope.ask_broker(
+            self.rights(),
             responder,
             RequestContinuation::Offset(OffsetQuery::ByTime),
             |token| Command::OffsetAt {
@@ -284,10 +295,10 @@ impl RocketmqConnection {
                     return;
                 };
                 let continuation = RequestContinuation::Offset(OffsetQuery::EarliestRecord);
-                let asked = scope.ask_broker(responder, continuation, |token| Command::Find {
-                    token,
-                    message,
-                });
+                let asked =
+                    scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
+                        Command::Find { token, message }
+                    });
                 if let Err(refused) = asked {
                     responder.refuse(&refused, scope.cx);
                 }

@@ -360,6 +360,7 @@ mod tests {
             version: Version::V5_3_3,
             language: Language::Java,
             claimed_version: Version::V5_3_3,
+            identity: Default::default(),
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use broker::command_batch::PartitionRead;
+use broker::command_batch::{Command, PartitionRead};
 use broker::event::{ReadOutcome, ReadResult};
 use broker::id::{ConsumerGroupId, Millis, PartitionId, Position, Token};
 use remoting::ResponseCode;
@@ -147,7 +147,7 @@ impl RocketmqConnection {
                 partition,
                 Position(offset),
                 scope,
-            );
+            )?;
         }
         let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
         let resets = &mut scope.shared.resets;
@@ -207,11 +207,12 @@ impl RocketmqConnection {
             filter,
             wait_until: if pull.is_held { pull.hold_until } else { None },
         };
-        let group = pull.group;
+        let reader = (pull.group, pull.partition);
         let continuation = RequestContinuation::Pull(Box::new(pull));
-        let token = scope.shared.pending.add(responder, continuation)?;
+        let read = |token| Command::Read { token, read };
+        let (token, read) = scope.permit(self.rights().into(), responder, continuation, read)?;
         let pace = &mut scope.shared.catch_up;
-        pace.read(group, responder.session, token, read, scope.cx);
+        pace.read(reader, responder.session, token, read, scope.cx);
         Ok(token)
     }
 

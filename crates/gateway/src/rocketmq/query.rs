@@ -27,6 +27,7 @@ use super::user_turns::UserTurns;
 use crate::access::{Action, Resource};
 use crate::convert::to_rocketmq::{RocketmqLocation, message_of_key};
 use crate::frontend::Context;
+use crate::guard::Exception;
 use crate::keys::{self, SearchKeyKind};
 
 /// Maximum number of messages in one response.
@@ -114,6 +115,7 @@ impl RocketmqConnection {
             named: named.and_then(|key: UniqueKey| message_of_key(&key)),
         };
         scope.search_log(
+            self.rights(),
             responder,
             RequestContinuation::Query(Box::new(query)),
             |token| Command::Search { token, search },
@@ -140,10 +142,10 @@ impl RocketmqConnection {
             && let Some(message) = query.named.take()
         {
             let continuation = RequestContinuation::Query(Box::new(query));
-            let asked = scope.search_log(responder, continuation, |token| Command::Locate {
-                token,
-                message,
-            });
+            let asked =
+                scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
+                    Command::Locate { token, message }
+                });
             if let Err(refused) = asked {
                 responder.refuse(&refused, scope.cx);
             }
@@ -178,7 +180,8 @@ impl RocketmqCoordinator {
             if let Some(FoundMessage { message, .. }) = reading.unread.last().copied() {
                 match self.pending.add(responder, SharedContinuation::QueryRead) {
                     Ok(token) => {
-                        let find = Command::Find { token, message };
+                        let find =
+                            Exception::CheckedAnswer.permit(Command::Find { token, message });
                         return cx.commands.push(responder.session, find);
                     }
                     Err(refused) => responder.refuse(&refused, cx),

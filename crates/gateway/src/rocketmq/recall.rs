@@ -5,11 +5,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE;
-use broker::command_batch::Command;
 use broker::event::CommandAnswer;
 use broker::id::Millis;
 use broker::refusal::Refusal;
-use broker::shard_state::RecallMark;
 use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::send::{RecallMessage, RecallMessageResponse};
@@ -97,11 +95,12 @@ impl RocketmqConnection {
             return Err(not_pending().into());
         }
         let due = tick_before(handle.time);
-        let mark = RecallMark::of(due, names.namespace(), name, handle.unique);
         let continuation = RequestContinuation::Recall(handle.unique.into());
         let token = scope.shared.pending.add(request.responder, continuation)?;
-        let user = scope.shared.connections.user(self.session);
-        let command = Command::Recall { token, mark, user };
+        let command = self
+            .rights()
+            .permit_recall(token, (name, handle.unique, due), scope.cx);
+        let command = command.inspect_err(|_| drop(scope.shared.pending.take(token)))?;
         scope.cx.commands.push(self.session, command);
         Ok(())
     }

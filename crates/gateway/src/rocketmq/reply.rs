@@ -95,10 +95,11 @@ impl RocketmqConnection {
     ) -> Result<(), RequestError> {
         let responder = request.responder;
         let header = SendMessage::parse_as(request.code, &request.command.ext)?;
-        self.check_topic(request, &header.topic, scope)?;
+        let permit = self.check_topic(request, &header.topic, scope)?;
         let target = scope
             .shared
             .target_of(request, &header, self.broker_group, scope.cx)?;
+        let permit = self.permit_for(&target, permit, scope)?;
         let partition = scope.shared.partition_of(&target)?;
         let properties = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, properties, &scope.shared.settings)?;
@@ -126,6 +127,7 @@ impl RocketmqConnection {
         let system = SystemProperties::of(properties);
         let draft = MessageDraft {
             responder,
+            permit,
             address: target.address,
             partition,
             topic: &target.address.spec.name,

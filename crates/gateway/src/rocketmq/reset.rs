@@ -272,10 +272,9 @@ impl RocketmqConnection {
         let queues: Vec<PartitionId> = reset.rows.iter().map(|row| row.queue).collect();
         let (group, goal) = (reset.group, reset.target);
         let continuation = RequestContinuation::Reset(Box::new(reset));
-        let token = scope.shared.pending.add(responder, continuation)?;
-        for (at, partition) in queues.into_iter().enumerate() {
+        let questions = move |token, (at, partition)| {
             let part = token_map::with_part(token, at * 2);
-            let command = match goal {
+            let target = match goal {
                 ResetTarget::Time(time) => Command::OffsetAt {
                     token: part,
                     partition,
@@ -287,16 +286,23 @@ impl RocketmqConnection {
                     partition,
                 },
             };
-            scope.cx.commands.push(responder.session, command);
             let token = token_map::with_part(token, at * 2 + 1);
-            let command = Command::Cursor {
-                token,
-                group,
-                partition,
-            };
-            scope.cx.commands.push(responder.session, command);
-        }
-        Ok(())
+            [
+                target,
+                Command::Cursor {
+                    token,
+                    group,
+                    partition,
+                },
+            ]
+        };
+        let commands = |token| {
+            queues
+                .into_iter()
+                .enumerate()
+                .flat_map(move |it| questions(token, it))
+        };
+        scope.ask_broker_all(self.rights(), responder, continuation, commands)
     }
 
     /// Moves the offsets once all bounds are known.
@@ -322,16 +328,24 @@ impl RocketmqConnection {
             group: reset.group_name,
             topic: reset.topic,
         };
-        let user = scope.shared.connections.user(self.session);
-        scope
-            .shared
-            .expect_offsets(reset.group, &moved, &user, scope.cx.now)?;
-        for (partition, offset) in &moved.offsets {
+        let set_cursor = |(partition, offset): (&PartitionId, &Position)| {
             let command = Command::SetCursor {
                 group: reset.group,
                 partition: *partition,
                 offset: *offset,
             };
+            self.rights().permit(command, scope.cx)
+        };
+        let cursors = moved
+            .offsets
+            .iter()
+            .map(set_cursor)
+            .collect::<Result<Vec<_>, _>>()?;
+        let user = scope.shared.connections.user(self.session);
+        scope
+            .shared
+            .expect_offsets(reset.group, &moved, &user, scope.cx.now)?;
+        for command in cursors {
             scope.cx.commands.push(responder.session, command);
         }
         let stored = StoredReset {
@@ -340,6 +354,7 @@ impl RocketmqConnection {
             is_force: reset.is_force,
         };
         scope.ask_broker(
+            self.rights(),
             responder,
             RequestContinuation::Moved(Box::new(stored)),
             |token| Command::Barrier { token },

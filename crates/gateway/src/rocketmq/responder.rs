@@ -7,6 +7,7 @@ use remoting::{
 };
 
 use super::error::RocketmqError;
+use super::identity::RequestIdentity;
 use crate::frontend::Context;
 
 /// What is needed to answer a request later.
@@ -22,6 +23,8 @@ pub struct Responder {
     pub language: Language,
     /// The release that this broker reports.
     pub claimed_version: Version,
+    /// Set when the request is authenticated.
+    pub identity: RequestIdentity,
 }
 
 impl Responder {
@@ -34,6 +37,7 @@ impl Responder {
             version: command.version,
             language: command.language,
             claimed_version: own_version,
+            identity: RequestIdentity::default(),
         }
     }
 

@@ -27,14 +27,14 @@ use super::retry_limit::{FIRST_LEVEL, retries_max};
 use super::storing::StoreTarget;
 use super::topic::{self, TopicLookup};
 use super::{delivery, group};
-use crate::access::{Action, Resource, User};
+use crate::access::{Action, Resource};
 use crate::convert::to_rocketmq::RocketmqLocation;
+use crate::guard::Exception;
 use crate::partition::Order;
 
 /// A message to be retried.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SendBack {
-    user: Option<User>,
     message: MessageRef,
     /// It is in a topic that the user may read.
     is_readable: bool,
@@ -48,7 +48,6 @@ impl SendBack {
     /// For a message that the user may read.
     pub fn dead_letter(message: MessageRef, group: Box<str>) -> SendBack {
         SendBack {
-            user: None,
             message,
             is_readable: true,
             group,
@@ -91,7 +90,6 @@ impl RocketmqConnection {
             .and_then(MessageRef::from_u64);
         let message = message.ok_or_else(|| unreadable(header.offset))?;
         let send_back = SendBack {
-            user: self.identity.user().cloned(),
             message,
             is_readable: false,
             group: header.group.as_ref().into(),
@@ -110,6 +108,7 @@ impl RocketmqConnection {
     ) -> Result<(), RocketmqError> {
         let message = send_back.message;
         scope.ask_broker(
+            Exception::CheckedAnswer,
             responder,
             RequestContinuation::SendBack(Box::new(send_back)),
             |token| Command::Find { token, message },
@@ -143,24 +142,24 @@ impl RocketmqConnection {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
-        self.identity.continue_as(send_back.user.clone());
         let message = send_back.message;
         let stop = match result {
             Ok(CommandAnswer::Message(_))
                 if !send_back.is_readable
-                    && self.authorize_message(message, &[], scope).is_err() =>
+                    && self.rights().check_message(message, &[], scope.cx).is_err() =>
             {
                 let continuation = RequestContinuation::SendBack(Box::new(send_back.clone()));
-                let asked = scope.search_log(responder, continuation, |token| Command::Locate {
-                    token,
-                    message,
-                });
+                let asked =
+                    scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
+                        Command::Locate { token, message }
+                    });
                 asked.map_err(RequestError::from)
             }
             Ok(CommandAnswer::Found(places)) => {
-                let authorized = self.authorize_message(message, &places, scope);
+                let authorized = self.rights().check_message(message, &places, scope.cx);
                 send_back.is_readable = authorized.is_ok();
                 let asked = authorized
+                    .map_err(RocketmqError::from)
                     .and_then(|()| self.find_original(responder, send_back.clone(), scope));
                 asked.map_err(RequestError::from)
             }
@@ -261,6 +260,7 @@ impl RocketmqConnection {
         let system = SystemProperties::of(&properties);
         let store_target = StoreTarget {
             session: responder.session,
+            permit: self.rights().permit_return(target, scope.cx)?,
             address,
             partition,
             key: system.key(),

@@ -44,7 +44,12 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let question = |token| Command::OldestTime { token };
-        Ok(scope.ask_broker(request.responder, ToolRequest::Runtime.into(), question)?)
+        Ok(scope.ask_broker(
+            self.rights(),
+            request.responder,
+            ToolRequest::Runtime.into(),
+            question,
+        )?)
     }
 
     /// Answers request 28. `oldest` is when the oldest message was stored.

@@ -21,12 +21,12 @@ use super::message::{DeliveryTime, SystemProperties, body_range, with_property};
 use super::pending::RequestContinuation;
 use super::recall::RecallHandle;
 use super::responder::Responder;
-use super::send_target::is_batch;
+use super::send_target::{SendTarget, is_batch};
 use super::settings::RocketmqSettings;
 use super::storing::{MessageDraft, REGION, broker_properties};
 use super::topic::{self, TopicLookup};
 use super::unique::InlineKey;
-use crate::access::{Action, Resource};
+use crate::guard::{Exception, Forbidden, SendPermit};
 use crate::language::StoredLanguage;
 use crate::partition::tag_hash;
 
@@ -59,7 +59,7 @@ impl RocketmqConnection {
     ) -> Result<(), RequestError> {
         let responder = request.responder;
         let mut header = SendMessage::parse_as(request.code, &request.command.ext)?;
-        self.check_topic(request, &header.topic, scope)?;
+        let permit = self.check_topic(request, &header.topic, scope)?;
         if self.identity.is_grpc {
             header.queue_id = self.choose_queue(request, &header.topic, scope)?;
         }
@@ -72,9 +72,10 @@ impl RocketmqConnection {
         let target = scope
             .shared
             .target_of(request, &header, self.broker_group, scope.cx)?;
+        let permit = self.permit_for(&target, permit, scope)?;
         let partition = scope.shared.partition_of(&target)?;
         if is_batch(request, &header) {
-            return self.send_batch(request, &header, target.address, partition, scope);
+            return self.send_batch(request, &header, (target.address, permit), partition, scope);
         }
         let given = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, given, &scope.shared.settings)?;
@@ -86,6 +87,7 @@ impl RocketmqConnection {
         let reconsume_times = header.reconsume_times.unwrap_or(0);
         let draft = MessageDraft {
             responder,
+            permit,
             address: target.address,
             partition,
             topic: &target.address.spec.name,
@@ -113,7 +115,7 @@ impl RocketmqConnection {
         request: &Request<'_>,
         name: &str,
         scope: &RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
+    ) -> Result<SendPermit, RocketmqError> {
         if let Some(fault) = topic::name_error(name) {
             return Err(RocketmqError::invalid(request.responder.version, fault));
         }
@@ -121,7 +123,23 @@ impl RocketmqConnection {
             let remark = format!("Sending message to topic[{name}] is forbidden.");
             return Err(RocketmqError::new(ResponseCode::NoPermission, remark));
         }
-        self.authorize(Action::Write, Resource::Address(name), scope)
+        Ok(self.rights().permit_topic_send(name, scope.cx)?)
+    }
+
+    /// `named` is the permit for the topic that the request names. A retry may go to the dead letters instead.
+    #[inline]
+    pub fn permit_for(
+        &self,
+        target: &SendTarget<'_>,
+        named: SendPermit,
+        scope: &RocketmqScope<'_, '_>,
+    ) -> Result<SendPermit, Forbidden> {
+        match target.is_dead_letter {
+            true => self
+                .rights()
+                .permit_return(&target.address.spec.name, scope.cx),
+            false => Ok(named),
+        }
     }
 
     fn send_plain(
@@ -242,10 +260,11 @@ impl RocketmqConnection {
                 if_deleted: IfDeleted::Notify,
             };
             self.count_half_message(half_topic.id, &native, scope);
-            scope
-                .cx
-                .commands
-                .publish(draft.responder.session, publish, &[&native]);
+            let (commands, permit) = (
+                &mut scope.cx.commands,
+                Exception::HalfMessages.permit_send(),
+            );
+            commands.publish(draft.responder.session, permit, publish, &[&native]);
             Ok(())
         });
         scope.shared.buffers.record = native;

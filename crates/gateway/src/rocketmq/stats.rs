@@ -188,11 +188,10 @@ impl RocketmqConnection {
         let rows = stats.rows.iter();
         let partitions: Vec<PartitionId> = rows.map(|row| row.partition).collect();
         let continuation = RequestContinuation::Stats(Box::new(stats));
-        let token = scope.shared.pending.add(responder, continuation)?;
-        for (at, question) in questions {
+        let command = |token, (at, question): (usize, StatsQuery)| {
             let partition = partitions[at];
             let token = token_map::with_part(token, at * 2);
-            let command = match question {
+            match question {
                 StatsQuery::Bounds => Command::Bounds { token, partition },
                 StatsQuery::Cursor(group) => Command::from(LeaseCommand::Progress {
                     token: token_map::with_part(token, at * 2 + 1),
@@ -211,10 +210,10 @@ impl RocketmqConnection {
                         wait_until: None,
                     },
                 },
-            };
-            scope.cx.commands.push(responder.session, command);
-        }
-        Ok(())
+            }
+        };
+        let commands = |token| questions.into_iter().map(move |it| command(token, it));
+        scope.ask_broker_all(self.rights(), responder, continuation, commands)
     }
 
     /// Request 202: the bounds of a topic's queues.
@@ -290,7 +289,11 @@ impl RocketmqConnection {
                 .collect(),
             StatsKind::Group | StatsKind::Topic | StatsKind::Groups => named,
         };
-        topics.retain(|topic| wants(topic));
+        let may_read = |topic: &str| {
+            self.rights()
+                .permits(Action::Read, Resource::Address(topic), scope.cx)
+        };
+        topics.retain(|topic| wants(topic) && may_read(topic));
         let group = scope.cx.names.group(name).map(|group| group.id);
         let mut rows = Vec::new();
         let mut rate = 0.0;
@@ -336,12 +339,17 @@ impl RocketmqConnection {
     ) -> Result<(), RequestError> {
         let header = Topic::parse(&request.command.ext)?;
         let responder = request.responder;
+        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
         let mut rows = Vec::new();
         let mut questions = Vec::new();
         if let TopicLookup::Topic(address, partitions) =
             topic::find_in(scope.cx.names, &header.topic, self.broker_group)
         {
-            for group in scope.cx.names.groups() {
+            let may_read = |name: &str| {
+                self.rights()
+                    .permits(Action::Read, Resource::Group(name), scope.cx)
+            };
+            for group in scope.cx.names.groups().filter(|it| may_read(&it.spec.name)) {
                 if (rows.len() + partitions.read as usize) * 2 > PARTS_MAX {
                     return Err(RocketmqError::busy("queues in one request").into());
                 }

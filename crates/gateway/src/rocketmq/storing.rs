@@ -18,6 +18,7 @@ use super::responder::Responder;
 use super::settings::RocketmqSettings;
 use super::view::RocketmqView;
 use crate::frontend::Context;
+use crate::guard::SendPermit;
 use crate::language::StoredLanguage;
 use crate::partition::{Order, tag_hash};
 
@@ -27,6 +28,7 @@ pub const REGION: &str = "DefaultRegion";
 /// The sender's data for one message.
 pub struct MessageDraft<'a> {
     pub responder: Responder,
+    pub permit: SendPermit,
     pub address: &'a Address,
     pub partition: PartitionId,
     /// The topic name in the record.
@@ -44,6 +46,7 @@ impl<'a> MessageDraft<'a> {
     pub fn store_target(&self, due: DeliveryTime) -> StoreTarget<'a> {
         StoreTarget {
             session: self.responder.session,
+            permit: self.permit,
             address: self.address,
             partition: self.partition,
             key: self.system_properties.key(),
@@ -60,6 +63,7 @@ impl<'a> MessageDraft<'a> {
 /// The destination of an encoded record.
 pub struct StoreTarget<'a> {
     pub session: SessionId,
+    pub permit: SendPermit,
     pub address: &'a Address,
     pub partition: PartitionId,
     pub key: &'a str,
@@ -195,8 +199,13 @@ impl RocketmqCoordinator {
             cx.now,
             || self.connections.user(target.session),
         );
-        cx.commands
-            .publish_and_hold(target.session, publish, others.holds(), &[native]);
+        cx.commands.publish_and_hold(
+            target.session,
+            target.permit,
+            publish,
+            others.holds(),
+            &[native],
+        );
         self.routing.destinations = destinations;
     }
 }

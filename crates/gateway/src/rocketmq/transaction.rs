@@ -25,6 +25,7 @@ use super::error::RocketmqError;
 use super::group;
 use super::half_messages::{DecisionEntry, HalfMessage, PartitionEnds};
 use super::half_record::HalfRecord;
+use super::identity::RequestIdentity;
 use super::message::{DeliveryTime, SystemProperties};
 use super::pending::SharedContinuation;
 use super::responder::Responder;
@@ -32,6 +33,7 @@ use super::storing::StoreTarget;
 use super::topic::{self, TopicLookup};
 use crate::access::{Action, Resource};
 use crate::frontend::Context;
+use crate::guard::{Exception, SessionCommand};
 use crate::language::StoredLanguage;
 use crate::partition::Order;
 
@@ -134,7 +136,10 @@ impl RocketmqConnection {
         if is_kept {
             // Uses the internal session: the decision must continue if the connection is closed.
             let find = Command::Find { token, message };
-            scope.cx.commands.push(TRANSACTION_SESSION, find);
+            scope
+                .cx
+                .commands
+                .push(TRANSACTION_SESSION, Exception::HalfMessages.permit(find));
         } else {
             scope.shared.write_decision(position, Some(token), scope.cx);
         }
@@ -152,6 +157,7 @@ impl RocketmqCoordinator {
             version: self.settings.version,
             language: Language::Java,
             claimed_version: self.settings.version,
+            identity: RequestIdentity::default(),
         }
     }
 
@@ -165,7 +171,10 @@ impl RocketmqCoordinator {
         let responder = self.transaction_responder();
         let continuation = SharedContinuation::Transaction(task);
         match self.pending.add(responder, continuation) {
-            Ok(token) => cx.commands.push(TRANSACTION_SESSION, command(token)),
+            Ok(token) => cx.commands.push(
+                TRANSACTION_SESSION,
+                Exception::HalfMessages.permit(command(token)),
+            ),
             Err(_) => self.postpone(task, cx),
         }
     }
@@ -237,7 +246,9 @@ impl RocketmqCoordinator {
             producer: None,
             if_deleted: IfDeleted::Notify,
         };
-        cx.commands.publish(TRANSACTION_SESSION, publish, &[&note]);
+        let permit = Exception::HalfMessages.permit_send();
+        cx.commands
+            .publish(TRANSACTION_SESSION, permit, publish, &[&note]);
     }
 
     /// A decision without a message was stored.
@@ -364,7 +375,7 @@ impl RocketmqCoordinator {
     ) {
         let mut count = |reason| {
             cx.commands
-                .push(TRANSACTION_SESSION, Command::CountDrop(reason))
+                .push(TRANSACTION_SESSION, SessionCommand::CountDrop(reason))
         };
         match decision {
             TransactionOutcome::UnroutableCommit => {
@@ -397,9 +408,10 @@ impl RocketmqCoordinator {
             .pending
             .add(responder, SharedContinuation::Transaction(task))
         {
-            Ok(token) => cx
-                .commands
-                .push(TRANSACTION_SESSION, Command::Find { token, message }),
+            Ok(token) => cx.commands.push(
+                TRANSACTION_SESSION,
+                Exception::HalfMessages.permit(Command::Find { token, message }),
+            ),
             Err(refused) => {
                 self.postpone(task, cx);
                 responder.refuse(&refused, cx);
@@ -484,6 +496,7 @@ impl RocketmqCoordinator {
         cx.commands.begin(TRANSACTION_SESSION);
         let store_target = StoreTarget {
             session: TRANSACTION_SESSION,
+            permit: Exception::HalfMessages.permit_send(),
             address,
             partition: address.spec.remaining_partition(address.id, number),
             key: system.key(),

@@ -1,7 +1,7 @@
 //! Checks producers that do not decide about their half messages (request 39).
 
 use broker::command_batch::Command;
-use broker::id::{MessageRef, Position};
+use broker::id::{MessageRef, Position, SessionId};
 use remoting::RequestCode;
 use remoting::header::send::CheckTransactionState;
 use remoting::message::RemotingRecord as Stored;
@@ -10,12 +10,12 @@ use super::clients::RocketmqClient;
 use super::coordinator::RocketmqCoordinator;
 use super::half_messages::{DecisionEntry, DueStep, TransactionPhase};
 use super::half_record::HalfRecord;
-use super::identity::ClientIdentity;
 use super::message::SystemProperties;
 use super::topic;
 use super::transaction::{TransactionOutcome, TransactionTask};
 use crate::access::{Action, Resource};
-use crate::frontend::{Context, Peer, Protocol};
+use crate::frontend::Context;
+use crate::guard::Rights;
 
 /// Maximum number of producers checked per round.
 const CHECKS_MAX: usize = 10_000;
@@ -83,7 +83,8 @@ impl RocketmqCoordinator {
         let group = self.clients.producer_group(half.producer_group());
         let members = group.into_iter().flatten();
         // Anyone can join a producer group, and the request contains the message.
-        let senders = members.filter(|(_, client)| may_send(client, half.topic(), cx));
+        let senders =
+            members.filter(|(session, client)| may_send(**session, client, half.topic(), cx));
         let senders = Vec::from_iter(senders.take(index + 1));
         let Some(&(&session, client)) = senders.get(index % senders.len().max(1)) else {
             return;
@@ -129,13 +130,7 @@ impl RocketmqCoordinator {
     }
 }
 
-fn may_send(client: &RocketmqClient, topic: &str, cx: &Context<'_>) -> bool {
-    let peer = Peer {
-        protocol: Protocol::Rocketmq,
-        remote: client.address,
-        local: client.broker,
-    };
-    let mut identity = ClientIdentity::new(peer, cx.access);
-    identity.continue_as(client.user.clone());
-    identity.may(Action::Write, Resource::Address(topic), cx)
+fn may_send(session: SessionId, client: &RocketmqClient, topic: &str, cx: &Context<'_>) -> bool {
+    let rights = Rights::rocketmq(client.user.clone(), session, client.address.ip());
+    rights.permits(Action::Write, Resource::Address(topic), cx)
 }

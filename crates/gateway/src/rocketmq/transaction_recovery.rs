@@ -15,6 +15,7 @@ use super::message::SystemProperties;
 use super::topic;
 use super::transaction::{TRANSACTION_SESSION, TransactionTask};
 use crate::frontend::Context;
+use crate::guard::Exception;
 
 /// Limits for one read.
 const READ_MESSAGES_MAX: u32 = 1024;
@@ -41,6 +42,7 @@ impl RocketmqCoordinator {
                 let wanted = Prerequisite::group(group::TRANSACTION_GROUP);
                 if self.changes.check_room(&wanted.key, "").is_ok() {
                     self.halves.begin_recovery();
+                    let wanted = wanted.with(Exception::HalfMessages.permit_later());
                     self.changes
                         .join(wanted, "".into(), ChangeWaiter::Transactions, cx);
                 } else {
@@ -161,11 +163,11 @@ impl RocketmqCoordinator {
             for (partition, offset) in [(halves, ends.halves), (decisions, ends.decisions)] {
                 cx.commands.push(
                     TRANSACTION_SESSION,
-                    Command::SetCursor {
+                    Exception::HalfMessages.permit(Command::SetCursor {
                         group,
                         partition,
                         offset,
-                    },
+                    }),
                 );
             }
             self.halves.cursors_stored(ends);

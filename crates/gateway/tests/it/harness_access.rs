@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use broker::exhaustion::Exhaustions;
 use broker::id::{Millis, SessionId};
 use broker::topology::{NamespaceAccess, Permission, PermissionSpec, Topology, TopologyScope};
-use gateway::access::{Access, Credentials, Denied, Login, User};
+use gateway::access::{Access, Credentials, Denied, Login, User, UserKind};
 use gateway::event_loop::AccessControl;
 use gateway::frontend::{Peer, Protocol};
 
@@ -74,7 +74,10 @@ impl Access for &HarnessAccess {
     fn anonymous(&self, peer: &Peer) -> Option<User> {
         let is_admitted =
             (self.admits_all || peer.is_loopback()) && peer.protocol != Protocol::Amqp;
-        is_admitted.then(|| user(""))
+        is_admitted.then(|| User {
+            kind: UserKind::Anonymous,
+            ..user("")
+        })
     }
 
     fn has_signing_users(&self) -> bool {
@@ -105,5 +108,6 @@ fn user(name: &str) -> User {
     User {
         name: name.into(),
         tags: Vec::new(),
+        kind: UserKind::Stored,
     }
 }

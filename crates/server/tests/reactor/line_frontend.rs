@@ -31,6 +31,7 @@ use broker::id::{Durability, Millis, NamespaceId, QueueId, SessionId, Token};
 use broker::record::{Envelope, Record};
 use broker::topology::{QueueSpec, TopologyChange, TopologyFact};
 use gateway::frontend::{Alarms, CloseMode, Context, Frontend, Peer};
+use gateway::guard::{JmsObject, Rights, SessionCommand};
 use gateway::language::StoredLanguage;
 use gateway::operated::OperatedFrontend;
 
@@ -114,7 +115,7 @@ impl LineFrontend {
                 send_word(session, &identity, cx);
             }
             "SLOW" => {
-                cx.commands.push(session, Command::Barrier { token });
+                cx.commands.push(session, SessionCommand::Barrier { token });
                 state.pending_reply = Some((token, LineReply::Ok));
             }
             "WATCH" => {
@@ -144,9 +145,10 @@ impl LineFrontend {
                     .map(|queue| queue.id)
                 else {
                     let change = TopologyChange::DeclareQueue(spec(queue));
-                    cx.commands.push(
+                    ask(
                         session,
                         Command::change(token, NamespaceId::DEFAULT, change),
+                        cx,
                     );
                     state.pending_reply = Some((token, LineReply::Again));
                     return false;
@@ -164,8 +166,7 @@ impl LineFrontend {
                         state.pending_reply = Some((token, LineReply::Ok));
                     }
                     "COUNT" => {
-                        cx.commands
-                            .push(session, Command::Status { token, queue: id });
+                        ask(session, Command::Status { token, queue: id }, cx);
                         state.pending_reply = Some((token, LineReply::Count));
                     }
                     _ => {
@@ -221,6 +222,15 @@ fn spec(name: &str) -> QueueSpec {
     QueueSpec::new(name, durability)
 }
 
+fn rights(session: SessionId) -> Rights {
+    Rights::jms(gateway::access::User::anonymous(Vec::new()), session, None)
+}
+
+fn ask(session: SessionId, command: Command, cx: &mut Context<'_>) {
+    let command = rights(session).permit(command, cx).unwrap();
+    cx.commands.push(session, command);
+}
+
 fn publish(
     session: SessionId,
     token: Token,
@@ -240,7 +250,9 @@ fn publish(
         producer: None,
         if_deleted: IfDeleted::Notify,
     };
-    cx.commands.publish(session, publish, &[text.as_bytes()]);
+    let permit = rights(session).permit_jms_send(&JmsObject::Queue(name), cx);
+    cx.commands
+        .publish(session, permit.unwrap(), publish, &[text.as_bytes()]);
 }
 
 fn attach(session: SessionId, token: Token, queue: QueueId, mode: AckMode, cx: &mut Context<'_>) {
@@ -254,7 +266,7 @@ fn attach(session: SessionId, token: Token, queue: QueueId, mode: AckMode, cx: &
         start: StreamStart::Next,
         ack_timeout_ms: None,
     };
-    cx.commands.push(
+    ask(
         session,
         Command::Attach {
             token,
@@ -262,6 +274,7 @@ fn attach(session: SessionId, token: Token, queue: QueueId, mode: AckMode, cx: &
             queue,
             options,
         },
+        cx,
     );
 }
 
@@ -343,7 +356,8 @@ impl Frontend for LineFrontend {
             self.sessions.remove(&session).is_some(),
             "closed is heard once"
         );
-        cx.commands.push(session, Command::End { token: None });
+        cx.commands
+            .push(session, SessionCommand::End { token: None });
         self.probe.closed.fetch_add(1, Ordering::SeqCst);
     }
 

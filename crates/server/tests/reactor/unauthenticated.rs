@@ -4,7 +4,6 @@ use std::collections::HashSet;
 use std::io::{Read, Write};
 use std::sync::atomic::Ordering;
 
-use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
@@ -15,6 +14,7 @@ use gateway::operated::OperatedFrontend;
 
 use super::line_frontend::FrontendProbe;
 use super::{TestServer, config, wait_until, write_until_blocked};
+use gateway::guard::SessionCommand;
 
 /// More than one read.
 const LARGE_BYTES: usize = 16 << 20;
@@ -91,7 +91,8 @@ impl Frontend for LoginFrontend {
 
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
         self.authenticated.remove(&session);
-        cx.commands.push(session, Command::End { token: None });
+        cx.commands
+            .push(session, SessionCommand::End { token: None });
         self.probe.closed.fetch_add(1, Ordering::SeqCst);
     }
 

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use broker::command_batch::{
-    AckMode, Command as Ask, ConsumerOptions, Credit, Exclusivity, StreamStart,
-};
+use broker::command_batch::{AckMode, ConsumerOptions, Credit, Exclusivity, StreamStart};
 use broker::filter::Predicate;
 use broker::id::{ConsumerId as Attached, QueueId, SessionId};
 use broker::refusal::Refusal;
@@ -12,7 +10,8 @@ use openwire::DestinationKind;
 
 use super::demand::{DEMAND_MAX, Demand, DemandAttachment};
 use super::{Forwarder, quoted};
-use crate::openwire::connection::OpenwireScope;
+use crate::guard::{ConsumerPermit, SessionCommand};
+use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
 use crate::openwire::destination::DestinationName;
 use crate::openwire::selection::matching;
 use crate::openwire::token::OpenwireToken;
@@ -24,11 +23,11 @@ impl Forwarder {
         &mut self,
         number: u64,
         result: Result<(), Refusal>,
-        session: SessionId,
+        conn: &OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         match (result, self.demands.all.get(&number)) {
-            (Ok(()), _) => self.attach_all(number, session, scope),
+            (Ok(()), _) => self.attach_all(number, conn, scope),
             (Err(refusal), Some(demand)) if !demand.key.place().kind.is_temporary() => {
                 Err(quoted(&format!(
                     "cannot consume {} for the peer: {refusal}",
@@ -42,13 +41,13 @@ impl Forwarder {
     pub(super) fn attach_all(
         &mut self,
         number: u64,
-        session: SessionId,
+        conn: &OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         let Some(demand) = self.demands.all.get(&number) else {
             return Ok(());
         };
-        let place = demand.key.place();
+        let (place, session) = (demand.key.place(), conn.session);
         scope
             .shared
             .networks
@@ -62,11 +61,11 @@ impl Forwarder {
                     .queue(&self.subscription(number, demand, session))
                     .map(|it| (it.id, place.clone())),
             ),
-            false => matching(place, scope.cx),
+            false => matching(place, conn.client.rights(), scope.cx),
         };
         queues
             .into_iter()
-            .try_for_each(|(queue, place)| self.attach(number, queue, place, session, scope))
+            .try_for_each(|(queue, place)| self.attach(number, queue, place, conn, scope))
     }
 
     fn attach(
@@ -74,7 +73,7 @@ impl Forwarder {
         number: u64,
         queue: QueueId,
         place: DestinationName,
-        session: SessionId,
+        conn: &OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         let Some(demand) = self
@@ -90,14 +89,20 @@ impl Forwarder {
             .topology
             .queue_by_id(queue)
             .and_then(|it| it.spec.owner);
-        if !self.options.permits(&place) || owner.is_some_and(|owner| owner != session) {
+        if !self.options.permits(&place) || owner.is_some_and(|owner| owner != conn.session) {
             return Ok(());
         }
+        let permit = match conn.client.rights().permit_consumer(queue, scope.cx) {
+            Ok(permit) => permit,
+            // A wildcard stands for the queues that the peer may read.
+            Err(_) if demand.key.place().is_wildcard() && !place.kind.is_topic() => return Ok(()),
+            Err(forbidden) => return Err(quoted(&forbidden.to_string())),
+        };
         if self.demands.sources.len() >= DEMAND_MAX {
             return Err(format!("the peer asks for more than {DEMAND_MAX} queues"));
         }
         let filter = (!place.kind.is_topic()).then(|| self.filter(demand));
-        let consumer = self.push_attach(demand, (queue, filter), session, scope);
+        let consumer = self.push_attach(demand, (permit, filter), conn.session, scope);
         self.demands.sources.insert(consumer, (number, place));
         if let Some(demand) = self.demands.all.get_mut(&number) {
             demand.attachments.insert(
@@ -115,7 +120,7 @@ impl Forwarder {
     pub(super) fn push_attach(
         &self,
         demand: &Demand,
-        (queue, filter): (QueueId, Option<Arc<Predicate>>),
+        (permit, filter): (ConsumerPermit, Option<Arc<Predicate>>),
         session: SessionId,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Attached {
@@ -134,15 +139,8 @@ impl Forwarder {
             ack_timeout_ms: None,
         };
         let token = OpenwireToken::DemandAttached.token(consumer.0);
-        scope.cx.commands.push(
-            session,
-            Ask::Attach {
-                token,
-                consumer,
-                queue,
-                options,
-            },
-        );
+        let attach = permit.attach(token, consumer, options);
+        scope.cx.commands.push(session, attach);
         consumer
     }
 
@@ -151,7 +149,7 @@ impl Forwarder {
         &mut self,
         queue: QueueId,
         name: &Arc<str>,
-        session: SessionId,
+        conn: &OpenwireConnection,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), String> {
         let named = |name: Arc<str>| {
@@ -171,7 +169,7 @@ impl Forwarder {
         let place = DestinationName::new(DestinationKind::Queue, name);
         Vec::from_iter(numbers.filter(covers))
             .into_iter()
-            .try_for_each(|number| self.attach(number, queue, place.clone(), session, scope))
+            .try_for_each(|number| self.attach(number, queue, place.clone(), conn, scope))
     }
 
     /// A consumer was refused, or its queue was deleted. A queue is attached again when it is created; a
@@ -212,7 +210,7 @@ impl Forwarder {
         self.demands.sources.remove(&consumer);
         scope.cx.commands.push(
             session,
-            Ask::Detach {
+            SessionCommand::Detach {
                 token: OpenwireToken::Nothing.token(0),
                 consumer,
             },

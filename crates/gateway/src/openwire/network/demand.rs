@@ -301,17 +301,19 @@ impl Forwarder {
         let changes = self.missing(number, &demand, conn, scope);
         self.demands.all.insert(number, demand);
         if changes.is_empty() {
-            self.attach_all(number, conn.session, scope)?;
+            self.attach_all(number, conn, scope)?;
         }
         // The peer's next command waits: it may be a request whose reply needs this demand.
         let mut changes = changes.into_iter().peekable();
         while let Some(change) = changes.next() {
-            let token = match changes.peek() {
-                Some(_) => OpenwireToken::Nothing.token(0),
-                None => conn.barrier(OpenwireToken::Demand, number),
+            let (command, rights) = (scope.cx.change(change), conn.client.rights());
+            let asked = match changes.peek() {
+                Some(_) => rights
+                    .permit(command(OpenwireToken::Nothing.token(0)), scope.cx)
+                    .map(|command| scope.cx.commands.push(conn.session, command)),
+                None => conn.ask_and_wait((OpenwireToken::Demand, number), command, scope),
             };
-            let command = scope.cx.change(change)(token);
-            scope.cx.commands.push(conn.session, command);
+            asked.map_err(|forbidden| quoted(&forbidden.to_string()))?;
         }
         Ok(number)
     }
@@ -355,16 +357,17 @@ impl Forwarder {
                 self.subscription(number, &demand, conn.session).into(),
                 scope.cx.names.namespace(),
             );
-            let token = conn.barrier(OpenwireToken::Continue, 0);
-            scope.cx.commands.push(
-                conn.session,
-                Ask::DeleteQueue {
-                    token,
-                    namespace,
-                    name,
-                    condition: DeleteCondition::default(),
-                },
-            );
+            let deletion = |token| Ask::DeleteQueue {
+                token,
+                namespace,
+                name,
+                condition: DeleteCondition::default(),
+            };
+            if let Err(forbidden) = conn.ask_and_wait((OpenwireToken::Continue, 0), deletion, scope)
+                && let Some(link) = scope.shared.networks.link(conn.session)
+            {
+                link.status.reason = Some(quoted(&forbidden.to_string()));
+            }
         }
     }
 

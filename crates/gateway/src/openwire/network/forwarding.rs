@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use broker::command_batch::{Command as Ask, Credit, DeliveryOutcome, Positions};
+use broker::command_batch::{Credit, DeliveryOutcome, Positions};
 use broker::event::Delivery;
 use broker::id::{ConsumerId as Attached, Millis, SessionId};
 use broker::record::Record;
@@ -20,6 +20,7 @@ use super::relayed_subscriptions::RelayedSubscriptions;
 use super::{BridgeOptions, NetworkPeer, quoted};
 use crate::bridges::{LinkState, LinkStatus};
 use crate::convert::{self, to_openwire};
+use crate::guard::SessionCommand;
 use crate::language::StoredLanguage;
 use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
 use crate::openwire::deliver::{add_dead_letter_properties, readdress};
@@ -312,7 +313,7 @@ impl Forwarder {
         // Repeated, because the server resumes a session whose output it has sent.
         if self.window_bytes > WINDOW_BYTES_MAX {
             self.is_paused = true;
-            scope.cx.commands.push(conn.session, Ask::Pause);
+            scope.cx.commands.push(conn.session, SessionCommand::Pause);
         }
         Ok(())
     }
@@ -407,7 +408,7 @@ impl Forwarder {
         if self.demands.source(consumer).is_some() {
             scope.cx.commands.push(
                 session,
-                Ask::Credit {
+                SessionCommand::Credit {
                     consumer,
                     credit: Credit::Add(1),
                 },
@@ -430,7 +431,10 @@ impl Forwarder {
         }
         self.window_bytes -= sent.bytes;
         if self.window_bytes <= WINDOW_BYTES_MAX / 2 && std::mem::take(&mut self.is_paused) {
-            scope.cx.commands.push(sent.delivery.session, Ask::Resume);
+            scope
+                .cx
+                .commands
+                .push(sent.delivery.session, SessionCommand::Resume);
         }
     }
 

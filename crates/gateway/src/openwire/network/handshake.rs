@@ -144,7 +144,7 @@ impl OpenwireConnection {
             network_properties: Some(peer.options.to_properties().into()),
             ..BrokerInfo::of(&ours.broker_id, &ours.broker_name, &url)
         };
-        self.client.register_dialled(Arc::clone(&peer.options));
+        self.client.register_dialled(self.session, &peer.options);
         self.codec.allow_frames_of(ours.frame_bytes_max);
         let user = self.client.user_name().cloned().unwrap_or_default();
         scope

@@ -152,7 +152,7 @@ impl OpenwireScope<'_, '_> {
         for session in self.shared.networks.bridge_sessions() {
             self.with_other(session, |connection, scope| {
                 if let Some(forwarder) = &mut connection.forwarder {
-                    forwarder.sweep(&bridged, session, scope);
+                    forwarder.sweep(&bridged, (session, connection.client.rights()), scope);
                 }
             });
         }
@@ -215,7 +215,7 @@ impl OpenwireScope<'_, '_> {
         for session in self.shared.networks.bridge_sessions() {
             self.with_other(session, |connection, scope| {
                 connection
-                    .with_forwarder(scope, |it, _, scope| it.follow(queue, name, session, scope));
+                    .with_forwarder(scope, |it, conn, scope| it.follow(queue, name, conn, scope));
             });
         }
     }

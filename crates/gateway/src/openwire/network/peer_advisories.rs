@@ -12,7 +12,6 @@ use openwire::{
 use super::Forwarder;
 use super::demand::{DemandHolder, DemandKey};
 use super::options::lists;
-use crate::access::Action;
 use crate::openwire::advisory::announced;
 use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
 use crate::openwire::destination::{ADVISORY, single};
@@ -220,22 +219,21 @@ impl Forwarder {
         if info.operation_type == DestinationInfo::ADD {
             let user = conn.client.user_name().cloned().unwrap_or_default();
             let temporaries = &mut scope.shared.temporaries;
-            // Clients put a colon into the name. The bridge must not take the name of a permanent destination.
-            let may_create = place.name.contains(':')
-                && owner(&place, scope.cx).is_none()
+            let create = scope.cx.change(creation(&place, session));
+            let rights = conn.client.rights();
+            let permitted = rights.permit(create(OpenwireToken::Continue.token(0)), scope.cx);
+            let may_create = owner(&place, scope.cx).is_none()
                 && !scope.cx.topology.subscribes_by_name(&place.name)
-                && conn
-                    .client
-                    .check_rights(Action::Configure, &place, "create", scope.cx)
-                    .is_ok()
                 && temporaries.check_room(session).is_ok()
                 && temporaries
                     .check_share(&user, &place, scope.cx.topology)
                     .is_ok();
-            if may_create && temporaries.add(session, user, place.clone(), &info) {
-                let command = scope.cx.change(creation(&place, session));
-                let token = conn.barrier(OpenwireToken::Continue, 0);
-                scope.cx.commands.push(session, command(token));
+            if let Ok(command) = permitted
+                && may_create
+                && temporaries.add(session, user, place.clone(), &info)
+            {
+                conn.waiting.add_barrier();
+                scope.cx.commands.push(session, command);
                 conn.advise_temporary(&info, scope);
             }
         } else if scope.shared.temporaries.remove(session, &place) {
@@ -253,7 +251,10 @@ impl Forwarder {
                         condition: DeleteCondition::default(),
                     },
                 };
-                scope.cx.commands.push(session, command);
+                // Otherwise it ends with the connection.
+                if let Ok(command) = conn.client.rights().permit(command, scope.cx) {
+                    scope.cx.commands.push(session, command);
+                }
             }
             conn.advise_temporary(&info, scope);
         }

@@ -11,6 +11,7 @@ use openwire::{Message, MessageDispatch, OpenwireCommand};
 
 use super::body_bytes;
 use super::recent_keys::key_of;
+use crate::guard::{Exception, Permitted};
 use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
 use crate::openwire::token::OpenwireToken;
 
@@ -55,16 +56,12 @@ impl OpenwireConnection {
         // A cluster with older members refuses the parameter. Then the keys are only in memory.
         for change in evicted.chain([ComponentChange::Set(own)]) {
             let command = scope.cx.change(TopologyChange::Component(change));
-            scope
-                .cx
-                .commands
-                .push(self.session, command(OpenwireToken::Nothing.token(0)));
+            let command = Exception::NetworkState.permit(command(OpenwireToken::Nothing.token(0)));
+            scope.cx.commands.push(self.session, command);
         }
         let (token, owner) = (self.barrier(OpenwireToken::Continue, 0), Box::new(owner));
-        scope
-            .cx
-            .commands
-            .push(self.session, Ask::ReadBookmark { token, owner });
+        let read = Exception::NetworkState.permit(Ask::ReadBookmark { token, owner });
+        scope.cx.commands.push(self.session, read);
     }
 
     /// The bookmark includes the messages of an earlier connection that were not answered yet.
@@ -107,7 +104,7 @@ impl OpenwireConnection {
 
     /// The command that logs the key of a received message. It must be in one transaction with the message.
     #[inline]
-    pub fn key_to_log(&self, message: &Message<'_>) -> Option<Ask> {
+    pub fn key_to_log(&self, message: &Message<'_>) -> Option<Permitted> {
         let peer = self.network.as_ref().filter(|_| message.persistent)?;
         message
             .destination
@@ -117,11 +114,12 @@ impl OpenwireConnection {
             .unanswered
             .get(&message.base.command_id)
             .filter(|_| message.base.response_required)?;
-        Some(Ask::Bookmark(Box::new(BookmarkChange {
+        let change = Box::new(BookmarkChange {
             owner: peer.sender.clone()?,
             offsets: Vec::new(),
             keys: vec![*key],
-        })))
+        });
+        Some(Exception::NetworkState.permit(Ask::Bookmark(change)))
     }
 
     /// A command of the peer has succeeded.

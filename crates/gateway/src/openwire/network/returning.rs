@@ -8,6 +8,7 @@ use broker::id::{QueueId, SessionId};
 use openwire::DestinationKind;
 
 use super::Forwarder;
+use crate::guard::Rights;
 use crate::openwire::connection::OpenwireScope;
 use crate::openwire::destination::DestinationName;
 
@@ -28,7 +29,7 @@ impl Forwarder {
     pub(super) fn sweep(
         &mut self,
         bridged: &BTreeMap<QueueId, BridgedQueue>,
-        session: SessionId,
+        (session, rights): (SessionId, &Rights),
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         let (now, mut backlogs) = (scope.cx.now, BTreeMap::new());
@@ -54,8 +55,12 @@ impl Forwarder {
                     .is_some_and(|since| now.since(since) >= delay_ms);
                 if let Some(consumer) = attachment.replay.take_if(|_| !is_due) {
                     self.detach(consumer, session, scope);
-                } else if is_due && attachment.replay.is_none() && report.status.ready > 0 {
-                    let source = (*queue, Some(self.replay_filter(demand)));
+                } else if is_due
+                    && attachment.replay.is_none()
+                    && report.status.ready > 0
+                    && let Ok(permit) = rights.permit_consumer(*queue, scope.cx)
+                {
+                    let source = (permit, Some(self.replay_filter(demand)));
                     let consumer = self.push_attach(demand, source, session, scope);
                     self.demands.sources.insert(consumer, (*number, place));
                     attachment.replay = Some(consumer);

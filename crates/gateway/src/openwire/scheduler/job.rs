@@ -180,7 +180,7 @@ impl OpenwireConnection {
             if_deleted: IfDeleted::Notify,
         };
         let commands = &mut scope.cx.commands;
-        commands.publish(self.session, publish, &[&outgoing.record]);
+        commands.publish(self.session, outgoing.permit, publish, &[&outgoing.record]);
     }
 }
 

@@ -14,10 +14,9 @@ use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
 use crate::openwire::destination::{DestinationName, single};
 use crate::openwire::error::{OpenwireError, RefusedOperation};
 use crate::openwire::input::CommandProgress;
-use crate::openwire::names::TOPICS;
 use crate::openwire::token::OpenwireToken;
 
-const MANAGEMENT: &str = "ActiveMQ.Scheduler.Management";
+pub(crate) const MANAGEMENT: &str = "ActiveMQ.Scheduler.Management";
 const ACTION: &str = "AMQ_SCHEDULER_ACTION";
 const START_TIME: &str = "ACTION_START_TIME";
 const END_TIME: &str = "ACTION_END_TIME";
@@ -60,7 +59,7 @@ impl OpenwireConnection {
                 self.check_send(&reply, scope.cx)?;
                 self.authorize_first_use(&reply, scope)?;
                 if let Some(name) = reply.missing_queue(scope.cx.names) {
-                    self.create_queue(&name, scope);
+                    self.create_queue(&name, scope)?;
                     return Ok(CommandProgress::Retry);
                 }
                 DelayedAction::List(listing(&reply, (scope.cx.entropy)())?)
@@ -86,12 +85,12 @@ impl OpenwireConnection {
         let base = message.base;
         let number =
             (u64::from(base.command_id.cast_unsigned()) << 1) | u64::from(base.response_required);
-        let command = Command::ScanDelayed {
-            token: self.barrier(OpenwireToken::Jobs, number),
+        let command = |token| Command::ScanDelayed {
+            token,
             selection: Box::new(selection),
             action: Box::new(action),
         };
-        scope.cx.commands.push(self.session, command);
+        self.ask_and_wait((OpenwireToken::Jobs, number), command, scope)?;
         self.acknowledge_window(message, scope);
         Ok(CommandProgress::Done)
     }
@@ -124,14 +123,8 @@ fn listing(reply: &DestinationName, random: u64) -> Result<JobListing, OpenwireE
     };
     let mut request = Vec::new();
     encode_canonical(&message, &mut request).map_err(|error| malformed(error.to_string()))?;
-    let exchange = reply.exchange();
-    let (address, key) = match reply.kind {
-        DestinationKind::Queue | DestinationKind::TempQueue => ("", &*reply.name),
-        DestinationKind::Topic => (TOPICS, &*reply.name),
-        DestinationKind::TempTopic => exchange
-            .as_ref()
-            .map_or((&*reply.name, ""), |(to, key)| (to, key)),
-    };
+    let object = reply.object();
+    let (address, key) = object.route();
     Ok(JobListing {
         address: address.into(),
         key: key.into(),

@@ -18,6 +18,7 @@ pub use copies::copy_of_job;
 pub use cron::{is_time_zone, local_time, next_cron_time, parse_local_time};
 pub(super) use job::ScheduledJob;
 pub use job::has_delay;
+pub(crate) use management::MANAGEMENT;
 pub(super) use management::is_management;
 
 use openwire::primitive::{OpenwireValue, PrimitiveLimits, decode_map};

@@ -5,6 +5,7 @@ use broker::command_batch::Command;
 use broker::schedule::JobOccurrence;
 use openwire::decode_canonical;
 
+use crate::guard::{Exception, SendPermit};
 use crate::openwire::connection::OpenwireScope;
 use crate::openwire::destination::DestinationName;
 use crate::openwire::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken};
@@ -19,7 +20,9 @@ impl OpenwireScope<'_, '_> {
                 token: HousekeepingToken::Nothing.token(),
                 namespace: self.cx.names.namespace(),
             };
-            self.cx.commands.push(HOUSEKEEPING_SESSION, watch);
+            self.cx
+                .commands
+                .push(HOUSEKEEPING_SESSION, Exception::Housekeeping.permit(watch));
         }
     }
 
@@ -48,6 +51,7 @@ fn sent_message(occurrence: JobOccurrence) -> Option<PreparedMessage> {
     let body = occurrence.message.body;
     Some(PreparedMessage {
         destination,
+        permit: SendPermit::NOWHERE,
         record: occurrence.message.native,
         body: body.start as usize..body.end as usize,
         persistent,

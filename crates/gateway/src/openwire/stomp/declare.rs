@@ -163,7 +163,7 @@ impl OpenwireConnection {
         }
         spec.owner = queue.exclusive.then_some(self.session);
         self.stomp().changes = 1;
-        self.change_topology(TopologyChange::DeclareQueue(spec), scope);
+        self.change_topology(TopologyChange::DeclareQueue(spec), scope)?;
         Ok(CommandProgress::Retry)
     }
 
@@ -206,7 +206,7 @@ impl OpenwireConnection {
             arguments: &[],
         };
         let change = binding.to_change(scope.cx.names, vhost(scope.cx));
-        self.change_topology(change.map_err(OpenwireError::jms)?, scope);
+        self.change_topology(change.map_err(OpenwireError::jms)?, scope)?;
         self.stomp().changes = 2;
         Ok(CommandProgress::Retry)
     }

@@ -338,7 +338,7 @@ impl OpenwireConnection {
                 self.client
                     .authorize(Action::Configure, &place, "remove", scope.cx)?;
                 self.stomp().changes = 1;
-                self.delete_queue(place.name, scope);
+                self.delete_queue(place.name, scope)?;
                 Ok(CommandProgress::Retry)
             }
             (None, Some(_)) => {

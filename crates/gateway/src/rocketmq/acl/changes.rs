@@ -19,6 +19,7 @@ use super::entry::quoted;
 use super::policy::PolicyEdit;
 use super::user::UserEdit;
 use crate::frontend::Context;
+use crate::guard::ChangePermit;
 use crate::refused_change::{ChangeKind, RefusedChange};
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::responder::Responder;
@@ -40,6 +41,7 @@ pub enum AclEdit {
 #[derive(Debug)]
 pub struct AclRequest {
     pub responder: Responder,
+    pub permit: ChangePermit,
     pub user: String,
     pub edit: AclEdit,
     /// Tools send it to each broker of a cluster, which are all one here. So it succeeds if its effect is
@@ -202,11 +204,11 @@ impl AclChanges {
 
     /// Returns whether there was one.
     fn send_step(&mut self, cx: &mut Context<'_>) -> bool {
-        let Some(change) = self.steps.pop_front() else {
+        let (Some(first), Some(change)) = (self.requests.front(), self.steps.pop_front()) else {
             return false;
         };
-        let requester = self.requests.front().map(|first| first.responder.session);
-        let command = cx.change(change)(Token(0));
+        let requester = Some(first.responder.session);
+        let command = first.permit.command(Token(0), cx.names.namespace(), change);
         cx.commands
             .push(ACL_SESSION, command.requested_by(requester));
         true

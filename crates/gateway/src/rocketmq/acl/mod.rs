@@ -19,8 +19,8 @@ mod requests;
 mod user;
 
 pub(super) use changes::{ACL_SESSION, AclChanges};
-pub(super) use decision::{by_patterns, decide, operations_of};
+pub(crate) use decision::{by_patterns, decide, operations_of};
 pub use decision::{denies, denies_topic, ruled_topic};
 pub use entry::{entry_line, entry_of_line};
 pub(super) use requests::refused_change;
-pub(super) use user::is_administrator;
+pub(crate) use user::is_administrator;

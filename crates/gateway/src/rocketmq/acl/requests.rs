@@ -35,7 +35,7 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        self.require_administrator(scope)?;
+        let permit = self.require_administrator(scope)?;
         // Users count for all protocols and virtual hosts, which an anonymous network does not open.
         if self.identity.is_remote_stranger(scope.cx) {
             let remark = "no permission: from another machine, this request needs the keys of an administrator";
@@ -69,6 +69,7 @@ impl RocketmqConnection {
         let groups = &scope.shared.groups;
         let request = AclRequest {
             responder: request.responder,
+            permit,
             user,
             edit,
             may_be_repeated: groups.count() > 1 || groups.serving.nodes.len() > 1,

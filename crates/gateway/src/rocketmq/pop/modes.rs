@@ -15,7 +15,7 @@ use remoting::body::{
 
 use crate::access::{Action, Resource};
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
-use crate::rocketmq::creation::{Prerequisite, RequestError};
+use crate::rocketmq::creation::{RequestError, RequestedChange};
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::group;
@@ -95,11 +95,9 @@ impl RocketmqConnection {
         let body: SetMessageRequestModeBody =
             from_slice(request.command.body).map_err(unreadable)?;
         let (responder, names) = (request.responder, scope.cx.names);
-        self.authorize(
-            Action::Configure,
-            Resource::Group(&body.consumer_group),
-            scope,
-        )?;
+        let permit = self
+            .rights()
+            .permit_changes_of(Resource::Group(&body.consumer_group), scope.cx)?;
         if body.topic.starts_with(topic::RETRY_PREFIX) {
             let remark = "retry topic is not allowed to set mode";
             return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
@@ -123,8 +121,15 @@ impl RocketmqConnection {
             scope.shared.settings.auto_create_groups,
         )?;
         let change = |change: TopologyChange, responder, scope: &mut RocketmqScope<'_, '_>| {
-            let (key, change) = ("consume mode".into(), change.into());
-            scope.request_change(Prerequisite { key, change }, responder);
+            let (key, change, permit) = ("consume mode".into(), change.into(), permit.clone());
+            scope.request_change(
+                RequestedChange {
+                    key,
+                    change,
+                    permit,
+                },
+                responder,
+            );
         };
         let outdated = all_modes(names.topology()).filter(|(_, setting)| setting.is_none());
         for (name, _) in outdated.take(OUTDATED_MAX) {

@@ -129,7 +129,7 @@ impl RocketmqConnection {
         };
         let receipt = handle.receipt(group, partition, header.offset);
         let asked = continuation(ReceiptRequest::Ack);
-        scope.ask_broker(request.responder, asked, |token| {
+        scope.ask_broker(self.rights(), request.responder, asked, |token| {
             let token = Some(token);
             LeaseCommand::Acknowledge { token, receipt }.into()
         })?;
@@ -198,13 +198,13 @@ impl RocketmqConnection {
             return Ok(());
         };
         let asked = continuation(ReceiptRequest::BatchAck { messages });
-        let token = scope.shared.pending.add(responder, asked)?;
-        for (at, receipt) in receipts.into_iter().enumerate() {
-            let token = (at == last).then_some(token);
-            let command = LeaseCommand::Acknowledge { token, receipt };
-            scope.cx.commands.push(self.session, command.into());
-        }
-        Ok(())
+        let commands = |token| {
+            receipts.into_iter().enumerate().map(move |(at, receipt)| {
+                let token = (at == last).then_some(token);
+                LeaseCommand::Acknowledge { token, receipt }.into()
+            })
+        };
+        Ok(scope.ask_broker_all(self.rights(), responder, asked, commands)?)
     }
 
     /// With the field `keepHandle`, which Apache does not have, the old handle stays valid.
@@ -229,7 +229,7 @@ impl RocketmqConnection {
             until,
             revive_queue,
         });
-        scope.ask_broker(request.responder, asked, |token| {
+        scope.ask_broker(self.rights(), request.responder, asked, |token| {
             let command = LeaseCommand::Extend {
                 token,
                 receipt,

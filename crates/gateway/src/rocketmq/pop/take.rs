@@ -169,7 +169,7 @@ impl RocketmqConnection {
         let (source, _) = self.pop_source(request.responder, named, scope)?;
         let continuation = RequestContinuation::Pop(PopContinuation::PollingInfo);
         let command = |token| LeaseCommand::CountWaiting { token, source }.into();
-        Ok(scope.ask_broker(request.responder, continuation, command)?)
+        Ok(scope.ask_broker(self.rights(), request.responder, continuation, command)?)
     }
 
     /// Waiting pops count for their user like waiting pulls.
@@ -183,7 +183,7 @@ impl RocketmqConnection {
         if scope.cx.connections.unsent(self.session) > UNSENT_BYTES_MAX {
             return Err(RocketmqError::busy("unsent bytes on this connection"));
         }
-        let shared = &mut *scope.shared;
+        let shared = &*scope.shared;
         let is_counted = take.wait_until.is_some() && shared.pending.count() >= UNCOUNTED_MAX;
         let user = is_counted.then(|| shared.connections.user(self.session));
         if user
@@ -193,18 +193,17 @@ impl RocketmqConnection {
             let remark = "too many requests of this user wait for messages";
             return Err(RocketmqError::new(ResponseCode::PollingFull, remark));
         }
-        let token = shared
-            .pending
-            .add(responder, RequestContinuation::Pop(continuation))?;
+        let (source, continuation) = (take.source, RequestContinuation::Pop(continuation));
+        let take = |token| LeaseCommand::Take { token, take }.into();
+        let (token, command) = scope.permit(self.rights().into(), responder, continuation, take)?;
         if let Some(user) = user {
-            shared.held_pulls.take(token, self.session, user);
+            scope.shared.held_pulls.take(token, self.session, user);
         }
         if self.identity.is_grpc {
-            let pop = (token, take.source);
+            let pop = (token, source);
             self.cancellable_pops.insert(responder.opaque.0, pop);
         }
-        let command = LeaseCommand::Take { token, take };
-        scope.cx.commands.push(self.session, command.into());
+        scope.cx.commands.push(self.session, command);
         Ok(())
     }
 }

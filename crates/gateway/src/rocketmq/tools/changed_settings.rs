@@ -14,9 +14,10 @@ use remoting::header::directory::{AddWritePermResponse, BrokerName, WipeWritePer
 
 use super::lists::ListedAnswer;
 use super::setting_keys::{self, BROKER_KEYS, NAME_SERVER_KEYS, PERMISSION};
+use crate::guard::ChangePermit;
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
 use crate::rocketmq::coordinator::RocketmqCoordinator;
-use crate::rocketmq::creation::{Prerequisite, RequestError};
+use crate::rocketmq::creation::{RequestError, RequestedChange};
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::topic::{self, INHERIT, READ, WRITE};
@@ -67,10 +68,11 @@ impl SettingsEdit {
         self.set(name, false.to_string(), is_wiped.to_string());
     }
 
-    pub fn wanted(self) -> Prerequisite {
-        Prerequisite {
+    pub fn wanted(self, permit: ChangePermit) -> RequestedChange {
+        RequestedChange {
             key: PARAMETER.into(),
             change: WantedChange::Settings(self),
+            permit,
         }
     }
 
@@ -160,7 +162,7 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        self.require_administrator(scope)?;
+        let permit = self.require_administrator(scope)?;
         let edit = self
             .settings_edit(request, scope.shared)
             .map_err(|reason| {
@@ -169,7 +171,7 @@ impl RocketmqConnection {
                     format!("nothing was changed: {reason}"),
                 )
             })?;
-        scope.request_change(edit.wanted(), request.responder);
+        scope.request_change(edit.wanted(permit), request.responder);
         Ok(())
     }
 
@@ -216,7 +218,7 @@ impl RocketmqConnection {
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        self.require_administrator(scope)?;
+        let permit = self.require_administrator(scope)?;
         let header = BrokerName::parse(&request.command.ext)?;
         let group = scope
             .shared
@@ -237,7 +239,7 @@ impl RocketmqConnection {
         let wanted = group.map(|group| {
             let mut edit = SettingsEdit::default();
             edit.set_wiped(group, is_wiped);
-            edit.wanted()
+            edit.wanted(permit)
         });
         Ok(scope.request_changes(Vec::from_iter(wanted), answer, request.responder)?)
     }

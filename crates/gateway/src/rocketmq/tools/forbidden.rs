@@ -9,7 +9,7 @@ use remoting::header::client::GroupForbidden;
 use super::lists::ListedAnswer;
 use crate::access::{Action, Resource};
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
-use crate::rocketmq::creation::{Prerequisite, RequestError};
+use crate::rocketmq::creation::{RequestError, RequestedChange};
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::{group, topic};
@@ -41,6 +41,9 @@ impl RocketmqConnection {
         }
         let mut wanted = Vec::new();
         if let Some(is_readable) = header.readable {
+            let permit = self
+                .rights()
+                .permit_changes_of(Resource::Group(&header.group), scope.cx)?;
             let group = group::find(
                 scope.cx.names,
                 &header.group,
@@ -52,9 +55,10 @@ impl RocketmqConnection {
                 true => TopologyChange::DeleteParameter { name },
                 false => scope.owned_parameter(self.session, FOLDER, name, "")?,
             };
-            wanted.push(Prerequisite {
+            wanted.push(RequestedChange {
                 key,
                 change: change.into(),
+                permit,
             });
         }
         let known = scope.cx.names.group(&header.group);

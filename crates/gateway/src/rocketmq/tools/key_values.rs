@@ -7,9 +7,10 @@ use remoting::header::directory::{KvKey, KvNamespace, KvValue, PutKvConfig};
 use remoting::{RequestCode, ResponseCode};
 
 use super::owned_value;
-use crate::access::{Action, Resource};
+use crate::access::Resource;
+use crate::guard::ChangePermit;
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
-use crate::rocketmq::creation::{Prerequisite, RequestError};
+use crate::rocketmq::creation::{RequestError, RequestedChange};
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::settings::RocketmqSettings;
@@ -63,9 +64,11 @@ impl RocketmqConnection {
         namespace: &str,
         key: &str,
         scope: &RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
+    ) -> Result<ChangePermit, RocketmqError> {
         match namespace {
-            ORDER_NAMESPACE => self.authorize(Action::Configure, Resource::Address(key), scope),
+            ORDER_NAMESPACE => Ok(self
+                .rights()
+                .permit_changes_of(Resource::Address(key), scope.cx)?),
             _ => self.require_administrator(scope),
         }
     }
@@ -81,7 +84,7 @@ impl RocketmqConnection {
             key,
             value,
         } = PutKvConfig::parse(&request.command.ext)?;
-        self.authorize_entry(&namespace, &key, scope)?;
+        let permit = self.authorize_entry(&namespace, &key, scope)?;
         let invalid =
             |remark: String| Err(RocketmqError::invalid(request.responder.version, remark).into());
         if namespace.len() + key.len() > NAME_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
@@ -99,7 +102,14 @@ impl RocketmqConnection {
         let change = scope
             .owned_parameter(self.session, FOLDER, name, &value)?
             .into();
-        scope.request_change(Prerequisite { key, change }, request.responder);
+        scope.request_change(
+            RequestedChange {
+                key,
+                change,
+                permit,
+            },
+            request.responder,
+        );
         Ok(())
     }
 
@@ -115,10 +125,17 @@ impl RocketmqConnection {
             request.responder.done(scope.cx);
             return Ok(());
         }
-        self.authorize_entry(&header.namespace, &header.key, scope)?;
+        let permit = self.authorize_entry(&header.namespace, &header.key, scope)?;
         let (key, name) = (name.as_str().into(), name.into());
         let change = TopologyChange::DeleteParameter { name }.into();
-        scope.request_change(Prerequisite { key, change }, request.responder);
+        scope.request_change(
+            RequestedChange {
+                key,
+                change,
+                permit,
+            },
+            request.responder,
+        );
         Ok(())
     }
 

@@ -15,6 +15,7 @@ use remoting::message::{OffsetMessageId, RemotingRecord};
 
 use super::ToolRequest;
 use crate::access::{Action, Resource};
+use crate::guard::Exception;
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
 use crate::rocketmq::creation::RequestError;
 use crate::rocketmq::dispatch::Request;
@@ -50,7 +51,12 @@ impl RocketmqConnection {
     ) -> Result<(), RequestError> {
         self.require_administrator(scope)?;
         let question = |token| Command::Barrier { token };
-        Ok(scope.ask_broker(request.responder, ToolRequest::Durable.into(), question)?)
+        Ok(scope.ask_broker(
+            self.rights(),
+            request.responder,
+            ToolRequest::Durable.into(),
+            question,
+        )?)
     }
 
     /// Request 45. Delayed messages are kept by their due time, so no level has an offset.
@@ -113,7 +119,12 @@ impl RocketmqConnection {
         let message = id.and_then(|id| MessageRef::from_u64(id.physical_offset.try_into().ok()?));
         let message = message.ok_or_else(not_given_up)?;
         let question = |token| Command::Find { token, message };
-        Ok(scope.search_log(request.responder, ToolRequest::Resume.into(), question)?)
+        Ok(scope.search_log(
+            Exception::CheckedAnswer,
+            request.responder,
+            ToolRequest::Resume.into(),
+            question,
+        )?)
     }
 
     pub(super) fn resume_found(
@@ -134,7 +145,7 @@ impl RocketmqConnection {
         let [target, queue] = stored
             .properties()
             .values([name::REAL_TOPIC, name::REAL_QUEUE_ID]);
-        self.authorize(Action::Write, Resource::Address(target), scope)?;
+        let permit = self.rights().permit_topic_send(target, scope.cx)?;
         if let Some(refused) = RocketmqError::of_alarms(scope.shared.alarms) {
             return Err(refused.into());
         }
@@ -149,6 +160,7 @@ impl RocketmqConnection {
             .fold(stored.properties.to_owned(), without);
         let draft = MessageDraft {
             responder,
+            permit,
             address,
             partition: partition.ok_or_else(|| RocketmqError::no_topic(target))?,
             topic: target,

@@ -16,12 +16,12 @@ use remoting::header::offset::{CloneGroupOffset, CorrectionOffset};
 use super::ToolRequest;
 use super::queues::{QueueSurvey, QueuesPurpose, ROWS_MAX, SurveyedQueue};
 use crate::access::{Action, Resource};
+use crate::guard::Exception;
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
 use crate::rocketmq::creation::RequestError;
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::group;
-use crate::rocketmq::pending::RequestContinuation;
 use crate::rocketmq::responder::Responder;
 use crate::rocketmq::topic::{self, TopicLookup};
 
@@ -124,6 +124,7 @@ impl RocketmqConnection {
         };
         let question = |token| Command::ListCursors { token, after: None };
         Ok(scope.ask_broker(
+            Exception::CheckedAnswer,
             request.responder,
             ToolRequest::Offsets(survey).into(),
             question,
@@ -148,6 +149,11 @@ impl RocketmqConnection {
                 && let Some(group) = topology.group_by_id(group)
                 && let Some(address) = topology.address_by_id(partition.address)
                 && address.spec.partitions_in(self.broker_group).is_some()
+                && self.rights().permits(
+                    Action::Read,
+                    Resource::Address(&address.spec.name),
+                    scope.cx,
+                )
                 && survey
                     .topic
                     .as_ref()
@@ -166,7 +172,12 @@ impl RocketmqConnection {
             return Err(RocketmqError::busy("offsets in one request").into());
         }
         let question = |token| Command::ListCursors { token, after };
-        Ok(scope.ask_broker(responder, ToolRequest::Offsets(survey).into(), question)?)
+        Ok(scope.ask_broker(
+            Exception::CheckedAnswer,
+            responder,
+            ToolRequest::Offsets(survey).into(),
+            question,
+        )?)
     }
 
     fn offsets_listed(
@@ -205,24 +216,20 @@ impl RocketmqConnection {
                 // Setting a group's own offsets again would void its leases.
                 let target = scope.cx.topology.group_by_id(to);
                 found.retain(|(group, _), _| target.is_none_or(|it| it.spec.name != *group));
-                // Nothing is copied if the request cannot wait.
-                let token = scope
-                    .shared
-                    .pending
-                    .add(responder, RequestContinuation::from(ToolRequest::Durable))?;
-                for (partition, offset) in found.into_values().flatten() {
-                    let command = Command::SetCursor {
-                        group: to,
-                        partition,
-                        offset,
-                    };
-                    scope.cx.commands.push(responder.session, command);
-                }
-                scope
-                    .cx
-                    .commands
-                    .push(responder.session, Command::Barrier { token });
-                return Ok(());
+                let cursors = found.into_values().flatten();
+                let copies = cursors.map(|(partition, offset)| Command::SetCursor {
+                    group: to,
+                    partition,
+                    offset,
+                });
+                let commands = |token| copies.chain([Command::Barrier { token }]);
+                let continuation = ToolRequest::Durable.into();
+                return Ok(scope.ask_broker_all(
+                    self.rights(),
+                    responder,
+                    continuation,
+                    commands,
+                )?);
             }
         };
         responder.body(&body, scope.cx);

@@ -289,10 +289,9 @@ impl RocketmqConnection {
         }
         survey.unanswered = questions.len();
         let continuation = RequestContinuation::from(ToolRequest::Queues(survey));
-        let token = scope.shared.pending.add(responder, continuation)?;
-        for (part, partition, question) in questions {
+        let command = |token, (part, partition, question)| {
             let token = token_map::with_part(token, part);
-            let command = match question {
+            match question {
                 QueueQuestion::Bounds => Command::Bounds { token, partition },
                 QueueQuestion::Cursor(group) => Command::from(LeaseCommand::Progress {
                     token,
@@ -303,10 +302,10 @@ impl RocketmqConnection {
                     token,
                     read: read(partition, offset, 1, 1),
                 },
-            };
-            scope.cx.commands.push(responder.session, command);
-        }
-        Ok(())
+            }
+        };
+        let commands = |token| questions.into_iter().map(move |it| command(token, it));
+        Ok(scope.ask_broker_all(self.rights(), responder, continuation, commands)?)
     }
 
     fn queues_body(&self, survey: &QueueSurvey, scope: &RocketmqScope<'_, '_>) -> Vec<u8> {
@@ -403,9 +402,8 @@ impl RocketmqConnection {
         let read = read(partition, Position(index), count, ENTRIES_BYTES_MAX);
         let continuation = ToolRequest::Entries(EntriesQuery(answer)).into();
         Ok(
-            scope.ask_broker(request.responder, continuation, |token| Command::Read {
-                token,
-                read,
+            scope.ask_broker(self.rights(), request.responder, continuation, |token| {
+                Command::Read { token, read }
             })?,
         )
     }

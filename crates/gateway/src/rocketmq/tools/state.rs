@@ -12,8 +12,9 @@ use super::changed_settings::{self, SettingsEdit, WIPED};
 use super::forbidden;
 use super::setting_keys::{self, PERMISSION};
 use crate::frontend::Context;
+use crate::guard::Exception;
 use crate::rocketmq::coordinator::RocketmqCoordinator;
-use crate::rocketmq::creation::{ChangeWaiter, Prerequisite};
+use crate::rocketmq::creation::{ChangeWaiter, RequestedChange};
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::mirrored::MirroredTopics;
 use crate::rocketmq::settings::RocketmqSettings;
@@ -163,8 +164,13 @@ impl RocketmqCoordinator {
             let name = forbidden::parameter_name(group, &topic);
             let (key, name) = (name.as_str().into(), name.into());
             let change = TopologyChange::DeleteParameter { name }.into();
+            let permit = Exception::Housekeeping.permit_later();
             self.changes.push(
-                Prerequisite { key, change },
+                RequestedChange {
+                    key,
+                    change,
+                    permit,
+                },
                 Arc::default(),
                 ChangeWaiter::Nobody,
                 cx,
@@ -221,8 +227,9 @@ impl RocketmqCoordinator {
             self.add_log_line(format!("mqadmin has set {}", shown.join(", ")));
         }
         if !outdated.is_empty() {
+            let wanted = outdated.wanted(Exception::Housekeeping.permit_later());
             self.changes
-                .push(outdated.wanted(), Arc::default(), ChangeWaiter::Nobody, cx);
+                .push(wanted, Arc::default(), ChangeWaiter::Nobody, cx);
         }
         self.halves
             .check_by(cx.now.plus(settings.transactions.check_interval_ms));

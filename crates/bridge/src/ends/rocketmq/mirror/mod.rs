@@ -19,6 +19,7 @@ use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{BrokerGroup, Millis, NamespaceId, PartitionId, SessionId, Token};
 use broker::record::Record;
+use gateway::guard::{Exception, SessionCommand};
 use remoting::header::Header;
 use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
 use remoting::{CommandRef, RequestCode, ResponseCode};
@@ -117,7 +118,10 @@ impl MirrorSource {
                 self.by_broker.entry(broker).or_default().push(number);
                 self.starting += 1;
                 let token = Token(number as u64);
-                (cx.cx.commands).push(self.session, Command::Bounds { token, partition });
+                (cx.cx.commands).push(
+                    self.session,
+                    Exception::Bridge.permit(Command::Bounds { token, partition }),
+                );
             }
         }
         Ok(())
@@ -272,7 +276,7 @@ impl LinkEnd for MirrorSource {
     /// The bounds are read after the stores of the last attempt.
     fn start(&mut self, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.session = cx.open_session();
-        (cx.cx.commands).push(self.session, Command::Barrier { token: BARRIER });
+        (cx.cx.commands).push(self.session, SessionCommand::Barrier { token: BARRIER });
         Ok(())
     }
 

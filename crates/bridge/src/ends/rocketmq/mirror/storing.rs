@@ -4,6 +4,7 @@ use broker::command_batch::{Command, Destination, IfDeleted, PartitionRead, Publ
 use broker::event::{CommandAnswer, Event, PartitionBounds};
 use broker::id::{PartitionId, Position, Token};
 use broker::record::Envelope;
+use gateway::guard::Exception;
 use gateway::language::StoredLanguage;
 use gateway::partition::tag_hash;
 use gateway::rocketmq::body_range;
@@ -79,7 +80,12 @@ impl MirrorSource {
             producer: None,
             if_deleted: IfDeleted::Notify,
         };
-        cx.cx.commands.publish(self.session, publish, &[native]);
+        cx.cx.commands.publish(
+            self.session,
+            Exception::Bridge.permit_send(),
+            publish,
+            &[native],
+        );
         cx.counters().forwarded_bytes += stored.body.len() as u64;
         queue.unstored += 1;
         self.unstored += 1;
@@ -103,7 +109,9 @@ impl MirrorSource {
             partition: queue.partition,
             at: Position(offset),
         };
-        cx.cx.commands.push(self.session, command);
+        cx.cx
+            .commands
+            .push(self.session, Exception::Bridge.permit(command));
         self.unstored += 1;
         let dropped = queue.next - queue.first;
         queue.starts_at = offset;
@@ -168,7 +176,10 @@ impl MirrorSource {
             wait_until: None,
         };
         let token = Token(number as u64);
-        (cx.cx.commands).push(self.session, Command::Read { token, read });
+        (cx.cx.commands).push(
+            self.session,
+            Exception::Bridge.permit(Command::Read { token, read }),
+        );
     }
 
     fn started(&mut self, number: usize, cx: &mut EndContext<'_, '_>) {

@@ -1,0 +1,137 @@
+//! ActiveMQ's authorization: the rights of groups on destinations. They apply in addition to permissions.
+//!
+//! Invariants:
+//! - What no entry permits is refused. Only temporary destinations are open while they have no entry.
+//! - A consumer with wildcards needs an entry that covers all that it could match.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use broker::topology::Pattern;
+
+use super::JmsObject;
+use crate::access::{Action, User};
+use crate::openwire::SubscriptionQueue;
+use crate::predeclared::is_reserved_name;
+
+/// The group of all clients.
+const EVERYBODY: &str = "*";
+
+/// The destinations of an entry.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum AuthorizedPlaces {
+    Queues(String),
+    Topics(String),
+    Temporaries,
+}
+
+/// One right on some destinations.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AuthorizationEntry {
+    pub places: AuthorizedPlaces,
+    /// [`Action::Configure`] is ActiveMQ's `admin`.
+    pub action: Action,
+    /// A user needs one of these tags. `*` is for every client.
+    pub tags: Vec<String>,
+}
+
+/// The entries as one connection uses them.
+pub(super) struct ActivemqRights {
+    entries: Arc<[AuthorizationEntry]>,
+    /// The last permitted destination of a send, and whether it is a queue, so that a message costs no search.
+    written: RefCell<Option<(Box<str>, bool)>>,
+}
+
+impl ActivemqRights {
+    pub fn new(entries: Arc<[AuthorizationEntry]>) -> ActivemqRights {
+        ActivemqRights {
+            entries,
+            written: RefCell::default(),
+        }
+    }
+
+    pub fn permit(&self, user: &User, action: Action, object: &JmsObject<'_>) -> bool {
+        let (name, is_queue) = match *object {
+            JmsObject::Queue(name) => (name, true),
+            JmsObject::Topic(name) => (name, false),
+            JmsObject::TemporaryQueue(_) | JmsObject::TemporaryTopic(_) => {
+                return self.permit_temporaries(user, action);
+            }
+            JmsObject::Exchange { .. } => return false,
+        };
+        let is_written = |last: &(Box<str>, bool)| (&*last.0, last.1) == (name, is_queue);
+        if action == Action::Write && self.written.borrow().as_ref().is_some_and(is_written) {
+            return true;
+        }
+        // A right for all queues must not open the subscriptions of topics. A reply to an AMQP client is sent.
+        let is_reply = action == Action::Write && SubscriptionQueue::of(name).is_none();
+        if is_queue && is_reserved_name(name) && !is_reply {
+            return false;
+        }
+        let is_permitted = self.granted(user, action).any(|places| match places {
+            AuthorizedPlaces::Queues(pattern) => is_queue && covers(pattern, name),
+            AuthorizedPlaces::Topics(pattern) => !is_queue && covers(pattern, name),
+            AuthorizedPlaces::Temporaries => false,
+        });
+        if is_permitted && action == Action::Write {
+            self.written.replace(Some((name.into(), is_queue)));
+        }
+        is_permitted
+    }
+
+    fn permit_temporaries(&self, user: &User, action: Action) -> bool {
+        let is_theirs = |places: &AuthorizedPlaces| *places == AuthorizedPlaces::Temporaries;
+        !self.entries.iter().any(|entry| is_theirs(&entry.places))
+            || self.granted(user, action).any(is_theirs)
+    }
+
+    fn granted(&self, user: &User, action: Action) -> impl Iterator<Item = &AuthorizedPlaces> {
+        let has = |tag: &String| tag == EVERYBODY || user.tags.iter().any(|own| **own == **tag);
+        let entries = self.entries.iter();
+        let entries =
+            entries.filter(move |entry| entry.action == action && entry.tags.iter().any(has));
+        entries.map(|entry| &entry.places)
+    }
+}
+
+/// Whether the pattern matches every destination that the name matches. In a subscription, the broker's own
+/// wildcard for many words is one, too.
+fn covers(pattern: &str, name: &str) -> bool {
+    let mut words = name.split('.');
+    for wanted in pattern.split('.') {
+        if wanted == ">" {
+            return true;
+        }
+        let is_covered =
+            |word| word != ">" && word != Pattern::MANY && (wanted == "*" || wanted == word);
+        if !words.next().is_some_and(is_covered) {
+            return false;
+        }
+    }
+    words.next().is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_covers_a_name_only_with_all_that_it_matches() {
+        for (pattern, name, expected) in [
+            (">", ">", true),
+            ("a.>", "a", true),
+            ("a.>", "a.*.>", true),
+            ("a.*", "a.b", true),
+            ("a.*", "a.*", true),
+            ("a.*", "a.>", false),
+            ("a.*", "a.#", false),
+            ("a.*", "a.b.c", false),
+            ("a.b", "a.*", false),
+            ("a.>", "*.b", false),
+            ("*.>", "#.b", false),
+            ("a.>", "ab", false),
+        ] {
+            assert_eq!(covers(pattern, name), expected, "{pattern} {name}");
+        }
+    }
+}

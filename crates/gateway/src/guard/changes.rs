@@ -1,0 +1,271 @@
+//! The rights that each change of the topology needs.
+
+use broker::command_batch::Command;
+use broker::id::{NamespaceId, Token};
+use broker::topology::{AddressSpec, BindingTargetName, QueueSpec, Router, TopologyChange};
+
+use super::{Exception, Forbidden, JmsObject, Permitted, Rights, Waiver};
+use crate::access::{Action, Resource};
+use crate::frontend::Context;
+use crate::openwire::{SubscriptionQueue, TOPICS};
+use crate::rocketmq::acl;
+
+/// The proof for a change that waits for its turn, and is worked out only then.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ChangePermit(ChangeScope);
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum ChangeScope {
+    /// With the parameters that hold its settings.
+    Topic(Box<str>),
+    Group(Box<str>),
+    /// Users, permissions and parameters.
+    Server,
+    Exception(Exception),
+}
+
+impl ChangePermit {
+    pub(super) fn of_exception(exception: Exception) -> ChangePermit {
+        ChangePermit(ChangeScope::Exception(exception))
+    }
+
+    /// # Panics
+    /// If the change is that of another object.
+    pub fn command(
+        &self,
+        token: Token,
+        namespace: NamespaceId,
+        change: TopologyChange,
+    ) -> Permitted {
+        use TopologyChange as Change;
+        let is_covered = match (&self.0, &change) {
+            (ChangeScope::Exception(exception), _) => {
+                return exception.permit(Command::change(token, namespace, change));
+            }
+            (_, Change::SetParameter { .. } | Change::DeleteParameter { .. }) => true,
+            (ChangeScope::Topic(topic), Change::DeleteAddress { name, .. }) => **topic == **name,
+            (
+                ChangeScope::Topic(topic),
+                Change::DeclareAddress(spec) | Change::EditPartitions { spec, .. },
+            ) => **topic == *spec.name,
+            (ChangeScope::Group(group), Change::SetGroup(spec)) => **group == *spec.name,
+            (
+                ChangeScope::Group(group),
+                Change::DeleteGroup { name } | Change::RetireGroup { name },
+            ) => **group == **name,
+            (
+                ChangeScope::Server,
+                Change::SetUser(_)
+                | Change::DeleteUser { .. }
+                | Change::SetPermission(_)
+                | Change::DeletePermission { .. },
+            ) => true,
+            _ => false,
+        };
+        assert!(is_covered, "a change has the permit of another");
+        Permitted(Command::change(token, namespace, change))
+    }
+
+    fn of(resource: Resource<'_>) -> ChangePermit {
+        ChangePermit(match resource {
+            Resource::Address(name) | Resource::Queue(name) => ChangeScope::Topic(name.into()),
+            Resource::Group(name) => ChangeScope::Group(name.into()),
+        })
+    }
+}
+
+impl Rights {
+    /// For changes of a RocketMQ topic or group, and of its settings.
+    pub fn permit_changes_of(
+        &self,
+        resource: Resource<'_>,
+        cx: &Context<'_>,
+    ) -> Result<ChangePermit, Forbidden> {
+        self.check(Action::Configure, resource, cx)?;
+        Ok(ChangePermit::of(resource))
+    }
+
+    /// For the creation of a RocketMQ topic or group by its first use. Any right for it is enough, and for the topics
+    /// of a group, the right for the group.
+    pub fn permit_first_use(
+        &self,
+        resource: Resource<'_>,
+        cx: &Context<'_>,
+    ) -> Result<ChangePermit, Forbidden> {
+        let (_, owner) = acl::by_patterns(Action::Write, resource);
+        self.check_any(resource, cx)
+            .or_else(|_| self.check_any(owner, cx))?;
+        Ok(ChangePermit::of(resource))
+    }
+
+    /// For changes of users and settings. `None` unless the user is an administrator.
+    pub fn permit_administration(&self, cx: &Context<'_>) -> Option<ChangePermit> {
+        self.is_administrator(cx)
+            .then_some(ChangePermit(ChangeScope::Server))
+    }
+
+    pub(super) fn check_change(
+        &self,
+        change: &TopologyChange,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        use TopologyChange as Change;
+        match change {
+            Change::DeclareQueue(spec) => self.check_new_queue(spec, cx),
+            Change::ConfigureQueue(QueueSpec { name, .. }) | Change::DeleteQueue { name } => {
+                self.check_queue_by_name(Action::Configure, name, cx)
+            }
+            Change::DeclareAddress(spec)
+            | Change::SetPartitions(spec)
+            | Change::EditPartitions { spec, .. } => self.check_new_address(spec, cx),
+            Change::DeleteAddress { name, .. } => match self.is_temporary_topic(name, cx) {
+                true => self.check_jms(Action::Configure, &JmsObject::TemporaryTopic(name), cx),
+                false => self.check(Action::Configure, Resource::Address(name), cx),
+            },
+            Change::Bind {
+                source,
+                target,
+                key,
+                ..
+            }
+            | Change::Unbind {
+                source,
+                target,
+                key,
+                ..
+            } => {
+                self.check_binding_target(target, cx)?;
+                self.check_binding_source(source, key, cx)
+            }
+            Change::SetGroup(spec) => {
+                self.check(Action::Configure, Resource::Group(&spec.name), cx)
+            }
+            Change::DeleteGroup { name } | Change::RetireGroup { name } => {
+                self.check(Action::Configure, Resource::Group(name), cx)
+            }
+            // They are for operators, or need a `ChangePermit`.
+            Change::Reserve(_)
+            | Change::SetUser(_)
+            | Change::DeleteUser { .. }
+            | Change::SetNamespace(_)
+            | Change::DeleteNamespace { .. }
+            | Change::EmptyNamespace { .. }
+            | Change::SetPolicy(_)
+            | Change::DeletePolicy { .. }
+            | Change::ApplyPolicies { .. }
+            | Change::SetParameter { .. }
+            | Change::DeleteParameter { .. }
+            | Change::Component(_)
+            | Change::SetSharedSettings(_)
+            | Change::SetPermission(_)
+            | Change::DeletePermission { .. }
+            | Change::SetTopicPermission(_)
+            | Change::DeleteTopicPermissions { .. }
+            | Change::EndSession { .. } => self.refuse_command(),
+        }
+    }
+
+    fn check_new_queue(&self, spec: &QueueSpec, cx: &Context<'_>) -> Result<(), Forbidden> {
+        let (name, resource) = (&*spec.name, Resource::Queue(&spec.name));
+        // The options of these queues come from the configuration, not from the client.
+        if spec.implicit && self.is_jms() {
+            return self.check_first_use(name, cx);
+        }
+        match self.queue_waiver(spec) {
+            Some(Waiver::OwnQueue | Waiver::DurableSubscription) if self.is_entitled(cx) => {
+                return Ok(());
+            }
+            Some(Waiver::TemporaryDestination { is_own: true })
+                if spec.options.dead_letter.is_none() =>
+            {
+                return self.check_jms(Action::Configure, &JmsObject::TemporaryQueue(name), cx);
+            }
+            Some(_) | None => {}
+        }
+        self.check(Action::Configure, resource, cx)?;
+        if let Some(dead_letter) = &spec.options.dead_letter {
+            self.check(Action::Read, resource, cx)?;
+            self.check(Action::Write, Resource::Address(&dead_letter.address), cx)?;
+        }
+        Ok(())
+    }
+
+    /// Whoever may use a JMS queue creates it by that, unless ActiveMQ's authorization demands `admin`.
+    fn check_first_use(&self, name: &str, cx: &Context<'_>) -> Result<(), Forbidden> {
+        // The operator has named it as the target of a virtual destination.
+        if (cx.topology.missing_targets()).any(|(_, target)| **target == *name) {
+            return Ok(());
+        }
+        let resource = Resource::Queue(name);
+        // Otherwise a sender could take the name of a later subscription.
+        let may_create = SubscriptionQueue::of(name).is_none()
+            && self.entries_permit(Action::Configure, &JmsObject::Queue(name));
+        match may_create {
+            true => self.check_any(resource, cx),
+            false => Err(self.lacks(Action::Configure, resource)),
+        }
+    }
+
+    fn check_new_address(&self, spec: &AddressSpec, cx: &Context<'_>) -> Result<(), Forbidden> {
+        let (name, resource) = (&*spec.name, Resource::Address(&spec.name));
+        let own = Some(Waiver::TemporaryDestination { is_own: true });
+        if self.temporary_waiver(name, spec.owner) == own && spec.alternate.is_none() {
+            return self.check_jms(Action::Configure, &JmsObject::TemporaryTopic(name), cx);
+        }
+        self.check(Action::Configure, resource, cx)?;
+        if let Some(alternate) = &spec.alternate {
+            self.check(Action::Read, resource, cx)?;
+            self.check(Action::Write, Resource::Address(alternate), cx)?;
+        }
+        Ok(())
+    }
+
+    fn check_binding_target(
+        &self,
+        target: &BindingTargetName,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        let name = match target {
+            BindingTargetName::Address(name) => {
+                return self.check(Action::Write, Resource::Address(name), cx);
+            }
+            BindingTargetName::Queue(name) => name,
+        };
+        if !self.is_jms() || SubscriptionQueue::of(name).is_none() {
+            return self.check(Action::Write, Resource::Queue(name), cx);
+        }
+        // A new subscription is bound in the batch that creates its queue.
+        let queue = cx.names.queue(name);
+        queue.map_or(Ok(()), |queue| {
+            self.check_queue(Action::Configure, queue, cx)
+        })
+    }
+
+    fn check_binding_source(
+        &self,
+        source: &str,
+        key: &str,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        if self.is_temporary_topic(source, cx) {
+            return self.check_jms(Action::Read, &JmsObject::TemporaryTopic(source), cx);
+        }
+        if self.is_jms() && source == TOPICS {
+            return match self.is_connector() {
+                // Its lists have other wildcards than a binding. They are applied to each message.
+                true => Ok(()),
+                false => self.check_jms(Action::Read, &JmsObject::Topic(key), cx),
+            };
+        }
+        self.check(Action::Read, Resource::Address(source), cx)?;
+        match cx.names.address(source).map(|it| it.spec.router) {
+            Some(Router::Pattern) => self.check_key(Action::Read, source, key, cx),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn is_temporary_topic(&self, name: &str, cx: &Context<'_>) -> bool {
+        let owner = cx.names.address(name).and_then(|it| it.spec.owner);
+        self.temporary_waiver(name, owner).is_some()
+    }
+}

@@ -1,0 +1,133 @@
+//! The command batch as front ends see it: it takes only proofs.
+
+use broker::command_batch::{
+    BranchPreparation, Command, CommandBatch, Credit, LeaseCommand, LeaseSource, PublishCommand,
+};
+use broker::drops::DropReason;
+use broker::id::{ConsumerId, SessionId, Token};
+use broker::topology::Hold;
+
+use super::SendPermit;
+
+/// A command that its user may give.
+#[derive(Clone, PartialEq, Debug)]
+#[must_use]
+pub struct Permitted(pub(super) Command);
+
+/// The commands that name no object, but at most a consumer or a request of their own session. They need no
+/// right. [`Command`] describes them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SessionCommand {
+    Barrier {
+        token: Token,
+    },
+    Detach {
+        token: Token,
+        consumer: ConsumerId,
+    },
+    Credit {
+        consumer: ConsumerId,
+        credit: Credit,
+    },
+    Fetch {
+        consumer: ConsumerId,
+        count: u32,
+    },
+    CancelTake {
+        take: Token,
+        source: LeaseSource,
+    },
+    CountDrop(DropReason),
+    Pause,
+    Resume,
+    End {
+        token: Option<Token>,
+    },
+}
+
+impl From<SessionCommand> for Permitted {
+    #[inline]
+    fn from(command: SessionCommand) -> Permitted {
+        Permitted(match command {
+            SessionCommand::Barrier { token } => Command::Barrier { token },
+            SessionCommand::Detach { token, consumer } => Command::Detach { token, consumer },
+            SessionCommand::Credit { consumer, credit } => Command::Credit { consumer, credit },
+            SessionCommand::Fetch { consumer, count } => Command::Fetch { consumer, count },
+            SessionCommand::CancelTake { take, source } => {
+                LeaseCommand::CancelTake { take, source }.into()
+            }
+            SessionCommand::CountDrop(reason) => Command::CountDrop(reason),
+            SessionCommand::Pause => Command::Pause,
+            SessionCommand::Resume => Command::Resume,
+            SessionCommand::End { token } => Command::End { token },
+        })
+    }
+}
+
+impl Permitted {
+    /// See [`Command::requested_by`].
+    pub fn requested_by(self, session: Option<SessionId>) -> Permitted {
+        Permitted(self.0.requested_by(session))
+    }
+}
+
+/// A [`CommandBatch`], whose methods describe these.
+pub struct GuardedCommands<'a>(&'a mut CommandBatch);
+
+impl<'a> GuardedCommands<'a> {
+    pub fn new(batch: &'a mut CommandBatch) -> GuardedCommands<'a> {
+        GuardedCommands(batch)
+    }
+
+    #[inline]
+    pub fn push(&mut self, session: SessionId, command: impl Into<Permitted>) {
+        self.0.push(session, command.into().0);
+    }
+
+    /// # Panics
+    /// If the permit is for another address or key than the envelope.
+    #[inline]
+    pub fn publish(
+        &mut self,
+        session: SessionId,
+        permit: SendPermit,
+        publish: PublishCommand<'_>,
+        native: &[&[u8]],
+    ) {
+        permit.assert_covers(publish.envelope);
+        self.0.publish(session, publish, native);
+    }
+
+    /// # Panics
+    /// As [`GuardedCommands::publish`].
+    #[inline]
+    pub fn publish_and_hold(
+        &mut self,
+        session: SessionId,
+        permit: SendPermit,
+        publish: PublishCommand<'_>,
+        holds: &[Hold],
+        native: &[&[u8]],
+    ) {
+        permit.assert_covers(publish.envelope);
+        self.0.publish_and_hold(session, publish, holds, native);
+    }
+
+    /// Each command of a transaction has its own proof.
+    pub fn begin(&mut self, session: SessionId) {
+        self.0.begin(session);
+    }
+
+    pub fn begin_branch(&mut self, session: SessionId, preparation: BranchPreparation) {
+        self.0.begin_branch(session, preparation);
+    }
+
+    pub fn commit(&mut self, session: SessionId, token: Token) {
+        self.0.commit(session, token);
+    }
+
+    #[inline]
+    pub fn is_preparing(&self) -> bool {
+        self.0.is_preparing()
+    }
+}

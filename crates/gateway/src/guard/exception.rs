@@ -1,0 +1,162 @@
+//! All that is done without a user's right, each with its reason.
+
+use broker::command_batch::{AckMode, BranchCommand, Command};
+use broker::topology::TopologyChange;
+
+use super::{ChangePermit, Forbidden, Permitted, Rights, SendPermit};
+use crate::frontend::Context;
+
+/// Why a front end gives a command for which it shows no right.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Exception {
+    /// A session settles deliveries that it holds, or asks for one more for a consumer that it has. The right was
+    /// checked when the consumer was attached. A client names only its own tags, never a position.
+    HeldDelivery,
+    /// The objects are known only from the answer. The front end shows nothing of it before
+    /// [`Rights::check_message`] or [`Rights::check`].
+    CheckedAnswer,
+    /// The broker measures queues, applies its policies and removes its outdated parameters. No client chooses the
+    /// objects.
+    Housekeeping,
+    /// The broker publishes events and traces to its own exchanges. Binding to these needs the right to read them.
+    Observation,
+    /// A retroactive subscriber gets copies from other subscriptions, but only of the topics that it may read.
+    Recovery,
+    /// RocketMQ's transactions wait in the broker's own topics. The right for the real topic was checked at the send,
+    /// and again at the decision.
+    HalfMessages,
+    /// A network bridge records which messages it has received, under a name that the broker chooses.
+    NetworkState,
+    /// A transaction manager lists and decides prepared branches.
+    Branches,
+    /// A shovel or a link of a federation. The rights were checked when it was defined.
+    Bridge,
+}
+
+/// Why a user needs no permission for the name of a queue or address. [`Rights`] finds these itself.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Waiver {
+    /// Replies go to a JMS temporary destination, so whoever knows its name may send to it. Only its connection may
+    /// read or remove it.
+    TemporaryDestination { is_own: bool },
+    /// The broker has named the queue for this connection: for direct replies, or for a subscriber of topics. Each of
+    /// its bindings needs a right.
+    OwnQueue,
+    /// The broker has named the queue for a durable subscription. The rights for its topics count, and its owner.
+    DurableSubscription,
+}
+
+impl Exception {
+    /// # Panics
+    /// If the reason does not hold for such a command.
+    #[inline]
+    pub fn permit(self, command: Command) -> Permitted {
+        assert!(self.covers(&command), "{self:?} is no reason for a command");
+        Permitted(command)
+    }
+
+    /// # Panics
+    /// If the reason does not hold for sends.
+    pub fn permit_send(self) -> SendPermit {
+        match self {
+            Exception::Observation
+            | Exception::Recovery
+            | Exception::HalfMessages
+            | Exception::Bridge => SendPermit::ANYWHERE,
+            Exception::HeldDelivery
+            | Exception::CheckedAnswer
+            | Exception::Housekeeping
+            | Exception::Branches
+            | Exception::NetworkState => panic!("{self:?} is no reason for a send"),
+        }
+    }
+
+    /// For a change that waits for its turn.
+    pub fn permit_later(self) -> ChangePermit {
+        ChangePermit::of_exception(self)
+    }
+
+    #[inline]
+    fn covers(self, command: &Command) -> bool {
+        use TopologyChange as Change;
+        let change = match command {
+            Command::Change { change, .. } => Some(&**change),
+            _ => None,
+        };
+        match self {
+            Exception::HeldDelivery => match command {
+                Command::Branch(command) => matches!(**command, BranchCommand::Acknowledge { .. }),
+                other => matches!(other, Command::Settle { .. } | Command::Get { .. }),
+            },
+            Exception::CheckedAnswer => matches!(
+                command,
+                Command::Find { .. } | Command::Locate { .. } | Command::ListCursors { .. }
+            ),
+            Exception::Housekeeping => {
+                matches!(
+                    command,
+                    Command::Status { .. }
+                        | Command::Measure { .. }
+                        | Command::WatchRemovals(_)
+                        | Command::WatchJobs { .. }
+                ) || matches!(
+                    change,
+                    Some(
+                        Change::DeclareQueue(_)
+                            | Change::ConfigureQueue(_)
+                            | Change::SetParameter { .. }
+                            | Change::DeleteParameter { .. }
+                    )
+                )
+            }
+            Exception::Observation => false,
+            Exception::Recovery => {
+                matches!(command, Command::Attach { options, .. } if options.ack_mode == AckMode::Browse)
+            }
+            Exception::HalfMessages => {
+                matches!(
+                    command,
+                    Command::Find { .. }
+                        | Command::Read { .. }
+                        | Command::Bounds { .. }
+                        | Command::Cursor { .. }
+                        | Command::SetCursor { .. }
+                ) || matches!(change, Some(Change::SetGroup(_)))
+            }
+            Exception::NetworkState => {
+                matches!(command, Command::Bookmark(_) | Command::ReadBookmark { .. })
+                    || matches!(change, Some(Change::Component(_)))
+            }
+            Exception::Branches => matches!(command, Command::Branch(_)),
+            Exception::Bridge => true,
+        }
+    }
+}
+
+/// Either source of proofs, for code that serves both.
+#[derive(Clone, Copy)]
+pub enum Authority<'a> {
+    User(&'a Rights),
+    Exception(Exception),
+}
+
+impl Authority<'_> {
+    pub fn permit(self, command: Command, cx: &Context<'_>) -> Result<Permitted, Forbidden> {
+        match self {
+            Authority::User(rights) => rights.permit(command, cx),
+            Authority::Exception(exception) => Ok(exception.permit(command)),
+        }
+    }
+}
+
+impl<'a> From<&'a Rights> for Authority<'a> {
+    fn from(rights: &'a Rights) -> Authority<'a> {
+        Authority::User(rights)
+    }
+}
+
+impl From<Exception> for Authority<'_> {
+    fn from(exception: Exception) -> Self {
+        Authority::Exception(exception)
+    }
+}

@@ -1,0 +1,201 @@
+//! Rights for the destinations of JMS and STOMP.
+//!
+//! A queue is a queue, and a topic is a key of `amq.topic`. ActiveMQ's authorization applies in addition.
+
+use std::borrow::Cow;
+
+use broker::id::SessionId;
+use broker::topology::Pattern;
+
+use super::rights::ProtocolRules;
+use super::{Forbidden, ForbiddenObject, Rights, Waiver, is_temporary_name};
+use crate::access::{Action, Resource};
+use crate::frontend::{Context, Protocol, ProtocolFamily};
+use crate::openwire::{TOPICS, topic_pattern};
+
+/// A destination. Temporary ones have their stored names.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum JmsObject<'a> {
+    Queue(&'a str),
+    /// It may have wildcards, those of JMS or of a binding key.
+    Topic(&'a str),
+    TemporaryQueue(&'a str),
+    TemporaryTopic(&'a str),
+    Exchange {
+        name: Cow<'a, str>,
+        key: Cow<'a, str>,
+    },
+}
+
+impl JmsObject<'_> {
+    /// The address and the key of a message to it.
+    #[inline]
+    pub fn route(&self) -> (&str, &str) {
+        match self {
+            JmsObject::Queue(name) | JmsObject::TemporaryQueue(name) => ("", name),
+            JmsObject::Topic(name) => (TOPICS, name),
+            JmsObject::TemporaryTopic(name) => (name, ""),
+            JmsObject::Exchange { name, key } => (name, key),
+        }
+    }
+}
+
+impl Rights {
+    /// Whether the user has a right for a destination.
+    #[inline]
+    pub fn permits_jms(&self, action: Action, object: &JmsObject<'_>, cx: &Context<'_>) -> bool {
+        self.is_unrestricted(cx) || self.jms_rules_permit(action, object, cx)
+    }
+
+    /// What ActiveMQ's authorization alone says. It is asked earlier than the permission, as in ActiveMQ, and also
+    /// about advisory topics.
+    pub fn entries_permit(&self, action: Action, object: &JmsObject<'_>) -> bool {
+        match (&self.rules, self.user()) {
+            (ProtocolRules::Jms(Some(entries)), Some(user)) => entries.permit(user, action, object),
+            _ => true,
+        }
+    }
+
+    /// Whether ActiveMQ's authorization applies.
+    #[inline]
+    pub fn has_entries(&self) -> bool {
+        matches!(self.rules, ProtocolRules::Jms(Some(_)))
+    }
+
+    /// Whether a subscriber of `subscribed` may get a message of `topic`.
+    ///
+    /// A topic permission is matched against the key of a binding, so `^(?!secret)` permits `#`. Each message then
+    /// needs the right for its own topic, unless the permission is written for that wildcard itself.
+    pub fn may_receive<'k>(
+        &self,
+        subscribed: impl IntoIterator<Item = &'k str>,
+        topic: &str,
+        cx: &Context<'_>,
+    ) -> bool {
+        let may_read = |key: &str| self.permits_key(Action::Read, TOPICS, key, cx);
+        let is_granted_as_wildcard = |key: &str| {
+            let word = |word| match word {
+                "*" | Pattern::MANY => "x",
+                other => other,
+            };
+            Pattern::new(key).matches(topic)
+                && may_read(key)
+                && !may_read(&Vec::from_iter(key.split('.').map(word)).join("."))
+        };
+        may_read(topic) || subscribed.into_iter().any(is_granted_as_wildcard)
+    }
+
+    /// Whether [`Rights::may_receive`] can refuse a message.
+    #[inline]
+    pub fn filters_topics(&self, cx: &Context<'_>) -> bool {
+        self.has_topic_permissions(cx)
+    }
+
+    pub(super) fn check_jms(
+        &self,
+        action: Action,
+        object: &JmsObject<'_>,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        if self.permits_jms(action, object, cx) {
+            return Ok(());
+        }
+        let keyed = |address: &str, key: &str| ForbiddenObject::Key {
+            address: address.into(),
+            key: key.into(),
+        };
+        let object = match object {
+            JmsObject::Queue(name) | JmsObject::TemporaryQueue(name) => {
+                Resource::Queue(name).into()
+            }
+            JmsObject::TemporaryTopic(name) => Resource::Address(name).into(),
+            JmsObject::Topic(name) => keyed(TOPICS, name),
+            JmsObject::Exchange { name, key } => keyed(name, key),
+        };
+        Err(self.forbidden(action, object))
+    }
+
+    /// Whether the connection names topics and temporary destinations.
+    #[inline]
+    pub(super) fn is_jms(&self) -> bool {
+        match self.rules {
+            ProtocolRules::Jms(_) | ProtocolRules::Connector(_) => true,
+            ProtocolRules::Amqp | ProtocolRules::Rocketmq { .. } => false,
+        }
+    }
+
+    /// The waiver for a queue or address with this name and owner, if it is a temporary destination. An exclusive
+    /// queue of another kind is none.
+    pub(super) fn temporary_waiver(&self, name: &str, owner: Option<SessionId>) -> Option<Waiver> {
+        let family = owner.and_then(Protocol::of).map(Protocol::family);
+        let is_temporary =
+            self.is_jms() && is_temporary_name(name) && family == Some(ProtocolFamily::Activemq);
+        is_temporary.then_some(Waiver::TemporaryDestination {
+            is_own: owner == Some(self.session),
+        })
+    }
+
+    fn jms_rules_permit(&self, action: Action, object: &JmsObject<'_>, cx: &Context<'_>) -> bool {
+        let (resource, owner) = match *object {
+            JmsObject::TemporaryQueue(name) => {
+                let queue = cx.names.queue(name);
+                (Resource::Queue(name), queue.map(|it| it.spec.owner))
+            }
+            JmsObject::TemporaryTopic(name) => {
+                let address = cx.names.address(name);
+                (Resource::Address(name), address.map(|it| it.spec.owner))
+            }
+            JmsObject::Queue(_) | JmsObject::Topic(_) | JmsObject::Exchange { .. } => {
+                return self.own_rules_permit(action, object)
+                    && (self.is_connector() || self.jms_permission_permits(action, object, cx));
+            }
+        };
+        // One that does not exist would be the connection's own.
+        let owner = owner.unwrap_or(Some(self.session));
+        match self.temporary_waiver(resource.name(), owner) {
+            Some(Waiver::TemporaryDestination { is_own }) if is_own || action == Action::Write => {
+                self.is_entitled(cx) && self.own_rules_permit(action, object)
+            }
+            Some(_) | None => !self.has_entries() && self.permission_permits(action, resource, cx),
+        }
+    }
+
+    /// Whether the connection may use what needs no permission: its user must still be admitted.
+    pub(super) fn is_entitled(&self, cx: &Context<'_>) -> bool {
+        self.is_connector() || self.is_admitted(cx)
+    }
+
+    pub(super) fn is_connector(&self) -> bool {
+        matches!(self.rules, ProtocolRules::Connector(_))
+    }
+
+    fn own_rules_permit(&self, action: Action, object: &JmsObject<'_>) -> bool {
+        match &self.rules {
+            ProtocolRules::Connector(lists) => lists(object),
+            ProtocolRules::Amqp | ProtocolRules::Jms(_) | ProtocolRules::Rocketmq { .. } => {
+                self.entries_permit(action, object)
+            }
+        }
+    }
+
+    fn jms_permission_permits(
+        &self,
+        action: Action,
+        object: &JmsObject<'_>,
+        cx: &Context<'_>,
+    ) -> bool {
+        let keyed = |address: &str, key: &str| {
+            self.permission_permits(action, Resource::Address(address), cx)
+                && self.permits_key(action, address, key, cx)
+        };
+        match object {
+            JmsObject::Queue(name) => self.permission_permits(action, Resource::Queue(name), cx),
+            JmsObject::Topic(name) if action == Action::Read && self.has_topic_permissions(cx) => {
+                keyed(TOPICS, &topic_pattern(name))
+            }
+            JmsObject::Topic(name) => keyed(TOPICS, name),
+            JmsObject::Exchange { name, key } => keyed(name, key),
+            JmsObject::TemporaryQueue(_) | JmsObject::TemporaryTopic(_) => false,
+        }
+    }
+}

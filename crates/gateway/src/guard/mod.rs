@@ -1,0 +1,47 @@
+//! The guard: the only place that decides what a user may do, and the only way from a front end to the broker.
+//!
+//! ```text
+//! Command ── Rights::permit ─────▶ Permitted ──▶ GuardedCommands::push
+//!         └─ Exception::permit ──▶
+//! address, key ── Rights::permit_send ──▶ SendPermit ──▶ GuardedCommands::publish
+//! ```
+//!
+//! [`GuardedCommands`] takes only proofs, and only this module can make one. [`Rights::permit`] reads the finished
+//! command, so it checks the objects that remain after wildcards, composites and aliases are resolved. A front end
+//! may ask earlier ([`Rights::check`]), to give its errors in the original's order, and must ask before it shows a
+//! name or a message that no command has fetched.
+//!
+//! # Invariants
+//!
+//! - The matches on [`Command`](broker::command_batch::Command) and on
+//!   [`TopologyChange`](broker::topology::TopologyChange) are complete: a new variant needs a rule.
+//! - Whatever needs no right is a variant of [`SessionCommand`], [`Exception`] or [`Waiver`], with its reason.
+//! - A user without restrictions costs one comparison for each proof.
+//!
+//! # Caveats
+//!
+//! A proof is made when the client asks. As in the originals, a transaction is committed with the rights that its
+//! sends had.
+
+mod activemq;
+mod changes;
+mod commands;
+mod exception;
+mod forbidden;
+mod jms;
+mod permit;
+mod queues;
+mod rights;
+mod sends;
+mod temporary;
+
+pub use activemq::{AuthorizationEntry, AuthorizedPlaces};
+pub use changes::ChangePermit;
+pub use commands::{GuardedCommands, Permitted, SessionCommand};
+pub use exception::{Authority, Exception, Waiver};
+pub use forbidden::{Forbidden, ForbiddenObject};
+pub use jms::JmsObject;
+pub use queues::ConsumerPermit;
+pub use rights::{ConnectorLists, Rights};
+pub use sends::SendPermit;
+pub use temporary::{is_temporary_name, shown_temporary_name, stored_temporary_name};

@@ -1,0 +1,211 @@
+//! The rights that each command needs.
+
+use broker::command_batch::{BranchCommand, Command, LeaseCommand};
+use broker::event::FoundMessage;
+use broker::id::{AddressId, ConsumerGroupId, MessageRef, Millis, NamespaceId, PartitionId, Token};
+use broker::shard_state::RecallMark;
+use remoting::RequestCode;
+
+use super::{Forbidden, ForbiddenObject, JmsObject, Permitted, Rights};
+use crate::access::{Action, Resource};
+use crate::frontend::Context;
+use crate::openwire::scheduler::MANAGEMENT;
+
+impl Rights {
+    /// Checks the rights for the objects that a command names.
+    pub fn permit(&self, command: Command, cx: &Context<'_>) -> Result<Permitted, Forbidden> {
+        self.check_command(&command, cx)?;
+        Ok(Permitted(command))
+    }
+
+    /// The command that recalls the delayed messages of a topic with this unique key and time. It has only a hash of
+    /// the topic, so it is made here.
+    pub fn permit_recall(
+        &self,
+        token: Token,
+        (topic, unique, due): (&str, &str, Millis),
+        cx: &Context<'_>,
+    ) -> Result<Permitted, Forbidden> {
+        self.check(Action::Write, Resource::Address(topic), cx)?;
+        let mark = RecallMark::of(due, cx.names.namespace(), topic, unique);
+        let user = self
+            .user()
+            .map(|user| user.name.clone())
+            .unwrap_or_default();
+        Ok(Permitted(Command::Recall { token, mark, user }))
+    }
+
+    /// Checks that a RocketMQ user may read a message that it has named by its number. All messages of the server
+    /// have numbers in one sequence, so a client can guess those of other virtual hosts and protocols.
+    ///
+    /// `places` are its positions, if they are known. Its record counts if it can be read now.
+    pub fn check_message(
+        &self,
+        message: MessageRef,
+        places: &[FoundMessage],
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        let may_read = |namespace, topic: &str| {
+            let (request, resource) = (RequestCode::ViewMessageById, Resource::Address(topic));
+            // Nobody can bind to the exchange without a name.
+            namespace == cx.names.namespace()
+                && !topic.is_empty()
+                && self.acl_permits(Some(request), Action::Read, resource, cx)
+        };
+        let envelope = cx.record(message).map(|record| record.envelope);
+        // Bindings may have routed it to other topics than that of its sender.
+        let topics = places.iter().map(|found| found.partition.address);
+        let mut topics = topics.filter_map(|topic| cx.topology.address_by_id(topic));
+        if envelope.is_some_and(|sent| may_read(sent.namespace, sent.address))
+            || topics.any(|topic| may_read(topic.spec.namespace, &topic.spec.name))
+        {
+            return Ok(());
+        }
+        Err(self.forbidden(Action::Read, ForbiddenObject::Message))
+    }
+
+    fn check_command(&self, command: &Command, cx: &Context<'_>) -> Result<(), Forbidden> {
+        match command {
+            Command::Change {
+                namespace, change, ..
+            } => {
+                self.check_namespace(*namespace, cx)?;
+                self.check_change(change, cx)
+            }
+            Command::DeleteQueue {
+                namespace, name, ..
+            } => {
+                self.check_namespace(*namespace, cx)?;
+                self.check_queue_by_name(Action::Configure, name, cx)
+            }
+            Command::Purge { queue, .. }
+            | Command::Attach { queue, .. }
+            | Command::Get { queue, .. }
+            | Command::Settle { queue, .. } => self.check_queue_by_id(Action::Read, *queue, cx),
+            Command::Status { queue, .. }
+            | Command::Measure { queue, .. }
+            | Command::AwaitDemand { queue, .. } => {
+                let check = |action| self.check_queue_by_id(action, *queue, cx);
+                check(Action::Write)
+                    .or_else(|_| check(Action::Read))
+                    .or_else(|_| check(Action::Configure))
+            }
+
+            Command::Read { read, .. } => {
+                self.check_topic(Action::Read, read.partition.address, cx)
+            }
+            Command::Bounds { partition, .. } | Command::OffsetAt { partition, .. } => {
+                self.check_topic(Action::Read, partition.address, cx)
+            }
+            Command::StartPartition { partition, .. } => {
+                self.check_topic(Action::Configure, partition.address, cx)
+            }
+            Command::Search { search, .. } => self.check_topic(Action::Read, search.address, cx),
+            Command::Cursor {
+                group, partition, ..
+            }
+            | Command::SetCursor {
+                group, partition, ..
+            } => self.check_cursor(*group, *partition, cx),
+            Command::Lease(command) => self.check_lease(command, cx),
+
+            Command::Branch(command) => match &**command {
+                BranchCommand::Decide { .. } | BranchCommand::List { .. } if self.is_jms() => {
+                    Ok(())
+                }
+                BranchCommand::Decide { .. }
+                | BranchCommand::List { .. }
+                | BranchCommand::Prepare(_)
+                | BranchCommand::Acknowledge { .. } => self.refuse_command(),
+            },
+            Command::ScanDelayed { selection, .. } if selection.only_jobs && self.is_jms() => {
+                let management = JmsObject::Topic(MANAGEMENT);
+                match selection.namespace {
+                    Some(namespace) => self.check_namespace(namespace, cx)?,
+                    None => self.refuse_command()?,
+                }
+                self.check_jms(Action::Write, &management, cx)?;
+                self.check_jms(Action::Configure, &management, cx)
+            }
+
+            // They name no object.
+            Command::Barrier { .. }
+            | Command::Detach { .. }
+            | Command::Credit { .. }
+            | Command::Fetch { .. }
+            | Command::CountDrop(_)
+            | Command::OldestTime { .. }
+            | Command::Pause
+            | Command::Resume
+            | Command::End { .. } => Ok(()),
+            // They have proofs of their own, or are only for operators and exceptions.
+            Command::Publish { .. }
+            | Command::Begin
+            | Command::Commit { .. }
+            | Command::Recall { .. }
+            | Command::Find { .. }
+            | Command::Locate { .. }
+            | Command::ListCursors { .. }
+            | Command::ListDelayed { .. }
+            | Command::ScanDelayed { .. }
+            | Command::WatchRemovals(_)
+            | Command::WatchJobs { .. }
+            | Command::Bookmark(_)
+            | Command::ReadBookmark { .. } => self.refuse_command(),
+        }
+    }
+
+    fn check_lease(&self, command: &LeaseCommand, cx: &Context<'_>) -> Result<(), Forbidden> {
+        let (group, partition) =
+            match command {
+                LeaseCommand::ForgetIdle { .. } => return self.refuse_command(),
+                LeaseCommand::Take { take, .. } => (take.source.group, take.source.first),
+                LeaseCommand::Acknowledge { receipt, .. }
+                | LeaseCommand::Extend { receipt, .. } => (receipt.group, receipt.partition),
+                LeaseCommand::Progress {
+                    group, partition, ..
+                } => (*group, *partition),
+                LeaseCommand::CountWaiting { source, .. }
+                | LeaseCommand::CancelTake { source, .. } => (source.group, source.first),
+            };
+        self.check_cursor(group, partition, cx)
+    }
+
+    fn check_cursor(
+        &self,
+        group: ConsumerGroupId,
+        partition: PartitionId,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        if let Some(group) = cx.topology.group_by_id(group) {
+            self.check_namespace(group.spec.namespace, cx)?;
+            self.check(Action::Read, Resource::Group(&group.spec.name), cx)?;
+        }
+        self.check_topic(Action::Read, partition.address, cx)
+    }
+
+    /// A topic that is gone needs no right: ids are never used again.
+    fn check_topic(
+        &self,
+        action: Action,
+        topic: AddressId,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        let Some(topic) = cx.topology.address_by_id(topic) else {
+            return Ok(());
+        };
+        self.check_namespace(topic.spec.namespace, cx)?;
+        self.check(action, Resource::Address(&topic.spec.name), cx)
+    }
+
+    fn check_namespace(&self, namespace: NamespaceId, cx: &Context<'_>) -> Result<(), Forbidden> {
+        match namespace == cx.names.namespace() {
+            true => Ok(()),
+            false => self.refuse_command(),
+        }
+    }
+
+    pub(super) fn refuse_command(&self) -> Result<(), Forbidden> {
+        Err(self.forbidden(Action::Configure, ForbiddenObject::Server))
+    }
+}

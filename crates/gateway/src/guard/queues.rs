@@ -1,0 +1,135 @@
+//! Rights for a queue itself. They follow from its name, unless the broker has chosen that: see [`Waiver`].
+
+use broker::command_batch::{Command, ConsumerOptions};
+use broker::id::{ConsumerId, QueueId, Token};
+use broker::topology::{BindingTarget, Queue, QueueSpec};
+
+use super::{Forbidden, ForbiddenObject, JmsObject, Permitted, Rights, Waiver};
+use crate::access::{Action, Resource};
+use crate::frontend::Context;
+use crate::openwire::{SubscriptionQueue, TOPICS};
+
+/// The proof that a user may consume a queue, for a front end that must know before it registers the consumer.
+
+pub struct ConsumerPermit(QueueId);
+
+impl ConsumerPermit {
+    pub fn attach(self, token: Token, consumer: ConsumerId, options: ConsumerOptions) -> Permitted {
+        Permitted(Command::Attach {
+            token,
+            consumer,
+            queue: self.0,
+            options,
+        })
+    }
+}
+
+impl Rights {
+    pub fn permit_consumer(
+        &self,
+        queue: QueueId,
+        cx: &Context<'_>,
+    ) -> Result<ConsumerPermit, Forbidden> {
+        self.check_queue_by_id(Action::Read, queue, cx)?;
+        Ok(ConsumerPermit(queue))
+    }
+    /// Whether the user may consume or browse a queue.
+    pub fn may_read_queue(&self, queue: QueueId, cx: &Context<'_>) -> bool {
+        self.check_queue_by_id(Action::Read, queue, cx).is_ok()
+    }
+
+    /// A queue that is gone needs no right: ids are never used again.
+    pub(super) fn check_queue_by_id(
+        &self,
+        action: Action,
+        queue: QueueId,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        let queue = cx.topology.queue_by_id(queue);
+        queue.map_or(Ok(()), |queue| self.check_queue(action, queue, cx))
+    }
+
+    pub(super) fn check_queue_by_name(
+        &self,
+        action: Action,
+        name: &str,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        match cx.names.queue(name) {
+            Some(queue) => self.check_queue(action, queue, cx),
+            None => self.check(action, Resource::Queue(name), cx),
+        }
+    }
+
+    pub(super) fn check_queue(
+        &self,
+        action: Action,
+        queue: &Queue,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        if queue.spec.namespace != cx.names.namespace() {
+            return Err(self.forbidden(action, ForbiddenObject::Server));
+        }
+        let name = &*queue.spec.name;
+        let is_waived = self.queue_waiver(&queue.spec).is_some_and(|waiver| {
+            self.is_entitled(cx)
+                && match waiver {
+                    Waiver::TemporaryDestination { .. } => {
+                        self.permits_jms(action, &JmsObject::TemporaryQueue(name), cx)
+                    }
+                    Waiver::OwnQueue => true,
+                    Waiver::DurableSubscription => self.permits_subscription(action, queue, cx),
+                }
+        });
+        match is_waived {
+            true => Ok(()),
+            false => self.check(action, Resource::Queue(name), cx),
+        }
+    }
+
+    pub(super) fn queue_waiver(&self, spec: &QueueSpec) -> Option<Waiver> {
+        let is_own = spec.owner == Some(self.session);
+        if spec.for_replies {
+            return is_own.then_some(Waiver::OwnQueue);
+        }
+        match SubscriptionQueue::of(&spec.name).filter(|_| self.is_jms()) {
+            Some(SubscriptionQueue::Volatile) => is_own.then_some(Waiver::OwnQueue),
+            Some(SubscriptionQueue::Durable { .. }) => Some(Waiver::DurableSubscription),
+            None => self.temporary_waiver(&spec.name, spec.owner),
+        }
+    }
+
+    /// A durable subscription belongs to the user who has made it. Another user must be allowed to configure its
+    /// queue, or with ActiveMQ's authorization, its topics. Whoever may read the topics decides about one that has
+    /// no recorded user. To read it always needs the right for its topics.
+    pub(super) fn permits_subscription(
+        &self,
+        action: Action,
+        queue: &Queue,
+        cx: &Context<'_>,
+    ) -> bool {
+        let bindings = cx.topology.bindings_to(BindingTarget::Queue(queue.id));
+        let topics = cx.names.address(TOPICS).map(|address| address.id);
+        let topics = bindings.iter().filter(|it| Some(it.spec.source) == topics);
+        let topics = || topics.clone().map(|it| JmsObject::Topic(&it.spec.key));
+        // The lists of a connector have other wildcards than a binding. They are applied to each message.
+        let may_read =
+            || self.is_connector() || topics().all(|it| self.permits_jms(Action::Read, &it, cx));
+        let may_configure = || {
+            self.permission_permits(Action::Configure, Resource::Queue(&queue.spec.name), cx)
+                && topics().all(|it| self.entries_permit(Action::Configure, &it))
+        };
+        let may_decide = match &queue.spec.declared_by {
+            Some(owner) => {
+                self.user().is_some_and(|user| user.name == *owner) || self.is_connector()
+            }
+            None => may_read(),
+        };
+        match action {
+            Action::Configure => may_decide || may_configure(),
+            Action::Read => (may_decide || may_configure()) && may_read(),
+            // Messages come through its topics.
+            Action::Write => false,
+        }
+    }
+}

@@ -1,0 +1,362 @@
+//! The rights of one connection, by the name of an object.
+//!
+//! A user's permission holds in all protocols. Each family of protocols adds its original's rules.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use broker::id::{NamespaceId, SessionId};
+use remoting::RequestCode;
+
+use super::activemq::{ActivemqRights, AuthorizationEntry};
+use super::{Forbidden, ForbiddenObject, JmsObject};
+use crate::access::{Action, NamespaceAccess, Resource, User, UserKind};
+use crate::frontend::Context;
+use crate::rocketmq::{TRACE_TOPIC, acl};
+
+/// Decisions that are kept for a connection.
+const DECISIONS_MAX: usize = 16;
+
+/// Whether the lists of a network connector let a destination cross its bridge.
+pub type ConnectorLists = Arc<dyn Fn(&JmsObject<'_>) -> bool + Send + Sync>;
+
+/// What a connection may do. It keeps recent decisions, so that a message costs no pattern, until a user or a
+/// permission changes.
+pub struct Rights {
+    /// `None` before the login: nothing is permitted.
+    user: Option<User>,
+    pub(super) session: SessionId,
+    pub(super) rules: ProtocolRules,
+    summary: Cell<AccessSummary>,
+    permitted: RefCell<VecDeque<(Action, Box<str>)>>,
+}
+
+pub(super) enum ProtocolRules {
+    Amqp,
+    /// With ActiveMQ's authorization, if there is one.
+    Jms(Option<ActivemqRights>),
+    /// A broker that this one has dialled. The lists take the place of a permission.
+    Connector(ConnectorLists),
+    /// The entries of an ACL depend on the address of the client, and on the code of its request.
+    Rocketmq {
+        source: IpAddr,
+        request: i32,
+    },
+}
+
+#[derive(Clone, Copy, Default)]
+struct AccessSummary {
+    /// It is valid in this namespace, and for this version of all permissions.
+    basis: Option<(NamespaceId, u64)>,
+    is_unrestricted: bool,
+    has_full_access: bool,
+    is_refused: bool,
+    has_rules: bool,
+    has_topic_permissions: bool,
+}
+
+impl Rights {
+    /// Of a connection that has not logged in.
+    pub fn none(session: SessionId) -> Rights {
+        Rights::new(None, session, ProtocolRules::Amqp)
+    }
+
+    pub fn amqp(user: User, session: SessionId) -> Rights {
+        Rights::new(Some(user), session, ProtocolRules::Amqp)
+    }
+
+    /// `entries` are those of ActiveMQ's authorization.
+    pub fn jms(
+        user: User,
+        session: SessionId,
+        entries: Option<Arc<[AuthorizationEntry]>>,
+    ) -> Rights {
+        let rules = ProtocolRules::Jms(entries.map(ActivemqRights::new));
+        Rights::new(Some(user), session, rules)
+    }
+
+    /// Of the broker that the network connector `name` has dialled.
+    pub fn connector(name: &str, session: SessionId, lists: ConnectorLists) -> Rights {
+        let user = User {
+            name: format!("network connector {name}").into(),
+            tags: Vec::new(),
+            kind: UserKind::Connector,
+        };
+        Rights::new(Some(user), session, ProtocolRules::Connector(lists))
+    }
+
+    pub fn rocketmq(user: Option<User>, session: SessionId, source: IpAddr) -> Rights {
+        let rules = ProtocolRules::Rocketmq { source, request: 0 };
+        Rights::new(user, session, rules)
+    }
+
+    fn new(user: Option<User>, session: SessionId, rules: ProtocolRules) -> Rights {
+        Rights {
+            user,
+            session,
+            rules,
+            summary: Cell::default(),
+            permitted: RefCell::default(),
+        }
+    }
+
+    /// In RocketMQ, each request can have another user.
+    pub fn set_user(&mut self, user: Option<User>) {
+        self.user = user;
+        self.summary.take();
+    }
+
+    /// The following checks are for a RocketMQ request with this code.
+    #[inline]
+    pub fn set_request(&mut self, code: i32) {
+        if let ProtocolRules::Rocketmq { request, .. } = &mut self.rules {
+            *request = code;
+        }
+    }
+
+    /// `None` before the login.
+    #[inline]
+    pub fn user(&self) -> Option<&User> {
+        self.user.as_ref()
+    }
+
+    /// Whether the user may work in the namespace of the connection at all.
+    pub fn is_admitted(&self, cx: &Context<'_>) -> bool {
+        !self.summary(cx).is_refused
+    }
+
+    /// Whether the user may do everything with the objects of the connection's namespace.
+    #[inline]
+    pub fn is_unrestricted(&self, cx: &Context<'_>) -> bool {
+        self.summary(cx).is_unrestricted
+    }
+
+    /// Whether the user may operate the server. So may a client without credentials, unless a user was created to
+    /// limit such clients.
+    pub fn is_administrator(&self, cx: &Context<'_>) -> bool {
+        self.user()
+            .is_some_and(|user| match (user.kind, cx.topology.user(&user.name)) {
+                (UserKind::Connector, _) | (UserKind::Stored, None) => false,
+                (UserKind::Stored | UserKind::Anonymous, Some(known)) => {
+                    acl::is_administrator(known)
+                }
+                (UserKind::Anonymous, None) => true,
+            })
+    }
+
+    /// Checks a right for a name in the namespace of the connection.
+    #[inline]
+    pub fn check(
+        &self,
+        action: Action,
+        resource: Resource<'_>,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        match self.permits(action, resource, cx) {
+            true => Ok(()),
+            false => Err(self.lacks(action, resource)),
+        }
+    }
+
+    /// [`Rights::check`] without the reason, for lists.
+    #[inline]
+    pub fn permits(&self, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
+        self.is_unrestricted(cx) || self.rules_permit(action, resource, cx)
+    }
+
+    /// Whether the user has any of the three rights. That is enough to learn that the object exists.
+    pub fn may_know(&self, resource: Resource<'_>, cx: &Context<'_>) -> bool {
+        let mut actions = [Action::Write, Action::Read, Action::Configure].into_iter();
+        actions.any(|action| self.permits(action, resource, cx))
+    }
+
+    /// [`Rights::may_know`] with a reason.
+    pub fn check_any(&self, resource: Resource<'_>, cx: &Context<'_>) -> Result<(), Forbidden> {
+        match self.may_know(resource, cx) {
+            true => Ok(()),
+            false => Err(self.lacks(Action::Configure, resource)),
+        }
+    }
+
+    /// Checks the topic permission for a routing or binding key.
+    #[inline]
+    pub fn check_key(
+        &self,
+        action: Action,
+        address: &str,
+        key: &str,
+        cx: &Context<'_>,
+    ) -> Result<(), Forbidden> {
+        if self.permits_key(action, address, key, cx) {
+            return Ok(());
+        }
+        let (address, key) = (address.into(), key.into());
+        Err(self.forbidden(action, ForbiddenObject::Key { address, key }))
+    }
+
+    #[inline]
+    pub(super) fn has_topic_permissions(&self, cx: &Context<'_>) -> bool {
+        self.summary(cx).has_topic_permissions
+    }
+
+    #[inline]
+    pub(super) fn permits_key(
+        &self,
+        action: Action,
+        address: &str,
+        key: &str,
+        cx: &Context<'_>,
+    ) -> bool {
+        let user = self.user().filter(|_| self.has_topic_permissions(cx));
+        let permission = user.and_then(|user| cx.names.topic_permission(&user.name, address));
+        permission.is_none_or(|permission| permission.permits(action, key))
+    }
+
+    fn rules_permit(&self, action: Action, resource: Resource<'_>, cx: &Context<'_>) -> bool {
+        match (&self.rules, resource) {
+            (ProtocolRules::Amqp | ProtocolRules::Jms(None), _) => {
+                self.permission_permits(action, resource, cx)
+            }
+            (ProtocolRules::Jms(Some(_)) | ProtocolRules::Connector(_), Resource::Queue(name)) => {
+                self.permits_jms(action, &JmsObject::Queue(name), cx)
+            }
+            // No entry and no list can name an exchange.
+            (
+                ProtocolRules::Jms(Some(_)) | ProtocolRules::Connector(_),
+                Resource::Address(_) | Resource::Group(_),
+            ) => false,
+            (ProtocolRules::Rocketmq { request, .. }, _) => {
+                self.acl_permits(RequestCode::from_wire(*request), action, resource, cx)
+            }
+        }
+    }
+
+    /// The entries of the ACL that match decide, else the patterns.
+    pub(super) fn acl_permits(
+        &self,
+        request: Option<RequestCode>,
+        action: Action,
+        resource: Resource<'_>,
+        cx: &Context<'_>,
+    ) -> bool {
+        let (Some(user), ProtocolRules::Rocketmq { source, .. }) = (self.user(), &self.rules)
+        else {
+            return false;
+        };
+        let rule = self.summary(cx).has_rules.then(|| {
+            let rules = cx.names.access(&user.name).rules();
+            let (operations, source) = (acl::operations_of(request, action), Some(*source));
+            acl::decide(rules, &user.name, operations, resource, source, cx.names)
+        });
+        // As in Apache 4, every client may send traces, unless an entry names their topic.
+        if (action, resource) == (Action::Write, Resource::Address(TRACE_TOPIC)) {
+            let rule = rule.flatten();
+            return rule.is_none_or(|rule| rule.allows || rule.is_prefix);
+        }
+        let (action, resource) = acl::by_patterns(action, resource);
+        match rule.flatten() {
+            Some(rule) => rule.allows,
+            None => self.pattern_permits(action, resource.name(), cx),
+        }
+    }
+
+    /// What holds outside RocketMQ: the patterns, unless an entry of the ACL denies a topic.
+    pub(super) fn permission_permits(
+        &self,
+        action: Action,
+        resource: Resource<'_>,
+        cx: &Context<'_>,
+    ) -> bool {
+        let is_denied = match (self.user(), resource) {
+            (Some(user), Resource::Address(name)) if self.summary(cx).has_rules => {
+                acl::denies_topic(cx.names, &user.name, action, name)
+            }
+            _ => false,
+        };
+        !is_denied && self.pattern_permits(action, resource.name(), cx)
+    }
+
+    fn pattern_permits(&self, action: Action, name: &str, cx: &Context<'_>) -> bool {
+        let summary = self.summary(cx);
+        let Some(user) = self
+            .user()
+            .filter(|_| !summary.has_full_access && !summary.is_refused)
+        else {
+            return summary.has_full_access;
+        };
+        let mut permitted = self.permitted.borrow_mut();
+        if (permitted.iter()).any(|(known, on)| *known == action && **on == *name) {
+            return true;
+        }
+        let access = cx.access.namespace_access(user, cx.names);
+        let is_permitted = access.permits(action, name);
+        if is_permitted {
+            if permitted.len() == DECISIONS_MAX {
+                permitted.pop_front();
+            }
+            permitted.push_back((action, name.into()));
+        }
+        is_permitted
+    }
+
+    #[inline]
+    fn summary(&self, cx: &Context<'_>) -> AccessSummary {
+        let basis = Some((cx.names.namespace(), cx.topology.access_version()));
+        let summary = self.summary.get();
+        match summary.basis == basis {
+            true => summary,
+            false => self.summarize(basis, cx),
+        }
+    }
+
+    #[cold]
+    fn summarize(&self, basis: Option<(NamespaceId, u64)>, cx: &Context<'_>) -> AccessSummary {
+        let user = self.user().filter(|user| user.kind != UserKind::Connector);
+        let access = user.map(|user| cx.access.namespace_access(user, cx.names));
+        let access = access.unwrap_or(NamespaceAccess::Refused);
+        let has_full_access = matches!(access, NamespaceAccess::Full);
+        let has_topic_permissions =
+            user.is_some_and(|user| cx.names.has_topic_permissions(&user.name));
+        let has_own_rules = match self.rules {
+            ProtocolRules::Jms(Some(_)) | ProtocolRules::Connector(_) => true,
+            ProtocolRules::Amqp | ProtocolRules::Jms(None) | ProtocolRules::Rocketmq { .. } => {
+                false
+            }
+        };
+        let summary = AccessSummary {
+            basis,
+            is_unrestricted: has_full_access && !has_topic_permissions && !has_own_rules,
+            has_full_access,
+            is_refused: matches!(access, NamespaceAccess::Refused),
+            has_rules: !access.rules().is_empty(),
+            has_topic_permissions,
+        };
+        self.summary.set(summary);
+        self.permitted.borrow_mut().clear();
+        summary
+    }
+
+    /// RocketMQ names the group where its right counts for a topic.
+    #[cold]
+    pub(super) fn lacks(&self, action: Action, resource: Resource<'_>) -> Forbidden {
+        let (action, resource) = match self.rules {
+            ProtocolRules::Rocketmq { .. } => acl::by_patterns(action, resource),
+            ProtocolRules::Amqp | ProtocolRules::Jms(_) | ProtocolRules::Connector(_) => {
+                (action, resource)
+            }
+        };
+        self.forbidden(action, resource.into())
+    }
+
+    #[cold]
+    pub(super) fn forbidden(&self, action: Action, object: ForbiddenObject) -> Forbidden {
+        let user = self.user().map(|user| Arc::clone(&user.name));
+        Forbidden {
+            user: user.unwrap_or_default(),
+            action,
+            object,
+        }
+    }
+}
