@@ -5,7 +5,7 @@
 //! ```text
 //! version 1 | flags 16 | language | [priority] | received | [expires] | [delivery time]
 //! | [namespace] | address | key | [partition] | [origin] | [message group] | [copies]
-//! | [attempts | deaths…] | [schedule] | body start | body length | native bytes to the end
+//! | [attempts | deaths…] | [schedule] | [parts] | body start | body length | native bytes to the end
 //! ```
 
 use std::ops::Range;
@@ -48,6 +48,9 @@ pub struct Envelope<'a> {
     /// An encoded [`Schedule`](crate::schedule::Schedule), if the message is a job. It needs machine
     /// version 3.
     pub schedule: Option<&'a [u8]>,
+    /// The encoded [parts](crate::record_parts), if the message was sent to several addresses or keys at once.
+    /// They need machine version 4.
+    pub parts: Option<&'a [u8]>,
     /// The range of the body within the native bytes.
     pub body: Range<u32>,
 }
@@ -150,7 +153,8 @@ const COPY_KEYS: u16 = 256;
 /// Attempts and deaths.
 const HISTORY: u16 = 512;
 const SCHEDULE: u16 = 1024;
-const ALL_FLAGS: u16 = 2047;
+const PARTS: u16 = 2048;
+const ALL_FLAGS: u16 = 4095;
 
 impl<'a> Envelope<'a> {
     /// An envelope with only the required fields.
@@ -172,6 +176,7 @@ impl<'a> Envelope<'a> {
             attempts: 0,
             deaths: Vec::new(),
             schedule: None,
+            parts: None,
             body: 0..0,
         }
     }
@@ -215,6 +220,7 @@ impl<'a> Envelope<'a> {
             (COPY_KEYS, !self.copy_keys.is_empty()),
             (HISTORY, has_history),
             (SCHEDULE, self.schedule.is_some()),
+            (PARTS, self.parts.is_some()),
         ] {
             flags |= if set { bit } else { 0 };
         }
@@ -256,6 +262,9 @@ impl<'a> Envelope<'a> {
         }
         if let Some(schedule) = self.schedule {
             out.put_bytes(schedule);
+        }
+        if let Some(parts) = self.parts {
+            out.put_bytes(parts);
         }
         out.put_number(u64::from(self.body.start));
         out.put_number(u64::from(self.body.end - self.body.start));
@@ -384,6 +393,11 @@ impl<'a> Record<'a> {
         } else {
             None
         };
+        let parts = if has(PARTS) {
+            Some(reader.bytes()?)
+        } else {
+            None
+        };
         let start = reader.u32()?;
         let length = reader.u32()?;
         let native = reader.rest();
@@ -408,6 +422,7 @@ impl<'a> Record<'a> {
             attempts,
             deaths,
             schedule,
+            parts,
             body: start..end,
         };
         Ok(Record { envelope, native })
@@ -464,6 +479,7 @@ mod tests {
             full(),
             Envelope {
                 schedule: Some(b"when"),
+                parts: Some(b"\x01p"),
                 body: 0..4,
                 ..Envelope::new(Language(2), "", "q", Millis(1))
             },

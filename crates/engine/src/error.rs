@@ -54,6 +54,7 @@ pub enum EngineError {
     IncompleteBackup { index: u64 },
     #[error("stored data cannot be read back: {reason}")]
     Load { reason: LoadError },
+    /// A bug: the node keeps its entries below the limit.
     #[error("log entry {index} of {bytes} bytes is too large")]
     FrameTooLarge { index: u64, bytes: usize },
     #[error("the log accepts no more entries: {0}")]

@@ -49,7 +49,7 @@ use std::cell::LazyCell;
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use broker::command_batch::CommandBatch;
+use broker::command_batch::{CommandBatch, MessageBatch};
 use broker::event::{
     Effects, Event, OrphanedMessages, PageSlot, Records, ReportedChange, ShardEntry,
 };
@@ -80,6 +80,17 @@ use taps::MessageTaps;
 
 /// The only log shard.
 pub const SHARD: LogShard = LogShard::new(ShardId::LOG.0);
+
+// No command makes an entry too large. Its last message is the largest one and goes to 1,000,000 queues, and the
+// rest is left for its last change of the topology.
+const _: () = assert!(
+    broker::node::ENTRY_BYTES_MAX
+        + store::RECORD_BYTES_MAX
+        + 1_000_000 * MessageBatch::DESTINATION_BYTES_MAX
+        + (64 << 20)
+        <= store::LOG_ENTRY_BYTES_MAX
+        && MessageBatch::MESSAGES_MAX <= store::LOG_ENTRY_MESSAGES_MAX
+);
 
 /// Gets the stored topology before a start changes the data directory, and may refuse the start.
 pub type StartCheck<'a> = &'a dyn Fn(&Topology) -> Result<(), String>;

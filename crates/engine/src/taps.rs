@@ -190,7 +190,7 @@ impl MessageTaps {
             queue: Some(delivery.queue),
             redelivered: delivery.redelivered,
         };
-        self.offer(record, &passage);
+        self.offer(&Record::bytes_in(record, delivery.queue), &passage);
     }
 
     fn offer(&mut self, record: &[u8], passage: &Passage<'_>) {

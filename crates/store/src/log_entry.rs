@@ -11,8 +11,9 @@ use crate::ids::{EntryStamp, LogIndex, LogShard, LogTime, NodeId, RecordSlot, Se
 
 /// A slot has 12 bits.
 pub const LOG_ENTRY_MESSAGES_MAX: usize = 4096;
-/// The largest record; front ends refuse earlier.
-pub const RECORD_BYTES_MAX: usize = 512 << 20;
+/// The largest record. It has room for the largest body that a front end accepts (511 MB), its properties
+/// (16 MB), and what the broker adds to a dead letter.
+pub const RECORD_BYTES_MAX: usize = 576 << 20;
 /// All sections of an entry together.
 pub const LOG_ENTRY_BYTES_MAX: usize = 1 << 30;
 /// From this size on, a builder reports that it is full, so that entries stay reasonable units of

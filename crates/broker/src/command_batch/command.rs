@@ -31,6 +31,12 @@ pub enum Command {
         producer: Option<(Box<str>, u64)>,
         if_deleted: IfDeleted,
     },
+    /// In place of a publish beyond the limit of [`MessageCopies`](super::MessageCopies). It is refused.
+    PublishTooLarge {
+        token: Option<Token>,
+    },
+    /// In place of the `Begin` of a transaction beyond that limit. Its commit is refused.
+    BeginTooLarge,
     /// Answered by `Done` when all earlier commands of this session are durable.
     Barrier {
         token: Token,

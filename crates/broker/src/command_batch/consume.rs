@@ -143,7 +143,7 @@ pub enum DeliveryOutcome {
     /// it. `cause` is a text of the consumer.
     Reject {
         fallback: Option<DeadLetter>,
-        cause: Option<Box<str>>,
+        cause: Option<Arc<str>>,
     },
     /// The consumer found that the message has expired.
     Expired,

@@ -46,6 +46,8 @@ pub struct IndexSummary {
     pub tag_hash: u32,
     /// The size of the body in bytes.
     pub body_size: u32,
+    /// Its envelope has [parts](crate::record_parts).
+    pub has_parts: bool,
 }
 
 impl IndexSummary {
@@ -66,6 +68,7 @@ impl IndexSummary {
             expires: envelope.expires,
             tag_hash,
             body_size: envelope.body.end - envelope.body.start,
+            has_parts: envelope.parts.is_some(),
         }
     }
 
@@ -223,6 +226,8 @@ impl BatchSize {
 pub struct MessageBatch {
     pub records: Vec<u8>,
     pub heads: Vec<MessageHead>,
+    /// Of the messages with several.
+    destinations: usize,
 }
 
 impl MessageBatch {
@@ -231,16 +236,22 @@ impl MessageBatch {
     /// A batch takes no more messages when it has reached this size. A single message can be
     /// larger.
     pub const BYTES_MAX: usize = 8 << 20;
+    /// The same for a transaction, and for messages of the broker that must be stored together.
+    pub const TRANSACTION_BYTES_MAX: usize = 256 << 20;
+    /// The most that a destination with its de-duplication key takes in the log.
+    pub const DESTINATION_BYTES_MAX: usize = 48;
 
     pub(super) fn with_space(size: BatchSize) -> MessageBatch {
         MessageBatch {
             records: Vec::with_capacity(size.record_bytes),
             heads: Vec::with_capacity(size.messages),
+            destinations: 0,
         }
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.heads.len() >= Self::MESSAGES_MAX || self.records.len() >= Self::BYTES_MAX
+    /// The size of the records, and of their lists of destinations.
+    pub(crate) fn bytes(&self) -> usize {
+        self.records.len() + self.destinations * Self::DESTINATION_BYTES_MAX
     }
 
     /// Adds a message and returns its slot. The parts of `native` are written back to back after
@@ -258,6 +269,9 @@ impl MessageBatch {
             self.records.extend_from_slice(part);
         }
         let size = u32::try_from(self.records.len() - start).expect("a record fits 4 GB");
+        if !matches!(destinations, Destinations::One(_)) {
+            self.destinations += destinations.as_slice().len() + destinations.keys().len();
+        }
         self.heads.push(MessageHead {
             size,
             summary,

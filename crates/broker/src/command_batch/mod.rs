@@ -4,6 +4,7 @@
 mod branch;
 mod command;
 mod consume;
+mod copies;
 mod lease;
 mod message_batch;
 
@@ -13,6 +14,7 @@ pub use consume::{
     AckMode, ConsumerOptions, Credit, DeliveryOutcome, Exclusivity, ForwardOptions, Positions,
     StreamStart, TakeOver,
 };
+pub use copies::MessageCopies;
 pub use lease::{
     LeaseAnswer, LeaseCommand, LeaseLimits, LeaseReceipt, LeaseSource, LeaseStart, LeaseTake,
     ReceiptOutcome, ReceiptRenewal, TakeMode, TakeOrder, TakeResult, TakenMessage,
@@ -37,8 +39,9 @@ pub struct CommandBatch {
     pub(crate) batches: PerShard<Vec<MessageBatch>>,
     /// The commands that [`CommandBatch::mark_flood`] has marked.
     pub(crate) floods: Vec<Range<usize>>,
-    /// Between [`CommandBatch::begin`] and [`CommandBatch::commit`].
-    in_transaction: bool,
+    /// Between [`CommandBatch::begin`] and [`CommandBatch::commit`]: the place of the transaction in `commands`.
+    transaction_start: Option<usize>,
+    copies: MessageCopies,
     /// The transaction is a branch.
     is_preparing: bool,
     /// The size of the last message batch. The next one is probably similar, so its first message
@@ -72,6 +75,8 @@ pub enum IfDeleted {
     Notify,
     /// Creates the queue named by the message's key again.
     CreateQueue,
+    /// For each [part](crate::record_parts) that asks for it, also if the other parts still have their queues.
+    CreateQueuesOfParts,
 }
 
 /// The sequence number of a producer, to recognize messages that are sent again.
@@ -169,21 +174,29 @@ impl CommandBatch {
         summary: IndexSummary,
         native: &[&[u8]],
     ) {
-        let envelope = publish.envelope;
+        let (envelope, in_transaction) = (publish.envelope, self.transaction_start.is_some());
+        if in_transaction {
+            let further = publish.destinations.len().saturating_sub(1);
+            if !self.count_copies(session, further * MessageCopies::DESTINATION_BYTES) {
+                return;
+            }
+        }
         let mut copies = PerShard::default();
         for shard in ShardId::ALL {
             let Some(destinations) = Destinations::within(publish.destinations, shard) else {
                 continue;
             };
             let batches = &mut self.batches[shard];
-            // A transaction starts a new batch and stays in it beyond the byte limit. So it is one
-            // log entry, unless it has more messages than an entry can hold.
+            // A transaction starts a new batch, and most are one log entry.
+            let bytes_max = match in_transaction {
+                true => MessageBatch::TRANSACTION_BYTES_MAX,
+                false => MessageBatch::BYTES_MAX,
+            };
             let full = batches.last().is_none_or(|batch| {
-                batch.heads.len() >= MessageBatch::MESSAGES_MAX
-                    || (batch.is_full() && !self.in_transaction)
+                batch.heads.len() >= MessageBatch::MESSAGES_MAX || batch.bytes() >= bytes_max
             });
             let of_read = self.read_record_bytes.take_if(|_| shard == ShardId::LOG);
-            if let Some(record_bytes) = of_read.filter(|_| !self.in_transaction) {
+            if let Some(record_bytes) = of_read.filter(|_| !in_transaction) {
                 batches.pop_if(|batch| batch.heads.is_empty());
                 batches.push(MessageBatch::with_space(BatchSize {
                     record_bytes,
@@ -215,7 +228,8 @@ impl CommandBatch {
 
     /// Stores a message in its destinations, of which there may be none, and one copy for each address
     /// that holds it. The publisher is answered for the last copy, because the log is synced in
-    /// order. This is the one for the destinations, if there are any.
+    /// order. This is the one for the destinations, if there are any. It is refused if the copies exceed
+    /// the limit of [`MessageCopies`].
     pub fn publish_and_hold(
         &mut self,
         session: SessionId,
@@ -227,6 +241,9 @@ impl CommandBatch {
             return;
         }
         let has_destinations = !publish.destinations.is_empty() || holds.is_empty();
+        if !holds.is_empty() && !self.count_held(session, publish, holds, native) {
+            return;
+        }
         for (number, hold) in (1..).zip(holds) {
             let is_last = number == holds.len() && !has_destinations;
             let copy = PublishCommand {
@@ -238,6 +255,25 @@ impl CommandBatch {
         if has_destinations {
             self.publish(session, publish, native);
         }
+    }
+
+    /// Returns false if the message is refused.
+    #[cold]
+    fn count_held(
+        &mut self,
+        session: SessionId,
+        publish: PublishCommand<'_>,
+        holds: &[Hold],
+        native: &[&[u8]],
+    ) -> bool {
+        let count = holds.len() - usize::from(publish.destinations.is_empty());
+        let bytes = MessageCopies::of_message(count, publish.envelope, native);
+        let fits = self.count_copies(session, bytes);
+        if !fits && self.transaction_start.is_none() {
+            let token = publish.token;
+            self.push(session, Command::PublishTooLarge { token });
+        }
+        fits
     }
 
     fn hold(
@@ -269,8 +305,9 @@ impl CommandBatch {
     /// Starts a transaction. Everything that is pushed for any session until
     /// [`CommandBatch::commit`] belongs to it, so push nothing else in between.
     pub fn begin(&mut self, session: SessionId) {
-        assert!(!self.in_transaction, "transactions do not nest");
-        self.in_transaction = true;
+        let outer = self.transaction_start.replace(self.commands.len());
+        assert!(outer.is_none(), "transactions do not nest");
+        self.copies.restart();
         self.close_log_batch();
         self.push(session, Command::Begin);
     }
@@ -286,9 +323,15 @@ impl CommandBatch {
     /// Ends the transaction; answered by [`Event::Done`](crate::event::Event::Done) when it is
     /// durable.
     pub fn commit(&mut self, session: SessionId, token: Token) {
-        assert!(self.in_transaction, "commit closes a transaction");
-        self.in_transaction = false;
-        if std::mem::take(&mut self.is_preparing) {
+        let start = self.transaction_start.take();
+        let start = start.expect("commit closes a transaction");
+        let is_refused = self.copies.is_exceeded;
+        if is_refused {
+            self.commands[start].1 = Command::BeginTooLarge;
+        }
+        self.copies.restart();
+        // The entry of a refused transaction is not logged, unless another message joins it.
+        if std::mem::take(&mut self.is_preparing) || is_refused {
             self.close_log_batch();
         }
         self.push(session, Command::Commit { token });

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
 use crate::command_batch::ForwardOptions;
 use crate::event::PageSlot;
@@ -48,7 +49,7 @@ pub enum RemovalReason {
     DeadLettered {
         reason: DeathReason,
         fallback: Option<DeadLetter>,
-        cause: Option<Box<str>>,
+        cause: Option<Arc<str>>,
     },
     Forward {
         options: ForwardOptions,

@@ -1,4 +1,4 @@
-//! Checkpoints of a node: `state version | message version | topology | shard state`.
+//! Checkpoints of a node: `state version | message version | [last entry with parts] | topology | shard state`.
 
 use super::{Node, NodeConfig};
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
@@ -8,6 +8,9 @@ use crate::record::MESSAGE_VERSION;
 use crate::topology::Topology;
 
 const STATE_VERSION: u8 = 1;
+/// The message version while a message with [parts](crate::record_parts) may be live. Releases that cannot read
+/// such a message then refuse to start.
+const MESSAGE_VERSION_WITH_PARTS: u8 = 2;
 
 /// The checkpointed state of a node.
 pub struct NodeCheckpoint<State = Vec<u8>> {
@@ -26,6 +29,7 @@ pub struct NodeCheckpoint<State = Vec<u8>> {
 pub struct NodeSnapshot {
     topology: Topology,
     shard_state: Vec<u8>,
+    last_with_parts: Option<Index>,
 }
 
 impl NodeSnapshot {
@@ -33,7 +37,14 @@ impl NodeSnapshot {
     pub fn encode(self) -> Vec<u8> {
         let mut topology = Vec::new();
         self.topology.encode_checkpoint(&mut topology);
-        let mut head = vec![STATE_VERSION, MESSAGE_VERSION];
+        let mut head = vec![STATE_VERSION];
+        match self.last_with_parts {
+            None => head.put_u8(MESSAGE_VERSION),
+            Some(index) => {
+                head.put_u8(MESSAGE_VERSION_WITH_PARTS);
+                head.put_number(index.0);
+            }
+        }
         head.put_bytes(&topology);
         let mut state = self.shard_state;
         state.splice(..0, head);
@@ -49,9 +60,11 @@ impl Node {
         if reader.u8()? != STATE_VERSION {
             return Err(Undecodable("state version"));
         }
-        if reader.u8()? > MESSAGE_VERSION {
-            return Err(Undecodable("message version"));
-        }
+        let last_with_parts = match reader.u8()? {
+            ..=MESSAGE_VERSION => Index(0),
+            MESSAGE_VERSION_WITH_PARTS => Index(reader.number()?),
+            _ => return Err(Undecodable("message version")),
+        };
         let NodeConfig {
             addresses,
             implicit_binding,
@@ -64,6 +77,7 @@ impl Node {
             Topology::decode_checkpoint(reader.bytes()?, addresses, *implicit_binding, *limits)?;
         let log = &mut node.shards[ShardId::LOG];
         log.restore(&mut reader)?;
+        log.state.last_with_parts = last_with_parts;
         log.state.restore_options(&node.visible);
         Ok(node)
     }
@@ -100,9 +114,12 @@ impl Node {
         self.page_cache.write(shard_state, write_page);
         self.timer_progress.checkpointed();
         let freed = shard_state.take_freed();
+        let low_water = shard_state.index_min();
+        let oldest = low_water.max(Index(1));
         let mut state = NodeSnapshot {
             topology: self.visible.clone(),
             shard_state: Vec::new(),
+            last_with_parts: Some(shard_state.last_with_parts).filter(|last| *last >= oldest),
         };
         shard_state.encode(&mut state.shard_state);
         NodeCheckpoint {
@@ -110,7 +127,7 @@ impl Node {
             at: shard_state.applied(),
             pages: shard_state.slots(),
             freed,
-            low_water: shard_state.index_min(),
+            low_water,
         }
     }
 }

@@ -24,7 +24,7 @@ pub(super) struct DeathOrigin {
     pub queue: QueueId,
     pub reason: DeathReason,
     /// The text of the consumer that rejected it.
-    pub cause: Option<Box<str>>,
+    pub cause: Option<Arc<str>>,
 }
 
 impl Node {

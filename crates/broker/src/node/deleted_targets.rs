@@ -42,6 +42,10 @@ impl DeletedTargets {
         };
     }
 
+    pub fn has_queue(&self, queue: QueueId) -> bool {
+        self.queues.contains_key(&queue)
+    }
+
     /// Removes deleted queues and addresses from the destinations of a message. Returns their number.
     pub fn take_from(&self, destinations: &mut Destinations) -> u64 {
         if self.queues.is_empty() && self.addresses.is_empty() {

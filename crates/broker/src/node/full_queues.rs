@@ -9,6 +9,7 @@
 //! Caveat: only the memory alarm limits how many refused messages wait to be dead-lettered.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use super::Node;
 use super::batch_context::BatchContext;
@@ -41,7 +42,8 @@ impl RefusedMessages {
 struct RefusedMessage {
     queue: QueueId,
     dead_letter: DeadLetter,
-    record: Box<[u8]>,
+    /// Shared by all queues that have refused the message.
+    record: Arc<[u8]>,
 }
 
 /// Which queues of a message refuse it.
@@ -116,8 +118,9 @@ impl Node {
         for shard in ShardId::ALL {
             let Some(copy) = copies[shard] else { continue };
             let batch = context.writes[shard].batch(copy.batch);
+            let mut shared = None;
             for queue in full.iter().filter(|queue| queue.shard() == shard) {
-                let kept = self.keep_refused(*queue, DropReason::Refused, || {
+                let kept = self.keep_refused(*queue, DropReason::Refused, &mut shared, || {
                     let record = record_ranges(&batch.heads).nth(usize::from(copy.slot));
                     batch.records[record.expect("it is in this batch")].into()
                 });
@@ -229,7 +232,8 @@ impl Node {
         &mut self,
         queue: QueueId,
         reason: DropReason,
-        record: impl FnOnce() -> Box<[u8]>,
+        shared: &mut Option<Arc<[u8]>>,
+        record: impl FnOnce() -> Arc<[u8]>,
     ) -> Option<RefusedMessage> {
         let Some(dead_letter) = self.dead_letter_of_refused(queue).cloned() else {
             self.count_drops(reason, 1);
@@ -238,7 +242,7 @@ impl Node {
         Some(RefusedMessage {
             queue,
             dead_letter,
-            record: record(),
+            record: Arc::clone(shared.get_or_insert_with(record)),
         })
     }
 
@@ -255,6 +259,7 @@ impl Node {
             return;
         }
         let body_size = envelope.body.end - envelope.body.start;
+        let mut shared = None;
         destinations.retain(|destination| {
             let Destination::Queue(queue) = *destination else {
                 return true;
@@ -267,7 +272,7 @@ impl Node {
             }
             // The broker dates a message that it publishes.
             self.note_refusal(queue, envelope.received);
-            let kept = self.keep_refused(queue, reason, || {
+            let kept = self.keep_refused(queue, reason, &mut shared, || {
                 let mut record = Vec::new();
                 envelope.encode(&mut record);
                 record.extend_from_slice(native);
@@ -280,17 +285,20 @@ impl Node {
 
     /// Dead-letters the refused messages of clients.
     pub(super) fn process_refused(&mut self, now: Millis, records: &dyn Records) {
-        while !self.republisher.is_full()
+        while self.can_republish()
             && let Some(refused) = self.refused.of_clients.pop_front()
         {
             self.dead_letter_refused(&refused, now, records);
         }
     }
 
-    /// Dead-letters the refused messages that the broker has published in this step.
+    /// Dead-letters the refused messages that the broker has published in this step. Those that an earlier
+    /// step had no room for wait for the disk.
     pub(super) fn process_own_refused(&mut self, now: Millis, records: &dyn Records) {
-        while !self.refused.own.is_empty()
-            && self.republisher.has_reserve()
+        if self.refused.own.is_empty() || self.republisher.is_empty() && !self.can_republish() {
+            return;
+        }
+        while self.republisher.has_reserve()
             && let Some(refused) = self.refused.own.pop_front()
         {
             self.dead_letter_refused(&refused, now, records);
@@ -303,7 +311,7 @@ impl Node {
         now: Millis,
         records: &dyn Records,
     ) {
-        let record = Record::decode(&refused.record).expect("written by us");
+        let record = Record::decode_in(&refused.record, refused.queue).expect("written by us");
         let origin = DeathOrigin {
             queue: refused.queue,
             reason: DeathReason::Overflow,

@@ -7,8 +7,9 @@ use super::delayed_scans::DelayedRequest;
 use super::pending_barriers::AfterRemovals;
 use super::queues::no_queue;
 use crate::band::Frontier;
-use crate::command_batch::{Command, CommandBatch, DeliveryOutcome, Positions};
+use crate::command_batch::{Command, CommandBatch, DeliveryOutcome, MessageCopies, Positions};
 use crate::dispatch::{DemandWatch, PendingGet};
+use crate::drops::DropReason;
 use crate::event::{CommandAnswer, Effects, Event, Records, ReportedAction, ReportedChange};
 use crate::id::{Millis, PartitionId, Position, QueueId, SessionId, ShardId, Token};
 use crate::refusal::Refusal;
@@ -52,6 +53,7 @@ impl Node {
             }
             if matches!(command, Command::Begin) {
                 self.finish_settlement(session, &mut context);
+                self.make_room_for_transaction(&mut context);
             }
             // A transaction can have commands of several sessions.
             if context.transaction.is_none() && self.must_wait(session, &command) {
@@ -90,7 +92,9 @@ impl Node {
                 Err(refusal) => return Some(refusal),
             }
         }
-        if self.disk_full && self.needs_disk(command, rest) {
+        if matches!(command, Command::BeginTooLarge) {
+            Some(MessageCopies::refusal())
+        } else if self.disk_full && self.needs_disk(command, rest) {
             Some(Refusal::DiskFull)
         } else if matches!(command, Command::Begin) && self.may_refuse() {
             self.refusal_of_transaction(rest, context)
@@ -122,6 +126,11 @@ impl Node {
                 producer,
                 if_deleted,
             } => self.publish(session, token, copies, producer, if_deleted, context),
+            Command::PublishTooLarge { token } => match token {
+                Some(token) => context.answer(session, token, Err(MessageCopies::refusal())),
+                None => self.count_drops(DropReason::Refused, 1),
+            },
+            Command::BeginTooLarge => unreachable!("the transaction was refused"),
             Command::Barrier { token } => self.barrier_after_removals(session, token, context),
             Command::Begin => context.transaction = Some(BatchTransaction::default()),
             Command::Commit { token } => self.commit(session, token, context),

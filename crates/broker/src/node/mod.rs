@@ -41,6 +41,7 @@ mod delayed_scans;
 mod deleted_targets;
 mod digest;
 mod disk_full;
+mod entry_size;
 mod full_queues;
 mod handle;
 mod history;
@@ -96,6 +97,7 @@ use deferred_work::DeferredWork;
 use delayed_scans::DelayedScans;
 use deleted_targets::DeletedTargets;
 pub use digest::{MACHINE_VERSION, MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD, StateDigest};
+pub use entry_size::ENTRY_BYTES_MAX;
 use full_queues::RefusedMessages;
 use history::HistoryCopies;
 pub use lead::LeadRemains;
@@ -421,7 +423,7 @@ impl Node {
     pub fn has_work(&self) -> bool {
         self.shards.values().any(Shard::has_work)
             || !self.republisher.is_empty()
-            || !self.refused.is_empty()
+            || !self.refused.is_empty() && self.can_republish()
             || self.pending_barriers.is_ready(&self.shards)
             || self.pending_removals.needs_step
             || self.delayed_scans.needs_step

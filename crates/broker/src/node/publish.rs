@@ -6,9 +6,10 @@ use super::deduplication::MessageKeys;
 use super::full_queues::Admission;
 use crate::command_batch::{BatchSlot, Destination, Destinations, IfDeleted, record_ranges};
 use crate::drops::DropReason;
-use crate::id::{Durability, SessionId, ShardId, Token};
+use crate::id::{Durability, NamespaceId, QueueId, SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
 use crate::record::Record;
+use crate::record_parts::replace_queues;
 use crate::shard_state::Fact;
 use crate::topology::{QueueSpec, TopologyAnswer, TopologyChange};
 
@@ -69,13 +70,17 @@ impl Node {
         if again {
             self.count_drops(DropReason::Duplicate, resent);
         }
+        if deleted > 0 && if_deleted == IfDeleted::CreateQueuesOfParts {
+            deleted -= self.create_queues_of_parts(copies, context);
+            is_stored = true;
+        }
         if deleted > 0 && (is_stored || if_deleted == IfDeleted::Notify) {
             self.count_drops(DropReason::Deleted, deleted);
         }
         if !is_stored {
             match if_deleted {
                 IfDeleted::CreateQueue => self.create_queue_of(copy, shard, context),
-                IfDeleted::Notify => {
+                IfDeleted::Notify | IfDeleted::CreateQueuesOfParts => {
                     let notified = token.map(|token| (session, token, copy.slot));
                     context.writes[shard].draft.unroutable.extend(notified);
                     return;
@@ -120,25 +125,86 @@ impl Node {
             .nth(slot)
             .expect("it is in this batch");
         let record = Record::decode(&batch.records[record]).expect("laid out by us");
-        let (namespace, name) = (record.envelope.namespace, record.envelope.key);
-        let created = self.change(
-            namespace,
-            &TopologyChange::DeclareQueue(QueueSpec {
-                implicit: true,
-                // The message is in the volatile shard, and a cluster logs all other shared queues.
-                auto_delete: shard == ShardId::VOLATILE && self.planned.is_replicated(),
-                options: (self.implicit_options)(name),
-                ..QueueSpec::new(name, shard.durability())
-            }),
-            context,
-        );
-        // Refused only if there are too many queues. Then the message is treated as if it was sent
-        // before the queue was deleted.
-        if let Ok(TopologyAnswer::QueueDeclared { id, .. }) = created {
-            let head = &mut context.writes[shard].draft.batch.heads[slot];
-            head.destinations = Destinations::One(Destination::Queue(id));
-        } else {
-            self.count_drops(DropReason::Deleted, 1);
+        let (namespace, name) = (record.envelope.namespace, record.envelope.key.to_owned());
+        match self.create_again((namespace, &name), shard, context) {
+            Some(id) => {
+                let head = &mut context.writes[shard].draft.batch.heads[slot];
+                head.destinations = Destinations::One(Destination::Queue(id));
+            }
+            None => self.count_drops(DropReason::Deleted, 1),
+        }
+    }
+
+    /// Does the same for each part of a message that has lost all its queues. Returns the number of the
+    /// deleted queues that are replaced.
+    #[cold]
+    fn create_queues_of_parts(
+        &mut self,
+        copies: PerShard<Option<BatchSlot>>,
+        context: &mut BatchContext<'_>,
+    ) -> u64 {
+        let mut replaced = 0;
+        for shard in ShardId::ALL {
+            let Some(copy) = copies[shard] else { continue };
+            let batch = &context.writes[shard].draft.batch;
+            let range = record_ranges(&batch.heads).nth(usize::from(copy.slot));
+            let record = Record::decode(&batch.records[range.expect("it is in this batch")]);
+            let envelope = record.expect("laid out by us").envelope;
+            let namespace = envelope.namespace;
+            let lost = envelope.listed_parts().filter(|listed| {
+                let first_shard = listed.queues().map(QueueId::shard).min();
+                listed.part.creates_queue
+                    && first_shard == Some(shard)
+                    && listed.queues().all(|id| self.deleted_targets.has_queue(id))
+            });
+            let lost: Vec<_> = lost
+                .map(|it| {
+                    (
+                        it.part.key.to_owned(),
+                        it.queues().count(),
+                        it.id_range(&batch.records),
+                    )
+                })
+                .collect();
+            for (name, count, ids) in lost {
+                let id = self.create_again((namespace, &name), shard, context);
+                let batch = &mut context.writes[shard].draft.batch;
+                let head = &mut batch.heads[usize::from(copy.slot)];
+                let Some(id) = id.filter(|id| id.shard() == shard && !head.goes_to(*id)) else {
+                    continue;
+                };
+                let others = head.destinations.as_slice().iter().copied();
+                head.destinations = others.chain([Destination::Queue(id)]).collect();
+                replace_queues(&mut batch.records[ids], id);
+                let must_sync = self.shards[shard].must_sync(head);
+                context.writes[shard].draft.must_sync |= must_sync;
+                replaced += count as u64;
+            }
+        }
+        replaced
+    }
+
+    /// Fails if there are too many queues, or if the queue might be logged after its message. Then the message
+    /// is treated as if it was sent before the queue was deleted.
+    fn create_again(
+        &mut self,
+        (namespace, name): (NamespaceId, &str),
+        shard: ShardId,
+        context: &mut BatchContext<'_>,
+    ) -> Option<QueueId> {
+        if context.log_draft().has_many_facts() {
+            return None;
+        }
+        let declare = TopologyChange::DeclareQueue(QueueSpec {
+            implicit: true,
+            // The message is in the volatile shard, and a cluster logs all other shared queues.
+            auto_delete: shard == ShardId::VOLATILE && self.planned.is_replicated(),
+            options: (self.implicit_options)(name),
+            ..QueueSpec::new(name, shard.durability())
+        });
+        match self.change(namespace, &declare, context) {
+            Ok(TopologyAnswer::QueueDeclared { id, .. }) => Some(id),
+            Ok(_) | Err(_) => None,
         }
     }
 

@@ -25,6 +25,7 @@ impl Node {
         context: &mut BatchContext<'_>,
     ) -> Result<TopologyAnswer, Refusal> {
         let plan = self.planned.scope(namespace).plan(change)?;
+        let start = context.log_draft().facts.len();
         for fact in plan.facts {
             let trims = self.trims_of_removed_groups(&fact);
             self.void_retired_leases(&fact, context);
@@ -33,6 +34,10 @@ impl Node {
             trims.into_iter().for_each(|trim| draft.fact(trim));
             draft.must_sync |= fact.durability() == Durability::Durable;
             draft.fact(Fact::Topology(fact));
+        }
+        let draft = context.log_draft();
+        if draft.facts.len() > start + 1 {
+            draft.facts_size.changes.push(start..draft.facts.len());
         }
         Ok(plan.answer)
     }

@@ -10,7 +10,9 @@ use super::routing::RepublishTargets;
 use super::shard::EntryDraft;
 use super::unsynced_records::EntryOrigin;
 use crate::bytes::Undecodable;
-use crate::command_batch::{Destination, Destinations, ForwardOptions, IndexSummary, MessageBatch};
+use crate::command_batch::{
+    Destination, Destinations, ForwardOptions, IndexSummary, MessageBatch, MessageCopies,
+};
 use crate::dispatch::{Removal, RemovalReason};
 use crate::drops::DropReason;
 use crate::event::{CommandAnswer, Effects, Event, Records, RemovedMessage};
@@ -25,7 +27,8 @@ use crate::topology::DeadLetter;
 const REPUBLISHED_MAX: usize = 512;
 /// Messages that those of a step cause may bring its entry to this size.
 const RESERVE_MESSAGES_MAX: usize = MessageBatch::MESSAGES_MAX / 2;
-const RESERVE_BYTES_MAX: usize = 256 << 20;
+// The last of them has a slot, with all its copies.
+const _: () = assert!(RESERVE_MESSAGES_MAX + MessageCopies::COUNT_MAX < MessageBatch::MESSAGES_MAX);
 /// One step decides about at most this many removals.
 const DECISIONS_MAX: usize = 4096;
 
@@ -95,7 +98,7 @@ impl Republisher {
     pub(super) fn is_full(&self) -> bool {
         let mut batches = self.0.values().map(|entry| &entry.batch);
         batches.any(|batch| {
-            batch.heads.len() >= REPUBLISHED_MAX || batch.records.len() >= MessageBatch::BYTES_MAX
+            batch.heads.len() >= REPUBLISHED_MAX || batch.bytes() >= MessageBatch::BYTES_MAX
         })
     }
 
@@ -103,7 +106,8 @@ impl Republisher {
     pub(super) fn has_reserve(&self) -> bool {
         let mut batches = self.0.values().map(|entry| &entry.batch);
         batches.all(|batch| {
-            batch.heads.len() < RESERVE_MESSAGES_MAX && batch.records.len() < RESERVE_BYTES_MAX
+            batch.heads.len() < RESERVE_MESSAGES_MAX
+                && batch.bytes() < MessageBatch::TRANSACTION_BYTES_MAX
         })
     }
 
@@ -249,7 +253,7 @@ impl Node {
                 break;
             };
             needs_records = true;
-            let sent = Record::decode(bytes)
+            let sent = Record::decode_in(bytes, removal.queue)
                 .map(|record| self.republish(&removal, record, now, records, effects));
             if let Err(Undecodable(_)) = sent {
                 self.count_drops(DropReason::Damaged, 1);

@@ -2,7 +2,7 @@
 
 use super::Node;
 use super::deduplication::MessageKeys;
-use crate::command_batch::Destination;
+use crate::command_batch::{Destination, MessageCopies};
 use crate::event::Records;
 use crate::id::{AddressId, PartitionId, QueueId};
 use crate::properties::Released;
@@ -26,6 +26,13 @@ impl RepublishTargets {
         }
     }
 
+    /// It has a copy for each hold.
+    fn copies_fit(&self, record: &Record<'_>) -> bool {
+        let count = self.holds.len() - usize::from(self.destinations.is_empty());
+        MessageCopies::of_message(count, &record.envelope, &[record.native])
+            <= MessageCopies::BYTES_MAX
+    }
+
     pub fn is_empty(&self) -> bool {
         self.destinations.is_empty() && self.holds.is_empty()
     }
@@ -42,7 +49,7 @@ impl From<Destination> for RepublishTargets {
 
 impl Node {
     /// The targets of a message according to the address and keys of its envelope. A message that
-    /// was held once is not held again.
+    /// was held once is not held again. One beyond the limit of [`MessageCopies`] has no targets.
     pub(super) fn route(
         &mut self,
         envelope: &Envelope<'_>,
@@ -104,7 +111,10 @@ impl Node {
             targets.destinations.extend(destination);
         }
         self.latest_route = route;
-        targets
+        match targets.holds.is_empty() || targets.copies_fit(&record) {
+            true => targets,
+            false => RepublishTargets::none(),
+        }
     }
 
     /// Whether a message would reach a queue or partition if the hold ended now.

@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::entry_size::FactsSize;
 use super::incoming_keys::IncomingKeys;
 use super::spill::SpillProgress;
 use super::unsynced_records::{EntryOrigin, UnsyncedRecords};
@@ -85,6 +86,7 @@ pub struct EntryDraft {
     pub batch: MessageBatch,
     pub origin: EntryOrigin,
     pub facts: Vec<Fact>,
+    pub facts_size: FactsSize,
     pub must_sync: bool,
     /// Create a log entry even if it is empty.
     pub needs_entry: bool,
@@ -120,7 +122,7 @@ impl EntryDraft {
 }
 
 /// Whether a fact is written to the log.
-fn is_logged(fact: &Fact) -> bool {
+pub(super) fn is_logged(fact: &Fact) -> bool {
     fact.topology()
         .is_none_or(|change| change.durability() == Durability::Durable)
 }
@@ -261,7 +263,8 @@ impl Shard {
         Ok(())
     }
 
-    /// Closes a log entry: assigns its index and adds it to the effects.
+    /// Closes a log entry: assigns its index and adds it to the effects. Facts beyond the
+    /// [limit](super::entry_size) get further entries.
     pub fn flush(&mut self, mut draft: EntryDraft, now: Millis, effects: &mut Effects) {
         if draft.is_empty() {
             return;
@@ -272,13 +275,15 @@ impl Shard {
         let EntryDraft {
             batch,
             origin,
-            facts,
+            mut facts,
+            facts_size,
             must_sync,
             needs_entry,
             stored,
             unroutable,
-            done,
+            mut done,
         } = draft;
+        let mut rest = None;
         self.time = self.time.max(now);
         let heads: Arc<[MessageHead]> = batch.heads.into();
         let logged = facts.iter().any(is_logged);
@@ -289,10 +294,14 @@ impl Shard {
             let mut encoded = Vec::new();
             if self.has_log() {
                 self.unsynced.add(index, origin, batch.records.len());
-                facts
-                    .iter()
-                    .filter(|f| is_logged(f))
-                    .for_each(|fact| fact.encode(&mut encoded));
+                if let Some(draft) = facts_size.encode(&mut facts, &mut encoded) {
+                    let done = std::mem::take(&mut done);
+                    rest = Some(Box::new(EntryDraft {
+                        must_sync,
+                        done,
+                        ..draft
+                    }));
+                }
             } else {
                 self.count_holders(index, &heads);
             }
@@ -324,6 +333,9 @@ impl Shard {
             unroutable,
             done,
         });
+        if let Some(rest) = rest {
+            self.flush(*rest, now, effects);
+        }
     }
 
     /// Counts the queues that hold each message of the volatile shard; the message is released when

@@ -115,6 +115,9 @@ impl ShardState {
                 | Fact::Topology(_) => {}
             }
         }
+        if heads.iter().any(|head| head.summary.has_parts) {
+            self.last_with_parts = index;
+        }
         let is_again = |slot: &u16| again.iter().any(|slots: &Range<u16>| slots.contains(slot));
         let fresh = (0..).zip(heads).filter(|(slot, _)| !is_again(slot));
         match prepared {

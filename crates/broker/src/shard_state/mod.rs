@@ -103,6 +103,9 @@ pub struct ShardState {
     expiring: BTreeSet<QueueId>,
     /// Not part of the encoded state: the topology has it.
     streams: BTreeSet<QueueId>,
+    /// The last log entry with a stored message that has [parts](crate::record_parts), or 0. It only decides the
+    /// version of a checkpoint, and is not part of the encoded state.
+    pub(crate) last_with_parts: Index,
 }
 
 /// The result of [`ShardState::first_live_index`].
@@ -144,6 +147,7 @@ impl ShardState {
             spilled: BTreeMap::new(),
             expiring: BTreeSet::new(),
             streams: BTreeSet::new(),
+            last_with_parts: Index(0),
         }
     }
 

@@ -137,6 +137,7 @@ pub fn head(destination: Destination) -> MessageHead {
             expires: None,
             tag_hash: 7,
             body_size: 20,
+            has_parts: false,
         },
         destinations: Destinations::One(destination),
     }

@@ -7,6 +7,7 @@ mod cold_queues;
 mod commits;
 mod deferred_work;
 mod delayed_returns;
+mod entry_size;
 mod filtering;
 mod fuzz_corpus;
 mod golden;

@@ -188,7 +188,7 @@ impl ScriptWorld {
                     persistent_only: words.has("persistent-only"),
                     create_queue: words.has("create-queue"),
                 }),
-                cause: words.value("cause").map(Box::from),
+                cause: words.value("cause").map(std::sync::Arc::from),
             },
             Some("discard") => DeliveryOutcome::Discard,
             Some("expired") => DeliveryOutcome::Expired,

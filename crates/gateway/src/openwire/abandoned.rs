@@ -8,6 +8,8 @@
 //!
 //! The client goes on in dispatch order, so its next range shows what it has passed over.
 
+use std::sync::Arc;
+
 use super::ack_range::AckedMessages;
 
 /// What is known of the batches whose POISON acknowledgement was refused.
@@ -15,11 +17,11 @@ use super::ack_range::AckedMessages;
 pub(super) struct AbandonedMessages {
     count: usize,
     /// The client's reason for the last batch.
-    cause: Option<Box<str>>,
+    cause: Option<Arc<str>>,
 }
 
 impl AbandonedMessages {
-    pub fn add(&mut self, count: usize, cause: Option<Box<str>>) {
+    pub fn add(&mut self, count: usize, cause: Option<Arc<str>>) {
         self.count = self.count.saturating_add(count);
         self.cause = cause;
     }
@@ -29,7 +31,7 @@ impl AbandonedMessages {
     pub fn take_before(
         &mut self,
         acked: &AckedMessages,
-    ) -> Option<(AckedMessages, Option<Box<str>>)> {
+    ) -> Option<(AckedMessages, Option<Arc<str>>)> {
         let passed = acked.range.start;
         // A single message may have got ahead of the others.
         if passed == 0 || acked.range.len() < 2 {

@@ -11,6 +11,8 @@
 //!
 //! [`super::ack_range`] resolves the range.
 
+use std::sync::Arc;
+
 use broker::command_batch::{DeliveryOutcome, Positions};
 use broker::id::{Millis, SessionId};
 use openwire::{AckType, MessageAck, MessageId, Throwable, TransactionId};
@@ -219,7 +221,7 @@ fn reject(
     session: SessionId,
     consumer: &mut OpenwireConsumer,
     named: AckedMessages,
-    cause: Option<Box<str>>,
+    cause: Option<Arc<str>>,
     cx: &mut Context<'_>,
 ) {
     let fallback = Some(dead_letter());
@@ -297,7 +299,7 @@ fn settle(
 }
 
 /// The client's reason for a poison message.
-fn cause(throwable: &Throwable) -> Box<str> {
+fn cause(throwable: &Throwable) -> Arc<str> {
     let class = throwable.class.as_ref().map(|text| text.to_str());
     let class = class.unwrap_or("java.lang.Throwable".into());
     match throwable.message.as_ref().map(|text| text.to_str()) {

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 use broker::id::{Millis, Position, QueueId};
 use openwire::{JavaString, MessageId, MessageIdRef, ProducerId};
@@ -320,7 +321,7 @@ impl DispatchedMessages {
     }
 
     /// The client has given up a batch that matches no range. It included what had got ahead.
-    pub fn abandon(&mut self, count: usize, cause: Option<Box<str>>) {
+    pub fn abandon(&mut self, count: usize, cause: Option<Arc<str>>) {
         self.ahead.clear();
         self.abandoned.add(count, cause);
     }
@@ -329,7 +330,7 @@ impl DispatchedMessages {
     pub fn take_abandoned(
         &mut self,
         acked: &AckedMessages,
-    ) -> Option<(AckedMessages, Option<Box<str>>)> {
+    ) -> Option<(AckedMessages, Option<Arc<str>>)> {
         self.abandoned.take_before(acked)
     }
 

@@ -433,6 +433,7 @@ impl MessageHead {
             expires,
             tag_hash,
             body_size,
+            has_parts,
         } = self.summary;
         let mut fields = 0;
         for (bit, set) in [
@@ -441,6 +442,7 @@ impl MessageHead {
             (TAG_HASH, tag_hash != 0),
             (BODY_SIZE, body_size != 0),
             (KEYS, !self.destinations.keys().is_empty()),
+            (PARTS, has_parts),
         ] {
             fields |= if set { bit } else { 0 };
         }
@@ -524,7 +526,8 @@ const EXPIRES: u8 = 2;
 const TAG_HASH: u8 = 4;
 const BODY_SIZE: u8 = 8;
 const KEYS: u8 = 16;
-const ALL_FIELDS: u8 = 31;
+const PARTS: u8 = 32;
+const ALL_FIELDS: u8 = 63;
 
 /// Also returns whether the head has keys.
 fn summary(reader: &mut ByteReader<'_>) -> Result<(IndexSummary, bool), Undecodable> {
@@ -551,6 +554,7 @@ fn summary(reader: &mut ByteReader<'_>) -> Result<(IndexSummary, bool), Undecoda
         },
         tag_hash: if has(TAG_HASH) { reader.u32()? } else { 0 },
         body_size: if has(BODY_SIZE) { reader.u32()? } else { 0 },
+        has_parts: has(PARTS),
     };
     Ok((summary, has(KEYS)))
 }

@@ -194,6 +194,7 @@ fn a_message_head_round_trips() {
             expires: Some(Millis(9)),
             tag_hash: u32::MAX,
             body_size: u32::MAX,
+            has_parts: false,
         };
         let head = MessageHead {
             size: 12,
@@ -230,6 +231,7 @@ fn the_bytes_of_heads_stay_the_same() {
         expires: Some(Millis(300)),
         tag_hash: 7,
         body_size: 1,
+        has_parts: false,
     };
     let partition = PartitionId {
         address: AddressId(9),
