@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::fmt::Write;
 use std::sync::Arc;
 
+use broker::command_batch::MessageCopies;
 use broker::id::{MessageRef, PartitionId, Position};
 use broker::topology::Address;
 use remoting::ResponseCode;
@@ -83,6 +84,13 @@ impl RocketmqConnection {
         }
         if count == 0 || count > PARTS_MAX {
             let remark = format!("a batch of {count} messages");
+            return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark).into());
+        }
+        if count * outer.len() > MessageCopies::BYTES_MAX {
+            let remark = format!(
+                "the properties of a batch are copied to each message, and may take {} bytes in all",
+                MessageCopies::BYTES_MAX
+            );
             return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark).into());
         }
         let responder = request.responder;

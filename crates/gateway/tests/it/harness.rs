@@ -495,6 +495,17 @@ impl GatewayHarness {
         self.event_loop.engine.node.set_replicated();
     }
 
+    /// Until the next crash.
+    pub fn set_machine_version(&mut self, version: u32) {
+        self.event_loop.engine.node.set_machine_version(version);
+    }
+
+    /// The number of records in the log.
+    pub fn logged_records(&self) -> usize {
+        let entries = self.event_loop.engine.log.entries.iter();
+        entries.map(|entry| entry.heads.len()).sum()
+    }
+
     /// Makes log entries durable one step later.
     pub fn slow_log(&mut self) {
         self.event_loop.engine.log_speed = LogSpeed::Slow;

@@ -134,3 +134,28 @@ fn a_batch_of_many_messages_is_answered() {
     assert_eq!(sent.code, 0, "{}", sent.remark);
     assert_eq!(sent.field("msgId").split(',').count(), 10_000);
 }
+
+#[test]
+fn a_batch_whose_properties_need_too_many_copies_is_refused() {
+    let mut world = harness();
+    let mut client = RocketmqTestClient::new(&mut world);
+    let item = BatchItem {
+        flag: 0,
+        body: b"x",
+        properties: "",
+    };
+    let mut payload = Vec::new();
+    for _ in 0..2_300 {
+        item.encode(&mut payload).unwrap();
+    }
+    client.send(&mut world, "T", 0, "", "first");
+    let outer = format!("k\u{1}{}\u{2}", "v".repeat(30_000));
+    let fields = send_fields("T", "0", &outer);
+    let sent = client.request(&mut world, Code::SendBatchMessage, &fields, &payload);
+    assert_eq!(
+        (sent.code, world.logged_records()),
+        (13, 1),
+        "{}",
+        sent.remark
+    );
+}
