@@ -199,6 +199,12 @@ impl<'a> Context<'a> {
         Record::decode(self.records.record(message)?).ok()
     }
 
+    /// The record of a message as it is in one of its queues: see [`broker::record_parts`].
+    #[inline]
+    pub fn record_in(&self, message: MessageRef, queue: QueueId) -> Option<Record<'a>> {
+        Record::decode_in(self.records.record(message)?, queue).ok()
+    }
+
     /// Assigns a connection to its user, and to the namespace in which the user works.
     pub fn enter_namespace(
         &mut self,

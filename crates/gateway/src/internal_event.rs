@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use broker::event::{CommandAnswer, Event, Records};
-use broker::id::{MessageRef, SessionId};
+use broker::id::{MessageRef, QueueId, SessionId};
+use broker::record::Record;
 
 /// An event with the records of its messages: they are readable only while events are delivered.
 pub struct InternalEvent {
@@ -43,7 +44,13 @@ impl RecordReaders {
 
 impl InternalEvent {
     pub fn new(event: Event, stored: &dyn Records) -> InternalEvent {
-        let record = |message| stored.record(message).unwrap_or_default().to_vec();
+        let record = |(message, queue)| {
+            let bytes = stored.record(message).unwrap_or_default();
+            match queue {
+                Some(queue) => Record::bytes_in(bytes, queue).into_owned(),
+                None => bytes.to_vec(),
+            }
+        };
         let records = messages_of(&event).into_iter().map(record).collect();
         InternalEvent { event, records }
     }
@@ -62,20 +69,24 @@ impl From<Event> for InternalEvent {
     }
 }
 
-fn messages_of(event: &Event) -> Vec<MessageRef> {
+/// Each with its queue, if it is in one.
+fn messages_of(event: &Event) -> Vec<(MessageRef, Option<QueueId>)> {
     match event {
-        Event::Deliver(delivery) => vec![delivery.message],
-        Event::Removed { removed, .. } => vec![removed.message],
-        Event::Got { delivery, .. } => delivery.iter().map(|delivery| delivery.message).collect(),
+        Event::Deliver(delivery) => vec![(delivery.message, Some(delivery.queue))],
+        Event::Removed { removed, .. } => vec![(removed.message, Some(removed.queue))],
+        Event::Got { delivery, .. } => delivery
+            .iter()
+            .map(|it| (it.message, Some(it.queue)))
+            .collect(),
         Event::Read { result, .. } => result
             .messages
             .iter()
-            .map(|(_, message)| *message)
+            .map(|(_, message)| (*message, None))
             .collect(),
         Event::Done {
             result: Ok(CommandAnswer::Message(message)),
             ..
-        } => vec![*message],
+        } => vec![(*message, None)],
         Event::Done { .. }
         | Event::Stored { .. }
         | Event::Unroutable { .. }

@@ -99,7 +99,7 @@ impl DestinationKind {
         }
     }
 
-    pub(crate) fn from_code(code: u8) -> Result<Self, OpenwireMalformed> {
+    pub fn from_code(code: u8) -> Result<Self, OpenwireMalformed> {
         match code {
             100 => Ok(Self::Queue),
             101 => Ok(Self::Topic),

@@ -76,8 +76,8 @@ impl LocalSource {
 
     fn deliver(&mut self, delivery: &Delivery, cx: &mut EndContext<'_, '_>) -> EndResult {
         self.credit = self.credit.saturating_sub(1);
-        let (Some(record), Some((_, queue_type))) = (cx.cx.record(delivery.message), self.queue)
-        else {
+        let record = cx.cx.record_in(delivery.message, delivery.queue);
+        let (Some(record), Some((_, queue_type))) = (record, self.queue) else {
             return Err(LinkFault::new("a stored message cannot be read"));
         };
         let (lane, number) = (0, delivery.position.0);

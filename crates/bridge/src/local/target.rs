@@ -1,7 +1,7 @@
 //! A publisher in this broker. A message keeps its language.
 
 use amqp::PropertiesRef;
-use broker::command_batch::{Destination, IfDeleted, PublishCommand};
+use broker::command_batch::{Destination, IfDeleted, MessageCopies, PublishCommand};
 use broker::event::Event;
 use broker::id::Token;
 use broker::record::{Envelope, Record};
@@ -176,6 +176,7 @@ fn new_envelope<'a>(
         priority: old.priority,
         expires: old.expires,
         message_group: old.message_group,
+        parts: old.parts,
         body: old.body.clone(),
         ..Envelope::new(old.language, exchange, key, now)
     })
@@ -261,8 +262,11 @@ impl LinkEnd for LocalTarget {
 }
 
 impl Target for LocalTarget {
-    fn has_room(&self, _: &Record<'_>, cx: &EndContext<'_, '_>) -> bool {
-        self.is_free(cx)
+    fn has_room(&self, record: &Record<'_>, cx: &EndContext<'_, '_>) -> bool {
+        // Messages with copies go in small groups, which the limit does not refuse.
+        let copied = (self.session.as_ref()).map_or(0, |it| cx.cx.commands.copied_bytes(it.id));
+        let most = || MessageCopies::bytes(MessageCopies::COUNT_MAX, record.native.len());
+        self.is_free(cx) && (copied == 0 || copied + most() <= MessageCopies::BYTES_MAX / 2)
     }
 
     fn send(

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use amqp::{BasicProperties, ChannelNumber, Content, Method, ReplyCode, TableRef, encode};
-use broker::command_batch::{Destination, IfDeleted, PublishCommand};
+use broker::command_batch::{Destination, IfDeleted, MessageCopies, PublishCommand};
 use broker::counters::ClientCounters;
 use broker::id::{MessageRef, Token};
 use broker::properties::{Properties, Value};
@@ -42,6 +42,17 @@ pub(super) struct RoutedMessage<'a> {
 }
 
 impl RoutedMessage<'_> {
+    /// What its copies count, of which each exchange that holds it has one.
+    pub fn copied_bytes(&self, destinations: &[Destination]) -> usize {
+        match self.others.holds().len() {
+            0 => 0,
+            holds => {
+                let count = holds - usize::from(destinations.is_empty());
+                MessageCopies::of_message(count, self.envelope, &[self.properties, self.body])
+            }
+        }
+    }
+
     /// Whether a client can get the message. The history of an exchange does not count.
     fn is_routed(&self, destinations: &[Destination]) -> bool {
         let is_history = |to: &Destination| match to {
@@ -149,6 +160,14 @@ impl AmqpConnection {
         };
         if self.channels.get(number)?.transaction.is_some() {
             return self.hold_message(number, &message, scope);
+        }
+        let copied = message.copied_bytes(&scope.shared.routing.destinations);
+        if copied > 0
+            && copied + scope.cx.commands.copied_bytes(self.session) > MessageCopies::BYTES_MAX
+        {
+            return Err(AmqpError::precondition(
+                MessageCopies::refusal().to_string(),
+            ));
         }
         self.store(number, &message, scope);
         Ok(())

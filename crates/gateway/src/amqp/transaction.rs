@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use amqp::Method;
-use broker::command_batch::{Destination, Positions};
+use broker::command_batch::{Destination, MessageCopies, Positions};
 use broker::event::CommandAnswer;
 use broker::id::{Position, QueueId};
 use broker::record::{Envelope, Record};
@@ -42,6 +42,8 @@ struct UncommittedMessage {
     /// As the log stores it.
     record: Box<[u8]>,
     permit: SendPermit,
+    /// With its further destinations, and the copies that the commit makes.
+    counted_bytes: usize,
     destinations: Box<[Destination]>,
     tag_hash: u32,
     mandatory: bool,
@@ -79,7 +81,7 @@ impl AmqpTransaction {
 
     /// The size of the held messages.
     pub fn bytes(&self) -> usize {
-        self.messages.iter().map(|held| held.record.len()).sum()
+        self.messages.iter().map(|held| held.counted_bytes).sum()
     }
 
     fn is_empty(&self) -> bool {
@@ -93,7 +95,9 @@ impl UncommittedMessage {
         message.envelope.encode(&mut record);
         record.extend_from_slice(message.properties);
         record.extend_from_slice(message.body);
+        let further = destinations.len().saturating_sub(1) * MessageCopies::DESTINATION_BYTES;
         UncommittedMessage {
+            counted_bytes: record.len() + further + message.copied_bytes(destinations),
             record: record.into(),
             permit: message.permit,
             destinations: destinations.into(),
@@ -156,7 +160,7 @@ impl AmqpConnection {
     ) -> Result<(), AmqpError> {
         let messages_max = scope.shared.settings.transaction_messages_max;
         let held = UncommittedMessage::new(message, &scope.shared.routing.destinations);
-        let bytes = self.channels.transaction_bytes + held.record.len();
+        let bytes = self.channels.transaction_bytes + held.counted_bytes;
         if bytes > TRANSACTION_BYTES_MAX {
             return Err(AmqpError::precondition(format!(
                 "transactions of the connection have reached the maximum of \

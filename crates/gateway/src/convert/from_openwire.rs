@@ -109,6 +109,7 @@ pub struct JmsHeading {
 pub fn heading(record: &Record<'_>) -> Option<JmsHeading> {
     let message = CanonicalMessageRef::parse(record.native).ok()?;
     let text = |destination: DestinationRef<'_>| DestinationRef::to_owned(destination).to_string();
+    let part = crate::openwire::destination_of_part(&record.envelope);
     Some(JmsHeading {
         class: match message.kind {
             MessageKind::Plain => "Message",
@@ -119,7 +120,7 @@ pub fn heading(record: &Record<'_>) -> Option<JmsHeading> {
             MessageKind::Text => "TextMessage",
             MessageKind::Blob => "BlobMessage",
         },
-        destination: message.destination.map(text),
+        destination: part.or(message.destination).map(text),
         reply_to: message.reply_to.map(text),
     })
 }

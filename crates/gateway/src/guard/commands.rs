@@ -72,7 +72,7 @@ impl Permitted {
 }
 
 /// A [`CommandBatch`], whose methods describe these.
-pub struct GuardedCommands<'a>(&'a mut CommandBatch);
+pub struct GuardedCommands<'a>(pub(super) &'a mut CommandBatch);
 
 impl<'a> GuardedCommands<'a> {
     pub fn new(batch: &'a mut CommandBatch) -> GuardedCommands<'a> {

@@ -29,6 +29,7 @@ mod commands;
 mod exception;
 mod forbidden;
 mod jms;
+mod parts;
 mod permit;
 mod queues;
 mod rights;

@@ -140,7 +140,9 @@ impl Rights {
             | Command::End { .. } => Ok(()),
             // They have proofs of their own, or are only for operators and exceptions.
             Command::Publish { .. }
+            | Command::PublishTooLarge { .. }
             | Command::Begin
+            | Command::BeginTooLarge
             | Command::Commit { .. }
             | Command::Recall { .. }
             | Command::Find { .. }

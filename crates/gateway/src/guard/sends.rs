@@ -35,7 +35,13 @@ impl SendPermit {
 
     #[inline]
     pub(super) fn assert_covers(self, envelope: &Envelope<'_>) {
-        self.assert_is_for(envelope.namespace, envelope.address, envelope.key);
+        if self.address != 0 {
+            assert!(
+                envelope.shared_parts().next().is_none(),
+                "each part needs a permit"
+            );
+            self.assert_is_for(envelope.namespace, envelope.address, envelope.key);
+        }
     }
 
     #[inline]

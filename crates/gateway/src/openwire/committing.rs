@@ -33,7 +33,11 @@ impl OpenwireConnection {
             .as_ref()
             .ok_or_else(|| OpenwireError::jms("Transaction ID is null"))?;
         if let TransactionId::Xa(xid) = id {
-            return self.transact_xa(info.base, step, xid, scope);
+            let progress = self.transact_xa(info.base, step, xid, scope)?;
+            if progress == CommandProgress::Done {
+                self.await_copies(scope);
+            }
+            return Ok(progress);
         }
         match step {
             TransactionStep::Begin => {
@@ -82,7 +86,7 @@ impl OpenwireConnection {
         let missing = transaction
             .sends()
             .iter()
-            .find_map(|send| send.destination.missing_queue(scope.cx.names));
+            .find_map(|send| send.missing_queue(scope.cx.names));
         if let Some(name) = missing {
             self.create_queue(&name, scope)?;
             return Ok(CommandProgress::Retry);
@@ -104,6 +108,7 @@ impl OpenwireConnection {
             .commands
             .commit(self.session, OpenwireToken::Commit.token(number));
         self.transactions.commit(number, transaction);
+        self.await_copies(scope);
         Ok(CommandProgress::Done)
     }
 
@@ -118,7 +123,7 @@ impl OpenwireConnection {
             return;
         };
         if result.is_ok() {
-            self.count_confirmed(transaction.sends().len() as u64, scope);
+            self.count_confirmed(transaction.send_count(), scope);
         }
         self.end_acknowledged(transaction.acknowledged(), &result, scope);
         let base = BaseCommand {

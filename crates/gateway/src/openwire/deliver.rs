@@ -18,6 +18,7 @@ use super::attachments::AttachmentSource;
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::dispatched::{Dispatched, DispatchedId};
 use super::names::{SubscriptionQueue, TOPICS, dead_letter};
+use super::part_label::{address_to_part, destination_of_part};
 use super::redelivery::{delayed_redeliveries, redelivery_counter};
 use super::virtual_destinations::forwarding_topic;
 use crate::convert;
@@ -98,7 +99,8 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(DispatchedId, Option<Millis>), Unencodable> {
         let missing = || Unencodable::Record(openwire::OpenwireMalformed::Truncated);
-        let record = scope.cx.record(delivery.message).ok_or_else(missing)?;
+        let record = scope.cx.record_in(delivery.message, delivery.queue);
+        let record = record.ok_or_else(missing)?;
         let Some(consumer) = self.consumers.get_mut(key) else {
             return Err(missing());
         };
@@ -138,7 +140,11 @@ impl OpenwireConnection {
         let out = scope.cx.connections.out(delivery.session);
         if StoredLanguage::of(&record) == StoredLanguage::Openwire {
             let opened = self.codec.encoder.open(record.native)?;
-            let addressed = opened.destination();
+            let is_part = record.envelope.parts.is_some();
+            let addressed = match is_part {
+                true => destination_of_part(&record.envelope),
+                false => opened.destination(),
+            };
             let native_topic = addressed.filter(|to| to.kind.is_topic());
             let destination = forwarded
                 .or_else(|| part.source.destination(native_topic))
@@ -148,13 +154,14 @@ impl OpenwireConnection {
                 Some(id) => DispatchedId::of(id, like.as_ref()),
                 None => DispatchedId::default(),
             };
-            if is_there && record.envelope.deaths.is_empty() && delayed == 0 {
+            if is_there && !is_part && record.envelope.deaths.is_empty() && delayed == 0 {
                 self.codec
                     .encoder
                     .encode_opened(&id, &destination, opened, &stamp, out)?;
                 return Ok((name, record.envelope.expires));
             }
             let mut message = decode_canonical(record.native).map_err(Unencodable::Record)?;
+            address_to_part(&mut message, &record.envelope);
             readdress(&mut message, &destination);
             add_dead_letter_properties(&mut message, &record.envelope);
             if let Some(plugin) = redelivery {

@@ -128,7 +128,9 @@ impl OpenwireConnection {
         let id = id.filter(|_| has_limits(scope));
         let transaction = id.and_then(|id| self.transactions.get(id).ok());
         let sends = transaction.into_iter().flat_map(|it| it.sends());
-        let places = BTreeSet::from_iter(sends.map(|send| (&send.destination, send.persistent)));
+        let places = BTreeSet::from_iter(
+            sends.flat_map(|send| send.destinations().map(|place| (place, send.persistent))),
+        );
         let places = places.into_iter();
         SpaceRequest::of(places.map(|(place, it)| (place.clone(), it)), scope)
     }

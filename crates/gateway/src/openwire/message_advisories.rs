@@ -194,7 +194,7 @@ impl OpenwireScope<'_, '_> {
         // A queue without a name belongs to an address.
         let record = self
             .cx
-            .record(message)
+            .record_in(message, queue.id)
             .filter(|_| !queue.spec.name.is_empty())?;
         Some(destination_of(&queue.spec, &record))
     }
@@ -249,6 +249,7 @@ impl OpenwireScope<'_, '_> {
     pub fn advisories_of_sent(
         &self,
         sent: &PreparedMessage,
+        place: &DestinationName,
         wanted: OptionalAdvisories,
         is_routed: bool,
     ) -> Vec<Advisory> {
@@ -256,7 +257,6 @@ impl OpenwireScope<'_, '_> {
         if !self.shared.watchers.watch_others() {
             return advisories;
         }
-        let place = &sent.destination;
         let is_unheard = wanted.no_consumer
             && !sent.persistent
             && match place.kind.is_topic() {

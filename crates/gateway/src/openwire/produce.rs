@@ -30,10 +30,12 @@ use crate::language::StoredLanguage;
 use crate::partition::{self, Order};
 use crate::predeclared::is_reply_queue;
 
-/// A message encoded for one destination.
+/// An encoded message.
 pub(super) struct PreparedMessage {
     pub destination: DestinationName,
     pub permit: SendPermit,
+    /// The other parts of a [composite](super::composite), if they share the record.
+    pub further_parts: Vec<(DestinationName, SendPermit)>,
     /// The encoded record.
     pub record: Vec<u8>,
     pub body: Range<usize>,
@@ -50,7 +52,51 @@ pub(super) struct PreparedMessage {
     pub job: Option<Box<ScheduledJob>>,
 }
 
+impl PreparedMessage {
+    pub fn destinations(&self) -> impl Iterator<Item = &DestinationName> {
+        self.parts().map(|(place, _)| place)
+    }
+
+    pub fn parts(&self) -> impl Iterator<Item = (&DestinationName, SendPermit)> {
+        let further = self
+            .further_parts
+            .iter()
+            .map(|(place, permit)| (place, *permit));
+        std::iter::once((&self.destination, self.permit)).chain(further)
+    }
+
+    /// A queue that must be created before the send.
+    pub fn missing_queue(&self, names: TopologyScope<'_>) -> Option<Arc<str>> {
+        self.destinations()
+            .find_map(|place| place.missing_queue(names))
+    }
+
+    #[inline]
+    pub fn envelope<'a>(
+        &self,
+        (address, key): (&'a str, &'a str),
+        cx: &Context<'_>,
+    ) -> Envelope<'a> {
+        Envelope {
+            persistent: self.persistent,
+            priority: Some(self.priority),
+            expires: self.expires,
+            namespace: cx.names.namespace(),
+            message_group: self.message_group,
+            body: self.body.start as u32..self.body.end as u32,
+            ..Envelope::new(StoredLanguage::Openwire.id(), address, key, cx.now)
+        }
+    }
+}
+
 impl DestinationName {
+    pub fn if_deleted(&self) -> IfDeleted {
+        match self.is_created_on_use() {
+            true => IfDeleted::CreateQueue,
+            false => IfDeleted::Notify,
+        }
+    }
+
     /// The name of the queue, if it must be created before the send.
     pub fn missing_queue(&self, names: TopologyScope<'_>) -> Option<Arc<str>> {
         let missing = self.is_created_on_use() && names.queue(&self.name).is_none();
@@ -156,7 +202,7 @@ impl OpenwireConnection {
                 if self.prepare(&targets, scope)? == CommandProgress::Retry {
                     return Ok(CommandProgress::Retry);
                 }
-                self.send_copies(message, targets.into_iter().zip(permits).collect(), scope)?;
+                self.send_composite(message, targets.into_iter().zip(permits).collect(), scope)?;
             }
         }
         self.acknowledge_window(message, scope);
@@ -187,7 +233,7 @@ impl OpenwireConnection {
     }
 
     /// Encodes a message for one destination. Copy 0 is the message itself.
-    fn prepare_message(
+    pub fn prepare_message(
         &self,
         message: &mut Message<'_>,
         (place, permit): (DestinationName, SendPermit),
@@ -213,6 +259,7 @@ impl OpenwireConnection {
         Ok(PreparedMessage {
             destination: place,
             permit,
+            further_parts: Vec::new(),
             record,
             body,
             persistent: message.persistent,
@@ -237,7 +284,7 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         if let Some(id) = &message.transaction_id {
-            self.enlist(id, outgoing, scope)?;
+            self.enlist(id, [outgoing], scope)?;
             self.respond(message.base, scope);
             return Ok(());
         }
@@ -258,45 +305,6 @@ impl OpenwireConnection {
         Ok(())
     }
 
-    /// Sends one copy to each part of a composite destination; all copies or none.
-    fn send_copies(
-        &mut self,
-        message: &mut Message<'_>,
-        targets: Vec<(DestinationName, SendPermit)>,
-        scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<(), OpenwireError> {
-        let composite = message.destination.clone();
-        let is_composite = targets.len() > 1;
-        let mut copies = Vec::new();
-        for (copy, (place, permit)) in targets.into_iter().enumerate() {
-            message.destination = Some(place.destination());
-            if is_composite {
-                message.original_destination = composite.clone();
-            }
-            // Encoding a copy may remove properties; restore them for the next copy.
-            let properties = message.marshalled_properties.clone();
-            copies.push(self.prepare_message(message, (place, permit), copy, scope)?);
-            message.marshalled_properties = properties;
-        }
-        if let Some(id) = &message.transaction_id {
-            for copy in copies {
-                self.enlist(id, copy, scope)?;
-            }
-            self.respond(message.base, scope);
-            return Ok(());
-        }
-        scope.cx.commands.begin(self.session);
-        for copy in &copies {
-            self.publish(copy, None, scope);
-        }
-        let token = match message.base.response_required {
-            true => OpenwireToken::response(message.base),
-            false => OpenwireToken::Nothing.token(0),
-        };
-        scope.cx.commands.commit(self.session, token);
-        Ok(())
-    }
-
     /// Routes a message and stores it; returns false if it has no route.
     pub fn publish(
         &mut self,
@@ -304,23 +312,19 @@ impl OpenwireConnection {
         token: Option<Token>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> bool {
-        let name = &*outgoing.destination.name;
-        self.counters.publish(outgoing.record.len());
-        scope.shared.counters.publish(outgoing.record.len());
-        let counters = &mut scope.shared.producer_counters;
-        counters.publish(outgoing.body.len(), token.is_some());
-        if outgoing.destination.kind == DestinationKind::Topic {
-            scope.shared.topics.count_published(name);
+        if !outgoing.further_parts.is_empty() {
+            return self.publish_composite(outgoing, scope);
         }
+        let place = &outgoing.destination;
+        self.count_sent(outgoing, place, token.is_some(), scope);
         if !scope.cx.commands.is_preparing() {
-            scope.shared.retained.apply(name, &outgoing.retain);
+            scope.shared.retained.apply(&place.name, &outgoing.retain);
         }
-        let object = outgoing.destination.object();
+        let object = place.object();
         let (address, key) = object.route();
         let Some(routed) = scope.cx.names.address(address) else {
             // A temporary topic was deleted before the commit.
-            self.counters.dropped += 1;
-            scope.shared.counters.dropped += 1;
+            self.count_dropped(scope);
             return false;
         };
         if let Some(job) = &outgoing.job {
@@ -342,28 +346,13 @@ impl OpenwireConnection {
             order,
             &mut scope.shared.routing.destinations,
         );
-        scope.shared.producer_counters.destinations +=
-            scope.shared.routing.destinations.len() as u64;
-        if scope.shared.routing.destinations.is_empty() && route.others.holds().is_empty() {
-            self.counters.dropped += 1;
-            scope.shared.counters.dropped += 1;
-            self.apply_policy_to_sent(outgoing, scope);
+        let destinations = scope.shared.routing.destinations.len();
+        if destinations == 0 && route.others.holds().is_empty() {
+            self.count_dropped(scope);
+            self.apply_policy_to_sent(outgoing, place, false, scope);
             return false;
         }
-        if scope.shared.system_usage.is_on
-            && let Some(store) = SystemStore::of(outgoing.destination.kind, outgoing.persistent)
-        {
-            scope.shared.system_usage.count(store, outgoing.body.len());
-        }
-        let envelope = Envelope {
-            persistent: outgoing.persistent,
-            priority: Some(outgoing.priority),
-            expires: outgoing.expires,
-            namespace: scope.cx.names.namespace(),
-            message_group: outgoing.message_group,
-            body: outgoing.body.start as u32..outgoing.body.end as u32,
-            ..Envelope::new(StoredLanguage::Openwire.id(), address, key, scope.cx.now)
-        };
+        let envelope = outgoing.envelope((address, key), scope.cx);
         let tag_hash = match route.partitioned.is_empty() {
             true => 0,
             false => partition::tag_hash(key),
@@ -378,10 +367,7 @@ impl OpenwireConnection {
                 name,
                 sequence: *sequence,
             }),
-            if_deleted: match outgoing.destination.is_created_on_use() {
-                true => IfDeleted::CreateQueue,
-                false => IfDeleted::Notify,
-            },
+            if_deleted: place.if_deleted(),
         };
         scope.cx.commands.publish_and_hold(
             self.session,
@@ -390,18 +376,46 @@ impl OpenwireConnection {
             route.others.holds(),
             &[&outgoing.record],
         );
-        self.apply_policy_to_sent(outgoing, scope);
+        scope.count_routed(outgoing, place, destinations);
+        self.apply_policy_to_sent(outgoing, place, destinations > 0, scope);
         true
     }
 
-    /// The message was just routed.
     #[inline]
-    fn apply_policy_to_sent(&mut self, sent: &PreparedMessage, scope: &mut OpenwireScope<'_, '_>) {
+    pub fn count_sent(
+        &mut self,
+        sent: &PreparedMessage,
+        place: &DestinationName,
+        awaits_confirm: bool,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        self.counters.publish(sent.record.len());
+        scope.shared.counters.publish(sent.record.len());
+        let counters = &mut scope.shared.producer_counters;
+        counters.publish(sent.body.len(), awaits_confirm);
+        if place.kind == DestinationKind::Topic {
+            scope.shared.topics.count_published(&place.name);
+        }
+    }
+
+    pub fn count_dropped(&mut self, scope: &mut OpenwireScope<'_, '_>) {
+        self.counters.dropped += 1;
+        scope.shared.counters.dropped += 1;
+    }
+
+    /// The message was just routed from this destination.
+    #[inline]
+    pub fn apply_policy_to_sent(
+        &mut self,
+        sent: &PreparedMessage,
+        place: &DestinationName,
+        is_routed: bool,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
         if !scope.shared.policy_steps.publishing || scope.cx.commands.is_preparing() {
             return;
         }
-        let is_routed = !scope.shared.routing.destinations.is_empty();
-        for advisory in scope.apply_sent_policy(sent, self.client.user_name(), is_routed) {
+        for advisory in scope.apply_sent_policy(sent, place, self.client.user_name(), is_routed) {
             self.publish_advisory(&advisory, scope);
         }
     }
@@ -410,8 +424,9 @@ impl OpenwireConnection {
     pub fn show_sent(&mut self, sent: &PreparedMessage, scope: &mut OpenwireScope<'_, '_>) {
         let retained = &mut scope.shared.retained;
         retained.apply(&sent.destination.name, &sent.retain);
-        if sent.job.is_none() {
-            self.apply_policy_to_sent(sent, scope);
+        let is_routed = !scope.shared.routing.destinations.is_empty();
+        for place in sent.destinations().filter(|_| sent.job.is_none()) {
+            self.apply_policy_to_sent(sent, place, is_routed, scope);
         }
     }
 
@@ -464,14 +479,31 @@ impl OpenwireConnection {
 }
 
 impl OpenwireScope<'_, '_> {
+    /// A message for `place` is stored, and has so many destinations in the broker.
+    #[inline]
+    pub fn count_routed(
+        &mut self,
+        sent: &PreparedMessage,
+        place: &DestinationName,
+        destinations: usize,
+    ) {
+        self.shared.producer_counters.destinations += destinations as u64;
+        if self.shared.system_usage.is_on
+            && let Some(store) = SystemStore::of(place.kind, sent.persistent)
+        {
+            self.shared.system_usage.count(store, sent.body.len());
+        }
+    }
+
     /// Counts and keeps a message as the policy of its destination says. Returns the advisories to send.
     pub fn apply_sent_policy(
         &mut self,
         sent: &PreparedMessage,
+        place: &DestinationName,
         sender: Option<&Arc<str>>,
         is_routed: bool,
     ) -> Vec<Advisory> {
-        let (shared, place) = (&mut *self.shared, &sent.destination);
+        let shared = &mut *self.shared;
         shared.memory_usage.count(place, sent.body.len());
         let policy = shared.settings.activemq.policies.of(place);
         if let Some(recovery) = policy.recovery
@@ -480,10 +512,10 @@ impl OpenwireScope<'_, '_> {
         {
             shared
                 .recovery_buffers
-                .keep(sent, recovery, sender, self.cx.now);
+                .keep((sent, place), recovery, sender, self.cx.now);
         }
         let wanted = policy.advisories;
-        self.advisories_of_sent(sent, wanted, is_routed)
+        self.advisories_of_sent(sent, place, wanted, is_routed)
     }
 }
 
@@ -499,11 +531,14 @@ fn numbered(
     let sequence = u64::try_from(id.producer_sequence_id).ok()?;
     let known = conn.sessions.producer(producer);
     let unknown = || Numbered::name_of(conn.client.user_name().map_or("", |user| user), producer);
-    let name = match (known, copy) {
-        (Some(known), 0) => known.name.clone(),
-        (Some(known), copy) => format!("{}#{copy}", known.name).into(),
-        (None, 0) => unknown().into(),
-        (None, copy) => format!("{}#{copy}", unknown()).into(),
-    };
-    Some((name, sequence))
+    let name = known.map_or_else(|| unknown().into(), |known| known.name.clone());
+    Some((producer_of_part(name, copy), sequence))
+}
+
+/// The name is stored in the log, so its form must not change.
+pub(super) fn producer_of_part(name: Arc<str>, part: usize) -> Arc<str> {
+    match part {
+        0 => name,
+        part => format!("{name}#{part}").into(),
+    }
 }

@@ -13,6 +13,7 @@ use broker::topology::{BindingTarget, TopologyFact, TopologyScope};
 use broker::user_shares::UserShares;
 use openwire::{DestinationKind, MESSAGE_WINDOW_BYTES};
 
+use super::destination::DestinationName;
 use super::limits::RECOVERY_BUFFER_BYTES_MAX;
 use super::names::{LISTENER, SUBSCRIPTION};
 use super::policy::{DestinationPolicies, RecoveryPolicy};
@@ -77,19 +78,22 @@ impl RecoveryBuffers {
     /// keeps nothing: an outdated last message would be worse.
     pub fn keep(
         &mut self,
-        message: &PreparedMessage,
+        (message, place): (&PreparedMessage, &DestinationName),
         policy: RecoveryPolicy,
         sender: &Arc<str>,
         now: Millis,
     ) {
-        let (topic, bytes) = (&message.destination.name, counted_bytes(&message.record));
+        let (topic, bytes) = (&place.name, counted_bytes(&message.record));
         let buffer = self.topics.entry(Arc::clone(topic)).or_default();
         let has_room =
             |shares: &UserShares| shares.has_room(sender, bytes, RECOVERY_BUFFER_BYTES_MAX);
         while !has_room(&self.shares) && !buffer.messages.is_empty() {
             buffer.drop_oldest(&mut self.shares);
         }
-        if has_room(&self.shares) {
+        if has_room(&self.shares)
+            && let Some(record) = message.record_for(place)
+        {
+            let bytes = counted_bytes(&record);
             self.serial += 1;
             self.shares.take(sender, bytes);
             buffer.bytes += bytes;
@@ -98,7 +102,7 @@ impl RecoveryBuffers {
                 sent: now,
                 expires: message.expires,
                 sender: Arc::clone(sender),
-                record: message.record.as_slice().into(),
+                record,
             });
             buffer.trim(policy, now, &mut self.shares);
         }

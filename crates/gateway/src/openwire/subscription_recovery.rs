@@ -135,7 +135,7 @@ impl OpenwireConnection {
         let Some(bytes) = scope.cx.records.record(delivery.message) else {
             return true;
         };
-        let Ok(Record { envelope, .. }) = Record::decode(bytes) else {
+        let Ok(Record { envelope, .. }) = Record::decode_in(bytes, delivery.queue) else {
             return true;
         };
         let name = envelope.origin.unwrap_or(delivery.message);
@@ -153,6 +153,7 @@ impl OpenwireConnection {
             // Beyond the limit nothing more is recorded, and the subscription is refused at the
             // end.
             if recovering.bytes <= RECOVERED_BYTES_MAX {
+                let bytes = Record::bytes_in(bytes, delivery.queue);
                 recovering.found.insert(name, bytes.into());
             }
         }

@@ -14,13 +14,58 @@ use super::produce::PreparedMessage;
 use super::xa_acks::BranchAcks;
 use super::xid::branch_name;
 
+/// What counts toward the limits of a transaction.
+#[derive(Clone, Copy, Default)]
+pub(super) struct TransactionSize {
+    bytes: usize,
+    /// Acknowledgements, and sends to one destination.
+    steps: usize,
+}
+
+impl TransactionSize {
+    pub fn of(messages: &[PreparedMessage]) -> TransactionSize {
+        let size = |message: &PreparedMessage| {
+            let parts = message.further_parts.iter();
+            let names = parts.map(|part| size_of_val(part) + part.0.name.len());
+            TransactionSize {
+                bytes: message.record.len() + names.sum::<usize>(),
+                steps: 1 + message.further_parts.len(),
+            }
+        };
+        let sizes = messages.iter().map(size);
+        sizes.fold(TransactionSize::default(), TransactionSize::plus)
+    }
+
+    pub fn plus(self, other: TransactionSize) -> TransactionSize {
+        TransactionSize {
+            bytes: self.bytes + other.bytes,
+            steps: self.steps + other.steps,
+        }
+    }
+
+    /// # Errors
+    /// It exceeds a limit.
+    pub fn check(self) -> Result<(), OpenwireError> {
+        if self.bytes > TRANSACTION_BYTES_MAX {
+            let what = "openwire-transaction-bytes";
+            return Err(OpenwireError::limit(what, TRANSACTION_BYTES_MAX));
+        }
+        if self.steps > TRANSACTION_STEPS_MAX {
+            let what = "openwire-transaction-steps";
+            return Err(OpenwireError::limit(what, TRANSACTION_STEPS_MAX));
+        }
+        Ok(())
+    }
+}
+
 /// The buffered operations of one transaction.
 #[derive(Default)]
 pub(super) struct OpenwireTransaction {
     sends: Vec<PreparedMessage>,
     /// Of a local transaction.
     acknowledged: Vec<(ConsumerKey, i64)>,
-    bytes: usize,
+    /// Of the sends.
+    sent: TransactionSize,
     is_rollback_only: bool,
     /// Of a branch.
     branch_acks: BranchAcks,
@@ -36,11 +81,23 @@ impl OpenwireTransaction {
     }
 
     fn steps(&self) -> usize {
-        self.sends.len() + self.acknowledged.len() + self.branch_acks.count()
+        self.sent.steps + self.acknowledged.len() + self.branch_acks.count()
+    }
+
+    pub fn size(&self) -> TransactionSize {
+        TransactionSize {
+            bytes: self.sent.bytes,
+            steps: self.steps(),
+        }
+    }
+
+    /// A send to a composite counts once for each part.
+    pub fn send_count(&self) -> u64 {
+        self.sent.steps as u64
     }
 
     pub fn has_only_sends(&self) -> bool {
-        self.steps() == self.sends.len()
+        self.steps() == self.sent.steps
     }
 
     pub fn sends(&self) -> &[PreparedMessage] {
@@ -64,14 +121,6 @@ impl OpenwireTransaction {
     /// A command failed that requested no response, so the transaction cannot be committed.
     pub fn is_rollback_only(&self) -> bool {
         self.is_rollback_only
-    }
-
-    fn check_room(&self) -> Result<(), OpenwireError> {
-        if self.steps() >= TRANSACTION_STEPS_MAX {
-            let what = "openwire-transaction-steps";
-            return Err(OpenwireError::limit(what, TRANSACTION_STEPS_MAX));
-        }
-        Ok(())
     }
 }
 
@@ -132,31 +181,32 @@ impl OpenwireTransactions {
         transaction.ok_or_else(|| not_started(id))
     }
 
+    /// Adds the copies of one message; all or none.
+    ///
     /// # Errors
     /// The transaction is not open, or a limit is reached.
     pub fn add_send(
         &mut self,
         id: &TransactionId,
-        mut message: PreparedMessage,
+        copies: impl AsRef<[PreparedMessage]> + IntoIterator<Item = PreparedMessage>,
         arrival: u64,
     ) -> Result<(), OpenwireError> {
-        let bytes = message.record.len();
-        if self.bytes + bytes > TRANSACTION_BYTES_MAX {
-            let what = "openwire-transaction-bytes";
-            return Err(OpenwireError::limit(what, TRANSACTION_BYTES_MAX));
-        }
+        let (size, bytes) = (TransactionSize::of(copies.as_ref()), self.bytes);
         let transaction = self.get_mut(id)?;
-        transaction.check_room()?;
-        if matches!(id, TransactionId::Xa(_)) {
-            transaction.arrivals.push(arrival);
-            // Branches end in any order, so a producer's numbers cannot tell their duplicates.
-            if let Some((_, sequence)) = message.producer.take() {
-                transaction.last_sequence = sequence;
+        let steps = transaction.steps();
+        TransactionSize { bytes, steps }.plus(size).check()?;
+        for (arrival, mut message) in (arrival..).zip(copies) {
+            if matches!(id, TransactionId::Xa(_)) {
+                transaction.arrivals.push(arrival);
+                // Branches end in any order, so a producer's numbers cannot tell their duplicates.
+                if let Some((_, sequence)) = message.producer.take() {
+                    transaction.last_sequence = sequence;
+                }
             }
+            transaction.sends.push(message);
         }
-        transaction.bytes += bytes;
-        transaction.sends.push(message);
-        self.bytes += bytes;
+        transaction.sent = transaction.sent.plus(size);
+        self.bytes += size.bytes;
         Ok(())
     }
 
@@ -172,7 +222,8 @@ impl OpenwireTransactions {
     ) -> Result<(), OpenwireError> {
         let transaction = self.get_mut(id)?;
         for sequence in sequences {
-            transaction.check_room()?;
+            let steps = transaction.steps() + 1;
+            TransactionSize { bytes: 0, steps }.check()?;
             match id {
                 TransactionId::Local(_) => transaction.acknowledged.push((consumer, sequence)),
                 TransactionId::Xa(_) => transaction.branch_acks.add(consumer, sequence),
@@ -193,13 +244,13 @@ impl OpenwireTransactions {
         let Some(own) = self.open.get_mut(&TransactionKey::Branch(Arc::clone(name))) else {
             return false;
         };
-        if self.bytes + other.bytes > TRANSACTION_BYTES_MAX
+        if self.bytes + other.sent.bytes > TRANSACTION_BYTES_MAX
             || own.steps() + other.steps() > TRANSACTION_STEPS_MAX
         {
             return false;
         }
-        self.bytes += other.bytes;
-        own.bytes += other.bytes;
+        self.bytes += other.sent.bytes;
+        own.sent = own.sent.plus(other.sent);
         own.sends.append(&mut other.sends);
         own.arrivals.append(&mut other.arrivals);
         true
@@ -217,7 +268,7 @@ impl OpenwireTransactions {
     pub fn end(&mut self, id: &TransactionId) -> Result<OpenwireTransaction, OpenwireError> {
         let ended = self.open.remove(&key(id)?);
         let ended = ended.ok_or_else(|| not_started(id))?;
-        self.bytes -= ended.bytes;
+        self.bytes -= ended.sent.bytes;
         Ok(ended)
     }
 
@@ -259,10 +310,11 @@ mod tests {
         })
     }
 
-    fn message(bytes: usize) -> PreparedMessage {
-        PreparedMessage {
+    fn message(bytes: usize) -> [PreparedMessage; 1] {
+        [PreparedMessage {
             permit: crate::guard::SendPermit::NOWHERE,
             destination: DestinationName::new(DestinationKind::Queue, "q"),
+            further_parts: Vec::new(),
             record: vec![0; bytes],
             body: 0..bytes,
             persistent: true,
@@ -273,7 +325,7 @@ mod tests {
             message_group: None,
             retain: RetainAction::Nothing,
             job: None,
-        }
+        }]
     }
 
     #[test]

@@ -284,12 +284,12 @@ impl OpenwireConnection {
     /// Adds the work of all connections to the broker's transaction. Returns the number of sends.
     fn submit_parts(&mut self, ended: EndedBranch, scope: &mut OpenwireScope<'_, '_>) -> u64 {
         let (mut sends, mut acks) = (Vec::new(), Vec::new());
+        let count = ended.parts.iter().map(|(_, part)| part.send_count()).sum();
         for (session, part) in ended.parts {
             let (own_sends, own_acks) = part.into_branch_work();
             sends.extend(own_sends.map(|(arrival, send)| (arrival, session, send)));
             acks.push((session, own_acks));
         }
-        let count = sends.len() as u64;
         sends.sort_unstable_by_key(|(arrival, ..)| *arrival);
         let mut sends = sends.into_iter().peekable();
         while let Some((_, session, first)) = sends.next() {

@@ -11,7 +11,8 @@ use super::connection::{OpenwireConnection, OpenwireScope};
 use super::error::OpenwireError;
 use super::lifecycle::OpenwirePhase;
 use super::produce::PreparedMessage;
-use super::transactions::OpenwireTransaction;
+use super::transactions::{OpenwireTransaction, TransactionSize};
+use super::xid::branch_name;
 use crate::frontend::Context;
 
 #[derive(Default)]
@@ -27,6 +28,8 @@ struct ActiveBranch {
     sessions: BTreeSet<SessionId>,
     /// The work of a connection is missing, so the branch cannot be committed.
     is_incomplete: bool,
+    /// The sends of all connections.
+    sent: TransactionSize,
 }
 
 /// A branch that takes no more work.
@@ -81,16 +84,28 @@ impl OpenwireConnection {
         Ok(())
     }
 
-    /// Adds a message to its local transaction or branch.
+    /// Adds the copies of a message to its local transaction or branch. A branch has one limit for all connections.
     pub fn enlist(
         &mut self,
         id: &TransactionId,
-        message: PreparedMessage,
+        copies: impl AsRef<[PreparedMessage]> + IntoIterator<Item = PreparedMessage>,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
-        let arrivals = &mut scope.shared.branches.arrivals;
-        *arrivals += 1;
-        self.transactions.add_send(id, message, *arrivals)
+        let branches = &mut scope.shared.branches;
+        let arrival = branches.arrivals;
+        branches.arrivals += copies.as_ref().len() as u64;
+        let branch = match id {
+            TransactionId::Xa(xid) => branches.by_name.get_mut(&branch_name(xid)?),
+            TransactionId::Local(_) => None,
+        };
+        let Some(branch) = branch else {
+            return self.transactions.add_send(id, copies, arrival);
+        };
+        let sent = branch.sent.plus(TransactionSize::of(copies.as_ref()));
+        sent.check()?;
+        self.transactions.add_send(id, copies, arrival)?;
+        branch.sent = sent;
+        Ok(())
     }
 
     /// The connection ends, and its transactions with it. After an orderly close its sends stay in a branch
@@ -127,7 +142,7 @@ impl OpenwireConnection {
         sessions.find_map(|session| {
             let connection = scope.others.get(session).unwrap_or(self);
             let mut sends = connection.transactions.get(id).ok()?.sends().iter();
-            sends.find_map(|send| send.destination.missing_queue(scope.cx.names))
+            sends.find_map(|send| send.missing_queue(scope.cx.names))
         })
     }
 
@@ -152,6 +167,10 @@ impl OpenwireConnection {
                 ended.parts.push((session, part));
             });
         }
+        // Each connection has counted only its own acknowledgements.
+        let sizes = ended.parts.iter().map(|(_, part)| part.size());
+        let size = sizes.fold(TransactionSize::default(), TransactionSize::plus);
+        ended.is_rollback_only |= size.check().is_err();
         Some(ended)
     }
 

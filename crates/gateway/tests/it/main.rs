@@ -8,6 +8,7 @@ mod amqp_handshake;
 mod amqp_interop;
 mod broker_network;
 mod clock;
+mod copies;
 mod exhaustions;
 mod floods;
 mod fuzz_corpus;

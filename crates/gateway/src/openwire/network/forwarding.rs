@@ -27,6 +27,7 @@ use crate::openwire::deliver::{add_dead_letter_properties, readdress};
 use crate::openwire::destination::DestinationName;
 use crate::openwire::limits::PREFETCH_MAX;
 use crate::openwire::names::{TOPICS, dead_letter};
+use crate::openwire::part_label::address_to_part;
 use crate::openwire::redelivery::redelivery_counter;
 use crate::openwire::virtual_destinations::forwarding_topic;
 
@@ -210,8 +211,8 @@ impl Forwarder {
             .demands
             .source(delivery.consumer)
             .filter(|_| !conn.lifecycle.is_closing());
-        let (Some((demand, place)), Some(record)) = (source, scope.cx.record(delivery.message))
-        else {
+        let record = scope.cx.record_in(delivery.message, delivery.queue);
+        let (Some((demand, place)), Some(record)) = (source, record) else {
             let position = Positions::One(delivery.position);
             scope.cx.settle(
                 conn.session,
@@ -349,6 +350,7 @@ impl Forwarder {
         let mut message = if StoredLanguage::of(record) == StoredLanguage::Openwire {
             let mut message = decode_canonical(record.native)
                 .map_err(|error| format!("a stored message cannot be read: {error}"))?;
+            address_to_part(&mut message, &record.envelope);
             readdress(&mut message, &destination);
             message
         } else {

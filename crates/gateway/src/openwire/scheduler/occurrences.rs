@@ -32,7 +32,9 @@ impl OpenwireScope<'_, '_> {
         let Some(sent) = sent_message(occurrence) else {
             return;
         };
-        for advisory in self.apply_sent_policy(&sent, Some(&"".into()), is_routed) {
+        for advisory in
+            self.apply_sent_policy(&sent, &sent.destination, Some(&"".into()), is_routed)
+        {
             self.advise(&advisory);
         }
     }
@@ -52,6 +54,7 @@ fn sent_message(occurrence: JobOccurrence) -> Option<PreparedMessage> {
     Some(PreparedMessage {
         destination,
         permit: SendPermit::NOWHERE,
+        further_parts: Vec::new(),
         record: occurrence.message.native,
         body: body.start as usize..body.end as usize,
         persistent,

@@ -21,6 +21,7 @@ use crate::openwire::consumer::ConsumerKey;
 use crate::openwire::deliver::{add_dead_letter_properties, readdress};
 use crate::openwire::dispatched::DispatchedId;
 use crate::openwire::exchange_name::PercentEscaped;
+use crate::openwire::part_label::address_to_part;
 
 /// The server writes these headers. A property of such a name is left out.
 const OWN_HEADERS: [&str; 12] = [
@@ -56,6 +57,7 @@ impl OpenwireConnection {
                 .map_err(Unencodable::Record)?,
             _ => to_openwire::message(&convert::portable(record), envelope, name),
         };
+        address_to_part(&mut message, envelope);
         let topic = || message.destination.clone().filter(|to| to.kind.is_topic());
         let destination = queue.or_else(topic);
         readdress(
