@@ -175,6 +175,8 @@ fn only_directories_of_f290469_are_upgraded() {
         ("f290469/first-run", true),
         ("b27e9dff/data", false),
         ("b27e9dff/first-run", false),
+        ("e13c1b2e/data", false),
+        ("e13c1b2e/first-run", false),
     ] {
         let disk = on_simulated_disk(&released(fixture));
         let found = store::inspect(held(&disk)).unwrap();

@@ -48,6 +48,7 @@ mod rabbitmq_server;
 mod rabbitmqctl;
 mod read_back;
 mod relay;
+mod released_members;
 mod reload;
 #[path = "../../../../fuzz/replay.rs"]
 mod replay;

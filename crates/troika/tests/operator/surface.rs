@@ -1,13 +1,13 @@
 //! What a release has offered stays: commands, flags, keys, routes, exit codes, JSON fields with their
 //! types, and metrics with their labels.
 //!
-//! `surface-b27e9dff.txt` is a list of steps, each followed by indented lines that the binary of that
+//! `surface-RELEASE.txt` is a list of steps, each followed by indented lines that the binary of that
 //! release has shown. The test fails if one of these lines is gone; new ones are welcome. A step with
 //! `$` runs once. A step with `?` only reads, and is repeated until statistics have caught up.
 //!
 //! The list of a release is never changed. For a new release, copy the steps to a new file, add some,
-//! and run this test with `TROIKA_RECORD=BINARY` a few times: the first run writes what it sees below
-//! the steps, later ones remove what depends on timing.
+//! add it to [`RELEASES`], and run this test with `TROIKA_RECORD=BINARY` a few times: the first run writes
+//! what it sees below the steps, later ones remove what depends on timing.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -21,6 +21,9 @@ use serde_json::Value;
 
 use crate::http::{GUEST, Reply, send};
 use crate::server::{DEADLINE, OperatorProcess, free_address};
+
+/// Oldest first. Each list has the steps of the one before, in the same order, so one run checks them all.
+const RELEASES: [&str; 2] = ["b27e9dff", "e13c1b2e"];
 
 /// Has every key of `[[users]]` and `[[vhosts]]`, which the list of settings leaves out.
 const CONFIG: &str = r#"
@@ -327,9 +330,24 @@ fn record(mut probe: SurfaceProbe, list: &Path) {
     fs::write(list, recorded).unwrap();
 }
 
+/// The steps of the last list, with the lines of all lists.
+fn merged(lists: &[String]) -> Vec<(&str, SurfaceLines)> {
+    let (last, earlier) = lists.split_last().unwrap();
+    let mut all = steps(last);
+    for list in earlier {
+        let mut rest = all.iter_mut();
+        for (step, lines) in steps(list).into_iter().filter(|it| !it.1.is_empty()) {
+            let same = rest.find(|(line, _)| *line == step);
+            same.expect("a step is never removed").1.extend(lines);
+        }
+    }
+    all
+}
+
 #[test]
-fn everything_that_b27e9dff_has_offered_is_there() {
-    let list = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/operator/surface-b27e9dff.txt");
+fn everything_that_a_release_has_offered_is_there() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/operator");
+    let lists = RELEASES.map(|release| folder.join(format!("surface-{release}.txt")));
     let released = std::env::var_os("TROIKA_RECORD");
     let binary = released
         .clone()
@@ -341,11 +359,11 @@ fn everything_that_b27e9dff_has_offered_is_there() {
         ready: String::new(),
     };
     if released.is_some() {
-        return record(probe, &list);
+        return record(probe, lists.last().unwrap());
     }
-    let text = fs::read_to_string(list).unwrap();
+    let lists = lists.map(|list| fs::read_to_string(list).unwrap());
     let (mut gone, mut checked) = (String::new(), 0);
-    for (line, pinned) in steps(&text) {
+    for (line, pinned) in merged(&lists) {
         let Some((mark @ ("$" | "?"), step)) = line.split_once(' ') else {
             continue;
         };
@@ -360,6 +378,6 @@ fn everything_that_b27e9dff_has_offered_is_there() {
         gone.extend(missing.iter().map(|line| format!("{step}: {line}\n")));
         checked += pinned.len();
     }
-    assert!(gone.is_empty(), "gone since b27e9dff:\n{gone}");
-    assert!(checked > 5000, "the list has only {checked} lines");
+    assert!(gone.is_empty(), "released, but gone:\n{gone}");
+    assert!(checked > 6000, "the lists have only {checked} lines");
 }

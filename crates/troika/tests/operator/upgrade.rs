@@ -20,7 +20,13 @@ name = "new"
 password = "secret"
 "#;
 
-fn copy(from: &Path, to: &Path) {
+/// Such as `f290469/data`.
+pub fn fixture(folder: &str) -> PathBuf {
+    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/tests/fixtures/releases");
+    releases.join(folder)
+}
+
+pub fn copy(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
@@ -37,8 +43,7 @@ fn copy(from: &Path, to: &Path) {
 fn command_line_configuration_and_data_of_f290469_start_a_server() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/tests/fixtures/releases");
-    copy(&fixtures.join("f290469/data"), &dir.join("copy"));
+    copy(&fixture("f290469/data"), &dir.join("copy"));
     done(dir, "restore copy");
     fs::write(dir.join("troika.toml"), CONFIG).unwrap();
     let troika = || {
@@ -127,14 +132,13 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 #[test]
 fn a_refused_start_leaves_the_data_of_each_release_as_it_is() {
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/tests/fixtures/releases");
     let nobody = "listeners.bind = \"0.0.0.0\"\n\
         access.loopback_users = [\"ann\", \"early-bob\", \"late-bob\"]";
     let vhosts = "amqp.vhost_max = 1\n[[vhosts]]\nname = \"one more\"";
-    for release in ["f290469", "b27e9dff"] {
+    for release in ["f290469", "b27e9dff", "e13c1b2e"] {
         let dir = tempfile::tempdir().unwrap();
         let (dir, data) = (dir.path(), dir.path().join("data"));
-        copy(&fixtures.join(release).join("data"), &data);
+        copy(&fixture(release).join("data"), &data);
         fs::write(dir.join("broken.json"), "{").unwrap();
         let before = files(&data);
         for (config, reason) in [

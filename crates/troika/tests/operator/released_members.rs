@@ -1,0 +1,177 @@
+//! A node and a cluster go on with what the binary of a release has stored. The expected values are those that
+//! `write_members.py` of the engine's fixtures sends: names with `early` are in a checkpoint, those with `late` only
+//! in the log. No check depends on how old the fixture is.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::control::{fields, troika};
+use crate::server::{DEADLINE, OperatorServer};
+use crate::upgrade::{copy, fixture};
+
+const CONFIG: &str = r#"
+access.anonymous_networks = ["127.0.0.0/8", "::1"]
+[[users]]
+name = "ann"
+password = "sesame"
+tags = ["administrator"]
+"#;
+/// The data directories contain these names.
+const MEMBERS: [&str; 3] = [
+    "127.113.0.1:25699",
+    "127.113.0.2:25699",
+    "127.113.0.3:25699",
+];
+
+/// Repeats a command until it succeeds with such an answer: a cluster elects first, and bridges take a moment.
+fn until(dir: &Path, words: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    let limit = Instant::now() + DEADLINE;
+    loop {
+        let output = troika(dir, &format!("{words} --json"));
+        let answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        if output.status.success() && holds(&answer) {
+            return answer;
+        }
+        assert!(Instant::now() < limit, "{words}: {output:?}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+fn ask(dir: &Path, words: &str) -> Value {
+    until(dir, words, |_| true)
+}
+
+fn rows(answer: &Value) -> impl Iterator<Item = &Value> {
+    answer.as_array().unwrap().iter()
+}
+
+fn row<'a>(answer: &'a Value, field: &str, value: &str) -> &'a Value {
+    let found = rows(answer).find(|row| row[field] == value);
+    found.unwrap_or_else(|| panic!("no {value} in {answer}"))
+}
+
+fn holds(dir: &Path, queue: &str, bodies: &[&str]) {
+    until(dir, &format!("queue peek {queue}"), |messages| {
+        rows(messages).map(|it| &it["payload"]).eq(bodies)
+    });
+}
+
+fn check_users(dir: &Path, p: &str) {
+    let users = ask(dir, "list users");
+    let user = |name: &str| row(&users, "name", &format!("{p}-{name}"));
+    assert_eq!(user("disabled")["disabled"], true);
+    assert_eq!(user("maker")["tags"], json!(["policymaker"]));
+    let rights = ask(dir, &format!("permission show {p}-app"));
+    for owner in ["early", "late"] {
+        let queue = row(&rights, "name", &format!("{owner}.work"));
+        assert_eq!(queue["write"], owner == p);
+    }
+}
+
+fn check_branches(dir: &Path, p: &str) {
+    let hex = |text: &str| String::from_iter(text.bytes().map(|byte| format!("{byte:02x}")));
+    let branches = ask(dir, "transaction list");
+    holds(dir, &format!("{p}.results"), &["done"]);
+    for verb in ["commit", "rollback"] {
+        let xid = format!("7:{}:{}", hex(p), hex(verb));
+        assert_eq!(
+            fields(row(&branches, "xid", &xid), "user sends acknowledgements"),
+            [json!(format!("{p}-app")), json!(1), json!(1)]
+        );
+        ask(dir, &format!("transaction {verb} {xid}"));
+    }
+    holds(dir, &format!("{p}.results"), &["done", "commit"]);
+    holds(dir, &format!("{p}.work"), &["w2"]);
+}
+
+fn check_jobs_and_subscription(dir: &Path, p: &str) {
+    for (to, body) in [("topic://{p}.news", "once"), ("queue://{p}.work", "repeated")] {
+        let jobs = ask(dir, &format!("scheduled list --to {}", to.replace("{p}", p)));
+        assert!(rows(&jobs).map(|job| &job["payload"]).eq([body]), "{jobs}");
+    }
+    ask(dir, &format!("send topic://{p}.news --body second"));
+    holds(dir, &format!("amq.sub.{p}.reader"), &["news", "second"]);
+}
+
+/// Each link goes on where it was, and repeats nothing.
+fn check_bridges(dir: &Path, p: &str) {
+    let bridges = ask(dir, "bridge list");
+    let bridge = |name: &str| row(&bridges, "name", &format!("{p}-{name}"));
+    assert_eq!(bridge("move")["creator"], format!("{p}-maker"));
+    assert_eq!(bridge("paused")["state"], "paused");
+    for (source, target) in [
+        (format!("queue://{p}.inbox"), "outbox"),
+        (format!("queue://{p}.stream"), "copy"),
+        (format!("{p}.there key"), "federated"),
+    ] {
+        ask(dir, &format!("send {source} --body second"));
+        holds(dir, &format!("{p}.{target}"), &["first", "second"]);
+    }
+    holds(dir, &format!("{p}.held"), &["held"]);
+}
+
+/// The group has popped four of five messages, and acknowledged the first and the third.
+fn check_rocketmq(dir: &Path, p: &str) {
+    let group = ask(dir, &format!("group show {p}-group"));
+    assert_eq!(
+        fields(&group["offsets"][0], "broker_offset consumer_offset lag"),
+        [5, 1, 3]
+    );
+    let topic = ask(dir, &format!("topic show {p}-topic"));
+    assert_eq!(topic["retention_hours"], 800_000);
+    holds(dir, &format!("{p}-topic"), &["m0", "m1", "m2", "m3", "m4"]);
+    // Its only message was recalled.
+    holds(dir, &format!("{p}-timed"), &[]);
+}
+
+fn check_everything(dir: &Path) {
+    for p in ["early", "late"] {
+        check_users(dir, p);
+        check_branches(dir, p);
+        check_jobs_and_subscription(dir, p);
+        check_bridges(dir, p);
+        check_rocketmq(dir, p);
+    }
+}
+
+fn start(dir: &Path, folder: &str, config: &str) -> OperatorServer {
+    copy(&fixture(folder), &dir.join("data"));
+    fs::write(dir.join("troika.toml"), format!("{config}\n{CONFIG}")).unwrap();
+    let mut server = OperatorServer::start(dir, "log", &[]);
+    server.ready();
+    server
+}
+
+#[test]
+fn a_node_of_e13c1b2e_goes_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let _server = start(dir.path(), "e13c1b2e/node", "");
+    check_everything(dir.path());
+}
+
+#[test]
+fn a_cluster_of_e13c1b2e_goes_on() {
+    // Another checkout may need the same addresses.
+    let turn = File::open(std::env::temp_dir()).unwrap();
+    turn.lock().unwrap();
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let servers = [0, 1, 2].map(|at| {
+        let (dir, own) = (dirs[at].path(), MEMBERS[at]);
+        fs::write(dir.join("secret"), "0123456789abcdef").unwrap();
+        let config = format!(
+            "cluster = {{ nodes = {MEMBERS:?}, advertise = {own:?}, listen = {own:?}, secret_file = \"secret\" }}"
+        );
+        start(dir, &format!("e13c1b2e/cluster/{}", at + 1), &config)
+    });
+    check_everything(dirs[0].path());
+    until(dirs[0].path(), "cluster status", |status| {
+        status["next_failure"] == "any one node can fail"
+    });
+    for server in servers {
+        let log = server.log();
+        assert!(!log.contains("joins anew"), "{log}");
+    }
+}
