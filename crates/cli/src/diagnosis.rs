@@ -95,6 +95,7 @@ fn advice(finding: &Finding) -> Option<String> {
             "troika list certificates".to_owned()
         }
         FindingCode::Suspended => "troika rabbitmqctl resume_listeners".to_owned(),
+        FindingCode::FrontendPanic => "troika log".to_owned(),
         FindingCode::PortTaken => "ss -ltnp".to_owned(),
         FindingCode::NoConsumer => format!("troika queue peek {queue}{vhost}"),
         FindingCode::DeadLetters => format!("troika dead-letters peek {queue}{vhost}"),

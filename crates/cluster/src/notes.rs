@@ -27,6 +27,8 @@ pub enum NoteTag {
     Copies = 8,
     /// Not empty while an operator has stopped it for clients.
     Stopped = 9,
+    /// The recent panics of front ends that it knows.
+    Panics = 10,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

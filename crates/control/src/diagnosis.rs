@@ -6,6 +6,7 @@
 mod bridges;
 pub(crate) mod group_progress;
 mod name_servers;
+pub(crate) mod panics;
 pub(crate) mod pauses;
 mod queues;
 mod tables;
@@ -75,6 +76,7 @@ pub(super) fn diagnose(state: &ControlState) -> Result<Diagnosis, ControlError> 
         };
         found.extend(cluster::warnings(&status).into_iter().map(ranked(harm)));
     }
+    found.extend(panics::recent(handle)?);
     found.extend(certificates(&state.tls));
     found.extend(blocked(handle, &state.data_dir)?);
     sort(&mut found);

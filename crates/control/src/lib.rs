@@ -71,3 +71,5 @@ mod subscribers;
 pub mod tables;
 mod transactions;
 mod users;
+
+pub use diagnosis::panics::{PanicReport, TakePanics};

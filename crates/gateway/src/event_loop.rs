@@ -21,6 +21,7 @@
 //! - Every front end gets a change of the topology before the client that made it gets its answer.
 //! - Front ends, unsubmitted commands and alarms belong to one lead of the engine:
 //!   [`begin_lead`](EventLoop::begin_lead) replaces them together.
+//! - [`Frontends::unfinished_call`] names a front end only while the engine cannot change.
 //! - Sessions without a front end send commands through [`EventLoop::commands`] before `submit`, and
 //!   get their answers in [`EventLoop::internal_events`]. They take part in the same rounds as
 //!   clients, so that they cannot see or cause another order.
@@ -302,6 +303,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
     pub fn received(&mut self, session: SessionId, bytes: &[u8]) -> usize {
         let earlier = self.commands.len();
         self.commands.begin_read(bytes.len());
+        self.frontends.senders.add(session);
         let consumed = self.with_frontend(session, |frontend, cx| {
             frontend.received(session, bytes, cx)
         });
@@ -348,8 +350,13 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// Lines of the front ends for the operator's log since the last call.
     pub fn take_log_lines(&mut self) -> impl Iterator<Item = String> {
-        let frontends = self.frontends.each();
-        frontends.flat_map(|frontend| frontend.take_log_lines())
+        let mut lines = Vec::new();
+        self.lend_frontends(|event_loop| {
+            for frontend in event_loop.frontends.each() {
+                lines.append(&mut frontend.take_log_lines());
+            }
+        });
+        lines.into_iter()
     }
 
     /// Executes one command batch. Returns the number of stored messages; `None` if there was
@@ -371,7 +378,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
 
     /// Lets the front ends write what they collected.
     fn finish(&mut self) {
-        self.for_each_frontend(|frontend, cx| frontend.finish(cx));
+        self.with_context(|frontends, cx| frontends.finish(cx));
     }
 
     fn dispatch(&mut self) {
@@ -418,6 +425,16 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         })
     }
 
+    /// Runs code that takes front ends from [`EventLoop::frontends`] itself. A panic counts as that of the last one
+    /// taken, so the code must not change the engine afterwards.
+    pub fn lend_frontends<R>(&mut self, act: impl FnOnce(&mut Self) -> R) -> R {
+        self.frontends.is_lending = true;
+        let result = act(self);
+        self.frontends.is_lending = false;
+        self.frontends.end_call();
+        result
+    }
+
     fn with_context<R>(&mut self, act: impl FnOnce(&mut Frontends, &mut Context<'_>) -> R) -> R {
         let topology = self.engine.topology();
         let mut cx = Context {
@@ -434,6 +451,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             entropy: &mut *self.entropy,
             next_consumer: &mut self.next_consumer,
         };
-        act(&mut self.frontends, &mut cx)
+        let result = act(&mut self.frontends, &mut cx);
+        self.frontends.end_call();
+        result
     }
 }

@@ -1,44 +1,46 @@
 //! The front ends of an event loop, one for each protocol at most, and one for bridges.
 
+use std::cell::Cell;
+
 use broker::counters::ClientCounters;
 use broker::id::{Millis, NamespaceId, SessionId};
 
-use crate::dial::is_bridge_session;
 use crate::frontend::{Context, Frontend, Protocol};
+use crate::frontend_call::{BatchSenders, FrontendCall, FrontendKind};
 use crate::report::TrafficReport;
-
-/// The place of the bridges' front end, after those of the protocols.
-const BRIDGES: usize = 3;
 
 /// Servers have all front ends. Tests may have fewer.
 #[derive(Default)]
 pub struct Frontends {
+    /// In the order of [`FrontendKind`].
     frontends: [Option<Box<dyn Frontend>>; 4],
     namespaces: [NamespaceId; 4],
+    call: Cell<Option<FrontendCall>>,
+    /// A front end that is handed out counts as called: see `EventLoop::lend_frontends`.
+    pub(crate) is_lending: bool,
+    pub(crate) senders: BatchSenders,
+    /// The call ends the batch of `senders`.
+    is_finishing: bool,
 }
 
 fn number(protocol: Protocol) -> usize {
-    match protocol {
-        Protocol::Amqp => 0,
-        Protocol::Openwire | Protocol::Stomp => 1,
-        Protocol::Rocketmq => 2,
-    }
-}
-
-fn number_of_session(session: SessionId) -> Option<usize> {
-    let of_client = Protocol::of(session).map(number);
-    of_client.or_else(|| is_bridge_session(session).then_some(BRIDGES))
+    FrontendKind::of_protocol(protocol) as usize
 }
 
 impl Frontends {
-    /// Sets the front end of the sessions for which [`is_bridge_session`] holds. It is called with
-    /// the names of the default namespace, and chooses its own.
+    /// Sets the front end of the sessions for which [`is_bridge_session`](crate::dial::is_bridge_session) holds.
+    /// It is called with the names of the default namespace, and chooses its own.
     pub fn set_bridges(&mut self, frontend: Box<dyn Frontend>) {
-        self.frontends[BRIDGES] = Some(frontend);
+        self.frontends[FrontendKind::Bridges as usize] = Some(frontend);
     }
 
     pub fn bridges(&mut self) -> Option<&mut dyn Frontend> {
-        self.numbered(BRIDGES)
+        self.lend(FrontendKind::Bridges, None)
+    }
+
+    /// The front end must have no connection.
+    pub fn remove(&mut self, frontend: FrontendKind) {
+        self.frontends[frontend as usize] = None;
     }
 
     /// Sets the namespace in which a front end works. An AMQP client chooses its own.
@@ -50,39 +52,74 @@ impl Frontends {
         self.namespaces[number(protocol)]
     }
 
+    /// After a panic: the call that it has interrupted. `None`: it has not come from a front end.
+    pub fn unfinished_call(&self) -> Option<FrontendCall> {
+        let mut call = self.call.get()?;
+        if self.is_finishing {
+            call.session = self.senders.only_of(call.frontend);
+        }
+        Some(call)
+    }
+
+    /// Must follow [`Frontends::enter`] and [`Frontends::for_each`].
+    #[inline]
+    pub(crate) fn end_call(&self) {
+        self.call.set(None);
+    }
+
     /// The front end of a session, and in `cx` the names of its namespace. `None` if the session
     /// belongs to the server itself.
-    pub fn enter(&mut self, session: SessionId, cx: &mut Context<'_>) -> Option<&mut dyn Frontend> {
-        let number = number_of_session(session)?;
-        cx.names = cx.topology.scope(self.namespaces[number]);
-        self.numbered(number)
+    pub(crate) fn enter(&mut self, session: SessionId, cx: &mut Context<'_>) -> Option<&mut dyn Frontend> {
+        let Some(frontend) = FrontendKind::of_session(session) else {
+            self.end_call();
+            return None;
+        };
+        cx.names = cx.topology.scope(self.namespaces[frontend as usize]);
+        let session = Some(session);
+        self.call.set(Some(FrontendCall { frontend, session }));
+        self.of_kind(frontend)
     }
 
     /// Calls each front end with the names of its namespace.
-    pub fn for_each(
+    pub(crate) fn for_each(
         &mut self,
         cx: &mut Context<'_>,
         mut act: impl FnMut(&mut dyn Frontend, &mut Context<'_>),
     ) {
-        for (frontend, namespace) in self.frontends.iter_mut().zip(self.namespaces) {
-            if let Some(frontend) = frontend {
-                cx.names = cx.topology.scope(namespace);
+        for kind in FrontendKind::ALL {
+            if let Some(frontend) = &mut self.frontends[kind as usize] {
+                cx.names = cx.topology.scope(self.namespaces[kind as usize]);
+                self.call.set(for_all_sessions(kind));
                 act(&mut **frontend, cx);
             }
         }
     }
 
+    /// Ends a command batch.
+    pub(crate) fn finish(&mut self, cx: &mut Context<'_>) {
+        self.is_finishing = true;
+        self.for_each(cx, |frontend, cx| frontend.finish(cx));
+        (self.is_finishing, self.senders) = (false, BatchSenders::Nobody);
+    }
+
     /// The front end of a session. `None` if the session belongs to the server itself.
     pub fn of(&mut self, session: SessionId) -> Option<&mut dyn Frontend> {
-        self.numbered(number_of_session(session)?)
+        self.lend(FrontendKind::of_session(session)?, Some(session))
     }
 
     pub fn at(&mut self, protocol: Protocol) -> Option<&mut dyn Frontend> {
-        self.numbered(number(protocol))
+        self.lend(FrontendKind::of_protocol(protocol), None)
     }
 
-    fn numbered(&mut self, number: usize) -> Option<&mut dyn Frontend> {
-        match &mut self.frontends[number] {
+    fn lend(&mut self, frontend: FrontendKind, session: Option<SessionId>) -> Option<&mut dyn Frontend> {
+        if self.is_lending && self.frontends[frontend as usize].is_some() {
+            self.call.set(Some(FrontendCall { frontend, session }));
+        }
+        self.of_kind(frontend)
+    }
+
+    fn of_kind(&mut self, frontend: FrontendKind) -> Option<&mut dyn Frontend> {
+        match &mut self.frontends[frontend as usize] {
             Some(frontend) => Some(&mut **frontend),
             None => None,
         }
@@ -107,13 +144,31 @@ impl Frontends {
     }
 
     pub fn each(&mut self) -> impl Iterator<Item = &mut Box<dyn Frontend>> {
-        self.frontends.iter_mut().flatten()
+        let call = self.is_lending.then_some(&self.call);
+        let all = self.frontends.iter_mut().zip(FrontendKind::ALL);
+        all.filter_map(move |(frontend, kind)| {
+            let frontend = frontend.as_mut()?;
+            call.inspect(|call| call.set(for_all_sessions(kind)));
+            Some(frontend)
+        })
     }
 
     pub fn deadline(&self) -> Option<Millis> {
-        let frontends = self.frontends.iter().flatten();
-        frontends.filter_map(|frontend| frontend.deadline()).min()
+        let all = self.frontends.iter().zip(FrontendKind::ALL);
+        let deadlines = all.filter_map(|(frontend, kind)| {
+            self.call.set(for_all_sessions(kind));
+            frontend.as_ref()?.deadline()
+        });
+        let deadline = deadlines.min();
+        self.end_call();
+        deadline
     }
+}
+
+#[inline]
+fn for_all_sessions(frontend: FrontendKind) -> Option<FrontendCall> {
+    let session = None;
+    Some(FrontendCall { frontend, session })
 }
 
 /// Those of all protocols, in the order of [`Protocol`].

@@ -30,6 +30,7 @@ pub mod dial;
 pub mod event_loop;
 mod flood_allowance;
 pub mod frontend;
+pub mod frontend_call;
 pub mod frontends;
 pub mod guard;
 pub mod implicit_binding;

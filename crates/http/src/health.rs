@@ -9,6 +9,7 @@ use api::node::rabbitmq_name;
 use api::question;
 use api::rabbitmq::{ExpiringListener, HealthCheck, MissingListeners, RabbitAlarm};
 use api::request::{AlarmResource, ListRequest, ListedObjects};
+use control::TakePanics;
 use control::queries::{Overview, TakeOverview};
 use control::rabbitmq::tls;
 use engine::clock::since_1970;
@@ -103,6 +104,7 @@ pub(super) fn of_vhost(request: &ApiRequest) -> ApiResult<HealthCheck> {
     passed()
 }
 
+/// Only this check fails after a panic. Probes use the others, and would restart or bypass healthy nodes.
 pub(super) fn alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
     let cluster = request.handle.cluster_status()?.unwrap_or_default();
     let others = cluster
@@ -111,7 +113,15 @@ pub(super) fn alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {
             node: rabbitmq_name(&member.name),
             resource,
         });
-    own_alarms_and(request, others.collect())
+    let others = Vec::from_iter(others);
+    let has_others = !others.is_empty() || overview(request)?.own_alarms().any();
+    match request.handle.ask(TakePanics)?.alarms.first() {
+        Some(panic) if !has_others => reply(HealthCheck {
+            alarms: Some(Vec::new()),
+            ..HealthCheck::failed(format!("The front end of {} has panicked", panic.frontend))
+        }),
+        Some(_) | None => own_alarms_and(request, others),
+    }
 }
 
 pub(super) fn local_alarms(request: &ApiRequest) -> ApiResult<HealthCheck> {

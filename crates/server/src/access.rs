@@ -17,6 +17,7 @@ use gateway::access::{ANONYMOUS, Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
 use gateway::frontend::{Peer, Protocol, ProtocolFamily};
 
+use crate::frontend_panics::{CAUSED_A_PANIC, FrontendPanics};
 use crate::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
 use crate::password_checker::PasswordChecker;
 use crate::pending_logins::{PendingLogin, PendingLogins};
@@ -67,6 +68,7 @@ pub struct AccessRules {
     remote: Arc<RemoteLogins>,
     /// `None` if every login is answered at once.
     pending: Option<PendingLogins>,
+    pub panics: FrontendPanics,
 }
 
 impl AccessRules {
@@ -83,6 +85,7 @@ impl AccessRules {
             passwords,
             remote,
             pending,
+            panics: FrontendPanics::default(),
         }
     }
 
@@ -327,14 +330,24 @@ impl Authenticator<'_> {
         credentials: Credentials<'_>,
         check: impl FnOnce(&[u8], &str) -> bool,
     ) -> Result<User, Denied> {
-        match self.verify_credentials(peer, credentials, check) {
+        let user = match self.verify_credentials(peer, credentials, check) {
             Ok(user) => Ok(User::stored(user)),
             Err(_) if self.admits_unproven(peer, credentials) => Ok(self.anonymous_user(peer)),
             Err(reason) => {
                 self.log_denied(peer, credentials, reason);
                 Err(Denied)
             }
+        }?;
+        if self.has_caused_panic(peer, &user) {
+            self.log_denied(peer, credentials, CAUSED_A_PANIC);
+            return Err(Denied);
         }
+        Ok(user)
+    }
+
+    fn has_caused_panic(&self, peer: &Peer, user: &User) -> bool {
+        let panics = &self.rules.panics;
+        panics.refuses_user(peer.remote.ip(), &user.name, self.now)
     }
 
     /// Whether a password can be checked without a slow hash.
@@ -403,6 +416,7 @@ impl Access for Authenticator<'_> {
     fn anonymous(&self, peer: &Peer) -> Option<User> {
         self.admits_anonymous(peer)
             .then(|| self.anonymous_user(peer))
+            .filter(|user| !self.has_caused_panic(peer, user))
     }
 
     fn has_signing_users(&self) -> bool {

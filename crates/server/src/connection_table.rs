@@ -675,7 +675,7 @@ impl ConnectionBuffers for ConnectionTable {
     }
 
     fn take_unread(&mut self, session: SessionId) -> Vec<u8> {
-        let connection = self.of(session).filter(|it| !it.awaits_opening);
+        let connection = self.of(session).filter(|it| it.is_opened);
         connection.map_or_else(Vec::new, Connection::take_unread)
     }
 

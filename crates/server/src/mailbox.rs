@@ -76,9 +76,15 @@ type MailboxQuery = Box<dyn FnOnce(&mut LoopView<'_>) -> Box<dyn Any + Send> + S
 type QueryReply = SyncSender<Result<Box<dyn Any + Send>, LoopEnded>>;
 
 enum MailboxLetter {
-    /// Without a reply if no thread waits.
-    Query(MailboxQuery, Option<QueryReply>),
+    /// Without an asker if no thread waits.
+    Query(MailboxQuery, Option<QueryAsker>),
     Cluster(ClusterRequest, ClusterReply),
+}
+
+struct QueryAsker {
+    /// The type of the query.
+    name: &'static str,
+    reply: QueryReply,
 }
 
 /// With the lead that it needs, if any.
@@ -121,6 +127,8 @@ pub struct ControlMailbox {
     sessions: ControlSessions,
     local_clients: Vec<LocalClient>,
     answers: Vec<PendingAnswer>,
+    /// Of the query that runs.
+    asker: Option<QueryAsker>,
     pub(crate) transition: NodeTransition,
 }
 
@@ -163,6 +171,7 @@ pub fn mailbox(waker: Arc<Waker>, node: Arc<NodeIdentity>) -> (ControlHandle, Co
         sessions: ControlSessions::default(),
         local_clients: Vec::new(),
         answers: Vec::new(),
+        asker: None,
         transition: NodeTransition::default(),
     };
     (handle, mailbox)
@@ -248,7 +257,9 @@ impl ControlHandle {
     ) -> Result<(), LoopEnded> {
         let query: MailboxQuery = Box::new(move |view| Box::new(query.answer(view)));
         let claim = Q::NEEDS_LEAD.then_some(self.claim);
-        self.send(claim, MailboxLetter::Query(query, reply))
+        let name = std::any::type_name::<Q>();
+        let asker = reply.map(|reply| QueryAsker { name, reply });
+        self.send(claim, MailboxLetter::Query(query, asker))
     }
 
     fn send(&self, mut claim: Option<LeadClaim>, letter: MailboxLetter) -> Result<(), LoopEnded> {
@@ -282,8 +293,14 @@ impl ControlMailbox {
                 letter.refuse(error);
                 continue;
             }
-            let (query, reply) = match letter {
-                MailboxLetter::Query(query, reply) => (query, reply),
+            let (query, asker) = match letter {
+                MailboxLetter::Query(_, Some(QueryAsker { name, .. }))
+                    if event_loop.access.panics.refuses_query(name, event_loop.now) =>
+                {
+                    letter.refuse(LoopEnded::CausedPanic);
+                    continue;
+                }
+                MailboxLetter::Query(query, asker) => (query, asker),
                 MailboxLetter::Cluster(request, reply) => {
                     self.cluster_requests.push((request, reply));
                     continue;
@@ -291,7 +308,8 @@ impl ControlMailbox {
             };
             // The next turn must not wait: a query may have closed a connection.
             event_loop.must_advance = true;
-            let answer = query(&mut LoopView {
+            self.asker = asker;
+            let answer = event_loop.lend_frontends(|event_loop| query(&mut LoopView {
                 event_loop,
                 monitor,
                 ports,
@@ -300,9 +318,24 @@ impl ControlMailbox {
                 config,
                 audit,
                 transition: &mut self.transition,
-            });
-            self.answers
-                .extend(reply.map(|reply| PendingAnswer { reply, answer }));
+            }));
+            if let Some(QueryAsker { reply, .. }) = self.asker.take() {
+                self.answers.push(PendingAnswer { reply, answer });
+            }
+        }
+        let _ = self.waker.wake();
+    }
+
+    /// After a panic: the type of the query that it has interrupted, if a thread waits for that.
+    pub(crate) fn unfinished_query(&self) -> Option<&'static str> {
+        self.asker.as_ref().map(|asker| asker.name)
+    }
+
+    /// Fails that query, and lets the next turn go on with the others.
+    pub(crate) fn abandon_query(&mut self) {
+        if let Some(asker) = self.asker.take() {
+            // Fails only if the asking thread has ended.
+            let _ = asker.reply.send(Err(LoopEnded::CausedPanic));
         }
         let _ = self.waker.wake();
     }
@@ -401,7 +434,7 @@ impl MailboxLetter {
         // Sending fails only if the asking thread has ended.
         match self {
             MailboxLetter::Query(_, None) => {}
-            MailboxLetter::Query(_, Some(reply)) => drop(reply.send(Err(error))),
+            MailboxLetter::Query(_, Some(asker)) => drop(asker.reply.send(Err(error))),
             MailboxLetter::Cluster(_, reply) => drop(reply.0.send(Err(error))),
         }
     }

@@ -24,6 +24,7 @@
 //! end waits for an answer, the commands behind that one are lost. None of them was answered.
 
 mod changes;
+mod containment;
 mod delegated;
 mod dialling;
 mod discovering;
@@ -82,6 +83,7 @@ use crate::throttle::{KeyedThrottle, LogThrottle, SourceThrottle};
 use crate::tls::ServerTls;
 use crate::tls::client::ClientSettings;
 use crate::turn_pacer::TurnPacer;
+use containment::PanicContainment;
 use drops::ReportedDrops;
 use exhaustions::ReportedExhaustions;
 use handshakes::HandshakeLimits;
@@ -144,6 +146,7 @@ pub(crate) struct Reactor {
     phase: LeadPhase,
     /// This lead is being ended, so that the next one has other front ends.
     is_renewing_lead: bool,
+    containment: PanicContainment,
     /// `None` on a single node.
     cluster: Option<ClusterNode>,
     waker: Arc<Waker>,
@@ -228,6 +231,7 @@ impl Reactor {
             routing: ClientRouting::default(),
             phase: LeadPhase::Absent,
             is_renewing_lead: false,
+            containment: PanicContainment::default(),
             cluster,
             waker,
             accept_retry: None,
@@ -280,8 +284,11 @@ impl Reactor {
                 // Fails only if the thread could not be started, which was logged.
                 let _ = self.reloader.send(Reload);
             }
-            self.advance_lead()?;
-            self.answer_and_turn()?;
+            self.contain_panics(|reactor| {
+                reactor.keep_refusals();
+                reactor.advance_lead()?;
+                reactor.answer_and_turn()
+            })?;
         }
         Ok(None)
     }
@@ -433,7 +440,7 @@ impl Reactor {
         let outgoing = [self.dials.deadline(), self.discovery.deadline()];
         let outgoing = outgoing.into_iter().flatten().min();
         let outgoing = outgoing.map(|at| at.saturating_duration_since(Instant::now()));
-        let timeouts = [clocked, outgoing, self.sockets_timeout()];
+        let timeouts = [clocked, outgoing, self.refusal_timeout(), self.sockets_timeout()];
         timeouts.into_iter().flatten().min()
     }
 

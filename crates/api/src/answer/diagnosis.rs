@@ -92,6 +92,7 @@ pub enum FindingCode {
     DiskAlarm,
     Suspended,
     PortTaken,
+    FrontendPanic,
     CertificateBroken,
     CertificateExpires,
     GroupWithoutMembers,

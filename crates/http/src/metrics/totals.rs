@@ -87,6 +87,13 @@ pub(super) fn write_health(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> Sc
         out.begin((PREFIX, name), MetricKind::Untyped, help);
         out.sample(&[], f64::from(is_raised))?;
     }
+    let panics = scrape.node.control.handle.ask(control::TakePanics)?;
+    let help = "Panics of front ends on this node, each of which has ended a lead";
+    out.begin((OWN, "frontend_panics_total"), MetricKind::Counter, help);
+    out.sample(&[], panics.count as f64)?;
+    let help = "1 while the panic of a front end on any node is an alarm, else 0";
+    out.begin((OWN, "frontend_panic_alarm"), MetricKind::Gauge, help);
+    out.sample(&[], f64::from(!panics.alarms.is_empty()))?;
     let help = "Other nodes that do not answer";
     let name = (PREFIX, "unreachable_cluster_peers_count");
     out.begin(name, MetricKind::Gauge, help);

@@ -325,8 +325,7 @@ impl ClusterNode {
     }
 
     /// The next report has it.
-    pub fn note_client_addresses(&mut self, note: Vec<u8>) {
-        let tag = cluster::NoteTag::ClientAddresses;
+    pub fn set_note(&mut self, tag: NoteTag, note: Vec<u8>) {
         self.reported.notes.set(tag, note);
         self.report_due = Duration::ZERO;
     }

@@ -31,6 +31,8 @@ pub enum LoopEnded {
     LeadEnded {
         leader: Option<String>,
     },
+    /// A front end has panicked in this query, or recently in one of its kind.
+    CausedPanic,
 }
 
 /// Shared by the mailbox and its handles.
@@ -112,6 +114,9 @@ impl fmt::Display for LoopEnded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LoopEnded::Stopping => f.write_str("the server is stopping"),
+            LoopEnded::CausedPanic => f.write_str(
+                "such a request has caused a panic of a front end, and is refused for a while; see the log",
+            ),
             LoopEnded::NotLeading(NodeRole::Waits(why)) => {
                 write!(f, "this node is no member of a cluster: {why}")
             }

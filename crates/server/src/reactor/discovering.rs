@@ -9,8 +9,10 @@ use super::{DISCOVERY, Reactor};
 impl Reactor {
     /// Must be called whenever the front ends have been replaced.
     pub(super) fn join_multicast_groups(&mut self) {
-        let frontend = self.event_loop.frontends.at(Protocol::Openwire);
-        let groups = frontend.map(|frontend| frontend.multicast_groups());
+        let groups = self.event_loop.lend_frontends(|event_loop| {
+            let frontend = event_loop.frontends.at(Protocol::Openwire);
+            frontend.map(|frontend| frontend.multicast_groups())
+        });
         self.discovery.set_groups(&groups.unwrap_or_default());
     }
 

@@ -60,7 +60,11 @@ impl Reactor {
             if !std::mem::replace(&mut connection.awaits_opening, true) {
                 self.handshakes.limit(session);
             }
-        } else if !std::mem::replace(&mut connection.is_opened, true) {
+        } else if !connection.is_opened
+            && !self.refuses_after_panic(session)
+            && let Some(connection) = self.event_loop.connections.of(session)
+        {
+            connection.is_opened = true;
             let peer = connection.peer;
             self.event_loop.opened(session, peer);
         }

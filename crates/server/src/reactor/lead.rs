@@ -54,8 +54,10 @@ impl Reactor {
     pub fn begin_first_lead(&mut self) -> Result<(), ServerError> {
         self.begin_lead()?;
         while !matches!(self.phase, LeadPhase::Serving) {
-            self.answer_and_turn()?;
-            self.advance_lead()?;
+            self.contain_panics(|reactor| {
+                reactor.answer_and_turn()?;
+                reactor.advance_lead()
+            })?;
         }
         Ok(())
     }
@@ -156,9 +158,8 @@ impl Reactor {
             let Some(id) = self.topology().namespace(&vhost).map(|found| found.id) else {
                 continue;
             };
-            for frontend in self.event_loop.frontends.each() {
-                frontend.set_tracing(id, is_on);
-            }
+            self.event_loop
+                .for_each_frontend(|frontend, _| frontend.set_tracing(id, is_on));
         }
     }
 
@@ -184,16 +185,40 @@ impl Reactor {
         ] {
             frontends.set_namespace(protocol, vhosts::find(self.topology(), vhost));
         }
+        self.leave_out_refused(&mut frontends);
         frontends
     }
 
     /// A single node ceases to lead, and begins again in a later turn.
     pub(super) fn change_lead(&mut self) {
         if self.cluster.is_none() && !matches!(self.phase, LeadPhase::Absent) {
-            self.event_loop.engine.cease_lead();
-            self.event_loop.engine.commit_in_background();
-            self.cease_lead();
+            self.end_single_lead();
         }
+    }
+
+    pub(super) fn end_single_lead(&mut self) {
+        self.event_loop.engine.cease_lead();
+        self.event_loop.engine.commit_in_background();
+        self.cease_lead();
+    }
+
+    /// Ends the lead, so that the next one has other front ends. A member hands it over; if that is impossible or has
+    /// failed, it steps down.
+    pub(super) fn renew_lead(&mut self, reason: &str) {
+        let is_first = !std::mem::replace(&mut self.is_renewing_lead, true);
+        if is_first {
+            tracing::info!("{reason}: a new lead begins");
+        }
+        self.change_lead();
+        self.event_loop.engine.with_replica(|replica, _| {
+            if is_first && !replica.is_handing_over() {
+                // Without a successor there is no handover.
+                let _ = replica.hand_over(None);
+            }
+            if !replica.is_handing_over() {
+                replica.lead_ended();
+            }
+        });
     }
 
     /// The engine has ceased to lead. For clients that is a crash that loses nothing confirmed.

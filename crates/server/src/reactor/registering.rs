@@ -38,8 +38,10 @@ impl Registering {
 impl Reactor {
     /// Once per turn.
     pub(super) fn keep_registered(&mut self) {
-        let frontend = self.event_loop.frontends.at(Protocol::Rocketmq);
-        let has_name_servers = frontend.is_some_and(|frontend| frontend.has_name_servers());
+        let has_name_servers = self.event_loop.lend_frontends(|event_loop| {
+            let frontend = event_loop.frontends.at(Protocol::Rocketmq);
+            frontend.is_some_and(|frontend| frontend.has_name_servers())
+        });
         let is_needed = has_name_servers || self.registering.registrar.is_some();
         if !is_needed || !matches!(self.phase, LeadPhase::Serving) || !self.may_serve() {
             return;

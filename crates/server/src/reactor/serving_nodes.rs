@@ -85,7 +85,8 @@ impl Reactor {
         }
         let (own, boot) = (&mut self.own_addresses, since_boot());
         if own.finish_lookup() {
-            cluster.note_client_addresses(client_addresses::encode(&own.addresses));
+            let note = client_addresses::encode(&own.addresses);
+cluster.set_note(NoteTag::ClientAddresses, note);
         }
         if own.lookup.is_none()
             && own.lookup_due.is_some_and(|due| due <= boot)
@@ -115,8 +116,11 @@ impl Reactor {
 
     fn hand_over_if_wanted(&mut self) {
         let event_loop = &mut self.event_loop;
-        let frontend = event_loop.frontends.at(Protocol::Rocketmq);
-        let Some(name) = frontend.and_then(|it| it.take_wanted_leader(event_loop.now)) else {
+        let wanted = event_loop.lend_frontends(|event_loop| {
+            let frontend = event_loop.frontends.at(Protocol::Rocketmq);
+            frontend.and_then(|it| it.take_wanted_leader(event_loop.now))
+        });
+        let Some(name) = wanted else {
             return;
         };
         let engine = &mut event_loop.engine;

@@ -28,9 +28,8 @@ impl Reactor {
             .engine
             .set_retention(retention(&values.retention));
         event_loop.connections.set_bridges_config(&values.bridges);
-        for frontend in event_loop.frontends.each() {
-            frontend.set_retention_hours(retention_hours(&values.retention));
-        }
+        let hours = retention_hours(&values.retention);
+        event_loop.for_each_frontend(|frontend, _| frontend.set_retention_hours(hours));
         Ok(())
     }
 
@@ -43,7 +42,7 @@ impl Reactor {
         let applied = cluster.settings.finish_job(&mut self.lead.config);
         let serves = matches!(self.phase, LeadPhase::Serving);
         if serves && cluster.settings.has_outdated_frontends() {
-            self.renew_lead();
+            self.renew_lead("the names of the broker or of its listeners' virtual hosts have changed");
             return Ok(());
         }
         let replica = self.event_loop.engine.replica();
@@ -54,24 +53,5 @@ impl Reactor {
             self.set_tracing(applied.traced);
         }
         Ok(())
-    }
-
-    /// Hands the lead over. If that is impossible or has failed, this node steps down.
-    fn renew_lead(&mut self) {
-        let is_first = !std::mem::replace(&mut self.is_renewing_lead, true);
-        if is_first {
-            tracing::info!(
-                "the names of the broker or of its listeners' virtual hosts have changed: a new lead begins"
-            );
-        }
-        self.event_loop.engine.with_replica(|replica, _| {
-            if is_first && !replica.is_handing_over() {
-                // Without a successor there is no handover.
-                let _ = replica.hand_over(None);
-            }
-            if !replica.is_handing_over() {
-                replica.lead_ended();
-            }
-        });
     }
 }

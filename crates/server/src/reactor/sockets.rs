@@ -509,6 +509,7 @@ impl Reactor {
             self.event_loop.must_advance = true;
         }
         if connection.is_opened {
+            self.containment.closed(connection);
             self.event_loop.closed(session);
         }
     }

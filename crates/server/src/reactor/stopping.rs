@@ -27,11 +27,8 @@ impl Reactor {
         self.listeners.clear();
         self.dials = Dials::default();
         self.discovery.set_groups(&[]);
-        self.stop_relaying(STOP_REASON)?;
-        match &self.cluster {
-            Some(cluster) => self.leave_cluster(cluster.election_timeout())?,
-            None => self.finish_lead()?,
-        }
+        // After a panic, there is no front end for another one.
+        while !self.contain_panics(Reactor::stop_serving)? {}
         // Its sockets would keep the poll awake.
         self.cluster = None;
         while !self.event_loop.engine.can_close() {
@@ -42,6 +39,14 @@ impl Reactor {
         drop(self.audit);
         let EventLoop { engine, now, .. } = self.event_loop;
         Ok(engine.close(now)?)
+    }
+
+    fn stop_serving(&mut self) -> Result<(), ServerError> {
+        self.stop_relaying(STOP_REASON)?;
+        match &self.cluster {
+            Some(cluster) => self.leave_cluster(cluster.election_timeout()),
+            None => self.finish_lead(),
+        }
     }
 
     fn finish_lead(&mut self) -> Result<(), ServerError> {

@@ -9,6 +9,8 @@ mod encrypted;
 mod fuzz_corpus;
 mod lead;
 mod line_frontend;
+mod panics;
+mod planted_frontend;
 mod proxied;
 mod restart;
 mod threaded;
