@@ -15,12 +15,16 @@ use server::grpc_clients::GrpcClient;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 
+use crate::call_slots::CALLS_MAX;
 use crate::calls;
-use crate::session::GrpcSession;
+use crate::session::{CloseOnPanic, GrpcSession};
 use crate::socket::{GrpcSocket, SharedGrpcSocket};
 
-/// Calls at once. A client queues further ones.
-const STREAMS_MAX: u32 = 1024;
+/// What hyper gets in one poll. It reads all that it can before it accepts a call, and closes the connection if too many
+/// of the waiting calls are cancelled.
+const POLL_BYTES_MAX: usize = 64 << 10;
+/// Never reached: a cancelled call has at least 25 bytes, and hyper buffers less than one more poll's bytes.
+const CANCELLED_UNSEEN_MAX: usize = 2 * POLL_BYTES_MAX / 25;
 const HEADER_BYTES_MAX: u32 = 8 << 10;
 /// A connection with more answers that the client does not read is closed.
 const UNREAD_ANSWERS_BYTES_MAX: usize = 256 << 20;
@@ -41,6 +45,7 @@ impl<F: Future + 'static> hyper::rt::Executor<F> for SameThread {
 pub async fn serve(client: GrpcClient) {
     let remote = client.peer.remote;
     let session = Rc::new(GrpcSession::new(client.peer.local));
+    let _closer = CloseOnPanic(Rc::clone(&session));
     if let Err(error) = run(client, &session).await {
         tracing::debug!(%remote, "gRPC connection failed: {error}");
     }
@@ -61,7 +66,8 @@ async fn run(client: GrpcClient, session: &Rc<GrpcSession>) -> io::Result<()> {
     });
     let mut builder = http2::Builder::new(SameThread);
     builder
-        .max_concurrent_streams(STREAMS_MAX)
+        .max_concurrent_streams(CALLS_MAX)
+        .max_pending_accept_reset_streams(CANCELLED_UNSEEN_MAX)
         .max_header_list_size(HEADER_BYTES_MAX)
         .auto_date_header(false);
     let mut http = pin!(builder.serve_connection(SharedGrpcSocket(Rc::clone(&socket)), service));
@@ -82,9 +88,10 @@ async fn run(client: GrpcClient, session: &Rc<GrpcSession>) -> io::Result<()> {
         let ration = session.unauthenticated_reads();
         let ration = ration.map(|reads| reads * UNAUTHENTICATED_READ_BYTES);
         socket.borrow_mut().ration = ration;
+        socket.borrow_mut().poll_bytes = POLL_BYTES_MAX;
         let served = http.as_mut().poll(cx);
         let socket = &mut *socket.borrow_mut();
-        if socket.ration != ration {
+        if socket.ration != ration || socket.poll_bytes == 0 {
             // The new calls run first.
             cx.waker().wake_by_ref();
         }
@@ -103,6 +110,7 @@ async fn run(client: GrpcClient, session: &Rc<GrpcSession>) -> io::Result<()> {
         http.as_mut().graceful_shutdown();
     }
     let finish = poll_fn(|cx| {
+        socket.borrow_mut().poll_bytes = POLL_BYTES_MAX;
         is_served = is_served || http.as_mut().poll(cx).is_ready();
         let requests = link.poll_send(&mut frontend, cx);
         let socket = &mut *socket.borrow_mut();

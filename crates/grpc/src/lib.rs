@@ -13,12 +13,14 @@
 //! - A connection to the front end belongs to one client's socket, and each ends with the other.
 //! - Receipts and transaction ids contain all that is needed to use them, on any connection and after an election.
 //! - No request body is read before the front end has accepted the credentials of its call.
+//! - A call counts against the limit of its connection until its last request is answered, also if it is cancelled.
 //! - The size of a request, and that of its decoded form, is checked before the memory is allocated.
 //!
 //! Caveats: leases are renewed only while the connection that received them lasts. Compressed calls, lite topics,
 //! priorities and the pull consumer are refused.
 
 mod budget;
+mod call_slots;
 mod calls;
 mod connection;
 mod framing;

@@ -19,12 +19,13 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 
+use crate::call_slots::CallSlot;
 use crate::proto::{Status, code};
 use crate::socket::{SCRATCH, recycle, reuse};
 use crate::translate::metadata::CallMetadata;
 use crate::translate::refusal;
 
-/// Requests without an answer. They outlast calls that the client cancels.
+/// Requests without an answer. One call can have many.
 const WAITING_MAX: usize = 16_384;
 /// Bytes that the front end has not read, as while the disk is behind.
 const UNSENT_BYTES_MAX: usize = 64 << 20;
@@ -41,7 +42,7 @@ struct FrontendLinkState {
     sent: usize,
     /// The start of an incomplete frame.
     unread: Vec<u8>,
-    waiting: HashMap<Opaque, oneshot::Sender<FrontendAnswer>>,
+    waiting: HashMap<Opaque, (oneshot::Sender<FrontendAnswer>, Option<CallSlot>)>,
     last_number: u32,
     /// Of the connection's task.
     waker: Option<Waker>,
@@ -165,7 +166,7 @@ impl FrontendLink {
             {
                 if !command.is_response() {
                     on_request(&command);
-                } else if let Some(call) = self.0.borrow_mut().waiting.remove(&command.opaque) {
+                } else if let Some((call, _slot)) = self.0.borrow_mut().waiting.remove(&command.opaque) {
                     // Fails if nobody awaits the answer.
                     let _ = call.send(FrontendAnswer(Bytes::copy_from_slice(
                         &bytes[used..][..size],
@@ -251,7 +252,7 @@ impl FrontendLinkState {
             return Err(Status::new(code::PAYLOAD_TOO_LARGE, error.to_string()));
         }
         let (sender, receiver) = oneshot::channel();
-        self.waiting.insert(opaque, sender);
+        self.waiting.insert(opaque, (sender, request.caller.slot.hold()));
         self.wake();
         Ok((opaque, receiver))
     }

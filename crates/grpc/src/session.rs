@@ -11,6 +11,7 @@ use remoting::body::{GrpcDescription, SubscriptionGroupConfig, from_slice};
 use remoting::grpc::{DESCRIBE, GrpcDescribe};
 
 use crate::budget::HeldBytes;
+use crate::call_slots::{CallSlot, CallSlots};
 use crate::calls::{RenewedLeases, TelemetryClients};
 use crate::link::{FrontendLink, FrontendRequest};
 use crate::proto::{Status, code};
@@ -31,6 +32,7 @@ pub struct GrpcSession {
     /// The address that the client has dialled.
     pub local: SocketAddr,
     pub link: FrontendLink,
+    pub calls: CallSlots,
     pub requests: HeldBytes,
     pub answers: HeldBytes,
     pub clients: RefCell<TelemetryClients>,
@@ -53,6 +55,7 @@ impl GrpcSession {
         GrpcSession {
             local,
             link: FrontendLink::default(),
+            calls: CallSlots::default(),
             requests: HeldBytes::default(),
             answers: HeldBytes::default(),
             clients: RefCell::default(),
@@ -75,22 +78,37 @@ impl GrpcSession {
     }
 
     /// Finds the user of a call. The front end checks each request, too, but a call also changes this session.
-    pub async fn admit(&self, mut caller: CallMetadata) -> Result<CallMetadata, Status> {
+    pub async fn admit(
+        self: &Rc<Self>,
+        mut caller: CallMetadata,
+        slot: &CallSlot,
+    ) -> Result<CallMetadata, Status> {
+        caller.slot = slot.weak();
         caller.user = self.known_user(&caller);
         if caller.user.is_none() {
-            let _waiting = Rc::clone(&self.admissions);
-            let described = self.describe(&caller, None, None).await;
-            self.link.wake();
-            let user = Rc::<str>::from(described?.user);
-            self.is_authenticated.set(true);
-            if self.known_user(&caller).is_none() {
-                let mut signers = self.signers.borrow_mut();
-                signers.truncate(CACHED_SIGNATURES_MAX - 1);
-                signers.push_front((caller.signature.clone(), Rc::clone(&user)));
-            }
-            caller.user = Some(user);
+            // A call that is cancelled meanwhile still counts as accepted or refused.
+            let (session, held) = (Rc::clone(self), (slot.clone(), Rc::clone(&self.admissions)));
+            let check = tokio::task::spawn_local(async move {
+                let checked = session.check_credentials(caller).await;
+                drop(held);
+                session.link.wake();
+                checked.inspect_err(|_| session.count_refusal())
+            });
+            caller = check.await.map_err(internal)??;
         }
         self.last_call.set(Instant::now());
+        Ok(caller)
+    }
+
+    async fn check_credentials(&self, mut caller: CallMetadata) -> Result<CallMetadata, Status> {
+        let user = Rc::<str>::from(self.describe(&caller, None, None).await?.user);
+        self.is_authenticated.set(true);
+        if self.known_user(&caller).is_none() {
+            let mut signers = self.signers.borrow_mut();
+            signers.truncate(CACHED_SIGNATURES_MAX - 1);
+            signers.push_front((caller.signature.clone(), Rc::clone(&user)));
+        }
+        caller.user = Some(user);
         Ok(caller)
     }
 
@@ -171,6 +189,17 @@ impl GrpcSession {
     pub fn close(&self) {
         self.link.close();
         self.clients.borrow_mut().close();
+    }
+}
+
+/// Closes the connection if its task, or that of a call, panics: the session may be half changed.
+pub struct CloseOnPanic(pub Rc<GrpcSession>);
+
+impl Drop for CloseOnPanic {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.0.link.close();
+        }
     }
 }
 

@@ -53,6 +53,8 @@ pub struct GrpcSocket {
     unsent: Vec<u8>,
     /// `Some`: only one read of this size is allowed. Then it is 0, and hyper waits without a waker.
     pub ration: Option<usize>,
+    /// What hyper may still read in this poll. At 0 it waits without a waker.
+    pub poll_bytes: usize,
 }
 
 /// hyper's handle.
@@ -69,6 +71,7 @@ impl GrpcSocket {
             unread: unread.into(),
             unsent: Vec::new(),
             ration: None,
+            poll_bytes: 0,
         }
     }
 
@@ -120,8 +123,13 @@ impl hyper::rt::Read for SharedGrpcSocket {
         mut buffer: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
         let socket = &mut *self.0.borrow_mut();
+        if socket.poll_bytes == 0 {
+            return Poll::Pending;
+        }
+        let wanted = buffer.remaining().min(socket.poll_bytes);
         if !socket.unread.is_empty() {
-            let length = socket.unread.len().min(buffer.remaining());
+            let length = socket.unread.len().min(wanted);
+            socket.poll_bytes -= length;
             buffer.put_slice(&socket.unread[..length]);
             socket.unread.advance(length);
             if socket.unread.is_empty() {
@@ -134,7 +142,8 @@ impl hyper::rt::Read for SharedGrpcSocket {
         }
         SCRATCH.with_borrow_mut(|scratch| {
             let length = ready!(polled(socket.read(cx, scratch)))?;
-            let (now, later) = scratch[..length].split_at(length.min(buffer.remaining()));
+            let (now, later) = scratch[..length].split_at(length.min(wanted));
+            socket.poll_bytes -= now.len();
             buffer.put_slice(now);
             socket.unread = Bytes::copy_from_slice(later);
             socket.ration = socket.ration.map(|_| 0);

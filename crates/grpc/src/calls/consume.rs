@@ -171,7 +171,9 @@ impl GrpcCall {
             holder,
             receipts: Vec::new(),
         };
+        let slot = caller.slot.hold();
         tokio::task::spawn_local(async move {
+            let _slot = slot;
             let result = pop(&mut leases, &plan, sender.closed()).await;
             let _ = sender.send(result.map(|messages| (messages, leases)));
         });

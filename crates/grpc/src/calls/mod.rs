@@ -18,7 +18,7 @@ pub use telemetry::{TelemetryClients, pass_on};
 
 use crate::framing::{self, GrpcReply, ReplyStream, ResponseBody};
 use crate::proto::{self, HeartbeatResponse, Status, code};
-use crate::session::GrpcSession;
+use crate::session::{CloseOnPanic, GrpcSession};
 use crate::translate::decode::{self, decoded};
 use crate::translate::metadata::CallMetadata;
 use crate::translate::{names, route};
@@ -88,13 +88,12 @@ pub async fn answer(
     }
     let caller = CallMetadata::of(&head.headers);
     drop(head);
-    let admitted = match caller {
-        Ok(caller) => session.admit(caller).await.map(Rc::new),
+    let _closer = CloseOnPanic(Rc::clone(&session));
+    let slot = session.calls.take().await;
+    let admitted = match caller.inspect_err(|_| session.count_refusal()) {
+        Ok(caller) => session.admit(caller, &slot).await.map(Rc::new),
         Err(refusal) => Err(refusal),
     };
-    if admitted.is_err() {
-        session.count_refusal();
-    }
     let held = session.answers.clone();
     let call = admitted.map(|caller| GrpcCall {
         session,

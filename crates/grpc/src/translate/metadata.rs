@@ -7,12 +7,13 @@ use remoting::grpc::SIGNED_DATE;
 use remoting::signature::{ACCESS_KEY, SIGNATURE};
 use remoting::{FrameWriter, Language};
 
+use crate::call_slots::WeakCallSlot;
 use crate::proto::{Status, code};
 
 /// Of the client id, the authorization and the date. Together they fit a frame of an unauthenticated peer.
 const HEADER_BYTES_MAX: usize = 512;
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub struct CallMetadata {
     pub client_id: String,
     pub language: Language,
@@ -21,6 +22,8 @@ pub struct CallMetadata {
     pub signature: Option<CallSignature>,
     /// Whom the signature, or its absence, stands for. `None` until the call is admitted.
     pub user: Option<Rc<str>>,
+    /// Each request of the call holds it.
+    pub(crate) slot: WeakCallSlot,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -64,6 +67,7 @@ impl CallMetadata {
             timeout_ms: text("grpc-timeout").and_then(timeout_ms),
             signature,
             user: None,
+            slot: WeakCallSlot::default(),
         })
     }
 

@@ -94,6 +94,19 @@ impl<S: Read + Write> GrpcCaller<S> {
         self.write(RESET, 0, self.last, &8u32.to_be_bytes());
     }
 
+    pub fn in_one_write(&mut self, act: impl FnOnce(&mut GrpcCaller<io::Cursor<Vec<u8>>>)) {
+        let mut batch = GrpcCaller {
+            stream: io::Cursor::default(),
+            headers: self.headers.clone(),
+            last: self.last,
+            unread: Vec::new(),
+            has_ended: true,
+        };
+        act(&mut batch);
+        self.last = batch.last;
+        self.stream.write_all(batch.stream.get_ref()).unwrap();
+    }
+
     /// From now on, the server can send headers but no message.
     pub fn close_windows(&mut self) {
         self.write(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0]);

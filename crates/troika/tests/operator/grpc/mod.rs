@@ -182,6 +182,24 @@ fn bad_calls_get_their_status_and_the_connection_goes_on() {
     server.says("it does not speak HTTP/2");
 }
 
+/// As when deadlines pass during a pause of the server. The first calls of a connection are not admitted yet.
+#[test]
+fn calls_that_are_cancelled_before_the_server_reads_them_leave_the_connection_open() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, at) = start(dir.path(), "");
+    let mut caller = GrpcCaller::new(dial(at));
+    for _ in 0..2 {
+        caller.in_one_write(|batch| {
+            for _ in 0..2000 {
+                batch.open("QueryRoute", &framed(&route_of("orders")));
+                batch.end();
+                batch.cancel();
+            }
+        });
+        assert_eq!(caller.code("QueryRoute", &route_of("orders")), code::OK);
+    }
+}
+
 #[test]
 fn a_client_is_known_by_its_signature_and_its_real_address() {
     let dir = tempfile::tempdir().unwrap();
