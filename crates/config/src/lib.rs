@@ -489,10 +489,11 @@ impl ServerConfig {
         foreign::rocketmq::check_data_dir(&self.data_dir.0)?;
         self.check_io_threads()?;
         let access = &self.access;
+        let remote: HashSet<&String> = access.remote_users.iter().collect();
         if let Some(both) = access
             .loopback_users
             .iter()
-            .find(|name| access.remote_users.contains(name))
+            .find(|name| remote.contains(name))
         {
             return wrong(format!(
                 "user \"{both}\" is in access.loopback_users and in access.remote_users"

@@ -77,6 +77,13 @@ impl ServerConfig {
             .find_map(|(name, is_used)| is_used.then_some(name))
     }
 
+    /// The same for the fourth machine version.
+    pub fn shared_setting_of_fourth_version(&self) -> Option<&'static str> {
+        let mut entries = self.activemq.authorization.iter().flatten();
+        let has_list = entries.any(|entry| entry.patterns().nth(1).is_some());
+        has_list.then_some("a list of destinations in activemq.authorization")
+    }
+
     /// A slow hash of the shared settings, salted with the id of the cluster.
     pub fn shared_hash(&self, cluster: u128) -> String {
         password::salted_hash(self.shared_text().as_bytes(), cluster)

@@ -59,7 +59,10 @@ pub(super) fn status(state: &ControlState) -> Result<ServerStatus, LoopEnded> {
         cluster,
     };
     match count_objects(&state.handle, &topology, &mut status) {
-        Ok(()) | Err(LoopEnded::NotLeading(_) | LoopEnded::LeadEnded { .. } | LoopEnded::CausedPanic) => Ok(status),
+        Ok(())
+        | Err(LoopEnded::NotLeading(_) | LoopEnded::LeadEnded { .. } | LoopEnded::CausedPanic) => {
+            Ok(status)
+        }
         Err(LoopEnded::Stopping) => Err(LoopEnded::Stopping),
     }
 }

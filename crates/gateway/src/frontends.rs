@@ -69,7 +69,11 @@ impl Frontends {
 
     /// The front end of a session, and in `cx` the names of its namespace. `None` if the session
     /// belongs to the server itself.
-    pub(crate) fn enter(&mut self, session: SessionId, cx: &mut Context<'_>) -> Option<&mut dyn Frontend> {
+    pub(crate) fn enter(
+        &mut self,
+        session: SessionId,
+        cx: &mut Context<'_>,
+    ) -> Option<&mut dyn Frontend> {
         let Some(frontend) = FrontendKind::of_session(session) else {
             self.end_call();
             return None;
@@ -111,7 +115,11 @@ impl Frontends {
         self.lend(FrontendKind::of_protocol(protocol), None)
     }
 
-    fn lend(&mut self, frontend: FrontendKind, session: Option<SessionId>) -> Option<&mut dyn Frontend> {
+    fn lend(
+        &mut self,
+        frontend: FrontendKind,
+        session: Option<SessionId>,
+    ) -> Option<&mut dyn Frontend> {
         if self.is_lending && self.frontends[frontend as usize].is_some() {
             self.call.set(Some(FrontendCall { frontend, session }));
         }

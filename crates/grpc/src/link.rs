@@ -166,7 +166,9 @@ impl FrontendLink {
             {
                 if !command.is_response() {
                     on_request(&command);
-                } else if let Some((call, _slot)) = self.0.borrow_mut().waiting.remove(&command.opaque) {
+                } else if let Some((call, _slot)) =
+                    self.0.borrow_mut().waiting.remove(&command.opaque)
+                {
                     // Fails if nobody awaits the answer.
                     let _ = call.send(FrontendAnswer(Bytes::copy_from_slice(
                         &bytes[used..][..size],
@@ -252,7 +254,8 @@ impl FrontendLinkState {
             return Err(Status::new(code::PAYLOAD_TOO_LARGE, error.to_string()));
         }
         let (sender, receiver) = oneshot::channel();
-        self.waiting.insert(opaque, (sender, request.caller.slot.hold()));
+        self.waiting
+            .insert(opaque, (sender, request.caller.slot.hold()));
         self.wake();
         Ok((opaque, receiver))
     }

@@ -109,7 +109,8 @@ impl FrontendPanics {
         };
         panic.refusal = match cause {
             PanicCause::Client(PanickingClient { address, user }) => {
-                (panic.address, panic.user) = (Some(address), user.as_deref().map(short).map(Box::from));
+                (panic.address, panic.user) =
+                    (Some(address), user.as_deref().map(short).map(Box::from));
                 // A refused user that causes a panic has done so before its login.
                 match user.is_some_and(|user| !self.refuses_user(address.ip(), &user, now)) {
                     true => PanicRefusal::User,
@@ -127,7 +128,9 @@ impl FrontendPanics {
         }
         let first_ms = panic.refusal.first_ms();
         let doubled_ms = self.last_like(&panic).map(|last| 2 * last.refusal_ms());
-        panic.until_ms += doubled_ms.unwrap_or(first_ms).min(first_ms << DOUBLINGS_MAX);
+        panic.until_ms += doubled_ms
+            .unwrap_or(first_ms)
+            .min(first_ms << DOUBLINGS_MAX);
         self.own_count += 1;
         self.add(panic.clone());
         panic
@@ -165,7 +168,8 @@ impl FrontendPanics {
         self.notes.insert(member, note.to_vec());
         let lines = note.rsplit(|byte| *byte == b'\n');
         let told = lines.filter_map(|line| serde_json::from_slice::<FrontendPanic>(line).ok());
-        let new = Vec::from_iter(told.filter(|it| it.is_remembered(now) && !self.records.contains(it)));
+        let new =
+            Vec::from_iter(told.filter(|it| it.is_remembered(now) && !self.records.contains(it)));
         new.iter().for_each(|panic| self.add(panic.clone()));
         new
     }
@@ -204,9 +208,9 @@ impl FrontendPanics {
 
     /// When a front end may run again. `None`: now.
     pub(crate) fn left_out_until(&self, frontend: FrontendKind, now: Millis) -> Option<Millis> {
-        let refusals = self.in_effect(now).filter(|it| {
-            it.refusal == PanicRefusal::Frontend && *it.frontend == *frontend.name()
-        });
+        let refusals = self
+            .in_effect(now)
+            .filter(|it| it.refusal == PanicRefusal::Frontend && *it.frontend == *frontend.name());
         refusals.map(|it| Millis(it.until_ms)).max()
     }
 
@@ -331,7 +335,11 @@ mod tests {
             (vec![client(HERE, Some("ann"))], 60_000, "xx...."),
             (vec![client(HERE, None)], 10_000, "....x."),
             (vec![PanicCause::Unknown], 10_000, "......"),
-            (vec![PanicCause::Unknown, PanicCause::Unknown], 10_000, "x.xxx."),
+            (
+                vec![PanicCause::Unknown, PanicCause::Unknown],
+                10_000,
+                "x.xxx.",
+            ),
             (users(PANICS_MAX - 1).collect(), 10_000, "......"),
             (users(PANICS_MAX).collect(), 10_000, "x.xxx."),
         ] {

@@ -309,16 +309,18 @@ impl ControlMailbox {
             // The next turn must not wait: a query may have closed a connection.
             event_loop.must_advance = true;
             self.asker = asker;
-            let answer = event_loop.lend_frontends(|event_loop| query(&mut LoopView {
-                event_loop,
-                monitor,
-                ports,
-                sessions: &mut self.sessions,
-                local_clients: &mut self.local_clients,
-                config,
-                audit,
-                transition: &mut self.transition,
-            }));
+            let answer = event_loop.lend_frontends(|event_loop| {
+                query(&mut LoopView {
+                    event_loop,
+                    monitor,
+                    ports,
+                    sessions: &mut self.sessions,
+                    local_clients: &mut self.local_clients,
+                    config,
+                    audit,
+                    transition: &mut self.transition,
+                })
+            });
             if let Some(QueryAsker { reply, .. }) = self.asker.take() {
                 self.answers.push(PendingAnswer { reply, answer });
             }

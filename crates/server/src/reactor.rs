@@ -440,7 +440,12 @@ impl Reactor {
         let outgoing = [self.dials.deadline(), self.discovery.deadline()];
         let outgoing = outgoing.into_iter().flatten().min();
         let outgoing = outgoing.map(|at| at.saturating_duration_since(Instant::now()));
-        let timeouts = [clocked, outgoing, self.refusal_timeout(), self.sockets_timeout()];
+        let timeouts = [
+            clocked,
+            outgoing,
+            self.refusal_timeout(),
+            self.sockets_timeout(),
+        ];
         timeouts.into_iter().flatten().min()
     }
 

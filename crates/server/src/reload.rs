@@ -95,7 +95,11 @@ impl Reloader {
                             return self.is_wanted.store(true, Ordering::Release);
                         }
                         Err(LoopEnded::Stopping) => return,
-                        Err(error @ (LoopEnded::NotLeading(_) | LoopEnded::LeadEnded { .. } | LoopEnded::CausedPanic)) => {
+                        Err(
+                            error @ (LoopEnded::NotLeading(_)
+                            | LoopEnded::LeadEnded { .. }
+                            | LoopEnded::CausedPanic),
+                        ) => {
                             tracing::error!("the configuration is not loaded completely: {error}");
                         }
                     }

@@ -3,7 +3,7 @@
 //! The rule is applied to each login, with the password or secret key that the client has used. So a
 //! default password is refused however its user was created, changed, imported or restored.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use broker::topology::{Topology, UserSpec};
@@ -27,7 +27,7 @@ pub struct RemoteLogins {
 /// The users that the configuration names.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct NamedUsers {
-    loopback: Vec<String>,
+    loopback: BTreeSet<String>,
     remote: Vec<String>,
     /// Those in `[[users]]` with their default password.
     with_default_password: Vec<String>,
@@ -55,7 +55,7 @@ impl NamedUsers {
         });
         NamedUsers {
             with_default_secret: signing.map(|user| user.name.clone()).collect(),
-            loopback: config.access.loopback_users.clone(),
+            loopback: config.access.loopback_users.iter().cloned().collect(),
             remote: config.access.remote_users.clone(),
             with_default_password: defaults.map(|user| user.name.clone()).collect(),
         }
@@ -106,7 +106,7 @@ impl RemoteLogins {
         if has_default_name && is_in(&named.remote) {
             return Ok(());
         }
-        if user.loopback_only || is_in(&named.loopback) {
+        if user.loopback_only || named.loopback.contains(&*user.name) {
             return Err(LOOPBACK_ONLY);
         }
         match has_default_name && is_name && !is_in(allowed(&named)) {

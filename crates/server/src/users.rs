@@ -5,6 +5,7 @@
 //! time, unless the configuration contains them. A default user that was changed counts as created
 //! at run time. But while it has its password, it ends with the first configured user.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use broker::topology::{SigningSecret, Topology, TopologyChange, UserOrigin, UserSpec};
@@ -96,9 +97,9 @@ pub(crate) fn admit_others(config: &ServerConfig) -> bool {
     let access = &config.access;
     let is_released =
         |name: &String| DEFAULT_USERS.contains(&&**name) && access.remote_users.contains(name);
+    let local: HashSet<&String> = access.loopback_users.iter().collect();
     let is_remote = |user: &UserConfig| {
-        (!user.loopback_only || is_released(&user.name))
-            && !access.loopback_users.contains(&user.name)
+        (!user.loopback_only || is_released(&user.name)) && !local.contains(&user.name)
     };
     let has_default_users = config.users.is_empty() && access.default_users;
     config.users.iter().any(is_remote)
@@ -119,13 +120,13 @@ pub fn changes(
         true => default_users(topology)?,
         false => config.users.clone(),
     };
-    let is_wanted = |name: &str| wanted.iter().any(|user| user.name == name);
+    let names: HashSet<&str> = wanted.iter().map(|user| &*user.name).collect();
     let is_replaced = |user: &UserSpec| {
         user.origin == UserOrigin::Configuration || (!has_default_users && is_built_in(user))
     };
     let mut changes: Vec<TopologyChange> = topology
         .users()
-        .filter(|user| is_replaced(user) && !is_wanted(&user.name))
+        .filter(|user| is_replaced(user) && !names.contains(&*user.name))
         .map(|user| TopologyChange::DeleteUser {
             name: Arc::clone(&user.name),
         })

@@ -17,6 +17,7 @@ const ENTRIES_MAX: usize = 10_000;
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AuthorizationEntryConfig {
+    /// Like `topic`, one pattern or several with commas.
     pub queue: Option<String>,
     pub topic: Option<String>,
     /// It is for all temporary destinations.
@@ -30,16 +31,27 @@ pub struct AuthorizationEntryConfig {
     pub admin: Vec<String>,
 }
 
+impl AuthorizationEntryConfig {
+    /// Of queues or of topics.
+    pub fn patterns(&self) -> impl Iterator<Item = &str> {
+        let lists = self.queue.iter().chain(&self.topic);
+        lists.flat_map(|list| list.split(','))
+    }
+}
+
 pub(super) fn check(entries: &[AuthorizationEntryConfig]) -> Result<(), ConfigError> {
     let key = "activemq.authorization";
     let wrong = |problem: &str| Err(ConfigError::Value(format!("{key}: {problem}")));
-    if entries.len() > ENTRIES_MAX {
+    let counts = entries.iter().map(|entry| entry.patterns().count().max(1));
+    if counts.sum::<usize>() > ENTRIES_MAX {
         return wrong(&format!("there may be at most {ENTRIES_MAX} entries"));
     }
     for entry in entries {
         match (&entry.queue, &entry.topic, entry.temporary) {
-            (Some(pattern), None, false) | (None, Some(pattern), false) => {
-                check_pattern(key, pattern)?;
+            (Some(_), None, false) | (None, Some(_), false) => {
+                entry
+                    .patterns()
+                    .try_for_each(|pattern| check_pattern(key, pattern))?;
             }
             (None, None, true) => {}
             _ => return wrong("an entry has one of queue, topic and temporary = true"),

@@ -3,15 +3,20 @@
 //! Each broker has a module that reads its files and variables into a [`TranslatedSettings`]. That is the
 //! lowest source of the configuration, and what `troika import` prints.
 //!
-//! Invariant: every key gets a [`KeyOutcome`]. A key is refused if the server would be less safe or
-//! less available without it than its operator believes.
+//! Invariants:
+//! - Every key gets a [`KeyOutcome`]. A key is refused if the server would be less safe or less available without it
+//!   than its operator believes.
+//! - Time and memory are proportional to the size of the files.
 
 pub mod activemq;
+#[cfg(test)]
+mod growth_tests;
 mod properties;
 pub(crate) mod rabbitmq;
 mod regular_file;
 pub mod rocketmq;
 
+use std::collections::HashSet;
 use std::fmt::{self, Write};
 use std::path::Path;
 
@@ -21,6 +26,8 @@ use crate::ConfigError;
 
 /// What the keys of a user are taken as.
 const USER_ENTRY: &str = "a part of [[users]]";
+/// Of a value or a name that the outcomes of many keys repeat.
+const REPEATED_BYTES_MAX: usize = 255;
 
 /// Our settings for those of another broker.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -114,6 +121,19 @@ impl TranslatedSettings {
         self.settings.push((key, value, place.to_owned()));
     }
 
+    /// Adds to a list, which is set even if `values` is empty.
+    pub(crate) fn append(
+        &mut self,
+        key: &'static str,
+        values: impl Iterator<Item = Value>,
+        place: &str,
+    ) {
+        match self.settings.iter_mut().find(|(known, ..)| *known == key) {
+            Some((_, Value::Array(list), _)) => list.extend(values),
+            Some(_) | None => self.set(key, Value::Array(values.collect()), place),
+        }
+    }
+
     /// Corrects the outcome of the keys for which a configuration has other values of its own.
     pub(crate) fn note_overrides(&mut self, table: &Table) {
         // A list of one may be written without brackets.
@@ -127,10 +147,9 @@ impl TranslatedSettings {
                 continue;
             };
             let is_shown = !ours.ends_with("password") && !as_list(own).iter().any(Value::is_table);
-            let own = match is_shown {
-                true => format!(" = {}", inline(own)),
-                false => String::new(),
-            };
+            let own = is_shown.then(|| format!(" = {}", inline(own)));
+            let own = own.filter(|own| own.len() <= REPEATED_BYTES_MAX);
+            let own = own.unwrap_or_default();
             let reason = || format!("Troika's own setting {ours}{own} overrides it");
             for key in &mut self.keys {
                 let KeyOutcome::Taken(taken) = &key.outcome else {
@@ -144,8 +163,8 @@ impl TranslatedSettings {
             }
         }
         let own = table.get("users").and_then(Value::as_array);
-        let mut names = own.into_iter().flatten().map(|user| user.get("name"));
-        if names.any(|name| self.users.iter().any(|user| user.get("name") == name)) {
+        let names = names_of(own.map_or(&[], Vec::as_slice));
+        if self.users.iter().any(|user| names.contains(name_of(user))) {
             let taken = KeyOutcome::Taken(USER_ENTRY.into());
             for key in self.keys.iter_mut().filter(|key| key.outcome == taken) {
                 key.outcome = KeyOutcome::WithoutEffect("[[users]] has this user, too".into());
@@ -165,12 +184,14 @@ impl TranslatedSettings {
             }
         }
         for (section, entries) in [("users", &self.users), ("vhosts", &self.vhosts)] {
-            for entry in entries {
-                if let Value::Array(own) = table.entry(section).or_insert(Value::Array(Vec::new()))
-                    && own.iter().all(|own| own.get("name") != entry.get("name"))
-                {
-                    own.push(entry.clone().into());
-                }
+            if !entries.is_empty()
+                && let Value::Array(own) = table.entry(section).or_insert(Value::Array(Vec::new()))
+            {
+                let mut names = names_of(own);
+                let new = entries
+                    .iter()
+                    .filter(|entry| names.insert(name_of(entry).into()));
+                own.extend(new.map(|entry| entry.clone().into()));
             }
         }
     }
@@ -206,6 +227,19 @@ impl TranslatedSettings {
         }
         text
     }
+}
+
+/// Of a user or a virtual host.
+fn name_of(entry: &Table) -> &str {
+    entry
+        .get("name")
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+}
+
+fn names_of(entries: &[Value]) -> HashSet<String> {
+    let tables = entries.iter().filter_map(Value::as_table);
+    tables.map(|entry| name_of(entry).to_owned()).collect()
 }
 
 /// A value in TOML, on one line.

@@ -32,7 +32,7 @@ pub struct AuthorizationEntry {
     /// [`Action::Configure`] is ActiveMQ's `admin`.
     pub action: Action,
     /// A user needs one of these tags. `*` is for every client.
-    pub tags: Vec<String>,
+    pub tags: Arc<[String]>,
 }
 
 /// The entries as one connection uses them.

@@ -49,7 +49,7 @@ pub fn grant(settings: &mut ActivemqSettings, words: &mut TranscriptWords<'_>) {
             _ => panic!("{name:?} is no qualified name"),
         },
         action,
-        tags: vec!["*".into()],
+        tags: ["*".into()].into(),
     });
     let known = settings.authorization.take().unwrap_or_default();
     settings.authorization = Some(known.iter().cloned().chain(added).collect());

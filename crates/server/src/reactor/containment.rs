@@ -182,7 +182,9 @@ impl Reactor {
                 && (event_loop.access.panics).refuses_connection(peer, user, event_loop.now)
             {
                 let session = connection.session;
-                event_loop.connections.set_end_reason(session, CAUSED_A_PANIC);
+                event_loop
+                    .connections
+                    .set_end_reason(session, CAUSED_A_PANIC);
                 self.remove_connection(slot);
             }
         }

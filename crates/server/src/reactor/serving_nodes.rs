@@ -86,7 +86,7 @@ impl Reactor {
         let (own, boot) = (&mut self.own_addresses, since_boot());
         if own.finish_lookup() {
             let note = client_addresses::encode(&own.addresses);
-cluster.set_note(NoteTag::ClientAddresses, note);
+            cluster.set_note(NoteTag::ClientAddresses, note);
         }
         if own.lookup.is_none()
             && own.lookup_due.is_some_and(|due| due <= boot)

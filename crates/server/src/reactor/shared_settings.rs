@@ -42,7 +42,9 @@ impl Reactor {
         let applied = cluster.settings.finish_job(&mut self.lead.config);
         let serves = matches!(self.phase, LeadPhase::Serving);
         if serves && cluster.settings.has_outdated_frontends() {
-            self.renew_lead("the names of the broker or of its listeners' virtual hosts have changed");
+            self.renew_lead(
+                "the names of the broker or of its listeners' virtual hosts have changed",
+            );
             return Ok(());
         }
         let replica = self.event_loop.engine.replica();

@@ -1,7 +1,7 @@
 //! Hashes a member's file and applies it. All of this is slow, and runs beside the reactor.
 
 use broker::id::NamespaceId;
-use broker::node::MACHINE_VERSION_THIRD;
+use broker::node::{MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD};
 use broker::topology::Topology;
 use config::{ServerConfig, password};
 
@@ -218,9 +218,18 @@ impl OwnFile {
         let _alone = handle.lock_rewriting();
         let mut lead = LeadChanges(handle);
         let mut topology = lead.take_topology()?;
-        if let Some(setting) = self.config.shared_setting_of_third_version() {
-            let version = topology.require_version(MACHINE_VERSION_THIRD, setting);
-            version.map_err(ServerError::NeedsUpgrade)?;
+        for (version, setting) in [
+            (
+                MACHINE_VERSION_THIRD,
+                self.config.shared_setting_of_third_version(),
+            ),
+            (
+                MACHINE_VERSION_FOURTH,
+                self.config.shared_setting_of_fourth_version(),
+            ),
+        ] {
+            let allowed = setting.map(|setting| topology.require_version(version, setting));
+            allowed.transpose().map_err(ServerError::NeedsUpgrade)?;
         }
         let vhosts = vhosts::changes(&topology, &self.config);
         let users = users::changes(&topology, &self.config)?;

@@ -98,7 +98,10 @@ fn a_panic_for_nobody_refuses_nobody() {
     ] {
         let dir = tempfile::tempdir().unwrap();
         let server = TestServer::start_with(config(dir.path()), planted);
-        assert_eq!(talk(server.address, &format!("LOGIN guest\n{lines}"), 3), None);
+        assert_eq!(
+            talk(server.address, &format!("LOGIN guest\n{lines}"), 3),
+            None
+        );
         assert!(alarms(dir.path(), 1)[0].ends_with("all clients were disconnected"));
         assert_eq!(ask(server.address, "LOGIN guest\n"), "OK", "{lines}");
         server.stop();
@@ -202,7 +205,11 @@ impl PlantedMember {
             "cluster = {{ nodes = {nodes:?}, advertise = {own:?}, listen = {own:?}, secret_file = {secret:?} }}"
         );
         let mut process = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "panics::serve_as_a_planted_member", "--nocapture"])
+            .args([
+                "--exact",
+                "panics::serve_as_a_planted_member",
+                "--nocapture",
+            ])
             .env("TROIKA_TEST_DATA_DIR", dir.path())
             .env("TROIKA_TEST_CLUSTER", section)
             .stdout(Stdio::piped())
@@ -249,7 +256,10 @@ fn the_next_leader_refuses_the_client_through_every_node() {
             assert_eq!(ask(member.amqp, &format!("LOGIN {user}\n")), "DENIED");
             assert_eq!(ask(member.amqp, "COUNT jobs\n"), "COUNT 1");
             let alarms = alarms(member.dir.path(), count);
-            assert!(alarms[0].contains(&format!("{user:?} at 127.0.0.1:")), "{alarms:?}");
+            assert!(
+                alarms[0].contains(&format!("{user:?} at 127.0.0.1:")),
+                "{alarms:?}"
+            );
             assert_eq!(member.process.try_wait().unwrap(), None);
         }
     }

@@ -67,7 +67,11 @@ impl Frontend for PlantedFrontend {
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
         let mut consumed = 0;
         for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-            match str::from_utf8(line).unwrap().strip_suffix('\n').and_then(|it| it.split_once(' ')) {
+            match str::from_utf8(line)
+                .unwrap()
+                .strip_suffix('\n')
+                .and_then(|it| it.split_once(' '))
+            {
                 Some(("LOGIN", name)) => {
                     let answer = self.log_in(session, name, cx);
                     cx.connections.out(session).extend_from_slice(answer);

@@ -88,8 +88,14 @@ fn check_branches(dir: &Path, p: &str) {
 }
 
 fn check_jobs_and_subscription(dir: &Path, p: &str) {
-    for (to, body) in [("topic://{p}.news", "once"), ("queue://{p}.work", "repeated")] {
-        let jobs = ask(dir, &format!("scheduled list --to {}", to.replace("{p}", p)));
+    for (to, body) in [
+        ("topic://{p}.news", "once"),
+        ("queue://{p}.work", "repeated"),
+    ] {
+        let jobs = ask(
+            dir,
+            &format!("scheduled list --to {}", to.replace("{p}", p)),
+        );
         assert!(rows(&jobs).map(|job| &job["payload"]).eq([body]), "{jobs}");
     }
     ask(dir, &format!("send topic://{p}.news --body second"));

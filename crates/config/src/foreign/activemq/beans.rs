@@ -149,7 +149,8 @@ impl XmlTranslator<'_> {
         let flags = ["ignoreResourceNotFound", "ignore-resource-not-found"];
         let may_lack = flags.map(|name| self.flag(bean, name, PLACEHOLDERS));
         let is_missing = |path: &PathBuf| {
-            (self.surroundings.read)(path).is_err_and(|it| it.kind() == ErrorKind::NotFound)
+            self.read_counted(path)
+                .is_err_and(|it| it.kind() == ErrorKind::NotFound)
         };
         let files = self.property_files(bean).and_then(|files| {
             let mut files = files.iter();
@@ -164,8 +165,9 @@ impl XmlTranslator<'_> {
             bean.refuse(&why);
         }
         // Of several configurers, the first counts.
-        found.append(&mut self.placeholders.of_files);
-        self.placeholders.of_files = found;
+        for (name, value) in found {
+            self.placeholders.of_files.entry(name).or_insert(value);
+        }
     }
 
     fn property_files(&self, bean: &XmlElement) -> Result<Vec<PathBuf>, String> {

@@ -1,11 +1,13 @@
 //! Parses a file into elements, and gives Spring's `<bean>` and `<property>` the form of ActiveMQ's own tags.
 
+use std::collections::HashSet;
 use std::path::Path;
 
 use encoding_rs::{Encoding, UTF_8};
 use roxmltree::{Document, Error, Node, ParsingOptions};
 
 use super::element::{XmlAttribute, XmlElement};
+use crate::foreign::REPEATED_BYTES_MAX;
 use crate::foreign::regular_file::{FILE_BYTES_MAX, too_large};
 use crate::text_file;
 
@@ -14,6 +16,8 @@ const DEPTH_MAX: usize = 32;
 const NODES_MAX: u32 = 50_000;
 /// Between two `<`. The parser compares each attribute of an element with all others.
 const QUOTES_MAX: usize = 1000;
+/// Of namespaces. The parser compares all with each other at each element that declares one.
+const PREFIXES_MAX: usize = 64;
 
 /// Classes whose tag is not their name.
 const TAGS: [(&str, &str); 9] = [
@@ -38,6 +42,13 @@ pub(super) fn parse(path: &Path, bytes: &[u8]) -> Result<XmlElement, String> {
     if tags.any(|tag| tag.matches(['"', '\'']).count() > QUOTES_MAX) {
         return Err(format!("a tag has more than {QUOTES_MAX} quotation marks"));
     }
+    let declarations = text.split("xmlns:").skip(1);
+    let prefixes = declarations.filter_map(|rest| rest.split('=').next());
+    if HashSet::<&str>::from_iter(prefixes.map(str::trim)).len() > PREFIXES_MAX {
+        return Err(format!(
+            "it declares more than {PREFIXES_MAX} prefixes of namespaces"
+        ));
+    }
     let options = ParsingOptions {
         // Old files name Spring's DTD, which is not read.
         allow_dtd: !text.contains("<!ENTITY") && !text.contains("<!ATTLIST"),
@@ -45,8 +56,9 @@ pub(super) fn parse(path: &Path, bytes: &[u8]) -> Result<XmlElement, String> {
         entity_resolver: None,
     };
     let document = Document::parse_with_options(&text, options).map_err(|error| mistake(&error))?;
+    let path = path.to_string_lossy();
     let source = XmlSource {
-        path,
+        path: &path[path.ceil_char_boundary(path.len().saturating_sub(REPEATED_BYTES_MAX))..],
         line_ends: text.match_indices('\n').map(|(at, _)| at).collect(),
     };
     source.element(document.root_element(), 1)
@@ -102,7 +114,8 @@ fn mistake(error: &Error) -> String {
 }
 
 struct XmlSource<'a> {
-    path: &'a Path,
+    /// The end of the path, if that is long: every place repeats it.
+    path: &'a str,
     /// The offset of each line feed.
     line_ends: Vec<usize>,
 }
@@ -113,7 +126,7 @@ impl XmlSource<'_> {
     }
 
     fn place(&self, offset: usize) -> String {
-        format!("{}:{}", self.path.display(), self.line(offset))
+        format!("{}:{}", self.path, self.line(offset))
     }
 
     fn element(&self, node: Node<'_, '_>, depth: usize) -> Result<XmlElement, String> {
@@ -133,6 +146,14 @@ impl XmlSource<'_> {
         if let Some(tag) = tag_of_bean(&element) {
             element.name = tag;
             element.attributes.retain(|found| found.name != "class");
+        }
+        // The outcome of each attribute repeats the name.
+        let named = (element.name == "property").then(|| element.written("name"));
+        if named.unwrap_or(&element.name).len() > REPEATED_BYTES_MAX {
+            let line = self.line(start);
+            return Err(format!(
+                "line {line}: an element has a name of more than {REPEATED_BYTES_MAX} bytes"
+            ));
         }
         for child in node.children() {
             if child.is_element() {

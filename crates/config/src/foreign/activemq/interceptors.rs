@@ -5,7 +5,7 @@ use toml::Table;
 use super::broker::MISSING;
 use super::element::{CONTAINER, XmlElement};
 use super::translator::XmlType::{Flag, Text};
-use super::translator::{XmlTranslator, for_each_pattern, parts};
+use super::translator::{XmlTranslator, parts};
 use crate::foreign::KeyOutcome::Omitted;
 
 const VIRTUAL_TOPICS: &str = "activemq.virtual_topics";
@@ -88,7 +88,7 @@ impl XmlTranslator<'_> {
                     target.take(COMPOSITES);
                     let names = self.physical_name(target, COMPOSITES).unwrap_or_default();
                     let names = parts(&names).map(|name| (&*target.name, name.to_owned()));
-                    targets.extend(for_each_pattern(names.collect(), &Table::new()));
+                    targets.extend(self.for_each_pattern(target, names.collect(), &Table::new()));
                 }
                 "filteredDestination" => {
                     let filter = self.table(target, &[("selector", Text)], COMPOSITES);
@@ -96,7 +96,7 @@ impl XmlTranslator<'_> {
                     if names.is_empty() {
                         target.refuse("it needs queue or topic");
                     }
-                    targets.extend(for_each_pattern(names, &filter));
+                    targets.extend(self.for_each_pattern(target, names, &filter));
                 }
                 _ => {}
             }

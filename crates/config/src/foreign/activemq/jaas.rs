@@ -9,6 +9,7 @@ use super::security::{ANONYMOUS_GROUP, XmlUsers};
 use super::translator::XmlTranslator;
 use super::{ANONYMOUS, properties};
 use crate::foreign::KeyOutcome::{Changed, Refused, Taken};
+use crate::foreign::REPEATED_BYTES_MAX;
 
 const PROPERTIES_MODULE: &str = "org.apache.activemq.jaas.PropertiesLoginModule";
 const GUEST_MODULE: &str = "org.apache.activemq.jaas.GuestLoginModule";
@@ -117,10 +118,16 @@ impl XmlTranslator<'_> {
             users.insert(name, (password, Vec::new()));
         }
         for (group, members) in groups {
+            if group.len() > REPEATED_BYTES_MAX {
+                return Err(format!(
+                    "a group in {groups_file} has a name of more than {REPEATED_BYTES_MAX} bytes"
+                ));
+            }
             // ActiveMQ does not remove blanks around a member, so neither do we give it rights.
             let mut strangers = Vec::new();
             for member in members.split(',').filter(|member| !member.is_empty()) {
                 match users.get_mut(member) {
+                    Some((_, groups)) if groups.last() == Some(&group) => {}
                     Some((_, groups)) => groups.push(group.clone()),
                     None => strangers.push(member),
                 }

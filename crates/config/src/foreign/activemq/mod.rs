@@ -2,6 +2,7 @@
 //!
 //! - `files`: reads them. `document`: parses one into an [`element`] tree. `properties`, `placeholders`: `${name}`.
 //! - `beans`: what is beside `<broker>`. `translator`: reads typed values, and collects our settings.
+//!   `copies`: the tables for a list of destinations.
 //! - `broker`, `connectors`, `networks`, `usage`, `policies`, `interceptors`, `plugins`, `security`, `jaas`: what is
 //!   in `<broker>`.
 //!
@@ -17,6 +18,7 @@
 mod beans;
 mod broker;
 mod connectors;
+mod copies;
 mod document;
 mod element;
 mod files;

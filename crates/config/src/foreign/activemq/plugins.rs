@@ -5,8 +5,8 @@ use toml::Table;
 use super::beans::NO_CLASSES;
 use super::broker::{MISSING, TUNING};
 use super::element::XmlElement;
+use super::translator::XmlTranslator;
 use super::translator::XmlType::{self, Count, Flag, Fraction, Signed};
-use super::translator::{XmlTranslator, for_each_pattern};
 
 const STATISTICS: &str = "activemq.statistics_plugin";
 const TIME_STAMPING: &str = "activemq.time_stamping_plugin";
@@ -84,7 +84,11 @@ impl XmlTranslator<'_> {
             if patterns.is_empty() {
                 policy.refuse("it needs queue or topic");
             }
-            policies.extend(for_each_pattern(patterns, &self.redelivery_policy(policy)));
+            policies.extend(self.for_each_pattern(
+                policy,
+                patterns,
+                &self.redelivery_policy(policy),
+            ));
         }
         let defaults = plugin.inside(&format!("{map}/defaultEntry"));
         let defaults = defaults.into_iter().filter(is_policy);

@@ -4,8 +4,8 @@ use toml::{Table, Value};
 
 use super::broker::{MISSING, TUNING};
 use super::element::{CONTAINER, USUAL, XmlElement};
+use super::translator::XmlTranslator;
 use super::translator::XmlType::{self, Bytes, Count, Flag, Fraction, Text};
-use super::translator::{XmlTranslator, for_each_pattern};
 use crate::foreign::KeyOutcome::Omitted;
 
 const POLICIES: &str = "activemq.policies";
@@ -46,7 +46,8 @@ impl XmlTranslator<'_> {
             let patterns = self.patterns(entry, POLICIES);
             if !patterns.is_empty() {
                 let table = self.policy(entry, collects);
-                self.append(POLICIES, for_each_pattern(patterns, &table), entry);
+                let tables = self.for_each_pattern(entry, patterns, &table);
+                self.append(POLICIES, tables, entry);
             } else if ["tempQueue", "tempTopic"]
                 .iter()
                 .any(|it| entry.attribute(it).is_some())
@@ -69,8 +70,8 @@ impl XmlTranslator<'_> {
         };
         let entries = self.settings.get(POLICIES).and_then(Value::as_array);
         if !entries.is_some_and(|entries| entries.iter().any(is_for_all_topics)) {
-            let all = vec![("topic", ">".to_owned())];
-            self.append(POLICIES, for_each_pattern(all, &Table::new()), broker);
+            let all = Table::from_iter([("topic".to_owned(), ">".into())]);
+            self.append(POLICIES, [all], broker);
         }
     }
 

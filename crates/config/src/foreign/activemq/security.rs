@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use toml::{Table, Value};
 
 use super::ANONYMOUS;
+use super::copies::joined_if_large;
 use super::element::{CONTAINER, USUAL, XmlElement};
-use super::translator::{XmlTranslator, for_each_pattern, parts};
+use super::translator::{XmlTranslator, parts};
 use crate::activemq::{ACTIVEMQ_ONLY_TAG, GROUP_TAG_PREFIX};
 use crate::foreign::KeyOutcome::{Refused, Taken};
 use crate::foreign::USER_ENTRY;
@@ -119,12 +120,14 @@ impl XmlTranslator<'_> {
                 if patterns.is_empty() {
                     entry.refuse("it needs queue or topic");
                 }
-                entries.extend(for_each_pattern(patterns, &self.rights(entry)));
+                let rights = self.rights(entry);
+                let patterns = joined_if_large(patterns, &rights);
+                entries.extend(self.for_each_pattern(entry, patterns, &rights));
             }
             for entry in map.inside("defaultEntry").into_iter().filter(is_entry) {
                 entry.ignore_attributes("queue topic", "the default entry is for all destinations");
                 let all = ["queue", "topic"].map(|kind| (kind, ">".to_owned()));
-                entries.extend(for_each_pattern(all.into(), &self.rights(entry)));
+                entries.extend(self.for_each_pattern(entry, all.into(), &self.rights(entry)));
             }
             let temporary = "tempDestinationAuthorizationEntry";
             for entry in map.inside(temporary) {

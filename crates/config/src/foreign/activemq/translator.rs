@@ -1,6 +1,8 @@
 //! Reads the values of attributes, and collects our settings for them.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
 
 use toml::{Table, Value};
@@ -10,6 +12,10 @@ use super::files::{ActivemqFolders, XmlSurroundings};
 use super::placeholders::Placeholders;
 use super::properties;
 use crate::foreign::{KeyOutcome, TranslatedSettings};
+
+/// Of all files that the first one names. A file counts each time that it is read, and with at least `READ_BYTES_MIN`.
+const READ_BYTES_MAX: usize = 8 << 20;
+const READ_BYTES_MIN: usize = 4 << 10;
 
 /// The type of an attribute.
 #[derive(Clone, Copy)]
@@ -82,6 +88,8 @@ pub(super) struct XmlTranslator<'a> {
     pub placeholders: Placeholders<'a>,
     pub folders: ActivemqFolders,
     pub surroundings: XmlSurroundings<'a>,
+    pub copied_bytes: Cell<usize>,
+    read_bytes: Cell<usize>,
 }
 
 impl<'a> XmlTranslator<'a> {
@@ -92,6 +100,8 @@ impl<'a> XmlTranslator<'a> {
             placeholders: Placeholders::new(&folders, surroundings),
             folders,
             surroundings,
+            copied_bytes: Cell::new(0),
+            read_bytes: Cell::new(0),
         }
     }
 
@@ -191,11 +201,7 @@ impl<'a> XmlTranslator<'a> {
         element: &XmlElement,
     ) {
         let values = values.into_iter().map(Into::into);
-        let mut settings = self.settings.settings.iter_mut();
-        match settings.find(|(known, ..)| *known == key) {
-            Some((_, Value::Array(list), _)) => list.extend(values),
-            Some(_) | None => self.set(key, Value::Array(values.collect()), element),
-        }
+        self.settings.append(key, values, &element.place);
     }
 
     /// Adds to a table.
@@ -212,8 +218,20 @@ impl<'a> XmlTranslator<'a> {
         self.set(key, table, element);
     }
 
-    pub fn read_file(&self, path: &Path) -> Result<Vec<u8>, String> {
+    pub fn read_counted(&self, path: &Path) -> io::Result<Vec<u8>> {
+        if self.read_bytes.get() > READ_BYTES_MAX {
+            let why =
+                format!("the files that it names have more than {READ_BYTES_MAX} bytes together");
+            return Err(io::Error::other(why));
+        }
         let read = (self.surroundings.read)(path);
+        let bytes = read.as_ref().map_or(0, Vec::len).max(READ_BYTES_MIN);
+        self.read_bytes.update(|sum| sum + bytes);
+        read
+    }
+
+    pub fn read_file(&self, path: &Path) -> Result<Vec<u8>, String> {
+        let read = self.read_counted(path);
         read.map_err(|error| format!("cannot read {}: {error}", path.display()))
     }
 
@@ -222,14 +240,4 @@ impl<'a> XmlTranslator<'a> {
         let parsed = text.and_then(|text| properties::parse(&text));
         parsed.map_err(|why| format!("{}: {why}", path.display()))
     }
-}
-
-/// One copy of a table for each pattern.
-pub(super) fn for_each_pattern(patterns: Vec<(&str, String)>, table: &Table) -> Vec<Table> {
-    let with = |(kind, pattern): (&str, String)| {
-        let mut table = table.clone();
-        table.insert(kind.into(), pattern.into());
-        table
-    };
-    patterns.into_iter().map(with).collect()
 }

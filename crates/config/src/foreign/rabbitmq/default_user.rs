@@ -9,7 +9,7 @@ use toml::{Table, Value};
 use super::keys::{is_on, table};
 use super::sources::ConfLine;
 use super::variables::DEFAULT_USER;
-use crate::foreign::{KeyOutcome, USER_ENTRY};
+use crate::foreign::{KeyOutcome, REPEATED_BYTES_MAX, USER_ENTRY};
 
 pub(super) const GUEST: &str = "guest";
 
@@ -52,7 +52,7 @@ pub(super) fn translate(lines: &HashMap<&str, &ConfLine>, is_image: bool) -> Con
         || value("loopback_users.guest").map(is_on) == Some(Ok(false));
     let restricted = |remedy: &str| {
         KeyOutcome::Changed(format!(
-            "user {name} has the default password, and logs in from this machine only; {remedy}"
+            "user {name:.REPEATED_BYTES_MAX$} has the default password, and logs in from this machine only; {remedy}"
         ))
     };
     let outcome = match is_guest {

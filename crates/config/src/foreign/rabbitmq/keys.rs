@@ -2,7 +2,7 @@
 
 mod stomp;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 
 use toml::{Table, Value};
@@ -40,6 +40,8 @@ struct ConfTranslator<'a> {
     /// The last line of each key.
     lines: HashMap<&'a str, &'a ConfLine>,
     user: ConfUser,
+    /// The texts in each of our lists.
+    listed: HashSet<(&'static str, String)>,
     translation: TranslatedSettings,
 }
 
@@ -48,6 +50,7 @@ pub(super) fn translate(lines: &[ConfLine], is_image: bool) -> TranslatedSetting
     let mut translator = ConfTranslator {
         user: default_user::translate(&last_lines, is_image),
         lines: last_lines,
+        listed: HashSet::new(),
         translation: TranslatedSettings::default(),
     };
     for line in lines {
@@ -194,12 +197,10 @@ impl<'a> ConfTranslator<'a> {
 
     /// Adds a text to a list.
     fn add(&mut self, key: &'static str, text: &str, line: &ConfLine) -> KeyResult {
-        let known = self.translation.get(key).and_then(Value::as_array);
-        let mut list = known.cloned().unwrap_or_default();
-        if !list.contains(&text.into()) {
-            list.push(text.into());
-        }
-        self.set(key, list, line)
+        let is_new = self.listed.insert((key, text.to_owned()));
+        let new = is_new.then(|| text.into()).into_iter();
+        self.translation.append(key, new, &line.place);
+        Ok(KeyOutcome::Taken(key.to_owned()))
     }
 
     /// `rest` is `tcp.NAME` or `ssl.NAME`, with a port or an address.
