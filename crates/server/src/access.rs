@@ -431,7 +431,7 @@ fn is_of_activemq(peer: &Peer) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use broker::topology::{SigningSecret, TopologyFact, TopologyLimits};
+    use broker::topology::{NamespaceAccess, SigningSecret, TopologyFact, TopologyLimits};
 
     use super::*;
 
@@ -602,6 +602,18 @@ mod tests {
             let user = access.authenticate(&peer(protocol, HERE), credentials);
             assert_eq!(user, Err(Denied), "{protocol:?}");
         }
+    }
+
+    #[test]
+    fn the_name_of_anonymous_clients_gives_no_rights() {
+        let topology = topology();
+        let names = topology.scope(broker::id::NamespaceId::DEFAULT);
+        let named = User::stored(&UserSpec::created(ANONYMOUS));
+        assert!(matches!(named.access(names), NamespaceAccess::Refused));
+        assert!(matches!(
+            User::anonymous(Vec::new()).access(names),
+            NamespaceAccess::Full
+        ));
     }
 
     #[test]

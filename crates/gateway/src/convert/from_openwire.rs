@@ -32,6 +32,7 @@ use openwire::{
 use super::from_amqp::APPLICATION;
 use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination};
 use crate::openwire::STOMP_CONNECTION;
+use crate::openwire::stored_name;
 
 /// Maximum inflated size of a compressed body.
 pub const INFLATED_BYTES_MAX: usize = 64 << 20;
@@ -131,7 +132,7 @@ pub fn message_id_text(id: &MessageIdRef<'_>) -> String {
 }
 
 fn reply(destination: DestinationRef<'_>) -> ReplyDestination<'_> {
-    let name = destination.physical_name.to_str();
+    let name = stored_name(destination.kind, destination.physical_name.to_str());
     match destination.kind {
         DestinationKind::Queue | DestinationKind::TempQueue => ReplyDestination::Queue(name),
         DestinationKind::Topic => ReplyDestination::Topic(name),

@@ -79,6 +79,14 @@ impl ActivemqRights {
         is_permitted
     }
 
+    /// Whether the user has the right for any topic that a wildcard matches.
+    pub fn permit_a_topic_of(&self, user: &User, action: Action, wildcard: &str) -> bool {
+        self.granted(user, action).any(|places| match places {
+            AuthorizedPlaces::Topics(pattern) => overlap(pattern, wildcard),
+            AuthorizedPlaces::Queues(_) | AuthorizedPlaces::Temporaries => false,
+        })
+    }
+
     fn permit_temporaries(&self, user: &User, action: Action) -> bool {
         let is_theirs = |places: &AuthorizedPlaces| *places == AuthorizedPlaces::Temporaries;
         !self.entries.iter().any(|entry| is_theirs(&entry.places))
@@ -111,9 +119,37 @@ fn covers(pattern: &str, name: &str) -> bool {
     words.next().is_none()
 }
 
+/// Whether a name exists that both patterns match.
+fn overlap(one: &str, other: &str) -> bool {
+    let (mut one, mut other) = (one.split('.'), other.split('.'));
+    loop {
+        match (one.next(), other.next()) {
+            (Some(">"), _) | (_, Some(">")) | (None, None) => return true,
+            (Some(one), Some(other)) if one == "*" || other == "*" || one == other => {}
+            _ => return false,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn patterns_overlap_if_a_name_matches_both() {
+        for (one, other, expected) in [
+            ("a.b", ">", true),
+            ("a.*", "*.b", true),
+            ("a", "a.>", true),
+            ("a.>", "b.>", false),
+            ("a.*", "a.*.c", false),
+        ] {
+            assert_eq!(
+                (overlap(one, other), overlap(other, one)),
+                (expected, expected)
+            );
+        }
+    }
 
     #[test]
     fn a_pattern_covers_a_name_only_with_all_that_it_matches() {

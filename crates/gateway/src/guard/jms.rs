@@ -5,7 +5,6 @@
 use std::borrow::Cow;
 
 use broker::id::SessionId;
-use broker::topology::Pattern;
 
 use super::rights::ProtocolRules;
 use super::{Forbidden, ForbiddenObject, Rights, Waiver, is_temporary_name};
@@ -60,35 +59,6 @@ impl Rights {
     #[inline]
     pub fn has_entries(&self) -> bool {
         matches!(self.rules, ProtocolRules::Jms(Some(_)))
-    }
-
-    /// Whether a subscriber of `subscribed` may get a message of `topic`.
-    ///
-    /// A topic permission is matched against the key of a binding, so `^(?!secret)` permits `#`. Each message then
-    /// needs the right for its own topic, unless the permission is written for that wildcard itself.
-    pub fn may_receive<'k>(
-        &self,
-        subscribed: impl IntoIterator<Item = &'k str>,
-        topic: &str,
-        cx: &Context<'_>,
-    ) -> bool {
-        let may_read = |key: &str| self.permits_key(Action::Read, TOPICS, key, cx);
-        let is_granted_as_wildcard = |key: &str| {
-            let word = |word| match word {
-                "*" | Pattern::MANY => "x",
-                other => other,
-            };
-            Pattern::new(key).matches(topic)
-                && may_read(key)
-                && !may_read(&Vec::from_iter(key.split('.').map(word)).join("."))
-        };
-        may_read(topic) || subscribed.into_iter().any(is_granted_as_wildcard)
-    }
-
-    /// Whether [`Rights::may_receive`] can refuse a message.
-    #[inline]
-    pub fn filters_topics(&self, cx: &Context<'_>) -> bool {
-        self.has_topic_permissions(cx)
     }
 
     pub(super) fn check_jms(

@@ -35,6 +35,7 @@ mod queues;
 mod rights;
 mod sends;
 mod temporary;
+mod visibility;
 
 pub use activemq::{AuthorizationEntry, AuthorizedPlaces};
 pub use changes::ChangePermit;

@@ -10,6 +10,7 @@ use super::{Forbidden, ForbiddenObject, JmsObject, Permitted, Rights};
 use crate::access::{Action, Resource};
 use crate::frontend::Context;
 use crate::openwire::scheduler::MANAGEMENT;
+use crate::rocketmq::acl;
 
 impl Rights {
     /// Checks the rights for the objects that a command names.
@@ -46,11 +47,11 @@ impl Rights {
         cx: &Context<'_>,
     ) -> Result<(), Forbidden> {
         let may_read = |namespace, topic: &str| {
-            let (request, resource) = (RequestCode::ViewMessageById, Resource::Address(topic));
+            let operations = acl::operations_of(Some(RequestCode::ViewMessageById), Action::Read);
             // Nobody can bind to the exchange without a name.
             namespace == cx.names.namespace()
                 && !topic.is_empty()
-                && self.acl_permits(Some(request), Action::Read, resource, cx)
+                && self.acl_permits(operations, Action::Read, Resource::Address(topic), cx)
         };
         let envelope = cx.record(message).map(|record| record.envelope);
         // Bindings may have routed it to other topics than that of its sender.

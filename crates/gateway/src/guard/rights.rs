@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use broker::id::{NamespaceId, SessionId};
+use broker::topology::RuledOperation;
 use remoting::RequestCode;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
@@ -167,7 +168,7 @@ impl Rights {
     }
 
     /// Whether the user has any of the three rights. That is enough to learn that the object exists.
-    pub fn may_know(&self, resource: Resource<'_>, cx: &Context<'_>) -> bool {
+    fn may_know(&self, resource: Resource<'_>, cx: &Context<'_>) -> bool {
         let mut actions = [Action::Write, Action::Read, Action::Configure].into_iter();
         actions.any(|action| self.permits(action, resource, cx))
     }
@@ -228,7 +229,8 @@ impl Rights {
                 Resource::Address(_) | Resource::Group(_),
             ) => false,
             (ProtocolRules::Rocketmq { request, .. }, _) => {
-                self.acl_permits(RequestCode::from_wire(*request), action, resource, cx)
+                let operations = acl::operations_of(RequestCode::from_wire(*request), action);
+                self.acl_permits(operations, action, resource, cx)
             }
         }
     }
@@ -236,7 +238,7 @@ impl Rights {
     /// The entries of the ACL that match decide, else the patterns.
     pub(super) fn acl_permits(
         &self,
-        request: Option<RequestCode>,
+        operations: &[RuledOperation],
         action: Action,
         resource: Resource<'_>,
         cx: &Context<'_>,
@@ -247,7 +249,7 @@ impl Rights {
         };
         let rule = self.summary(cx).has_rules.then(|| {
             let rules = cx.names.access(&user.name).rules();
-            let (operations, source) = (acl::operations_of(request, action), Some(*source));
+            let source = Some(*source);
             acl::decide(rules, &user.name, operations, resource, source, cx.names)
         });
         // As in Apache 4, every client may send traces, unless an entry names their topic.

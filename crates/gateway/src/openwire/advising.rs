@@ -22,7 +22,6 @@ use super::destination::{DestinationName, pattern};
 use super::dispatched::{Dispatched, DispatchedId};
 use super::housekeeping::HOUSEKEEPING_SESSION;
 use super::limits::{ADVISORY_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX};
-use crate::access::Action;
 use crate::frontend::CloseMode;
 
 /// The recipients of an advisory.
@@ -90,7 +89,7 @@ impl OpenwireConnection {
 
     fn replay_connection(&self, wants: &dyn Fn(&str) -> bool, out: &mut Vec<Advisory>) {
         if wants(CONNECTION) && self.client.is_authenticated() && !self.is_dialled() {
-            out.push(Advisory::of_connection(self.client.info()));
+            out.push(Advisory::of_connection(&self.client));
         }
     }
 
@@ -175,14 +174,10 @@ impl OpenwireConnection {
         {
             return;
         }
-        if let Some(source) = advisory.source()
-            && (self
-                .client
-                .authorize(Action::Read, source, "read from", scope.cx))
-            .is_err()
-        {
+        let (rights, is_broker) = (self.client.rights(), self.network.is_some());
+        let Some(advisory) = advisory.shown_to(rights, is_broker, scope.cx) else {
             return;
-        }
+        };
         let Some(consumer) = self.consumers.get_mut(key) else {
             return;
         };
@@ -227,16 +222,13 @@ impl OpenwireConnection {
 
     pub fn advise_connection(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         if scope.shared.watchers.watch_others() {
-            self.publish_advisory(&Advisory::of_connection(self.client.info()), scope);
+            self.publish_advisory(&Advisory::of_connection(&self.client), scope);
         }
     }
 
     pub fn advise_connection_removed(&mut self, scope: &mut OpenwireScope<'_, '_>) {
         if scope.shared.watchers.watch_others() {
-            self.publish_advisory(
-                &Advisory::of_removed_connection(self.client.connection_id()),
-                scope,
-            );
+            self.publish_advisory(&Advisory::of_removed_connection(&self.client), scope);
         }
     }
 

@@ -2,18 +2,22 @@
 //! occurs and somebody subscribes to them; they are never stored.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use broker::id::Millis;
 use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{
-    AnyStructure, ConnectionId, ConnectionInfo, ConsumerId, ConsumerInfo, Destination,
-    DestinationInfo, JavaString, Message, MessageId, MessageKind, OpenwireCommand,
+    AnyStructure, ConnectionId, ConsumerId, ConsumerInfo, Destination, DestinationInfo,
+    DestinationKind, JavaString, Message, MessageId, MessageKind, OpenwireCommand,
     OpenwireIdentity, ProducerInfo, RemoveInfo, RemoveSubscriptionInfo, decode_canonical,
 };
 
+use super::client::OpenwireClientInfo;
 use super::destination::{ADVISORY, DestinationName, split_composite};
 use super::settings::OpenwireSettings;
-use crate::frontend::Peer;
+use crate::access::Action;
+use crate::frontend::{Context, Peer};
+use crate::guard::Rights;
 
 pub(super) const TEMP_QUEUE: &str = "ActiveMQ.Advisory.TempQueue";
 pub(super) const TEMP_TOPIC: &str = "ActiveMQ.Advisory.TempTopic";
@@ -26,8 +30,18 @@ pub(super) struct Advisory {
     topic: String,
     about: AdvisorySubject,
     properties: Vec<(&'static str, OpenwireValue)>,
-    /// Only watchers that may read this destination get the advisory.
-    source: Option<DestinationName>,
+    readers: AdvisoryReaders,
+}
+
+/// The watchers that may get an advisory.
+#[derive(Clone)]
+enum AdvisoryReaders {
+    /// Java clients send only to temporary destinations that were announced to them.
+    All,
+    /// Those who may read this destination.
+    Of(DestinationName),
+    /// Those who may see the connections of this user.
+    OfUser(Arc<str>),
 }
 
 #[derive(Clone)]
@@ -41,19 +55,22 @@ pub(super) enum AdvisorySubject {
 }
 
 impl Advisory {
-    fn new(topic: &str, about: AnyStructure<'static>) -> Advisory {
-        Advisory::about(
-            topic.to_owned(),
-            AdvisorySubject::Structure(Box::new(about)),
-        )
+    fn new(topic: &str, readers: AdvisoryReaders, about: AnyStructure<'static>) -> Advisory {
+        Advisory {
+            topic: topic.to_owned(),
+            about: AdvisorySubject::Structure(Box::new(about)),
+            properties: Vec::new(),
+            readers,
+        }
     }
 
-    pub fn about(topic: String, about: AdvisorySubject) -> Advisory {
+    /// For the watchers that may read `place`.
+    pub fn about(topic: String, place: &DestinationName, about: AdvisorySubject) -> Advisory {
         Advisory {
             topic,
             about,
             properties: Vec::new(),
-            source: None,
+            readers: AdvisoryReaders::Of(place.clone()),
         }
     }
 
@@ -62,14 +79,54 @@ impl Advisory {
         self
     }
 
-    /// The advisory shows a message of this destination.
-    pub fn for_readers_of(mut self, source: &DestinationName) -> Advisory {
-        self.source = Some(source.clone());
-        self
+    /// The advisory as a watcher may see it. `None` if it may not. Of a composite destination, it sees only the part
+    /// that the advisory is about, unless it may see all.
+    pub fn shown_to(
+        &self,
+        rights: &Rights,
+        is_broker: bool,
+        cx: &Context<'_>,
+    ) -> Option<Cow<'_, Advisory>> {
+        let place = match &self.readers {
+            _ if rights.is_unrestricted(cx) => return Some(Cow::Borrowed(self)),
+            AdvisoryReaders::All => return Some(Cow::Borrowed(self)),
+            AdvisoryReaders::OfUser(user) => {
+                return rights
+                    .may_see_clients_of(user, cx)
+                    .then_some(Cow::Borrowed(self));
+            }
+            AdvisoryReaders::Of(place) => place,
+        };
+        let may_see = |place: &DestinationName| match is_broker && self.is_about_consumers() {
+            true => rights.may_learn_demand(&place.object(), cx),
+            false => rights.permits_jms(Action::Read, &place.object(), cx),
+        };
+        if !may_see(place) {
+            return None;
+        }
+        if !matches!(self.about, AdvisorySubject::Structure(_)) {
+            return Some(Cow::Borrowed(self));
+        }
+        let mut shown = self.clone();
+        if let Some(named) = shown
+            .named_destination()
+            .filter(|named| !announced(Some(named)).iter().all(may_see))
+        {
+            *named = place.destination();
+        }
+        Some(Cow::Owned(shown))
     }
 
-    pub fn source(&self) -> Option<&DestinationName> {
-        self.source.as_ref()
+    /// That of the consumer or producer which the advisory is about.
+    fn named_destination(&mut self) -> Option<&mut Destination> {
+        let AdvisorySubject::Structure(about) = &mut self.about else {
+            return None;
+        };
+        match &mut **about {
+            AnyStructure::Command(OpenwireCommand::ConsumerInfo(info)) => info.destination.as_mut(),
+            AnyStructure::Command(OpenwireCommand::ProducerInfo(info)) => info.destination.as_mut(),
+            _ => None,
+        }
     }
 
     pub fn is_about_consumers(&self) -> bool {
@@ -106,42 +163,65 @@ impl Advisory {
             true => TEMP_TOPIC,
             false => TEMP_QUEUE,
         };
-        Advisory::new(topic, OpenwireCommand::DestinationInfo(info).into())
+        Advisory::new(
+            topic,
+            AdvisoryReaders::All,
+            OpenwireCommand::DestinationInfo(info).into(),
+        )
     }
 
     /// A queue was created or removed; `operation` is that of a [`DestinationInfo`].
     pub fn of_queue(name: &str, operation: i8) -> Advisory {
-        Advisory::of_destination(QUEUE, Destination::queue(name), operation, None)
+        Advisory::of_destination(
+            QUEUE,
+            DestinationName::new(DestinationKind::Queue, name),
+            operation,
+            None,
+        )
     }
 
     /// A topic was used for the first time or removed, by this connection.
     pub fn of_topic(name: &str, operation: i8, by: Option<ConnectionId>) -> Advisory {
-        Advisory::of_destination(TOPIC, Destination::topic(name), operation, by)
+        Advisory::of_destination(
+            TOPIC,
+            DestinationName::new(DestinationKind::Topic, name),
+            operation,
+            by,
+        )
     }
 
     fn of_destination(
         topic: &str,
-        destination: Destination,
+        place: DestinationName,
         operation_type: i8,
         connection_id: Option<ConnectionId>,
     ) -> Advisory {
         let info = DestinationInfo {
             connection_id,
-            destination: Some(destination),
+            destination: Some(place.destination()),
             operation_type,
             ..DestinationInfo::default()
         };
-        Advisory::new(topic, OpenwireCommand::DestinationInfo(info).into())
+        Advisory::new(
+            topic,
+            AdvisoryReaders::Of(place),
+            OpenwireCommand::DestinationInfo(info).into(),
+        )
     }
 
     /// A connection was opened.
-    pub fn of_connection(info: &ConnectionInfo) -> Advisory {
-        let about = OpenwireCommand::ConnectionInfo(info.clone()).into();
-        Advisory::new(CONNECTION, about)
+    pub fn of_connection(client: &OpenwireClientInfo) -> Advisory {
+        let about = OpenwireCommand::ConnectionInfo(client.info().clone());
+        Advisory::of_client(client, about.into())
     }
 
-    pub fn of_removed_connection(id: ConnectionId) -> Advisory {
-        Advisory::new(CONNECTION, removed(id.into()))
+    pub fn of_removed_connection(client: &OpenwireClientInfo) -> Advisory {
+        Advisory::of_client(client, removed(client.connection_id().into()))
+    }
+
+    fn of_client(client: &OpenwireClientInfo, about: AnyStructure<'static>) -> Advisory {
+        let user = client.user_name().cloned().unwrap_or_default();
+        Advisory::new(CONNECTION, AdvisoryReaders::OfUser(user), about)
     }
 
     /// A consumer was opened on this destination, which now has `count`.
@@ -163,13 +243,18 @@ impl Advisory {
         };
         Advisory::new(
             &consumer_topic(topic),
+            AdvisoryReaders::Of(topic.clone()),
             OpenwireCommand::RemoveSubscriptionInfo(info).into(),
         )
     }
 
     fn of_consumers(place: &DestinationName, about: AnyStructure<'static>, count: i32) -> Advisory {
-        Advisory::new(&consumer_topic(place), about)
-            .with("consumerCount", OpenwireValue::Int(count))
+        Advisory::new(
+            &consumer_topic(place),
+            AdvisoryReaders::Of(place.clone()),
+            about,
+        )
+        .with("consumerCount", OpenwireValue::Int(count))
     }
 
     /// A producer was opened for this destination, which now has `count`.
@@ -190,8 +275,12 @@ impl Advisory {
     }
 
     fn of_producers(place: &DestinationName, about: AnyStructure<'static>, count: i32) -> Advisory {
-        Advisory::new(&producer_topic(place), about)
-            .with("producerCount", OpenwireValue::Int(count))
+        Advisory::new(
+            &producer_topic(place),
+            AdvisoryReaders::Of(place.clone()),
+            about,
+        )
+        .with("producerCount", OpenwireValue::Int(count))
     }
 
     pub fn topic(&self) -> &str {
@@ -271,7 +360,7 @@ pub(super) fn topic_of(what: &str, place: &DestinationName) -> String {
         true => "Topic",
         false => "Queue",
     };
-    let name = place.name.replace(',', "&sbquo;");
+    let name = place.shown_name().replace(',', "&sbquo;");
     format!("{ADVISORY}{what}.{kind}.{name}")
 }
 

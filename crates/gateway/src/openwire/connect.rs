@@ -84,6 +84,15 @@ impl OpenwireConnection {
         if let Some(old) = scope.shared.registrations.session(&id)
             && old != self.session
         {
+            // Advisories tell every client the ids of other connections.
+            if scope
+                .others
+                .get(old)
+                .is_some_and(|old| !old.client.is_user(&user.name))
+            {
+                let message = format!("Connection ID {} belongs to another user", id.value);
+                return Err(OpenwireError::new(ExceptionClass::InvalidClientId, message));
+            }
             self.replace(old, scope);
         }
         if let Some(address) = scope.shared.registrations.address(&client) {

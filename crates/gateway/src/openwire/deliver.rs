@@ -42,6 +42,9 @@ impl OpenwireConnection {
             refuse(self, delivery, DeliveryOutcome::ReleaseUntouched, scope.cx);
             return;
         };
+        if self.client.rights().filters_topics(scope.cx) && self.withhold(key, delivery, scope) {
+            return;
+        }
         let sequence = scope.shared.sequence.next();
         match self.write(key, delivery, sequence, scope) {
             Ok((id, expires)) => {

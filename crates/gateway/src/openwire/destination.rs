@@ -5,6 +5,7 @@
 //! orders.*.eu.>                         a pattern: `*` is one word, `>` all that follow
 //! ```
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use broker::topology::Pattern;
@@ -13,7 +14,8 @@ use openwire::{Destination, DestinationKind, ExceptionClass};
 use super::error::OpenwireError;
 use super::exchange_name::EXCHANGE;
 use super::limits::COMPOSITE_MAX;
-use crate::guard::{JmsObject, shown_temporary_name, stored_temporary_name};
+pub(super) use super::wildcard::is_wildcard;
+use crate::guard::{JmsObject, is_temporary_name, shown_temporary_name, stored_temporary_name};
 
 /// Prefix of advisory topics; nothing is stored for them.
 pub(super) const ADVISORY: &str = "ActiveMQ.Advisory.";
@@ -40,14 +42,12 @@ impl DestinationOptions {
 
 impl DestinationName {
     pub fn new(kind: DestinationKind, name: &str) -> DestinationName {
-        let name = match is_temporary_destination(kind, name) {
-            true => stored_temporary_name(name).into(),
-            false => name.into(),
-        };
+        let name = stored_name(kind, name.into()).into();
         DestinationName { kind, name }
     }
 
     /// The name that clients know.
+    #[inline]
     pub fn shown_name(&self) -> &str {
         match self.kind.is_temporary() {
             true => shown_temporary_name(&self.name),
@@ -110,6 +110,14 @@ pub fn is_temporary_destination(kind: DestinationKind, name: &str) -> bool {
         DestinationKind::Queue | DestinationKind::Topic => false,
         DestinationKind::TempQueue => true,
         DestinationKind::TempTopic => !exchange.is_some_and(|rest| rest.contains('/')),
+    }
+}
+
+/// The name of the queue or address behind a destination.
+pub fn stored_name(kind: DestinationKind, name: Cow<'_, str>) -> Cow<'_, str> {
+    match is_temporary_destination(kind, &name) && !is_temporary_name(&name) {
+        true => Cow::Owned(stored_temporary_name(&name).into_owned()),
+        false => name,
     }
 }
 
@@ -197,10 +205,6 @@ fn parse_options(text: &str) -> DestinationOptions {
             .map(|(key, value)| (key.trim().into(), value.trim().into()))
             .collect(),
     )
-}
-
-pub(super) fn is_wildcard(name: &str) -> bool {
-    name.split('.').any(|word| word == "*" || word == ">")
 }
 
 /// Normalizes a pattern for the topology. As in ActiveMQ, everything after a `>` is ignored:

@@ -26,6 +26,7 @@ use super::names::{LISTENER, SUBSCRIPTION, TOPICS};
 use super::policy::OptionalAdvisories;
 use super::produce::PreparedMessage;
 use crate::convert;
+use crate::guard::is_temporary_name;
 use crate::language::StoredLanguage;
 
 pub(super) const EXPIRED: &str = "Expired";
@@ -104,7 +105,7 @@ fn typed_topic(what: &str, place: &DestinationName) -> String {
         DestinationKind::TempQueue => "TempQueue",
         DestinationKind::TempTopic => "TempTopic",
     };
-    format!("{ADVISORY}{what}.{kind}.{}", place.name)
+    format!("{ADVISORY}{what}.{kind}.{}", place.shown_name())
 }
 
 fn text(text: impl ToString) -> OpenwireValue {
@@ -119,7 +120,7 @@ fn destination_of(queue: &QueueSpec, record: &Record<'_>) -> DestinationName {
         DestinationName::new(DestinationKind::TempTopic, envelope.address)
     } else if is_listener || queue.name.starts_with(SUBSCRIPTION) {
         DestinationName::new(DestinationKind::Topic, envelope.key)
-    } else if queue.owner.is_some() && queue.name.starts_with("ID:") {
+    } else if queue.owner.is_some() && is_temporary_name(&queue.name) {
         DestinationName::new(DestinationKind::TempQueue, &queue.name)
     } else {
         DestinationName::new(DestinationKind::Queue, &queue.name)
@@ -164,13 +165,13 @@ impl OpenwireScope<'_, '_> {
             message.content = None;
         }
         let id = message.message_id.as_ref().map(ToString::to_string);
-        let advisory = Advisory::about(topic, AdvisorySubject::Message(shown(message, place)?));
+        let advisory = Advisory::about(
+            topic,
+            place,
+            AdvisorySubject::Message(shown(message, place)?),
+        );
         let advisory = advisory.with("orignalMessageId", text(id.unwrap_or_default()));
-        Some(
-            advisory
-                .with("orignalDestination", text(place.qualified()))
-                .for_readers_of(place),
-        )
+        Some(advisory.with("orignalDestination", text(place.qualified())))
     }
 
     /// The same for a stored message of any protocol.
@@ -277,8 +278,11 @@ impl OpenwireScope<'_, '_> {
                 .ok()
                 .and_then(|it| shown(it, place))
         {
-            let advisory = Advisory::about(topic, AdvisorySubject::Readdressed(record));
-            advisories.push(advisory.for_readers_of(place));
+            advisories.push(Advisory::about(
+                topic,
+                place,
+                AdvisorySubject::Readdressed(record),
+            ));
         }
         advisories
     }
@@ -328,7 +332,7 @@ impl OpenwireConnection {
         let slow = (wanted.slow_consumer && is_full && !was_full).then(|| {
             let info = OpenwireCommand::ConsumerInfo((*consumer.info).clone());
             let about = AdvisorySubject::Structure(Box::new(info.into()));
-            Advisory::about(typed_topic("SlowConsumer", &place), about)
+            Advisory::about(typed_topic("SlowConsumer", &place), &place, about)
         });
         let dispatched = wanted.dispatched.then(|| {
             let topic = typed_topic("MessageDispatched", &place);
@@ -365,7 +369,8 @@ impl OpenwireConnection {
     ) {
         let wanted = scope.shared.settings.activemq.policies.of(place).advisories;
         if wanted.full {
-            let advisory = Advisory::about(typed_topic("FULL", place), AdvisorySubject::Nothing);
+            let advisory =
+                Advisory::about(typed_topic("FULL", place), place, AdvisorySubject::Nothing);
             let advisory = advisory.with("usageName", text(usage.0));
             self.publish_advisory(
                 &advisory.with("usageCount", OpenwireValue::Long(usage.1.cast_signed())),
@@ -378,7 +383,7 @@ impl OpenwireConnection {
         {
             let info = OpenwireCommand::ProducerInfo(ProducerInfo::clone(&producer.info));
             let about = AdvisorySubject::Structure(Box::new(info.into()));
-            let advisory = Advisory::about(typed_topic("FastProducer", place), about);
+            let advisory = Advisory::about(typed_topic("FastProducer", place), place, about);
             self.publish_advisory(&advisory.with("producerId", text(id)), scope);
         }
     }

@@ -201,6 +201,9 @@ impl OpenwireConnection {
                 })
             })
         };
+        let subscribed = consumer.info.destination.as_ref();
+        let is_readable =
+            |topic: &str| subscribed.is_some_and(|it| self.may_receive(it, topic, scope.cx));
         let retained = shared.retained.records.iter();
         let retained = retained.filter(|(topic, _)| is_wanted(topic));
         let retained = retained.map(|(topic, record)| (&**topic, &*record.bytes));
@@ -209,7 +212,7 @@ impl OpenwireConnection {
             last_missed.map(|last| buffers.missed(last, policies, scope.cx.now, is_wanted));
         let found: Vec<_> = retained
             .chain(buffered.into_iter().flatten())
-            .filter(|(topic, record)| is_selected(topic, record))
+            .filter(|(topic, record)| is_selected(topic, record) && is_readable(topic))
             .map(|(topic, record)| (Destination::topic(topic), record.to_vec()))
             .collect();
         for (destination, record) in found {

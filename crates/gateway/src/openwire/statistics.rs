@@ -197,8 +197,8 @@ impl OpenwireConnection {
     }
 
     fn may_read(&self, place: &DestinationName, cx: &Context<'_>) -> bool {
-        let client = &self.client;
-        client.authorize(Action::Read, place, "read", cx).is_ok()
+        let rights = self.client.rights();
+        rights.permits_jms(Action::Read, &place.object(), cx)
     }
 
     fn broker_statistics(

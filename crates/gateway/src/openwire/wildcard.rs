@@ -1,5 +1,9 @@
 //! ActiveMQ's wildcards in settings: `*` is one word, and `>` is the rest, which may be empty.
 
+pub fn is_wildcard(name: &str) -> bool {
+    name.split('.').any(|word| word == "*" || word == ">")
+}
+
 /// Whether the pattern matches the name. Does not allocate.
 pub fn matches(pattern: &str, name: &str) -> bool {
     let mut words = name.split('.');

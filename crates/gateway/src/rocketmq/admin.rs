@@ -156,6 +156,10 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = Topic::parse(&request.command.ext)?;
+        if !topic::is_system(scope.cx.names, &header.topic) {
+            self.rights()
+                .check_listed(Resource::Address(&header.topic), scope.cx)?;
+        }
         match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
             TopicLookup::Topic(_, partitions) => {
                 let body = to_vec(&topic::config(&header.topic, partitions));
@@ -255,6 +259,8 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = Group::parse(&request.command.ext)?;
+        self.rights()
+            .check_listed(Resource::Group(&header.group), scope.cx)?;
         let group = group::find(
             scope.cx.names,
             &header.group,

@@ -159,6 +159,7 @@ impl RocketmqClients {
     /// Registers a producer.
     pub fn register_producer(&mut self, group: &str, session: SessionId, client: RocketmqClient) {
         let id = client.id.clone();
+        let user = client.user.as_ref().map(|user| user.name.clone());
         let before = match self.producers.get_mut(group) {
             Some(members) => members.insert(session, client),
             None => {
@@ -170,7 +171,8 @@ impl RocketmqClients {
         if before.is_none() {
             self.memberships.join(session);
         }
-        self.memberships.set_producer(session, &id);
+        self.memberships
+            .set_producer(session, &id, user.unwrap_or_default());
     }
 
     /// The connection for replies to this producer.

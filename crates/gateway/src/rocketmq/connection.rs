@@ -16,7 +16,8 @@ use super::identity::ClientIdentity;
 use super::input::RocketmqInput;
 use super::pending::RequestContinuation;
 use super::responder::Responder;
-use crate::access::Access;
+use super::topic;
+use crate::access::{Access, Resource};
 use crate::frontend::{Context, Peer};
 use crate::guard::{Authority, Permitted, Rights};
 
@@ -150,6 +151,11 @@ impl RocketmqConnection {
     #[inline]
     pub fn rights(&self) -> &Rights {
         self.identity.rights()
+    }
+
+    /// Whether lists show a topic to the user of the current request. All clients need the broker's own topics.
+    pub fn sees_topic(&self, name: &str, cx: &Context<'_>) -> bool {
+        self.rights().may_list(Resource::Address(name), cx) || topic::is_system(cx.names, name)
     }
 
     /// Must be called before a request continues that may give further commands.

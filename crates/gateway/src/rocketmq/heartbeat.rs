@@ -166,6 +166,7 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = ConsumerGroup::parse(&request.command.ext)?;
+        self.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
         let clients = &scope.shared.clients;
         let group = clients
             .consumer_group(&header.consumer_group)
@@ -187,6 +188,7 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = ConsumerGroup::parse(&request.command.ext)?;
+        self.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
         let clients = &scope.shared.clients;
         let group = clients
             .consumer_group(&header.consumer_group)
@@ -208,6 +210,12 @@ impl RocketmqConnection {
         Ok(())
     }
 
+    /// No right names a producer group.
+    fn sees_client(&self, client: &RocketmqClient, cx: &Context<'_>) -> bool {
+        let user = client.user.as_ref().map_or("", |user| &user.name);
+        self.rights().may_see_clients_of(user, cx)
+    }
+
     /// Request 204: the members of a producer group.
     pub fn producer_connections(
         &mut self,
@@ -218,12 +226,16 @@ impl RocketmqConnection {
         let clients = &scope.shared.clients;
         let members = clients
             .producer_group(&header.producer_group)
+            .filter(|members| members.values().any(|it| self.sees_client(it, scope.cx)))
             .ok_or_else(|| {
                 let remark = format!("the producer group[{}] not exist", header.producer_group);
                 RocketmqError::new(ResponseCode::SystemError, remark)
             })?;
         let body = ProducerConnection {
-            connection_set: once_each(members).map(shown).collect(),
+            connection_set: once_each(members)
+                .filter(|(_, it)| self.sees_client(it, scope.cx))
+                .map(shown)
+                .collect(),
         };
         request.responder.body(&to_vec(&body), scope.cx);
         Ok(())
@@ -243,9 +255,10 @@ impl RocketmqConnection {
             version: client.version.0,
         };
         let groups = scope.shared.clients.producer_groups();
-        let groups = groups.map(|(name, members)| {
-            let members = once_each(members).map(|(_, client)| info(client)).collect();
-            (name.to_owned(), members)
+        let groups = groups.filter_map(|(name, members)| {
+            let members = once_each(members).filter(|(_, it)| self.sees_client(it, scope.cx));
+            let members = Vec::from_iter(members.map(|(_, client)| info(client)));
+            (!members.is_empty()).then(|| (name.to_owned(), members))
         });
         let table = ProducerTable {
             data: groups.collect(),

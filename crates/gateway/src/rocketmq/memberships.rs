@@ -1,14 +1,15 @@
 //! Counts the groups of each connection, and maps producers' client ids to connections.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use broker::id::SessionId;
 
 #[derive(Debug, Default)]
 pub struct Memberships {
     members: HashMap<SessionId, JoinedSession>,
-    /// Connections by client id, to which replies are addressed.
-    producers: HashMap<Box<str>, SessionId>,
+    /// Connections and their users by client id, to which replies are addressed.
+    producers: HashMap<Box<str>, (SessionId, Arc<str>)>,
 }
 
 #[derive(Debug, Default)]
@@ -25,7 +26,7 @@ impl Memberships {
 
     /// The connection that last registered a producer with this client id.
     pub fn producer(&self, client_id: &str) -> Option<SessionId> {
-        self.producers.get(client_id).copied()
+        self.producers.get(client_id).map(|(session, _)| *session)
     }
 
     /// Counts one more group.
@@ -49,9 +50,10 @@ impl Memberships {
         }
     }
 
-    /// Sets the client id for replies to this connection.
-    pub fn set_producer(&mut self, session: SessionId, client_id: &str) {
-        if self.producer(client_id) == Some(session) {
+    /// Sets the client id for replies to this connection, unless a connection of another user has it.
+    pub fn set_producer(&mut self, session: SessionId, client_id: &str, user: Arc<str>) {
+        let holder = self.producers.get(client_id);
+        if holder.is_some_and(|(holder, its_user)| *holder == session || *its_user != user) {
             return;
         }
         let Some(member) = self.members.get_mut(&session) else {
@@ -61,7 +63,7 @@ impl Memberships {
         if let Some(id) = before {
             self.forget_producer(&id, session);
         }
-        self.producers.insert(client_id.into(), session);
+        self.producers.insert(client_id.into(), (session, user));
     }
 
     /// Removes the client id unless another connection has taken it over.
@@ -87,11 +89,13 @@ mod tests {
         let mut memberships = Memberships::default();
         memberships.join(one);
         memberships.join(one);
-        memberships.set_producer(one, "a");
-        memberships.set_producer(one, "b");
+        memberships.set_producer(one, "a", "user".into());
+        memberships.set_producer(one, "b", "user".into());
         assert_eq!(memberships.producer("a"), None);
         memberships.join(two);
-        memberships.set_producer(two, "b");
+        memberships.set_producer(two, "b", "other".into());
+        assert_eq!(memberships.producer("b"), Some(one));
+        memberships.set_producer(two, "b", "user".into());
         assert_eq!(memberships.producer("b"), Some(two));
         memberships.leave(one);
         assert_eq!(memberships.groups_of(one), 1);

@@ -28,6 +28,11 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = RouteInfo::parse(&request.command.ext)?;
+        // Beside foreign brokers or name servers, routes are public.
+        if !scope.shared.settings.has_foreign_peers() && !self.sees_topic(&header.topic, scope.cx) {
+            self.route_to_refusal(request.responder, request.command, scope);
+            return Ok(());
+        }
         let found = topic::find(scope.cx.names, &header.topic);
         let settings = &scope.shared.settings;
         let only = scope.shared.groups.only_group_of(&header.topic, settings);
@@ -53,7 +58,8 @@ impl RocketmqConnection {
         Ok(())
     }
 
-    /// Request 105 with missing or wrong credentials. Apache's NameServer requires none, and
+    /// Request 105 with missing or wrong credentials, or without any right for the topic.
+    /// Apache's NameServer requires none, and
     /// clients report a missing route as a missing topic. So the client gets a route to the broker,
     /// which then refuses its requests with the real reason. This route is the same for all topics
     /// and reveals nothing about them.
@@ -132,7 +138,8 @@ impl RocketmqConnection {
         let (cluster, settings) = (cluster.as_deref(), &scope.shared.settings);
         let is_ours =
             !settings.name_server_only && cluster.is_none_or(|it| *it == *settings.cluster);
-        let topics = topic::all(scope.cx.names).filter(|_| is_ours);
+        let topics = topic::all(scope.cx.names)
+            .filter(|(it, _)| is_ours && self.sees_topic(&it.spec.name, scope.cx));
         let mut topic_list = topics
             .map(|(address, _)| address.spec.name.to_string())
             .collect();

@@ -7,6 +7,7 @@ use openwire::*;
 
 use crate::broker_network::{BrokerNetwork, connector, duplex};
 use crate::openwire_client::{OpenwireTestClient, harness, queue};
+use broker::topology::{PermissionSpec, TopicPermissionSpec, TopologyChange, UserSpec};
 
 const A: usize = 0;
 const B: usize = 1;
@@ -236,6 +237,51 @@ fn a_duplex_bridge_forwards_one_way_while_the_other_is_blocked() {
     assert_eq!(network.stored(B, "back"), Some(0));
     network.brokers[B].alarm(Alarms::NONE);
     assert_eq!(network.take(&mut at_b), "1");
+}
+
+#[test]
+fn a_peer_learns_only_of_the_subscriptions_that_its_user_may_serve() {
+    let mut world = harness();
+    let mut subscriber = OpenwireTestClient::open(&mut world, "ID:s");
+    for (number, topic) in [(1, "news"), (2, "payments")] {
+        let info = ConsumerInfo {
+            subscription_name: Some(topic.into()),
+            ..subscriber.consumer(number, Destination::topic(topic), 1)
+        };
+        subscriber.request(&mut world, OpenwireCommand::ConsumerInfo(info));
+    }
+    world.change(TopologyChange::SetUser(UserSpec::created("admin")));
+    world.change(TopologyChange::SetPermission(PermissionSpec {
+        write: "^amq".into(),
+        ..PermissionSpec::new("admin")
+    }));
+    world.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
+        write: "^news$".into(),
+        ..TopicPermissionSpec::new("admin", "amq.topic")
+    }));
+    let mut peer = OpenwireTestClient::negotiate(&mut world, "ID:b", &OpenwireTestClient::plain());
+    let greeting = BrokerInfo {
+        network_connection: true,
+        network_properties: Some("syncDurableSubs=true".into()),
+        ..BrokerInfo::of("ID:b", "b", "")
+    };
+    let login = ConnectionInfo {
+        user_name: Some("admin".into()),
+        password: Some("admin".into()),
+        ..peer.connection_info()
+    };
+    peer.send_frames(
+        &mut world,
+        &[
+            OpenwireCommand::BrokerInfo(greeting),
+            OpenwireCommand::ConnectionInfo(login),
+        ],
+    );
+    let told = String::from_utf8_lossy(&world.take(peer.session)).into_owned();
+    assert!(
+        told.contains("news") && !told.contains("payments"),
+        "{told:?}"
+    );
 }
 
 #[test]

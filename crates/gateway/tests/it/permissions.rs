@@ -155,15 +155,15 @@ const TABLE: &[Row] = &[
     // Temporary destinations need no permission, but this one is the permanent queue.
     Row(
         "JMS: send to a queue as to a temporary one",
-        &["w q"],
+        &["w ID:q"],
         |w, c| c.openwire.send(w, temporary_q(), "").concat(),
     ),
-    Row("JMS: consume from it", &["r q"], |w, c| {
+    Row("JMS: consume from it", &["r ID:q"], |w, c| {
         c.consumers += 1;
         let consumed = c.openwire.consume(w, c.consumers, temporary_q(), 0);
         consumed.concat()
     }),
-    Row("JMS: remove it", &["c q"], |w, c| {
+    Row("JMS: remove it", &["c ID:q"], |w, c| {
         let command = c.openwire.temporary(temporary_q(), DestinationInfo::REMOVE);
         c.openwire.request(w, command).concat()
     }),
@@ -250,6 +250,46 @@ const TABLE: &[Row] = &[
             .request(w, RequestCode::EndTransaction, &fields, &[]);
         answer.code.to_string()
     }),
+    Row("RocketMQ: ask for an offset", &["r CG", "r T"], |w, c| {
+        let fields = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0")];
+        c.rocketmq
+            .request(w, RequestCode::QueryConsumerOffset, &fields, &[])
+            .code
+            .to_string()
+    }),
+    Row(
+        "RocketMQ: list the members of a group",
+        &["r CG"],
+        |w, c| {
+            let fields = [("consumerGroup", "CG")];
+            c.rocketmq
+                .request(w, RequestCode::GetConsumerListByGroup, &fields, &[])
+                .code
+                .to_string()
+        },
+    ),
+    Row("RocketMQ: ask who consumes a topic", &["r T"], |w, c| {
+        c.rocketmq
+            .request(
+                w,
+                RequestCode::QueryTopicConsumeByWho,
+                &[("topic", "T")],
+                &[],
+            )
+            .code
+            .to_string()
+    }),
+    Row("RocketMQ: ask for a new group", &["r NEW"], |w, c| {
+        c.rocketmq
+            .request(
+                w,
+                RequestCode::GetSubscriptionGroupConfig,
+                &[("group", "NEW")],
+                &[],
+            )
+            .code
+            .to_string()
+    }),
     Row("RocketMQ: unlock queues", &["r CG"], |w, c| {
         let body = br#"{"consumerGroup":"CG","clientId":"c","mqSet":[]}"#;
         let answer = c.rocketmq.request(w, RequestCode::UnlockBatchMq, &[], body);
@@ -269,8 +309,9 @@ fn number(sent: &ReceivedCommand) -> u64 {
     u64::from_str_radix(&sent.field("msgId")[16..], 16).unwrap()
 }
 
+/// A lasting queue has its name.
 fn temporary_q() -> Destination {
-    Destination::new(DestinationKind::TempQueue, "q")
+    Destination::new(DestinationKind::TempQueue, "ID:q")
 }
 
 impl Clients {
@@ -330,7 +371,9 @@ fn reset(world: &mut GatewayHarness) {
         condition,
     });
     let durable = Durability::Durable;
-    world.change(TopologyChange::DeclareQueue(QueueSpec::new("q", durable)));
+    for name in ["q", "ID:q"] {
+        world.change(TopologyChange::DeclareQueue(QueueSpec::new(name, durable)));
+    }
     for name in ["x", "dlx"] {
         let spec = AddressSpec::new(name, Router::Pattern, durable);
         world.change(TopologyChange::DeclareAddress(spec));
@@ -525,6 +568,78 @@ fn a_consumer_stays_when_its_permission_is_taken() {
             .contains("basic.deliver")
     );
     assert!(is_refused(&clients.amqp(&mut world, consume("q", "d"))));
+}
+
+#[test]
+fn the_lists_of_rocketmq_show_what_the_user_has_a_right_for() {
+    let mut world = world_with_user();
+    let mut clients = Clients::connect(&mut world);
+    let mut other = RocketmqTestClient::new(&mut world);
+    for group in ["CG", "HIDDEN"] {
+        other.request(
+            &mut world,
+            RequestCode::GetSubscriptionGroupConfig,
+            &[("group", group)],
+            &[],
+        );
+    }
+    grant(&mut world, &["w T", "r CG"]);
+    for (code, shown, hidden) in [
+        (RequestCode::GetAllTopicListFromNameServer, "\"T\"", "T2"),
+        (RequestCode::GetAllTopicConfig, "\"T\"", "T2"),
+        (RequestCode::GetAllSubscriptionGroupConfig, "CG", "HIDDEN"),
+    ] {
+        let list = clients.rocketmq.request(&mut world, code, &[], &[]);
+        assert!(
+            list.text().contains(shown) && !list.text().contains(hidden),
+            "{}",
+            list.text()
+        );
+    }
+    let [known, unknown] = ["T2", "absent"].map(|topic| {
+        let code = RequestCode::GetRouteInfoByTopic;
+        clients
+            .rocketmq
+            .request(&mut world, code, &[("topic", topic)], &[])
+            .text()
+            .to_owned()
+    });
+    assert_eq!(known, unknown);
+}
+
+#[test]
+fn a_connection_id_of_another_user_ends_no_connection() {
+    let mut world = world_with_user();
+    let owner = Clients::connect(&mut world).openwire;
+    let mut other = OpenwireTestClient::negotiate(&mut world, "ID:c", &OpenwireTestClient::plain());
+    let answer = other.connect(&mut world).concat();
+    assert!(answer.contains("belongs to another user"), "{answer}");
+    assert_eq!(world.closing(owner.session), None);
+}
+
+#[test]
+fn a_producer_that_reconnects_creates_no_queue_without_a_right() {
+    let mut world = harness();
+    let mut client =
+        OpenwireTestClient::negotiate(&mut world, "ID:c", &OpenwireTestClient::plain());
+    let info = ConnectionInfo {
+        failover_reconnect: true,
+        ..client.connection_info()
+    };
+    client.send_commands(
+        &mut world,
+        [
+            OpenwireCommand::ConnectionInfo(info),
+            client.session_info(1),
+        ],
+    );
+    let producer = OpenwireCommand::ProducerInfo(openwire::ProducerInfo {
+        producer_id: Some(client.producer_id()),
+        destination: Some(queue("forbidden")),
+        ..Default::default()
+    });
+    assert!(is_refused(&client.request(&mut world, producer).concat()));
+    assert_eq!(world.queue_status("forbidden"), None);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use std::{env, fs};
 use broker::id::SessionId;
 use broker::topology::{
     NamespaceSpec, PermissionSpec, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets,
-    QueueType, TopologyChange, UserSpec,
+    QueueType, TopicPermissionSpec, TopologyChange, UserSpec,
 };
 use gateway::amqp::AmqpSettings;
 use gateway::frontend::{Alarms, CloseMode, Frontend, Protocol};
@@ -199,6 +199,12 @@ impl Conversation {
             "permission" => {
                 world.change(TopologyChange::SetUser(UserSpec::created(USER)));
                 world.change(permission_change(words));
+            }
+            "topic-permission" => {
+                world.change(TopologyChange::SetTopicPermission(TopicPermissionSpec {
+                    read: words.value("read").unwrap_or_default().into(),
+                    ..TopicPermissionSpec::new(USER, "amq.topic")
+                }))
             }
             "stop" => world.stop(),
             // Must precede the first client.

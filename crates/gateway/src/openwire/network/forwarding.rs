@@ -254,11 +254,13 @@ impl Forwarder {
             _ => place.destination(),
         };
         // A wildcard can match excluded topics.
-        let is_excluded = place.is_wildcard()
-            && !self.options.permits(&DestinationName::new(
-                destination.kind,
-                &destination.physical_name.to_str(),
-            ));
+        let is_excluded = place.is_wildcard() && {
+            let name = destination.physical_name.to_str();
+            !self
+                .options
+                .permits(&DestinationName::new(destination.kind, &name))
+                || !conn.may_receive(&place.destination(), &name, scope.cx)
+        };
         let is_temporary = destination.kind.is_temporary();
         let mut message = self.message(delivery, &record, destination, scope.cx.now)?;
         let routes = &scope.shared.networks.routes;

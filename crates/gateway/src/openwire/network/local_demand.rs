@@ -273,7 +273,11 @@ impl OpenwireConnection {
                     value: client.as_str().into(),
                 }]
             });
-            for topic in topics.iter().filter(|it| peer.options.permits(it)) {
+            let rights = self.client.rights();
+            let is_shown = |it: &&DestinationName| {
+                peer.options.permits(it) && rights.may_learn_demand(&it.object(), scope.cx)
+            };
+            for topic in Vec::from_iter(topics.iter().filter(is_shown)) {
                 infos.push(ConsumerInfo {
                     consumer_id: Some(consumer_id(scope)),
                     destination: Some(topic.destination()),

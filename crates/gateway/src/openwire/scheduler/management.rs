@@ -24,7 +24,7 @@ const END_TIME: &str = "ACTION_END_TIME";
 /// As in ActiveMQ, any name that begins with it counts, in any case.
 #[inline]
 pub(in crate::openwire) fn is_management(place: &DestinationName) -> bool {
-    let start = place.name.as_bytes().get(..MANAGEMENT.len());
+    let start = place.shown_name().as_bytes().get(..MANAGEMENT.len());
     start.is_some_and(|start| start.eq_ignore_ascii_case(MANAGEMENT.as_bytes()))
 }
 

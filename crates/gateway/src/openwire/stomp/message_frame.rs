@@ -19,6 +19,7 @@ use crate::language::StoredLanguage;
 use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
 use crate::openwire::consumer::ConsumerKey;
 use crate::openwire::deliver::{add_dead_letter_properties, readdress};
+use crate::openwire::destination::stored_name;
 use crate::openwire::dispatched::DispatchedId;
 use crate::openwire::exchange_name::PercentEscaped;
 use crate::openwire::part_label::address_to_part;
@@ -194,6 +195,7 @@ impl StompConnection {
             match (to.physical_name.to_str(), to.kind.is_topic()) {
                 (text, false) if has_rabbitmq_prefix(&text) => frame.header("reply-to", text),
                 (text, false) if self.is_rabbitmq() => {
+                    let text = stored_name(to.kind, text);
                     frame.header(
                         "reply-to",
                         format_args!("{REPLY_QUEUE}{}", PercentEscaped(&text)),

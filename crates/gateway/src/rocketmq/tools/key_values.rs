@@ -167,6 +167,8 @@ impl RocketmqConnection {
         let KvNamespace { namespace } = KvNamespace::parse(&request.command.ext)?;
         let prefix = parameter_name(&namespace, "");
         let found = scope.cx.topology.parameters_under(&prefix);
+        let is_shown = |key: &str| *namespace != *ORDER_NAMESPACE || self.sees_topic(key, scope.cx);
+        let found = found.filter(|(name, _)| is_shown(&name[prefix.len()..]));
         let found = found.map(|(name, value)| {
             (
                 name[prefix.len()..].to_owned(),
@@ -196,6 +198,7 @@ impl RocketmqConnection {
         };
         let topic_list = topic::all(scope.cx.names)
             .filter(|(_, partitions)| TopicExtras::of(partitions).sys_flag & mask == bits)
+            .filter(|(address, _)| self.sees_topic(&address.spec.name, scope.cx))
             .map(|(address, _)| address.spec.name.to_string())
             .collect();
         let body = to_vec(&TopicList {

@@ -15,6 +15,7 @@ use remoting::header::client::{AllSubscriptionGroups, AllSubscriptionGroupsRespo
 use remoting::header::directory::{AddWritePermResponse, WipeWritePermResponse};
 use remoting::header::topic::{AllTopicConfig, AllTopicConfigResponse, CreateTopic};
 
+use crate::access::Resource;
 use crate::frontend::Context;
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
 use crate::rocketmq::creation::{ChangeWaiter, RequestError, RequestedChange};
@@ -234,6 +235,7 @@ impl RocketmqConnection {
         let header = AllTopicConfig::parse(&request.command.ext)?;
         let all = topic::all_in(scope.cx.names, self.broker_group);
         let all: Vec<_> = all
+            .filter(|(it, _)| self.sees_topic(&it.spec.name, scope.cx))
             .map(|(address, partitions)| (&*address.spec.name, partitions))
             .collect();
         let names = all.iter().map(|(name, _)| *name);
@@ -265,7 +267,8 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = AllSubscriptionGroups::parse(&request.command.ext)?;
-        let all: Vec<_> = scope.cx.names.groups().collect();
+        let is_shown = |name: &str| self.rights().may_list(Resource::Group(name), scope.cx);
+        let all = Vec::from_iter(scope.cx.names.groups().filter(|it| is_shown(&it.spec.name)));
         let names = all.iter().map(|group| &*group.spec.name);
         let (page, data_version) =
             page_of(names, (header.group_seq, header.max_group_num), scope.cx);

@@ -1,0 +1,105 @@
+//! What a user may learn from lists, advisories and deliveries that no command of its own has named.
+
+use broker::topology::{Pattern, RuledOperation};
+
+use super::rights::ProtocolRules;
+use super::{Forbidden, JmsObject, Rights};
+use crate::access::{Action, Resource};
+use crate::frontend::Context;
+use crate::openwire::{TOPICS, wildcard};
+use crate::rocketmq::acl;
+
+/// The tags whose users see the connections of all users, as in RabbitMQ.
+const OBSERVER_TAGS: [&str; 2] = ["administrator", "monitoring"];
+
+impl Rights {
+    /// Whether RocketMQ's lists show a topic or group: any right for it is enough.
+    pub fn may_list(&self, resource: Resource<'_>, cx: &Context<'_>) -> bool {
+        use RuledOperation::{Consume, Create, Delete, Inspect, List, Publish, Update};
+        let (_, owner) = acl::by_patterns(Action::Read, resource);
+        let needs = [
+            (Action::Read, &[Consume][..]),
+            (Action::Read, &[Inspect, List]),
+            (Action::Write, &[Publish]),
+            (Action::Configure, &[Create, Update, Delete]),
+        ];
+        let may_use = |resource| {
+            let mut needs = needs.into_iter();
+            needs.any(|(action, operations)| self.acl_permits(operations, action, resource, cx))
+        };
+        self.is_unrestricted(cx) || may_use(resource) || (owner != resource && may_use(owner))
+    }
+
+    /// [`Rights::may_list`] with a reason.
+    pub fn check_listed(&self, resource: Resource<'_>, cx: &Context<'_>) -> Result<(), Forbidden> {
+        match self.may_list(resource, cx) {
+            true => Ok(()),
+            false => Err(self.lacks(Action::Read, resource)),
+        }
+    }
+
+    /// Whether the user may learn of the connections of `other`. With ActiveMQ's authorization, the right for the
+    /// advisory topic decides.
+    pub fn may_see_clients_of(&self, other: &str, cx: &Context<'_>) -> bool {
+        self.user().is_some_and(|user| {
+            *user.name == *other
+                || user.tags.iter().any(|tag| OBSERVER_TAGS.contains(&&**tag))
+                || self.has_entries()
+                || self.is_unrestricted(cx)
+        })
+    }
+
+    /// Whether another broker may learn of the consumers of a destination. It forwards messages only to those that it
+    /// knows, so the right to write is enough. For a wildcard, the right to write to a part of it.
+    pub fn may_learn_demand(&self, object: &JmsObject<'_>, cx: &Context<'_>) -> bool {
+        let may_write_part = || match *object {
+            JmsObject::Queue(name) if wildcard::is_wildcard(name) => {
+                let names = cx.names.queues().map(|queue| &*queue.spec.name);
+                let mut names = names.filter(|queue| wildcard::matches(name, queue));
+                names.any(|queue| self.permits_jms(Action::Write, &JmsObject::Queue(queue), cx))
+            }
+            JmsObject::Topic(name) if wildcard::is_wildcard(name) => {
+                self.permission_permits(Action::Write, Resource::Address(TOPICS), cx)
+                    && match (&self.rules, self.user()) {
+                        (ProtocolRules::Jms(Some(entries)), Some(user)) => {
+                            entries.permit_a_topic_of(user, Action::Write, name)
+                        }
+                        _ => true,
+                    }
+            }
+            _ => false,
+        };
+        // The lists of a connector are applied to the messages that come.
+        self.is_connector()
+            || self.permits_jms(Action::Write, object, cx)
+            || self.permits_jms(Action::Read, object, cx)
+            || may_write_part()
+    }
+
+    /// Whether a subscriber with these binding keys may get a message of `topic`.
+    ///
+    /// A topic permission is matched against the key of a binding, so `^(?!secret)` permits `#`. Each message of a
+    /// wildcard then needs the right for its own topic, unless the permission is written for that wildcard itself.
+    pub fn may_receive(&self, keys: &[String], topic: &str, cx: &Context<'_>) -> bool {
+        let may_read = |key: &str| self.permits_key(Action::Read, TOPICS, key, cx);
+        let is_granted_as_wildcard = |key: &str| {
+            let word = |word| match word {
+                "*" | Pattern::MANY => "x",
+                other => other,
+            };
+            Pattern::new(key).matches(topic)
+                && may_read(key)
+                && !may_read(&Vec::from_iter(key.split('.').map(word)).join("."))
+        };
+        may_read(topic)
+            || keys
+                .iter()
+                .any(|key| key == topic || is_granted_as_wildcard(key))
+    }
+
+    /// Whether [`Rights::may_receive`] can refuse a message.
+    #[inline]
+    pub fn filters_topics(&self, cx: &Context<'_>) -> bool {
+        self.has_topic_permissions(cx)
+    }
+}
