@@ -37,6 +37,8 @@ pub enum DropReason {
     DeadLetterCycle,
     /// A delayed message has no route when it is due.
     DelayedUnroutable,
+    /// It is an event or a copy for the firehose, and an alarm is raised.
+    Alarm,
     /// Its producer has not decided about its transaction, however often it was asked.
     TransactionUndecided,
     /// Its address was deleted before its transaction was committed.
@@ -46,7 +48,7 @@ pub enum DropReason {
 }
 
 impl DropReason {
-    pub const ALL: [DropReason; 16] = [
+    pub const ALL: [DropReason; 17] = [
         DropReason::Expired,
         DropReason::Rejected,
         DropReason::DeliveryLimit,
@@ -60,6 +62,7 @@ impl DropReason {
         DropReason::DeadLetterRefused,
         DropReason::DeadLetterCycle,
         DropReason::DelayedUnroutable,
+        DropReason::Alarm,
         DropReason::TransactionUndecided,
         DropReason::TransactionUnroutable,
         DropReason::Damaged,
@@ -80,6 +83,7 @@ impl DropReason {
             DropReason::DeadLetterRefused => "dead_letter_refused",
             DropReason::DeadLetterCycle => "dead_letter_cycle",
             DropReason::DelayedUnroutable => "delayed_unroutable",
+            DropReason::Alarm => "alarm",
             DropReason::TransactionUndecided => "transaction_undecided",
             DropReason::TransactionUnroutable => "transaction_unroutable",
             DropReason::Damaged => "damaged",

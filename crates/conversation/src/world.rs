@@ -172,6 +172,10 @@ impl Engine for ConversationEngine {
         self.node.time_skipped(ms);
     }
 
+    fn set_alarm(&mut self, is_raised: bool) {
+        self.node.set_alarm(is_raised);
+    }
+
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, Infallible> {
         self.node.handle(batch, now, &self.log, &mut self.effects);
         let mut messages = 0;

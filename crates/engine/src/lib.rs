@@ -477,6 +477,10 @@ impl Engine for BrokerEngine {
         self.node.time_skipped(ms);
     }
 
+    fn set_alarm(&mut self, is_raised: bool) {
+        self.node.set_alarm(is_raised);
+    }
+
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, EngineError> {
         self.take_spilled()?;
         match self.member {

@@ -77,6 +77,9 @@ pub trait Engine {
     /// See [`EventLoop::time_skipped`].
     fn time_skipped(&mut self, ms: u64);
 
+    /// Whether any alarm is raised. Called once per change; a lead begins without one.
+    fn set_alarm(&mut self, is_raised: bool);
+
     /// Executes a command batch and advances the node. The caller must take the events next.
     /// Returns the number of stored messages.
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, Self::Error>;
@@ -213,6 +216,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         self.complete()?;
         let alarms = alarms(&self.engine);
         if std::mem::replace(&mut self.alarms, alarms) != alarms {
+            self.engine.set_alarm(alarms.any());
+            self.must_advance = true;
             self.for_each_frontend(|frontend, cx| frontend.alarms_changed(alarms, cx));
         }
         self.for_each_frontend(|frontend, cx| {

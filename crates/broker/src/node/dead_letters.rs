@@ -83,6 +83,9 @@ impl Node {
             self.count_drops(reason.into(), 1);
             return Ok(false);
         }
+        // No consumer has taken part in this death or in the last one.
+        let is_cascade = reason != DeathReason::Rejected
+            && (envelope.deaths.first()).is_some_and(|last| last.reason != DeathReason::Rejected);
         let shown = envelope.copy_keys.cc.iter();
         let keys = std::iter::once(&envelope.key).chain(shown);
         let keys = keys.take(DEATH_KEYS_MAX).copied();
@@ -126,6 +129,11 @@ impl Node {
         let routed = targets.destinations.len();
         self.break_cycles(&envelope, reason, &mut targets.destinations);
         let in_cycles = routed - targets.destinations.len();
+        // Among n queues that all dead-letter to each other, one message has n! paths without a cycle.
+        let copies = targets.destinations.len() + targets.holds.len();
+        if is_cascade && copies > 1 && self.is_short_of_room() {
+            return Err(Obstacle::Alarm);
+        }
         // Targets that have received the message before need not accept it. If all targets form a
         // cycle, there is none.
         let is_routed = !targets.is_empty() || targets.found.is_duplicate();

@@ -155,6 +155,13 @@ impl Node {
         let Some(mut scan) = running.or_else(|| self.begin_scan()) else {
             return;
         };
+        if self.is_short_of_room() && scan.request.action != DelayedAction::Cancel {
+            // If it waited, so would the cancellations behind it, which free room.
+            let DelayedRequest { session, token, .. } = scan.request;
+            let limit = "copies of jobs during an alarm";
+            let refusal = Refusal::LimitReached { limit, max: 0 };
+            return self.republisher.refuse(session, token, refusal);
+        }
         scan.awaited = None;
         let mut flow = match scan.last <= self.shards[ShardId::LOG].state.applied() {
             true => ScanFlow::Continue,

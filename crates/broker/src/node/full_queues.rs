@@ -317,7 +317,8 @@ impl Node {
             reason: DeathReason::Overflow,
             cause: None,
         };
-        // Fails only if a policy has just made the queue keep its dead letters. It does not have this one.
+        // Fails only during an alarm, or if a policy has just made the queue keep its dead letters. The queue
+        // does not have this one.
         let sent = self.dead_letter(origin, &refused.dead_letter, record, now, records);
         self.count_drops(DropReason::Refused, u64::from(sent.is_err()));
     }

@@ -10,6 +10,16 @@ use crate::schedule::{JobCopy, JobListing, JobOccurrence, Repeats, RewrittenMess
 use crate::topology::{QueueSpec, TopologyChange};
 
 impl Node {
+    /// While an alarm blocks publishers, jobs make no more messages than they remove. Each lead begins
+    /// without an alarm.
+    pub fn set_alarm(&mut self, is_raised: bool) {
+        self.has_alarm = is_raised;
+    }
+
+    pub(super) fn is_short_of_room(&self) -> bool {
+        self.disk_full || self.has_alarm
+    }
+
     /// A job ends early if its address or its queue is gone for good.
     pub(super) fn fire_job(
         &mut self,

@@ -180,6 +180,8 @@ pub struct Node {
     advanced: Millis,
     /// New messages for the log are refused.
     disk_full: bool,
+    /// Jobs that continue wait.
+    has_alarm: bool,
     /// Messages that full queues refused and dead-letter.
     refused: RefusedMessages,
     paced: PacedSessions,
@@ -247,6 +249,7 @@ impl Node {
             deferred_work: DeferredWork::default(),
             advanced: Millis(0),
             disk_full: false,
+            has_alarm: false,
             refused: RefusedMessages::default(),
             paced: PacedSessions::default(),
             orphaned: Vec::new(),

@@ -63,6 +63,12 @@ impl Republisher {
         entry.done.push((session, token, Ok(answer)));
     }
 
+    /// Refuses a command when everything before is applied.
+    pub(super) fn refuse(&mut self, session: SessionId, token: Token, refusal: Refusal) {
+        let entry = &mut self.0[ShardId::LOG];
+        entry.done.push((session, token, Err(refusal)));
+    }
+
     /// Answers a command when everything before is durable.
     pub(super) fn answer_when_synced(
         &mut self,

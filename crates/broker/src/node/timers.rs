@@ -50,7 +50,7 @@ const PAGES_AHEAD: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct TimerProgress {
     ready: BTreeMap<DueMessage, TimerPosition>,
-    /// Due jobs that continue, while the disk is full. They would use the space for settlements.
+    /// Due jobs that continue, while an alarm is raised or the disk is full.
     postponed: BTreeMap<DueMessage, TimerPosition>,
     /// Cancelled messages whose `Fired` fact is not applied yet.
     cancelled: BTreeSet<(Bucket, Position)>,
@@ -281,8 +281,8 @@ impl Node {
     pub(super) fn fire(&mut self, now: Millis, records: &dyn Records, effects: &mut Effects) {
         let time = now.max(self.shards[ShardId::LOG].state.time());
         self.recall_progress.fired_until = self.recall_progress.fired_until.max(time);
-        let progress = &mut self.timer_progress;
-        if !self.disk_full && !progress.postponed.is_empty() {
+        if !self.timer_progress.postponed.is_empty() && !self.is_short_of_room() {
+            let progress = &mut self.timer_progress;
             progress.ready.append(&mut progress.postponed);
         }
         let timers = self.shards[ShardId::LOG].state.timers();
@@ -313,7 +313,7 @@ impl Node {
             self.timer_progress.ready.remove(&due);
             let record = Record::decode(bytes).ok();
             let schedule = record.as_ref().and_then(|one| Schedule::of(&one.envelope));
-            if self.disk_full && schedule.is_some_and(|schedule| schedule.continues()) {
+            if self.is_short_of_room() && schedule.is_some_and(|schedule| schedule.continues()) {
                 self.timer_progress.postponed.insert(due, timer_position);
                 continue;
             }

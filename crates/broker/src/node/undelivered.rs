@@ -1,8 +1,8 @@
-//! Dead letters that no queue accepts at the moment, although their queue must not lose them. Their
-//! messages stay where they are.
+//! Dead letters that no queue accepts at the moment, although their queue must not lose them, and those
+//! that an alarm holds back. Their messages stay where they are.
 //!
 //! They wait by their obstacle, so that no record is read before it may be gone: until a full target
-//! has room, or until the topology changes. Then they are tried in the order of their removal.
+//! has room, until the topology changes, or until an alarm ends. Then they are tried in the order of their removal.
 //!
 //! Caveats: each needs some 130 bytes of memory. After a restart, such a message is delivered again by
 //! its queue instead. New dead letters can overtake it. After a change of the topology, dead letters that
@@ -29,6 +29,8 @@ pub(super) enum Obstacle {
     /// It reaches no queue, or one whose limit is below its size.
     Topology,
     Full(QueueId),
+    /// It would multiply during an alarm.
+    Alarm,
 }
 
 #[derive(Debug, Default)]
@@ -209,6 +211,7 @@ impl Node {
             };
             let has_room = match *obstacle {
                 Obstacle::Topology => false,
+                Obstacle::Alarm => !self.is_short_of_room(),
                 Obstacle::Full(target) => {
                     !self.refuses(target, MessageTotals::default(), letter.body_size)
                 }

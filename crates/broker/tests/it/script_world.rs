@@ -401,6 +401,7 @@ impl ScriptWorld {
                 .commands
                 .push(session, Command::End { token: None }),
             "tick" => self.world.tick(duration(plain[1])),
+            "alarm" => self.world.node.set_alarm(plain[1] == "on"),
             "disk" => self.world.node.disk_full(plain[1] == "full"),
             "sync" => self.world.sync(),
             "hold-sync" => self.world.durability = SyncMode::OnRequest,

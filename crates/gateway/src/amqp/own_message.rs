@@ -2,13 +2,14 @@
 
 use amqp::{BasicProperties, PropertiesRef};
 use broker::command_batch::{IfDeleted, PublishCommand};
+use broker::drops::DropReason;
 use broker::id::{NamespaceId, SessionId};
 use broker::record::Envelope;
 use broker::topology::TopologyScope;
 
 use super::connection::AmqpScope;
 use super::view::AmqpView;
-use crate::guard::Exception;
+use crate::guard::{Exception, SessionCommand};
 use crate::language::StoredLanguage;
 use crate::partition::Order;
 use crate::predeclared::EVENTS;
@@ -36,7 +37,7 @@ impl<'c> AmqpScope<'_, 'c> {
         address.is_some_and(|address| self.cx.topology.is_bound(address))
     }
 
-    /// Publishes a message. It is dropped if it matches no binding.
+    /// Publishes a message. It is dropped if it matches no binding, and during an alarm unless it announces one.
     pub fn publish_own(&mut self, session: SessionId, message: &OwnMessage<'_>) {
         let OwnMessage {
             exchange,
@@ -65,6 +66,10 @@ impl<'c> AmqpScope<'_, 'c> {
         let others = route.others.clone();
         if destinations.is_empty() && others.holds().is_empty() {
             return;
+        }
+        if self.shared.alarms.any() && !(*exchange == EVENTS && key.starts_with("alarm.")) {
+            let count = SessionCommand::CountDrop(DropReason::Alarm);
+            return self.cx.commands.push(session, count);
         }
         let publish = PublishCommand {
             token: None,

@@ -19,6 +19,7 @@ use broker::event::Delivery;
 use broker::id::{ConsumerId as Attached, MessageRef, QueueId};
 use broker::record::Record;
 use broker::topology::{BindingTarget, Pattern};
+use openwire::ExceptionClass;
 
 use super::connection::{OpenwireConnection, OpenwireScope};
 use super::consumer::ConsumerKey;
@@ -45,6 +46,8 @@ pub(super) struct SubscriptionRecovery {
     existing: BTreeSet<MessageRef>,
     bytes: usize,
     is_done: bool,
+    /// Why nothing is recovered.
+    failure: Option<OpenwireError>,
 }
 
 impl SubscriptionRecovery {
@@ -60,6 +63,7 @@ impl SubscriptionRecovery {
             existing: BTreeSet::new(),
             bytes: 0,
             is_done: false,
+            failure: None,
         })
     }
 }
@@ -76,14 +80,13 @@ impl OpenwireConnection {
         let Some(mut recovering) = self.recovering.take_if(|found| found.key == key) else {
             return Ok(true);
         };
-        if recovering.bytes > RECOVERED_BYTES_MAX {
+        if let Some(failure) = recovering.failure.take() {
             // The recovery would be incomplete, so the subscription is removed again.
             let token = OpenwireToken::Nothing.token(0);
             let deletion = subscription.deletion(token, scope.cx.names.namespace());
             let deletion = self.client.rights().permit(deletion, scope.cx)?;
             scope.cx.commands.push(self.session, deletion);
-            let what = "openwire-recovered-bytes";
-            return Err(OpenwireError::limit(what, RECOVERED_BYTES_MAX));
+            return Err(failure);
         }
         if recovering.is_done {
             return Ok(true);
@@ -181,11 +184,16 @@ impl OpenwireConnection {
         recovering.is_done = true;
         let found = std::mem::take(&mut recovering.found);
         let there = std::mem::take(&mut recovering.existing);
-        let queue = recovering
-            .queue
-            .filter(|_| recovering.bytes <= RECOVERED_BYTES_MAX);
-        let destinations: Vec<_> = queue.map(Destination::Queue).into_iter().collect();
         let missing = found.iter().filter(|(name, _)| !there.contains(name));
+        if recovering.bytes > RECOVERED_BYTES_MAX {
+            let what = "openwire-recovered-bytes";
+            recovering.failure = Some(OpenwireError::limit(what, RECOVERED_BYTES_MAX));
+        } else if scope.shared.alarms.any() && missing.clone().next().is_some() {
+            let text = "A retroactive subscription cannot copy messages during an alarm";
+            recovering.failure = Some(OpenwireError::new(ExceptionClass::ResourceAllocation, text));
+        }
+        let queue = recovering.queue.filter(|_| recovering.failure.is_none());
+        let destinations: Vec<_> = queue.map(Destination::Queue).into_iter().collect();
         // The buffer of a recovery policy has the same messages.
         if let Some(queue) = queue.filter(|_| missing.clone().next().is_some()) {
             scope.shared.recovery_buffers.take_last_missed(queue);

@@ -680,6 +680,10 @@ impl Engine for HarnessEngine {
         self.node.time_skipped(ms);
     }
 
+    fn set_alarm(&mut self, is_raised: bool) {
+        self.node.set_alarm(is_raised);
+    }
+
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, Infallible> {
         self.node.handle(batch, now, &self.log, &mut self.effects);
         let (mut synced, mut messages) = (None, 0);

@@ -153,6 +153,10 @@ impl Engine for SimEngine {
         self.engine.time_skipped(ms);
     }
 
+    fn set_alarm(&mut self, is_raised: bool) {
+        self.engine.set_alarm(is_raised);
+    }
+
     fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, EngineError> {
         let messages = self.engine.step(batch, now)?;
         if self.bug != InjectedBug::EarlyConfirms {
