@@ -6,12 +6,13 @@
 //!
 //! # Caveats
 //!
-//! No index leads from a job or a message to its bucket. A scan for one message reads the index pages up
-//! to it, and a scan for one job the records, too. A listing keeps a hash of each job until it ends.
+//! No index leads from a message to its bucket: a scan for one reads the index pages up to it. A scan for
+//! one job uses the [`JobIndex`]. A listing keeps a hash of each job until it ends.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use super::Node;
+use super::job_index::JobIndex;
 use super::timers::TimerStage;
 use crate::dispatch::missing_records;
 use crate::drops::DropReason;
@@ -33,6 +34,7 @@ const STEP_ENTRIES_MAX: usize = 2048;
 pub(super) struct DelayedScans {
     waiting: VecDeque<DelayedRequest>,
     running: Option<Box<DelayedScan>>,
+    index: JobIndex,
     /// The last step has ended at its limit.
     pub needs_step: bool,
 }
@@ -79,6 +81,14 @@ impl DelayedScans {
         }
         self.waiting.push_back(request);
         Ok(())
+    }
+
+    pub fn drop_removed_buckets(&mut self, buckets: &[Bucket], state: &ShardState) {
+        for bucket in buckets {
+            if state.timers().bucket(*bucket).is_none() {
+                self.index.remove_bucket(*bucket);
+            }
+        }
     }
 
     pub fn awaited(&self) -> Option<MessageRef> {
@@ -213,6 +223,9 @@ impl Node {
         effects: &mut Effects,
     ) -> ScanFlow {
         let state = &self.shards[ShardId::LOG].state;
+        if let (Some(from), Some(job)) = (&mut scan.place, &scan.request.selection.job) {
+            from.position = self.delayed_scans.index.next_candidate(*from, job);
+        }
         let found = scan.place.and_then(|DelayedPlace { bucket, position }| {
             let pages = state.timers().bucket(bucket)?;
             let position = pages.next_live(position)?;
@@ -223,7 +236,14 @@ impl Node {
             scan.leave(scan.place.map(|place| place.bucket), state);
             return ScanFlow::Continue;
         };
-        scan.place = Some(place);
+        if scan.request.selection.job.is_some()
+            && scan.place != Some(place)
+            && self.delayed_scans.index.covers(place)
+        {
+            // The candidate is gone, and the index knows whether the next message is one.
+            scan.place = Some(place);
+            return ScanFlow::Continue;
+        }
         let flow = match lookup {
             EntryLookup::Entry(entry) => self.scan_entry(scan, place, entry, now, records, effects),
             EntryLookup::Spilled(slot) => {
@@ -254,7 +274,10 @@ impl Node {
             return ScanFlow::Continue;
         }
         match self.timer_progress.stage(place, entry) {
-            TimerStage::Removed => return ScanFlow::Continue,
+            TimerStage::Removed => {
+                self.index_passed(scan, place, None);
+                return ScanFlow::Continue;
+            }
             // It must be in its next bucket before the scan gets there.
             TimerStage::Moving => return ScanFlow::Wait,
             TimerStage::Stored => {}
@@ -264,17 +287,33 @@ impl Node {
         }
         let Some(bytes) = records.record(message) else {
             scan.awaited = Some(message);
-            let missing = scan.missing(place, state, records);
+            let missing = match self.delayed_scans.index.covers(place) {
+                true if scan.request.selection.job.is_some() => vec![message],
+                true | false => scan.missing(place, state, records),
+            };
             self.pending_loads.request_records(missing, now, effects);
             return ScanFlow::Wait;
         };
-        if let Ok(record) = Record::decode(bytes)
+        let record = Record::decode(bytes).ok();
+        let schedule = record.as_ref().and_then(|one| Schedule::of(&one.envelope));
+        self.index_passed(scan, place, schedule.map(|schedule| schedule.job));
+        if let Some(record) = record
             && self.examine(scan, &record, now, records)
         {
+            if let Some(schedule) = schedule {
+                self.delayed_scans.index.remove(place, schedule.job);
+            }
             let fact = self.timer_progress.cancel(place, entry, &record);
             self.republisher.joined_fact(fact);
         }
         ScanFlow::Continue
+    }
+
+    /// A scan for one job has found no other message between its own place and this one.
+    fn index_passed(&mut self, scan: &DelayedScan, place: DelayedPlace, job: Option<&str>) {
+        if let (Some(from), Some(_)) = (scan.place, &scan.request.selection.job) {
+            self.delayed_scans.index.add(from.position, place, job);
+        }
     }
 
     /// Shows a message that is about to fire to the running scan. Returns whether it is cancelled.

@@ -46,6 +46,7 @@ mod full_queues;
 mod handle;
 mod history;
 mod incoming_keys;
+mod job_index;
 mod jobs;
 mod lead;
 mod leases;
@@ -421,6 +422,7 @@ impl Node {
         let state = &self.shards[ShardId::LOG].state;
         self.timer_progress.drop_removed_buckets(&buckets, state);
         self.waiting_room.drop_removed_buckets(&buckets, state);
+        self.delayed_scans.drop_removed_buckets(&buckets, state);
     }
 
     pub fn has_work(&self) -> bool {

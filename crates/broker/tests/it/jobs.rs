@@ -111,3 +111,44 @@ fn a_scan_reads_pages_and_records_and_overtakes_no_message() {
     assert_eq!(cancel(&mut world, DelayedSelection::default()), 0);
     world.compare_with_replay();
 }
+
+#[test]
+fn a_removal_by_name_reads_no_other_job_twice() {
+    const JOBS: u64 = 3000;
+    let mut world = TestNode::new();
+    let schedule = |world: &mut TestNode, number: u64| {
+        let job = number.to_string();
+        let schedule = Schedule {
+            job: &job,
+            ..Schedule::default()
+        };
+        let schedule = schedule.encode();
+        let envelope = Envelope {
+            schedule: Some(&schedule),
+            ..Envelope::new(Language(1), "", "q", world.now)
+        };
+        let timer = [Destination::Timer(START.plus(3_600_000 + number % 7 * 200_000))];
+        world.publish(SessionId(1), None, &envelope, &timer, &job);
+    };
+    let remove = |world: &mut TestNode, number: u64| {
+        let selection = DelayedSelection {
+            job: Some(number.to_string().into()),
+            ..DelayedSelection::default()
+        };
+        cancel(world, selection)
+    };
+    (0..JOBS).for_each(|number| schedule(&mut world, number));
+    world.run();
+    world.restart_cold();
+    assert_eq!(remove(&mut world, JOBS), 0);
+    schedule(&mut world, JOBS);
+    for number in [JOBS, 0, 1500, JOBS - 1] {
+        let loads = world.loads;
+        assert_eq!([1, 0], [(); 2].map(|()| remove(&mut world, number)));
+        assert!(world.loads - loads <= 8, "{} loads", world.loads - loads);
+    }
+    // The others move to finer buckets, where they are found, too.
+    world.tick(3_599_000);
+    assert_eq!(remove(&mut world, 7), 1);
+    assert_eq!(world.node.delayed_messages(), JOBS - 4);
+}
