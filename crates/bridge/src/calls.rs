@@ -1,7 +1,7 @@
 //! The methods with which a plan prepares an end: declarations, bindings and the consumer.
 //!
 //! An AMQP end sends them on a channel of their own, which it opens again after an error. A local end
-//! executes them itself, and checks no permissions: `declare`, `delete`, `bind` and `unbind` of queues
+//! executes them itself, with the rights of the link's creator: `declare`, `delete`, `bind` and `unbind` of queues
 //! and exchanges. Each call is answered once, in order, so none may have `nowait`.
 
 use std::collections::VecDeque;

@@ -9,6 +9,7 @@ use std::fmt;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::record::Record;
+use gateway::guard::Forbidden;
 
 use crate::end_context::EndContext;
 
@@ -32,6 +33,12 @@ impl fmt::Display for Side {
 /// speaks another protocol.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LinkFault(pub String);
+
+impl From<Forbidden> for LinkFault {
+    fn from(forbidden: Forbidden) -> LinkFault {
+        LinkFault(forbidden.to_string())
+    }
+}
 
 impl LinkFault {
     pub fn new(reason: impl Into<String>) -> LinkFault {

@@ -10,7 +10,7 @@ use gateway::amqp::{bridged, with_native};
 use gateway::bridges::LinkCounters;
 use gateway::dial::{Dialler, Endpoint, local_bridge_session};
 use gateway::frontend::{Alarms, CloseMode, Context};
-use gateway::guard::SessionCommand;
+use gateway::guard::{Forbidden, LinkRights, SessionCommand};
 use gateway::language::StoredLanguage;
 use gateway::partition::PartitionChooser;
 
@@ -61,6 +61,7 @@ pub(crate) struct LinkCore {
     pub key: u64,
     pub options: LinkOptions,
     pub plan: Box<dyn LinkPlan>,
+    pub rights: LinkRights,
     pub window: Window,
     pub counters: LinkCounters,
     /// Messages that count towards the quota, and have left the window.
@@ -88,6 +89,8 @@ pub(crate) struct AttemptState {
     pub is_connected: bool,
     /// Each with whether it is dialled.
     pub sessions: Vec<(SessionId, bool)>,
+    /// A command was not permitted, so the attempt ends.
+    pub forbidden: Option<Forbidden>,
 }
 
 pub struct EndContext<'a, 'c> {
@@ -127,6 +130,17 @@ impl EndContext<'_, '_> {
     pub fn open_session(&mut self) -> SessionId {
         let session = self.shared.new_session();
         self.own(session, false)
+    }
+
+    /// Gives a command with the rights of the link. If they do not suffice, the attempt ends after this call, and
+    /// gives no further command.
+    pub fn command(&mut self, session: SessionId, command: Command) {
+        if self.attempt.forbidden.is_none() {
+            match self.link.rights.permit(session, command, self.cx) {
+                Ok(command) => self.cx.commands.push(session, command),
+                Err(forbidden) => self.attempt.forbidden = Some(forbidden),
+            }
+        }
     }
 
     fn own(&mut self, session: SessionId, is_dialled: bool) -> SessionId {

@@ -16,6 +16,7 @@
 //! - A message that the target refuses stays in the window, and is sent again, until an operator skips it.
 //! - Without failures, messages keep their order.
 //! - From a local queue to a local target, storing and settling are one log entry.
+//! - A link runs only while the users who have defined it may use all that it names.
 //! - A fault names no password, and quotes no bytes of a peer that speaks another protocol.
 //!
 //! Caveats: links belong to one lead, so a peer sees an election as a crash. After a failure the window is sent

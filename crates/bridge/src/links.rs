@@ -36,6 +36,8 @@ pub struct BridgeLinks {
     /// They are driven when the batch ends.
     touched: Vec<u64>,
     progress: Vec<(LinkId, u64)>,
+    /// That of the topology when the last batch ended.
+    access_version: u64,
     pub(crate) shared: SharedState,
 }
 
@@ -186,6 +188,14 @@ impl BridgeLinks {
     }
 
     pub(crate) fn finish(&mut self, cx: &mut Context<'_>) {
+        let version = cx.topology.access_version();
+        if std::mem::replace(&mut self.access_version, version) != version {
+            let entries = self.keys.values().map(|key| (*key, &self.entries[key]));
+            let running = entries.filter(|(_, entry)| entry.link.has_end());
+            for key in Vec::from_iter(running.map(|(key, _)| key)) {
+                self.touch(key);
+            }
+        }
         // Driving touches no other link, but a successor is added to the list.
         while let Some(key) = self.touched.pop() {
             self.drive(key, cx);

@@ -2,9 +2,11 @@
 //! messages in passing. A plan lives as long as its link.
 
 use std::any::Any;
+use std::sync::Arc;
 
 use amqp::PropertiesRef;
 use broker::id::Millis;
+use broker::topology::Topology;
 use gateway::bridges::LinkStatus;
 use gateway::frontend::Context;
 
@@ -59,6 +61,13 @@ pub enum MessageEdit {
 ///
 /// Local and AMQP ends let the plan prepare them with [`Calls`]. Other ends prepare themselves.
 pub trait LinkPlan: Any {
+    /// The user whose rights its local ends have; `None` for a definition without a user.
+    fn creator(&self) -> Option<&Arc<str>>;
+
+    /// Whether the users who have defined the link may still use all that it names. Asked before an end starts, and
+    /// after each change of users or permissions.
+    fn check_rights(&self, topology: &Topology) -> Result<(), String>;
+
     /// A new source. `attempt` counts from 0, and selects one of several URIs. The link asks for it
     /// when the target is ready.
     fn source(&mut self, attempt: usize, cx: &Context<'_>) -> EndResult<Box<dyn Source>>;

@@ -37,6 +37,8 @@ pub enum DropReason {
     DeadLetterCycle,
     /// A delayed message has no route when it is due.
     DelayedUnroutable,
+    /// The sender of a job may no longer write to its destination, or was deleted.
+    JobForbidden,
     /// It is an event or a copy for the firehose, and an alarm is raised.
     Alarm,
     /// Its producer has not decided about its transaction, however often it was asked.
@@ -48,7 +50,7 @@ pub enum DropReason {
 }
 
 impl DropReason {
-    pub const ALL: [DropReason; 17] = [
+    pub const ALL: [DropReason; 18] = [
         DropReason::Expired,
         DropReason::Rejected,
         DropReason::DeliveryLimit,
@@ -62,6 +64,7 @@ impl DropReason {
         DropReason::DeadLetterRefused,
         DropReason::DeadLetterCycle,
         DropReason::DelayedUnroutable,
+        DropReason::JobForbidden,
         DropReason::Alarm,
         DropReason::TransactionUndecided,
         DropReason::TransactionUnroutable,
@@ -83,6 +86,7 @@ impl DropReason {
             DropReason::DeadLetterRefused => "dead_letter_refused",
             DropReason::DeadLetterCycle => "dead_letter_cycle",
             DropReason::DelayedUnroutable => "delayed_unroutable",
+            DropReason::JobForbidden => "job_forbidden",
             DropReason::Alarm => "alarm",
             DropReason::TransactionUndecided => "transaction_undecided",
             DropReason::TransactionUnroutable => "transaction_unroutable",

@@ -31,7 +31,7 @@ impl EntryFlags {
     /// The size has two parts: that of the body, and that of the rest of the record.
     pub const SPLIT_SIZE: EntryFlags = EntryFlags(64);
 
-    /// An address holds the message; set for delayed messages only.
+    /// An address holds the message, or it is a job with a sender; set for delayed messages only.
     pub const HELD: EntryFlags = EntryFlags(128);
     /// The expiry has the long unit. No message in a queue is held, so the two share a bit.
     pub const LONG_LIFE: EntryFlags = EntryFlags(128);

@@ -4,6 +4,8 @@
 //! from its bucket, stores a copy in its destinations, and stores the job again with its next due time.
 //! So only the leader computes times, and a crash neither loses nor repeats an occurrence.
 //!
+//! A job has the rights of its sender, as they are whenever it is due: the broker asks the [`JobGuard`].
+//!
 //! The broker knows neither calendars nor message formats: it asks [`Records`](crate::event::Records).
 //!
 //! # Caveats
@@ -11,11 +13,17 @@
 //! Each occurrence writes the message twice. The next one is counted from the time when the last one
 //! fired, so occurrences that fall into a downtime are not made up at once.
 
+use std::fmt;
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::id::{MessageRef, Millis, NamespaceId};
 use crate::record::Envelope;
+use crate::topology::{Action, TopologyScope};
+
+/// The only name of a sender that needs no stored user.
+pub const ANONYMOUS_SENDER: &str = "anonymous";
 
 /// When a job is due again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -35,6 +43,47 @@ pub struct Schedule<'a> {
     pub cron: Option<CronRule<'a>>,
     /// The key of the envelope names a queue, which is created if it is missing.
     pub creates_queue: bool,
+    /// A session owns its queue or address. No lasting one with that name gets its messages.
+    pub is_temporary: bool,
+    /// `None` for a job of the configuration, and for one that was stored before machine version 4.
+    pub sender: Option<JobUser<&'a str>>,
+}
+
+/// The user who has sent a job, or asks about jobs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct JobUser<Name> {
+    pub name: Name,
+    /// What the front end must know of the login to find the user's rights again.
+    pub login: Name,
+}
+
+impl JobUser<Box<str>> {
+    pub fn borrowed(&self) -> JobUser<&str> {
+        JobUser {
+            name: &self.name,
+            login: &self.login,
+        }
+    }
+}
+
+/// Whether the user may do this with the destination of the job that has this envelope.
+pub type JobDecision =
+    dyn Fn(TopologyScope<'_>, JobUser<&str>, Action, &Envelope<'_>) -> bool + Send + Sync;
+
+/// The rules of the front end that makes jobs.
+#[derive(Clone)]
+pub struct JobGuard(pub Arc<JobDecision>);
+
+impl PartialEq for JobGuard {
+    fn eq(&self, other: &JobGuard) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl fmt::Debug for JobGuard {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("JobGuard")
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -101,6 +150,14 @@ impl<'a> Schedule<'a> {
             out.put_str(rule.time_zone);
         });
         out.put_flag(self.creates_queue);
+        // Earlier releases ignore the rest.
+        if self.is_temporary || self.sender.is_some() {
+            out.put_flag(self.is_temporary);
+        }
+        if let Some(JobUser { name, login }) = self.sender {
+            out.put_str(name);
+            out.put_str(login);
+        }
         out
     }
 
@@ -120,6 +177,14 @@ impl<'a> Schedule<'a> {
                 })
             })?,
             creates_queue: reader.flag()?,
+            is_temporary: !reader.is_empty() && reader.flag()?,
+            sender: match reader.is_empty() {
+                true => None,
+                false => Some(JobUser {
+                    name: reader.str()?,
+                    login: reader.str()?,
+                }),
+            },
         })
     }
 }
@@ -158,10 +223,15 @@ pub struct DelayedSelection {
     /// Names one job at most.
     pub job: Option<Box<str>>,
     pub only_jobs: bool,
+    /// Only the jobs of the user with this name.
+    pub sender: Option<Box<str>>,
     pub due: Option<RangeInclusive<Millis>>,
     pub namespace: Option<NamespaceId>,
     pub address: Option<Box<str>>,
     pub key: Option<Box<str>>,
+    /// Only what this user may read for a listing. For a cancellation, only its own jobs and those whose
+    /// destination it may configure.
+    pub user: Option<JobUser<Box<str>>>,
 }
 
 impl DelayedSelection {
@@ -171,14 +241,17 @@ impl DelayedSelection {
             && self.due.as_ref().is_none_or(|range| range.contains(&due))
     }
 
-    /// The other conditions.
+    /// The other conditions, except the user.
     pub fn matches(&self, envelope: &Envelope<'_>) -> bool {
         let is = |wanted: &Option<Box<str>>, text: &str| {
             wanted.as_deref().is_none_or(|wanted| wanted == text)
         };
         let is_job = match Schedule::of(envelope) {
-            Some(schedule) => is(&self.job, schedule.job),
-            None => !self.only_jobs && self.job.is_none(),
+            Some(Schedule { job, sender, .. }) => {
+                let is_sender = |wanted: &str| sender.is_some_and(|sender| sender.name == wanted);
+                is(&self.job, job) && self.sender.as_deref().is_none_or(is_sender)
+            }
+            None => !self.only_jobs && self.job.is_none() && self.sender.is_none(),
         };
         is_job
             && self.namespace.is_none_or(|id| id == envelope.namespace)
@@ -200,7 +273,7 @@ pub enum DelayedAction {
     List(JobListing),
 }
 
-/// Sends a copy of each job, not persistent, to an address of the job's namespace.
+/// Sends a copy of each job, not persistent, to an address of the namespace that the selection names.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JobListing {
     pub address: Box<str>,
@@ -227,6 +300,8 @@ mod tests {
                 time_zone: "Z",
             }),
             creates_queue: true,
+            is_temporary: false,
+            sender: None,
         };
         let endless = Schedule {
             repeats: Repeats::Endless,
@@ -242,6 +317,13 @@ mod tests {
             assert_eq!(hex, golden.replace(' ', ""));
             assert_eq!(Schedule::decode(&bytes), Ok(schedule));
             assert!((0..bytes.len()).all(|end| Schedule::decode(&bytes[..end]).is_err()));
+            let sender = Some(JobUser {
+                name: "u",
+                login: "l",
+            });
+            let sent = Schedule { sender, ..schedule };
+            assert_eq!(sent.encode(), [&bytes[..], b"\x00\x01u\x01l"].concat());
+            assert_eq!(Schedule::decode(&sent.encode()), Ok(sent));
         }
     }
 }

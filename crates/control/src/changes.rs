@@ -75,8 +75,10 @@ pub(super) fn purge_queue(
     name: &str,
 ) -> Result<u64, ControlError> {
     let topology = handle.ask(TakeTopology)?;
+    let scope = scope(&topology, vhost)?;
+    crate::author::AuthorRights::of(handle, scope).check_reading(find(scope, name)?)?;
     let change = ObjectChange::PurgeQueue { name };
-    match change.by_operator(handle, scope(&topology, vhost)?, vhost)? {
+    match change.by_operator(handle, scope, vhost)? {
         CommandAnswer::Purged { messages } => Ok(messages),
         other => unreachable!("{other:?} answers no purge"),
     }

@@ -4,6 +4,7 @@ use api::client::ControlClientError;
 use api::missing::{MissingObject, ObjectKind};
 use api::request::AnswerLine;
 use broker::refusal::{Refusal, ResourceKind};
+use gateway::guard::Forbidden;
 use serde::{Deserialize, Serialize};
 use server::mailbox::LoopEnded;
 use server::mailbox::session::WORDS;
@@ -20,6 +21,8 @@ pub enum ControlError {
     /// The object is protected from deletion.
     Protected(String),
     Invalid(String),
+    /// The user of the HTTP API lacks a right. No request of such a user is forwarded.
+    Forbidden(String),
     /// The server is stopping, or does not lead.
     Unavailable(String),
 }
@@ -36,6 +39,7 @@ impl ControlError {
         | ControlError::Exists(text)
         | ControlError::Protected(text)
         | ControlError::Invalid(text)
+        | ControlError::Forbidden(text)
         | ControlError::Unavailable(text)) = self;
         text
     }
@@ -44,9 +48,9 @@ impl ControlError {
 impl From<ControlError> for AnswerLine {
     fn from(error: ControlError) -> AnswerLine {
         match error {
-            ControlError::Refused(text) | ControlError::Unavailable(text) => {
-                AnswerLine::Refused(text)
-            }
+            ControlError::Refused(text)
+            | ControlError::Forbidden(text)
+            | ControlError::Unavailable(text) => AnswerLine::Refused(text),
             ControlError::Missing(missing) => AnswerLine::NotFound(missing),
             ControlError::Exists(text) => AnswerLine::Exists(text),
             ControlError::Protected(text) => AnswerLine::Protected(text),
@@ -59,6 +63,12 @@ impl From<ControlError> for AnswerLine {
 impl From<ControlClientError> for ControlError {
     fn from(error: ControlClientError) -> ControlError {
         ControlError::Refused(error.to_string())
+    }
+}
+
+impl From<Forbidden> for ControlError {
+    fn from(forbidden: Forbidden) -> ControlError {
+        ControlError::Forbidden(forbidden.to_string())
     }
 }
 

@@ -6,10 +6,12 @@ use api::request::PolicyChange;
 use broker::event::CommandAnswer;
 use broker::topology::{PolicyLayer, PolicySpec, TopologyAnswer, TopologyChange, TopologyScope};
 use server::mailbox::{ControlHandle, TakeTopology};
+use server::stored_policy::StoredPolicy;
 
 use super::changes::change_in;
 use super::lists::scope;
 use super::policy_preview::preview_change;
+use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::rabbitmq::policy_keys::warnings;
 
@@ -30,7 +32,18 @@ pub(super) fn set(
     let _alone = handle.lock_rewriting();
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
-    let spec = to_spec(scope, layer, policy)?;
+    let mut spec = to_spec(scope, layer, policy)?;
+    if let Some(rights) = AuthorRights::of(handle, scope).restricted() {
+        let user = rights.user_name();
+        crate::policy_rights::check(&spec, rights)?;
+        bridge::federation::check_policy_rights(&spec, user, scope)
+            .map_err(ControlError::Forbidden)?;
+        let stored = StoredPolicy {
+            creator: Some(user.to_owned()),
+            ..StoredPolicy::of(&spec)
+        };
+        spec.arguments = stored.to_bytes().into();
+    }
     change_in(handle, scope.namespace(), TopologyChange::SetPolicy(spec))?;
     let warnings = warnings(&policy.definition);
     for warning in &warnings {

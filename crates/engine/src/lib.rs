@@ -477,6 +477,10 @@ impl Engine for BrokerEngine {
         self.node.time_skipped(ms);
     }
 
+    fn has_room_for_job(&self, user: &str) -> bool {
+        self.node.has_room_for_job(user)
+    }
+
     fn set_alarm(&mut self, is_raised: bool) {
         self.node.set_alarm(is_raised);
     }

@@ -64,6 +64,8 @@ pub trait Engine {
 
     fn queue_sizes(&self, queue: QueueId) -> Option<QueueSizes>;
 
+    fn has_room_for_job(&self, user: &str) -> bool;
+
     /// Takes what the log has finished. `true`: the node must be advanced.
     fn complete(&mut self) -> Result<bool, Self::Error>;
 
@@ -451,6 +453,7 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
             records: self.engine.records(),
             queue_report: &|queue| self.engine.queue_report(queue),
             queue_sizes: &|queue| self.engine.queue_sizes(queue),
+            has_room_for_job: &|user| self.engine.has_room_for_job(user),
             connections: &mut self.connections,
             access: &self.access.access(topology, self.now),
             entropy: &mut *self.entropy,

@@ -180,6 +180,8 @@ pub struct Context<'a> {
     /// The counts of a queue, without the commands of this batch.
     pub queue_report: &'a dyn Fn(QueueId) -> Option<QueueReport>,
     pub queue_sizes: &'a dyn Fn(QueueId) -> Option<QueueSizes>,
+    /// Whether this user may schedule another message.
+    pub has_room_for_job: &'a dyn Fn(&str) -> bool,
     pub connections: &'a mut dyn Connections,
     pub access: &'a dyn Access,
     /// 64 random bits.

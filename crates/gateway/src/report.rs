@@ -144,6 +144,7 @@ pub struct SubscriptionReport {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ActivemqReport {
     pub broker_name: String,
+    pub authorization: Option<Arc<[crate::guard::AuthorizationEntry]>>,
     pub memory_bytes_max: Option<u64>,
     pub store: Option<UsedBytes>,
     pub temp: Option<UsedBytes>,

@@ -18,7 +18,7 @@ use super::list;
 use super::reply::{ApiError, ApiReply, ApiResult};
 use super::request::ApiRequest;
 use super::statistics::RequestedSamples;
-use super::troika::require_on;
+use super::troika::require;
 
 pub(super) fn topics(request: &ApiRequest) -> ApiResult<RowList<TopicRow>> {
     list::reply_rows(request, topic_rows(request)?)
@@ -101,7 +101,7 @@ pub(super) fn topic(request: &ApiRequest) -> ApiResult<RatedTopic> {
 
 pub(super) fn put_topic(request: &ApiRequest, body: JsonBody<TopicFields>) -> ApiResult {
     let name = request.path("name");
-    require_on(request, Action::Configure, Resource::Address(name))?;
+    require(request, Action::Configure, Resource::Address(name))?;
     let fields = body.read(request)?;
     let is_new = request
         .scope()
@@ -116,7 +116,7 @@ pub(super) fn put_topic(request: &ApiRequest, body: JsonBody<TopicFields>) -> Ap
 }
 
 pub(super) fn delete_topic(request: &ApiRequest) -> ApiResult {
-    require_on(
+    require(
         request,
         Action::Configure,
         Resource::Address(request.path("name")),
@@ -138,7 +138,7 @@ pub(super) fn delete_topic(request: &ApiRequest) -> ApiResult {
 
 pub(super) fn put_group(request: &ApiRequest, body: JsonBody<GroupFields>) -> ApiResult {
     let name = request.path("name");
-    require_on(request, Action::Configure, Resource::Group(name))?;
+    require(request, Action::Configure, Resource::Group(name))?;
     let GroupFields { retries } = body.read(request)?;
     let is_new = request
         .scope()
@@ -153,7 +153,7 @@ pub(super) fn put_group(request: &ApiRequest, body: JsonBody<GroupFields>) -> Ap
 }
 
 pub(super) fn delete_group(request: &ApiRequest) -> ApiResult {
-    require_on(
+    require(
         request,
         Action::Configure,
         Resource::Group(request.path("name")),
@@ -178,8 +178,8 @@ pub(super) fn reset_group(
             (field!(GroupReset, group), "name"),
         ],
     )?;
-    require_on(request, Action::Read, Resource::Group(&reset.group))?;
-    require_on(request, Action::Read, Resource::Address(&reset.topic))?;
+    require(request, Action::Read, Resource::Group(&reset.group))?;
+    require(request, Action::Read, Resource::Address(&reset.topic))?;
     Ok(ApiReply::json(
         &request.change(ChangeRequest::ResetGroup(reset))?,
     ))

@@ -21,8 +21,8 @@ use api::schema::{AnswerLines, RowList};
 use api::{field, fields};
 use broker::topology::Action;
 use control::service::ErrorDetail;
-use gateway::access::{DEFAULT_EXCHANGE, Resource};
-use gateway::rocketmq::denies;
+use gateway::access::Resource;
+use gateway::guard::StoredRights;
 use serde_json::{Map, Value};
 
 use super::body::{JsonBody, read};
@@ -63,7 +63,7 @@ pub(super) fn explain(
 }
 
 pub(super) fn peek(request: &ApiRequest) -> ApiResult<Vec<MessageRow>> {
-    require(request, Action::Read, request.path("name"))?;
+    require(request, Action::Read, Resource::Queue(request.path("name")))?;
     let (limit, body_bytes_max) = limits(request)?;
     let found = request.ask(&question::peek(PeekRequest {
         vhost: request.path("vhost").to_owned(),
@@ -182,7 +182,7 @@ fn transfer_fields(
     request: &ApiRequest,
     body: JsonBody<TransferFields>,
 ) -> Result<TransferFields, ApiError> {
-    require(request, Action::Read, request.path("name"))?;
+    require(request, Action::Read, Resource::Queue(request.path("name")))?;
     body.read(request)
 }
 
@@ -208,7 +208,7 @@ pub(super) fn move_messages(
     let mut fields = transfer_fields(request, body)?;
     let to = fields.to.take();
     let to = to.ok_or_else(|| ApiError::bad_request("the field \"to\" names no queue"))?;
-    require(request, Action::Write, DEFAULT_EXCHANGE)?;
+    require(request, Action::Write, Resource::Address(""))?;
     let messages = selected(request, fields)?;
     transfer(request, question::move_messages(messages, to))
 }
@@ -218,7 +218,7 @@ pub(super) fn retry(
     body: JsonBody<TransferFields>,
 ) -> ApiResult<TransferOutcome> {
     let mut fields = transfer_fields(request, body)?;
-    require(request, Action::Write, DEFAULT_EXCHANGE)?;
+    require(request, Action::Write, Resource::Address(""))?;
     let to = fields.to.take();
     let mut messages = selected(request, fields)?;
     // Without a target, other messages stay because they have no origin.
@@ -262,33 +262,18 @@ pub(super) fn control(request: &ApiRequest) -> ApiResult<AnswerLines> {
     Ok(ApiReply::lines(answer))
 }
 
-/// Refuses users who may not do this with a resource of this name.
-pub(super) fn require(request: &ApiRequest, action: Action, name: &str) -> Result<(), ApiError> {
-    let scope = request.scope().ok_or_else(ApiError::no_object)?;
-    let resource = match scope
-        .address(name)
-        .is_some_and(|it| it.spec.partitions.is_some())
-    {
-        true => Resource::Address(name),
-        false => Resource::Queue(name),
-    };
-    require_on(request, action, resource)
-}
-
-/// Like [`require`], where the kind is known. An address is a topic of RocketMQ, which need not exist.
-pub(super) fn require_on(
+/// Refuses a name before anything is said about it, also to an administrator. The operation checks the object that
+/// it finds.
+pub(super) fn require(
     request: &ApiRequest,
     action: Action,
     resource: Resource<'_>,
 ) -> Result<(), ApiError> {
     let scope = request.scope().ok_or_else(ApiError::no_object)?;
-    let (Resource::Address(name) | Resource::Queue(name) | Resource::Group(name)) = resource;
-    let user = &request.user.name;
-    match scope.access(user).permits(action, name) && !denies(scope, user, action, resource) {
-        true => Ok(()),
-        false => Err(ApiError::not_authorised(&format!(
-            "access to '{name}' refused for user '{}'",
-            request.user.name
-        ))),
-    }
+    let (user, name) = (&request.user.name, resource.name());
+    let refusal =
+        |_| ApiError::not_authorised(&format!("access to '{name}' refused for user '{user}'"));
+    StoredRights::of(scope, user)
+        .check(action, resource)
+        .map_err(refusal)
 }

@@ -4,12 +4,15 @@ use broker::topology::PolicySpec;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// What only lists and the audit log need of a policy.
+/// What only lists, federation and the audit log need of a policy.
 #[derive(Serialize, Deserialize)]
 pub struct StoredPolicy {
     #[serde(rename = "apply-to")]
     pub apply_to: String,
     pub definition: Map<String, Value>,
+    /// The user who has set it, unless that was an administrator. Federation links have its rights.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
 }
 
 impl StoredPolicy {
@@ -18,6 +21,7 @@ impl StoredPolicy {
         serde_json::from_slice(&spec.arguments).unwrap_or_else(|_| StoredPolicy {
             apply_to: "all".to_owned(),
             definition: Map::new(),
+            creator: None,
         })
     }
 

@@ -80,7 +80,7 @@ impl BookmarkSession {
         let (token, owner) = (TOKEN, Box::new(self.owner().clone()));
         cx.cx.commands.push(
             self.session,
-            Exception::Bridge.permit(Command::ReadBookmark { token, owner }),
+            Exception::BridgeState.permit(Command::ReadBookmark { token, owner }),
         );
     }
 
@@ -136,7 +136,7 @@ impl BookmarkSession {
             });
             cx.cx.commands.push(
                 self.session,
-                Exception::Bridge.permit(Command::Bookmark(change)),
+                Exception::BridgeState.permit(Command::Bookmark(change)),
             );
         }
     }

@@ -7,7 +7,6 @@ use broker::event::{CommandAnswer, Event, ReadResult};
 use broker::id::{AddressId, Millis, NamespaceId, PartitionId, Position, Token};
 use broker::topology::Address;
 use gateway::frontend::Context;
-use gateway::guard::Exception;
 
 use super::bookmark::{BookmarkSession, SourceIdentity};
 use super::lanes::Lanes;
@@ -74,10 +73,7 @@ impl PartitionSource {
                 let (lane, _) = self.lanes.add(&partition.number.to_string())?;
                 self.partitions.push(partition);
                 let token = Token(lane.into());
-                (cx.cx.commands).push(
-                    self.bookmark.session,
-                    Exception::Bridge.permit(Command::Bounds { token, partition }),
-                );
+                cx.command(self.bookmark.session, Command::Bounds { token, partition });
             }
         }
         Ok(())
@@ -166,10 +162,7 @@ impl LinkEnd for PartitionSource {
                 wait_until: Some(cx.cx.now.plus(READ_WAIT_MS)),
             };
             let token = Token(next.lane.into());
-            (cx.cx.commands).push(
-                self.bookmark.session,
-                Exception::Bridge.permit(Command::Read { token, read }),
-            );
+            cx.command(self.bookmark.session, Command::Read { token, read });
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use gateway::amqp::federation::LINK_CONNECTION;
 use gateway::bridges::{BridgeUri, EndStatus, LinkId, LinkKind};
 use gateway::frontend::Context;
 
+use super::rights::NameChooser;
 use super::selection::SelectedUpstream;
 use super::upstream::Upstream;
 use crate::end::{EndResult, Source};
@@ -85,6 +86,8 @@ pub(super) struct LinkDefinition {
     pub vhost: String,
     pub local_name: Arc<str>,
     pub remote_name: String,
+    pub chooser: NameChooser,
+    pub policy_creator: Option<Arc<str>>,
     /// Ours. Empty for a queue, whose link does not use it.
     pub cluster: String,
 }
@@ -97,12 +100,12 @@ impl LinkDefinition {
         topology: &Topology,
     ) -> LinkDefinition {
         let (upstream, local) = (&selected.upstream, &object.name);
-        let options = &upstream.options;
-        let (kind, key, remote) = match object.spec {
-            LocalSpec::Exchange(..) => (LinkKind::FederatedExchange, "exchange", &options.exchange),
-            LocalSpec::Queue(_) => (LinkKind::FederatedQueue, "queue", &options.queue),
+        let (kind, key) = match object.spec {
+            LocalSpec::Exchange(..) => (LinkKind::FederatedExchange, "exchange"),
+            LocalSpec::Queue(_) => (LinkKind::FederatedQueue, "queue"),
         };
-        let remote_name = remote.as_deref().unwrap_or(local).to_owned();
+        let (own, remote) = (selected.plain.name_for(kind), upstream.name_for(kind));
+        let remote_name = remote.unwrap_or(local).to_owned();
         LinkDefinition {
             id: LinkId {
                 kind,
@@ -118,6 +121,8 @@ impl LinkDefinition {
             vhost: topology.namespace_name(object.namespace).into(),
             local_name: Arc::clone(local),
             remote_name,
+            chooser: NameChooser::of(own, remote, selected.set_creator.as_ref()),
+            policy_creator: selected.policy_creator.clone(),
             cluster: cluster.into(),
         }
     }

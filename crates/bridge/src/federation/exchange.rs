@@ -14,7 +14,7 @@ use std::sync::Arc;
 use amqp::error::SHORT_STRING_MAX;
 use amqp::{AmqpValue, BorrowedTable, EncodedTable, Method, ReplyCode, Table, TableRef};
 use broker::id::Millis;
-use broker::topology::AddressSpec;
+use broker::topology::{AddressSpec, Topology};
 use gateway::amqp::exchange_type;
 use gateway::amqp::federation::{
     DOWNSTREAM_NAME, DOWNSTREAM_VHOST, MAX_HOPS, RECEIVED_FROM, UPSTREAM_TYPE, has_visited,
@@ -337,6 +337,14 @@ impl ExchangePlan {
 }
 
 impl LinkPlan for ExchangePlan {
+    fn creator(&self) -> Option<&Arc<str>> {
+        self.link.upstream.creator.as_ref()
+    }
+
+    fn check_rights(&self, topology: &Topology) -> Result<(), String> {
+        self.link.check_rights(topology)
+    }
+
     fn source(&mut self, number: usize, cx: &Context<'_>) -> EndResult<Box<dyn Source>> {
         self.attempt = ExchangeAttempt {
             number,

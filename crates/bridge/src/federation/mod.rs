@@ -12,6 +12,7 @@ mod definition;
 mod exchange;
 mod naming;
 mod queue;
+mod rights;
 mod selection;
 mod upstream;
 
@@ -34,6 +35,7 @@ use definition::{LinkDefinition, LocalObject, LocalSpec};
 use exchange::ExchangePlan;
 use naming::ClusterNaming;
 use queue::QueuePlan;
+pub use rights::{check_policy_rights, check_set_rights};
 pub use selection::POLICY_KEYS;
 use selection::{SelectedUpstream, UpstreamChoice, UpstreamChoices, federation_key};
 pub use upstream::{check_upstream, check_upstream_set};
@@ -407,7 +409,7 @@ impl Federation {
             has_demand,
         };
         cx.commands
-            .push(self.demand_session, Exception::Bridge.permit(command));
+            .push(self.demand_session, Exception::BridgeState.permit(command));
     }
 
     pub fn event(&mut self, event: &Event, links: &mut BridgeLinks, cx: &mut Context<'_>) {

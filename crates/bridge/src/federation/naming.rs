@@ -36,7 +36,7 @@ impl ClusterNaming {
         };
         let command = Command::change(Token(0), NamespaceId::DEFAULT, change);
         cx.commands
-            .push(self.session, Exception::Bridge.permit(command));
+            .push(self.session, Exception::BridgeState.permit(command));
     }
 
     pub fn succeeded(&mut self) {

@@ -6,7 +6,7 @@ use amqp::{
     AmqpValueRef, BorrowedTable, EncodedArray, EncodedTable, Method, ReplyCode, Table, TableRef,
 };
 use broker::id::Millis;
-use broker::topology::QueueSpec;
+use broker::topology::{QueueSpec, Topology};
 use gateway::amqp::federation::RECEIVED_FROM;
 use gateway::bridges::LinkStatus;
 use gateway::frontend::Context;
@@ -85,6 +85,14 @@ impl QueuePlan {
 }
 
 impl LinkPlan for QueuePlan {
+    fn creator(&self) -> Option<&Arc<str>> {
+        self.link.upstream.creator.as_ref()
+    }
+
+    fn check_rights(&self, topology: &Topology) -> Result<(), String> {
+        self.link.check_rights(topology)
+    }
+
     fn source(&mut self, attempt: usize, cx: &Context<'_>) -> EndResult<Box<dyn Source>> {
         self.attempt = attempt;
         self.uri = self.link.uri(attempt).without_login();

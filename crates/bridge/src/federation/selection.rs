@@ -20,7 +20,11 @@ pub const POLICY_KEYS: [&str; 3] = [UPSTREAM, PATTERN, UPSTREAM_SET];
 #[derive(Debug)]
 pub(super) struct SelectedUpstream {
     pub upstream: Arc<Upstream>,
+    /// Without the overrides.
+    pub plain: Upstream,
     pub is_paused: bool,
+    pub set_creator: Option<Arc<str>>,
+    pub policy_creator: Option<Arc<str>>,
     /// The entry of a set, or empty.
     pub overrides: Map<String, Value>,
 }
@@ -60,10 +64,19 @@ impl UpstreamChoices {
             };
             let vhost = scope.topology().namespace_name(scope.namespace());
             let mut warn = |text| log.push(format!("policy {policy:?} in vhost {vhost:?} {text}"));
-            UpstreamChoice::Federated(select(scope, key, &value, &mut warn).into())
+            let mut selected = select(scope, key, &value, &mut warn);
+            let creator = creator(&found.spec);
+            (selected.iter_mut()).for_each(|it| it.policy_creator.clone_from(&creator));
+            UpstreamChoice::Federated(selected.into())
         });
         selection.clone()
     }
+}
+
+/// The user who has set a policy, unless that was an administrator, an operator or an earlier release.
+fn creator(policy: &PolicySpec) -> Option<Arc<str>> {
+    let stored: Value = serde_json::from_slice(&policy.arguments).ok()?;
+    stored["creator"].as_str().map(Arc::from)
 }
 
 /// One of [`POLICY_KEYS`], and its value.
@@ -73,7 +86,7 @@ pub(super) fn federation_key(policy: &PolicySpec) -> Option<(&'static str, Strin
     POLICY_KEYS.into_iter().find_map(value)
 }
 
-fn select(
+pub(super) fn select(
     scope: TopologyScope<'_>,
     key: &str,
     value: &str,
@@ -88,13 +101,18 @@ fn select(
         entries.truncate(UPSTREAMS_MAX);
         warn(format!("uses only its first {UPSTREAMS_MAX} upstreams"));
     }
+    let set = scope.component_parameter(UPSTREAM_SET, value);
+    let set_creator = set.and_then(|set| set.creator.clone());
     let selected = entries.into_iter().filter_map(|(parameter, overrides)| {
         let name = &parameter.name;
         let upstream = Upstream::of(parameter, &overrides)
             .map_err(|reason| warn(format!("skips upstream {name:?}: {reason:?}")));
         Some(SelectedUpstream {
             upstream: Arc::new(upstream.ok()?),
+            plain: Upstream::of(parameter, &Map::new()).ok()?,
             is_paused: parameter.paused,
+            set_creator: set_creator.clone(),
+            policy_creator: None,
             overrides,
         })
     });

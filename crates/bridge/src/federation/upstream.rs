@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use broker::topology::{Action, ComponentParameter};
-use gateway::bridges::{BridgeNeeds, BridgeUri, LocalAccess};
+use gateway::bridges::{BridgeNeeds, BridgeUri, LinkKind, LocalAccess};
 use serde_json::{Map, Value};
 
 use crate::plan::LinkAckMode;
@@ -76,6 +76,14 @@ impl Upstream {
             uris,
             options,
         })
+    }
+
+    /// The exchange or queue in the upstream; `None` for the local name.
+    pub fn name_for(&self, kind: LinkKind) -> Option<&str> {
+        match kind == LinkKind::FederatedExchange {
+            true => self.options.exchange.as_deref(),
+            false => self.options.queue.as_deref(),
+        }
     }
 }
 

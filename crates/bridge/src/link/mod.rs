@@ -8,10 +8,12 @@ mod forwarding;
 mod status;
 
 use broker::id::Millis;
+use broker::topology::Topology;
 use gateway::bridges::{LinkCounters, LinkId, LinkState};
 use gateway::dial::Backoff;
+use gateway::guard::LinkRights;
 
-use crate::end::{EndResult, EndState, LinkEnd, Side, Source, Target};
+use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Side, Source, Target};
 use crate::end_context::{EndContext, LinkCore};
 use crate::plan::{LinkOptions, LinkPlan};
 use crate::window::Window;
@@ -48,6 +50,8 @@ pub(crate) struct Link {
     /// The plan has made its last calls.
     has_left: bool,
     is_woken: bool,
+    /// The version of users and permissions for which the plan's rights hold.
+    permitted_at: Option<u64>,
     state: LinkState,
     since: Millis,
     /// The reason in the last line of the log.
@@ -59,6 +63,7 @@ impl Link {
         let core = LinkCore {
             key,
             options,
+            rights: LinkRights::new(plan.creator()),
             plan,
             window: Window::default(),
             counters: LinkCounters::default(),
@@ -80,6 +85,7 @@ impl Link {
             drain_limit: Millis(0),
             has_left: false,
             is_woken: false,
+            permitted_at: None,
             state: LinkState::Starting,
             since: Millis(0),
             logged: None,
@@ -95,6 +101,10 @@ impl Link {
 
     pub fn wake(&mut self) {
         self.is_woken = true;
+    }
+
+    pub fn has_end(&self) -> bool {
+        self.source.end.is_some() || self.target.end.is_some()
     }
 
     /// Whether the link may be dropped.
@@ -135,7 +145,12 @@ impl Link {
         result: Option<EndResult<T>>,
         scope: &mut LinkScope<'_, '_>,
     ) -> Option<T> {
-        let fault = match result? {
+        let state = match side {
+            Side::Source => &mut self.source.state,
+            Side::Target => &mut self.target.state,
+        };
+        let forbidden = state.forbidden.take().map(|it| Err(it.into()));
+        let fault = match forbidden.or(result)? {
             Ok(value) => return Some(value),
             Err(fault) => fault,
         };
@@ -211,6 +226,7 @@ impl Link {
     }
 
     fn step(&mut self, scope: &mut LinkScope<'_, '_>) {
+        self.keep_rights(scope);
         self.start_ends(scope);
         self.wake_plan(scope);
         self.forward(scope);
@@ -223,6 +239,25 @@ impl Link {
         self.check(Side::Source, Some(polled), scope);
         if self.core.is_draining && (self.is_drained() || self.drain_limit <= scope.cx.now) {
             self.stop(scope);
+        }
+    }
+
+    fn check_rights(&mut self, topology: &Topology) -> EndResult {
+        let version = Some(topology.access_version());
+        if self.permitted_at != version {
+            self.core.plan.check_rights(topology).map_err(LinkFault)?;
+            self.permitted_at = version;
+        }
+        Ok(())
+    }
+
+    /// Stops both ends if a right is gone. The target reports it, and its next attempts ask again.
+    fn keep_rights(&mut self, scope: &mut LinkScope<'_, '_>) {
+        if self.has_end()
+            && let Err(fault) = self.check_rights(scope.cx.topology)
+        {
+            self.check::<()>(Side::Target, Some(Err(fault)), scope);
+            self.stop_source(scope);
         }
     }
 
@@ -241,7 +276,8 @@ impl Link {
             return;
         }
         if self.target.is_due(now) {
-            let end = self.core.plan.target(self.target.number, scope.cx);
+            let permitted = self.check_rights(scope.cx.topology);
+            let end = permitted.and_then(|()| self.core.plan.target(self.target.number, scope.cx));
             let begun = self.target.begin(end, &mut self.core, scope);
             self.check(Side::Target, Some(begun), scope);
         }

@@ -63,7 +63,7 @@ impl MigrationTarget {
             });
             (cx.cx.commands).push(
                 self.session,
-                Exception::Bridge.permit(Command::Bookmark(change)),
+                Exception::BridgeState.permit(Command::Bookmark(change)),
             );
         }
     }
@@ -75,7 +75,7 @@ impl LinkEnd for MigrationTarget {
         let (token, owner) = (READ_TOKEN, Box::new(self.owner.clone()));
         (cx.cx.commands).push(
             self.session,
-            Exception::Bridge.permit(Command::ReadBookmark { token, owner }),
+            Exception::BridgeState.permit(Command::ReadBookmark { token, owner }),
         );
         self.target.start(cx)
     }

@@ -1,5 +1,4 @@
-//! Ends in this broker. They have no connection and no user: the creator's permissions are checked when a
-//! bridge is defined.
+//! Ends in this broker. They have no connection, and the rights of the user who has defined their link.
 
 mod migration;
 mod session;

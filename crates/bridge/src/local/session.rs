@@ -6,7 +6,6 @@ use broker::id::{NamespaceId, SessionId};
 use broker::refusal::Refusal;
 use gateway::amqp::bridged::{self, BridgedError, LocalAnswer, LocalMethod};
 use gateway::amqp::{DEFAULT_CLUSTER_NAME, given_cluster_name};
-use gateway::guard::Exception;
 
 use crate::calls::{CallError, EndCall};
 use crate::end::{EndResult, LinkFault};
@@ -59,9 +58,7 @@ impl LocalSession {
                 None => break,
                 Some(EndCall::Change(..)) => {
                     let command = cx.called_change().expect("just matched");
-                    cx.cx
-                        .commands
-                        .push(self.id, Exception::Bridge.permit(command));
+                    cx.command(self.id, command);
                     self.executing = Some(None);
                     break;
                 }
@@ -75,9 +72,7 @@ impl LocalSession {
                     command: Some(command),
                     answer,
                 }) => {
-                    cx.cx
-                        .commands
-                        .push(self.id, Exception::Bridge.permit(command));
+                    cx.command(self.id, command);
                     self.executing = Some(Some(answer));
                 }
                 Ok(LocalMethod { answer, .. }) => self.answer(Ok(Some(answer)), cx)?,

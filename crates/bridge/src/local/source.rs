@@ -6,7 +6,6 @@ use broker::event::{Delivery, Event};
 use broker::id::{ConsumerId, Position, QueueId, Token};
 use broker::topology::QueueType;
 use gateway::amqp::bridged::{self, BridgedError};
-use gateway::guard::Exception;
 use gateway::language::StoredLanguage;
 
 use super::session::LocalSession;
@@ -69,9 +68,7 @@ impl LocalSource {
     }
 
     fn command(&mut self, command: Command, cx: &mut EndContext<'_, '_>) {
-        cx.cx
-            .commands
-            .push(self.session().id, Exception::Bridge.permit(command));
+        cx.command(self.session().id, command);
     }
 
     fn deliver(&mut self, delivery: &Delivery, cx: &mut EndContext<'_, '_>) -> EndResult {

@@ -9,7 +9,6 @@ use broker::refusal::Refusal;
 use broker::topology::{Address, OtherTargets};
 use gateway::amqp::bridged::{self, BridgedError};
 use gateway::convert::portable;
-use gateway::guard::Exception;
 use gateway::language::StoredLanguage;
 use gateway::partition::{Order, tag_hash};
 use gateway::view::with_properties;
@@ -99,6 +98,10 @@ impl LocalTarget {
             copy_keys: std::mem::take(&mut envelope.copy_keys),
             ..envelope.clone()
         });
+        let permit = match self.keeps_origin {
+            true => cx.link.rights.permit_migrated(address, &envelope, cx.cx)?,
+            false => cx.link.rights.permit_publish(address, &envelope, cx.cx)?,
+        };
         let record = Record { envelope, native };
         let others = find_destinations(&record, (address, partition), &mut self.destinations, cx);
         let is_routed = self.destinations.len() > others.histories().len();
@@ -120,13 +123,7 @@ impl LocalTarget {
                 false => IfDeleted::Notify,
             },
         };
-        (cx.cx.commands).publish_and_hold(
-            session,
-            Exception::Bridge.permit_send(),
-            publish,
-            others.holds(),
-            &[native],
-        );
+        (cx.cx.commands).publish_and_hold(session, permit, publish, others.holds(), &[native]);
         Ok(is_routed)
     }
 

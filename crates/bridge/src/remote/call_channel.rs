@@ -4,7 +4,6 @@
 use amqp::{Method, encode};
 use broker::event::Event;
 use broker::id::SessionId;
-use gateway::guard::Exception;
 
 use super::CALLS;
 use super::client::unexpected;
@@ -41,9 +40,7 @@ impl CallChannel {
             && let Some(command) = cx.called_change()
         {
             let local = *self.local.get_or_insert_with(|| cx.open_session());
-            cx.cx
-                .commands
-                .push(local, Exception::Bridge.permit(command));
+            cx.command(local, command);
             self.is_changing = true;
         }
     }

@@ -69,7 +69,7 @@ impl LinkEnd for AmqpStreamSource {
         let (token, owner) = (READ_TOKEN, Box::new(self.owner.clone()));
         (cx.cx.commands).push(
             self.session,
-            Exception::Bridge.permit(Command::ReadBookmark { token, owner }),
+            Exception::BridgeState.permit(Command::ReadBookmark { token, owner }),
         );
         Ok(())
     }
@@ -166,7 +166,7 @@ impl Source for AmqpStreamSource {
             });
             (cx.cx.commands).push(
                 self.session,
-                Exception::Bridge.permit(Command::Bookmark(change)),
+                Exception::BridgeState.permit(Command::Bookmark(change)),
             );
         }
     }

@@ -250,7 +250,7 @@ impl Shovels {
             let change = TopologyChange::Component(self.change_of(&id, cx.now));
             (cx.commands).push(
                 self.session,
-                Exception::Bridge.permit(Command::change(Token(0), id.namespace, change)),
+                Exception::BridgeState.permit(Command::change(Token(0), id.namespace, change)),
             );
             self.logging = Some(id);
         }

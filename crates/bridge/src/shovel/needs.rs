@@ -9,41 +9,50 @@ use super::definition::{EndDefinition, ShovelDefinition};
 
 /// Checks the value of a shovel's parameter. An error quotes no URI.
 pub fn check(value: &Value) -> Result<BridgeNeeds, String> {
-    let definition = ShovelDefinition::parse(value)?;
-    let subscribes = definition.jms_migration().is_some() && definition.source.topic.is_some();
-    let ShovelDefinition { source, target, .. } = definition;
-    let read = (
-        Action::Read,
-        source
-            .queue
-            .clone()
-            .or(source.exchange.clone())
-            .or(source.topic.clone()),
-    );
-    let write = (Action::Write, target.route().exchange);
-    let mut needs = BridgeNeeds::default();
-    for (end, access) in [(&source, read), (&target, write)] {
-        let mut accesses = to_declare(end);
-        if access.0 == Action::Write && end.topic.is_some() && !end.is_predeclared {
-            accesses.push((Action::Configure, end.topic.clone()));
+    Ok(ShovelDefinition::parse(value)?.needs())
+}
+
+impl ShovelDefinition {
+    pub(super) fn needs(&self) -> BridgeNeeds {
+        let ShovelDefinition { source, target, .. } = self;
+        let subscribes = self.jms_migration().is_some() && source.topic.is_some();
+        let read = (
+            Action::Read,
+            source
+                .queue
+                .clone()
+                .or(source.exchange.clone())
+                .or(source.topic.clone()),
+        );
+        let write = (Action::Write, target.route().exchange);
+        let mut needs = BridgeNeeds::default();
+        for (end, access) in [(source, read), (target, write)] {
+            let mut accesses = to_declare(end);
+            if access.0 == Action::Write && end.topic.is_some() && !end.is_predeclared {
+                accesses.push((Action::Configure, end.topic.clone()));
+            }
+            // A mirror compares what it has stored.
+            if access.0 == Action::Write && self.mirrored_brokers.is_some() {
+                accesses.push((Action::Read, end.topic.clone()));
+            }
+            // The peer chooses the topic to which the local subscription is bound.
+            if subscribes {
+                accesses.push((Action::Read, None));
+            }
+            accesses.push(access);
+            for vhost in end.local_vhosts() {
+                let local = accesses.iter().cloned().map(|(action, name)| LocalAccess {
+                    vhost: vhost.into(),
+                    action,
+                    name,
+                });
+                needs.local.extend(local);
+            }
+            let remote = end.uris.iter().filter(|uri| uri.host().is_some());
+            needs.remote.extend(remote.cloned());
         }
-        // The peer chooses the topic to which the local subscription is bound.
-        if subscribes {
-            accesses.push((Action::Read, None));
-        }
-        accesses.push(access);
-        for vhost in end.local_vhosts() {
-            let local = accesses.iter().cloned().map(|(action, name)| LocalAccess {
-                vhost: vhost.into(),
-                action,
-                name,
-            });
-            needs.local.extend(local);
-        }
-        let remote = end.uris.iter().filter(|uri| uri.host().is_some());
-        needs.remote.extend(remote.cloned());
+        needs
     }
-    Ok(needs)
 }
 
 fn to_declare(end: &EndDefinition) -> Vec<(Action, Option<String>)> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use amqp::client::{bind, declare_with, exclusive, passive};
 use amqp::{AmqpValueRef, Method, ReplyCode, Table, TableRef};
 use broker::id::Millis;
-use broker::topology::ComponentParameter;
+use broker::topology::{ComponentParameter, Topology};
 use gateway::amqp::{DEFAULT_CLUSTER_NAME, given_cluster_name};
 use gateway::bridges::{EndStatus, LinkStatus};
 use gateway::frontend::Context;
@@ -140,6 +140,18 @@ impl ShovelPlan {
 }
 
 impl LinkPlan for ShovelPlan {
+    fn creator(&self) -> Option<&Arc<str>> {
+        self.parameter.creator.as_ref()
+    }
+
+    fn check_rights(&self, topology: &Topology) -> Result<(), String> {
+        let Some(user) = self.creator() else {
+            return Ok(());
+        };
+        let needs = self.definition.needs().local;
+        needs.iter().try_for_each(|it| it.check(user, topology))
+    }
+
     fn source(&mut self, attempt: usize, cx: &Context<'_>) -> EndResult<Box<dyn Source>> {
         self.begin_attempt(Side::Source, attempt, cx);
         self.new_source(attempt, cx)

@@ -16,7 +16,7 @@ use crate::id::{
     QueueId, SessionId, Token,
 };
 use crate::per_shard::PerShard;
-use crate::schedule::{DelayedAction, DelayedSelection};
+use crate::schedule::{DelayedAction, DelayedSelection, JobGuard};
 use crate::shard_state::RecallMark;
 use crate::topology::TopologyChange;
 
@@ -101,6 +101,8 @@ pub enum Command {
         token: Token,
         namespace: NamespaceId,
     },
+    /// For the rest of the lead, it decides what users may do with jobs. Not answered.
+    GuardJobs(JobGuard),
 
     /// Attaches a consumer. Answered by `Done` before its first delivery.
     Attach {

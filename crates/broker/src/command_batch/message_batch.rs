@@ -51,7 +51,7 @@ pub struct IndexSummary {
 }
 
 impl IndexSummary {
-    pub(crate) fn of(envelope: &Envelope<'_>, tag_hash: u32) -> IndexSummary {
+    pub(crate) fn of(envelope: &Envelope<'_>, mut tag_hash: u32) -> IndexSummary {
         let mut flags = EntryFlags::default();
         if envelope.persistent {
             flags = flags.with(EntryFlags::PERSISTENT);
@@ -61,6 +61,11 @@ impl IndexSummary {
         }
         if envelope.message_group.is_some() {
             flags = flags.with(EntryFlags::MESSAGE_GROUP);
+        }
+        if envelope.schedule.is_some()
+            && let Some(HolderKey(key)) = HolderKey::of_job(envelope)
+        {
+            (flags, tag_hash) = (flags.with(EntryFlags::HELD), key);
         }
         IndexSummary {
             flags,

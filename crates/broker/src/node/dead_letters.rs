@@ -69,7 +69,12 @@ impl Node {
         let key = affixed.as_deref().or(dead_letter.key.as_deref());
         let key = key.unwrap_or(envelope.key);
         let namespace = envelope.namespace;
-        if dead_letter.create_queue && self.planned.scope(namespace).queue(key).is_none() {
+        let known = self.planned.scope(namespace).queue(key);
+        if dead_letter.create_queue && known.is_some_and(|queue| queue.spec.owner.is_some()) {
+            // The dead letters of all users would end with that session.
+            return Err(Obstacle::Topology);
+        }
+        if dead_letter.create_queue && known.is_none() {
             let options = QueueOptions::default();
             let change = TopologyChange::DeclareQueue(QueueSpec {
                 implicit: true,

@@ -13,6 +13,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::Node;
 use super::job_index::JobIndex;
+use super::temporary_targets::NamedTarget;
 use super::timers::TimerStage;
 use crate::dispatch::missing_records;
 use crate::drops::DropReason;
@@ -20,13 +21,16 @@ use crate::event::{CommandAnswer, DelayedPlace, Effects, Records};
 use crate::id::{Index, MessageRef, Millis, Position, SessionId, ShardId, Token};
 use crate::index_entry::IndexEntry;
 use crate::message_group::MessageGroupKey;
-use crate::record::Record;
+use crate::record::{Envelope, Record};
 use crate::refusal::Refusal;
-use crate::schedule::{DelayedAction, DelayedSelection, Schedule};
+use crate::schedule::{DelayedAction, DelayedSelection, JobUser, Schedule};
 use crate::shard_state::{Bucket, EntryLookup, ShardState};
+use crate::topology::Action;
 
 /// Further scans are refused.
 const SCANS_MAX: usize = 1024;
+/// The share of one user.
+const USER_SCANS_MAX: usize = SCANS_MAX / 4;
 /// One step looks at this many messages and buckets.
 const STEP_ENTRIES_MAX: usize = 2048;
 
@@ -40,11 +44,13 @@ pub(super) struct DelayedScans {
 }
 
 #[derive(Debug)]
-pub(super) struct DelayedRequest {
-    pub session: SessionId,
-    pub token: Token,
-    pub selection: DelayedSelection,
-    pub action: DelayedAction,
+struct DelayedRequest {
+    session: SessionId,
+    token: Token,
+    selection: DelayedSelection,
+    action: DelayedAction,
+    /// The object that had the name of a listing's receiver when it was asked for.
+    receiver: Option<NamedTarget>,
 }
 
 #[derive(Debug)]
@@ -72,17 +78,6 @@ enum ScanFlow {
 }
 
 impl DelayedScans {
-    pub fn add(&mut self, request: DelayedRequest) -> Result<(), Refusal> {
-        if self.waiting.len() >= SCANS_MAX {
-            return Err(Refusal::LimitReached {
-                limit: "searches of delayed messages",
-                max: SCANS_MAX as u64,
-            });
-        }
-        self.waiting.push_back(request);
-        Ok(())
-    }
-
     pub fn drop_removed_buckets(&mut self, buckets: &[Bucket], state: &ShardState) {
         for bucket in buckets {
             if state.timers().bucket(*bucket).is_none() {
@@ -147,10 +142,60 @@ impl DelayedScan {
     }
 }
 
+/// Senders choose the names of jobs, and none may hide the job of another.
+fn identity(schedule: &Schedule<'_>) -> u64 {
+    let sender = schedule.sender.map_or("", |sender| sender.name);
+    MessageGroupKey::of(format!("{sender}\0{}", schedule.job).as_bytes()).0
+}
+
 impl Node {
     /// The number of delayed messages, including those that wait for room.
     pub fn delayed_messages(&self) -> u64 {
         self.shards[ShardId::LOG].state.timers().live()
+    }
+
+    pub(super) fn request_scan(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        selection: DelayedSelection,
+        action: DelayedAction,
+    ) -> Result<(), Refusal> {
+        let waiting = &self.delayed_scans.waiting;
+        let own = (waiting.iter()).filter(|other| other.selection.user == selection.user);
+        let (limit, count, max) = match selection.user {
+            Some(_) if waiting.len() < SCANS_MAX => {
+                let limit = "searches of delayed messages for one user";
+                (limit, own.count(), USER_SCANS_MAX)
+            }
+            Some(_) | None => ("searches of delayed messages", waiting.len(), SCANS_MAX),
+        };
+        if count >= max {
+            let max = max as u64;
+            return Err(Refusal::LimitReached { limit, max });
+        }
+        let receiver = self.receiver_of(&selection, &action);
+        self.delayed_scans.waiting.push_back(DelayedRequest {
+            session,
+            token,
+            selection,
+            action,
+            receiver,
+        });
+        Ok(())
+    }
+
+    fn receiver_of(
+        &self,
+        selection: &DelayedSelection,
+        action: &DelayedAction,
+    ) -> Option<NamedTarget> {
+        match action {
+            DelayedAction::Cancel => None,
+            DelayedAction::List(to) => {
+                self.named_target(selection.namespace?, &to.address, &to.key)
+            }
+        }
     }
 
     /// Continues the running scan, or begins the next one.
@@ -333,6 +378,19 @@ impl Node {
         is_cancelled
     }
 
+    fn is_selected(&self, request: &DelayedRequest, envelope: &Envelope<'_>) -> bool {
+        let is_permitted = |user: JobUser<&str>| match request.action {
+            DelayedAction::List(_) => self.permits_job(user, Action::Read, envelope),
+            DelayedAction::Cancel => {
+                Schedule::of(envelope)
+                    .is_some_and(|job| job.sender.is_some_and(|it| it.name == user.name))
+                    || self.permits_job(user, Action::Configure, envelope)
+            }
+        };
+        let user = request.selection.user.as_ref();
+        request.selection.matches(envelope) && user.is_none_or(|user| is_permitted(user.borrowed()))
+    }
+
     /// Counts and lists a message that matches. Returns whether it must be removed.
     fn examine(
         &mut self,
@@ -341,7 +399,7 @@ impl Node {
         now: Millis,
         records: &dyn Records,
     ) -> bool {
-        if !scan.request.selection.matches(&record.envelope) {
+        if !self.is_selected(&scan.request, &record.envelope) {
             return false;
         }
         scan.is_finished = scan.request.selection.is_single();
@@ -352,14 +410,15 @@ impl Node {
                 true
             }
             DelayedAction::List(listing) => {
-                if let Some(schedule) = Schedule::of(&record.envelope)
-                    && scan
-                        .listed
-                        .insert(MessageGroupKey::of(schedule.job.as_bytes()).0)
+                let receiver = self.receiver_of(&scan.request.selection, &scan.request.action);
+                if receiver.is_none() || receiver != scan.request.receiver {
+                    scan.is_finished = true;
+                } else if let Some(schedule) = Schedule::of(&record.envelope)
+                    && scan.listed.insert(identity(&schedule))
                 {
                     scan.messages += 1;
                     let numbered = (listing, scan.messages);
-                    scan.is_finished |= !self.list_job(record, schedule, numbered, now, records);
+                    self.list_job(record, schedule, numbered, now, records);
                 }
                 false
             }

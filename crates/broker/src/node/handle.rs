@@ -3,7 +3,6 @@
 use super::Node;
 use super::batch_context::{BatchContext, BatchTransaction, ShardWrites};
 use super::branches::preparation_of;
-use super::delayed_scans::DelayedRequest;
 use super::pending_barriers::AfterRemovals;
 use super::queues::no_queue;
 use crate::band::Frontier;
@@ -233,6 +232,7 @@ impl Node {
             Command::WatchJobs { token, namespace } => {
                 self.job_watcher = Some((session, token, namespace));
             }
+            Command::GuardJobs(guard) => self.job_guard = Some(guard),
             Command::WatchRemovals(namespace) => {
                 self.removal_watcher = namespace.map(|namespace| (session, namespace));
             }
@@ -332,13 +332,7 @@ impl Node {
                 selection,
                 action,
             } => {
-                let request = DelayedRequest {
-                    session,
-                    token,
-                    selection: *selection,
-                    action: *action,
-                };
-                if let Err(refusal) = self.delayed_scans.add(request) {
+                if let Err(refusal) = self.request_scan(session, token, *selection, *action) {
                     context.answer(session, token, Err(refusal));
                 }
             }

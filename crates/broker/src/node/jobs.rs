@@ -4,10 +4,12 @@ use super::Node;
 use crate::command_batch::Destination;
 use crate::drops::DropReason;
 use crate::event::{CommandAnswer, Records};
-use crate::id::{Durability, Millis, ShardId};
+use crate::id::{Durability, Index, Millis, ShardId};
 use crate::record::{Envelope, Record};
-use crate::schedule::{JobCopy, JobListing, JobOccurrence, Repeats, RewrittenMessage, Schedule};
-use crate::topology::{QueueSpec, TopologyChange};
+use crate::schedule::{
+    JobCopy, JobListing, JobOccurrence, JobUser, Repeats, RewrittenMessage, Schedule,
+};
+use crate::topology::{Action, QueueSpec, TopologyChange};
 
 impl Node {
     /// While an alarm blocks publishers, jobs make no more messages than they remove. Each lead begins
@@ -20,18 +22,50 @@ impl Node {
         self.disk_full || self.has_alarm
     }
 
-    /// A job ends early if its address or its queue is gone for good.
+    /// Whether a job that is due must wait.
+    pub(super) fn must_postpone(&self, schedule: &Schedule<'_>) -> bool {
+        schedule.continues() && self.is_short_of_room()
+            || schedule.sender.is_some() && self.job_guard.is_none()
+    }
+
+    /// Whether the user may do this with the destination of a job.
+    pub(super) fn permits_job(
+        &self,
+        user: JobUser<&str>,
+        action: Action,
+        job: &Envelope<'_>,
+    ) -> bool {
+        let names = self.planned.scope(job.namespace);
+        (self.job_guard.as_ref()).is_some_and(|guard| guard.0(names, user, action, job))
+    }
+
+    /// A job ends early if its address or its queue is gone for good, or if its sender has lost the right.
+    /// `stored` is the log entry of the record.
     pub(super) fn fire_job(
         &mut self,
-        record: &Record<'_>,
+        (record, stored): (&Record<'_>, Index),
         schedule: Schedule<'_>,
         now: Millis,
         records: &dyn Records,
     ) {
         let envelope = &record.envelope;
-        if schedule.creates_queue && !self.has_target(envelope) {
+        let target = self.named_target(envelope.namespace, envelope.address, envelope.key);
+        let has_lost_target = match target {
+            Some(target) => schedule.is_temporary && !target.is_temporary,
+            None => !schedule.creates_queue,
+        };
+        if has_lost_target || self.is_name_taken(envelope, stored) {
+            return self.count_drops(DropReason::DelayedUnroutable, 1);
+        }
+        if let Some(sender) = schedule.sender
+            && !self.permits_job(sender, Action::Write, envelope)
+        {
+            return self.count_drops(DropReason::JobForbidden, 1);
+        }
+        if target.is_none() {
             let change = TopologyChange::DeclareQueue(QueueSpec {
                 implicit: true,
+                declared_by: schedule.sender.map(|sender| sender.name.into()),
                 options: (self.implicit_options)(envelope.key),
                 ..QueueSpec::new(envelope.key, Durability::Durable)
             });
@@ -69,13 +103,9 @@ impl Node {
         }
     }
 
-    /// Whether the address exists, or the queue if the message is sent straight to one.
     fn has_target(&self, envelope: &Envelope<'_>) -> bool {
-        let names = self.planned.scope(envelope.namespace);
-        match envelope.address {
-            "" => names.queue(envelope.key).is_some(),
-            address => names.address(address).is_some(),
-        }
+        let target = self.named_target(envelope.namespace, envelope.address, envelope.key);
+        target.is_some()
     }
 
     fn arm(&mut self, record: &Record<'_>, schedule: Schedule<'_>, now: Millis, due: Millis) {
@@ -121,7 +151,7 @@ impl Node {
         }
     }
 
-    /// Sends a copy of a job for a listing. Returns false if nothing can receive it.
+    /// Sends a copy of a job for a listing.
     pub(super) fn list_job(
         &mut self,
         record: &Record<'_>,
@@ -129,7 +159,7 @@ impl Node {
         (listing, number): (&JobListing, u64),
         now: Millis,
         records: &dyn Records,
-    ) -> bool {
+    ) {
         let request = &listing.request;
         let rewritten = records.copy_of_job(record, &schedule, JobCopy::Listed { request, number });
         let Record { envelope, native } = copy_of(record, rewritten.as_ref(), now);
@@ -146,7 +176,6 @@ impl Node {
         if !targets.is_empty() {
             self.store_republished(ShardId::LOG, &envelope, native, targets, None);
         }
-        self.has_target(&envelope)
     }
 }
 

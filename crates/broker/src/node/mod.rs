@@ -47,6 +47,7 @@ mod handle;
 mod history;
 mod incoming_keys;
 mod job_index;
+mod job_shares;
 mod jobs;
 mod lead;
 mod leases;
@@ -72,6 +73,7 @@ mod shard;
 mod slice_digest;
 mod spill;
 mod tables;
+mod temporary_targets;
 mod timers;
 mod undelivered;
 mod unsynced_records;
@@ -85,6 +87,7 @@ use crate::drops::DropReason;
 use crate::event::{Effects, Event, OrphanedMessages, Records};
 use crate::id::{Durability, Index, Millis, NamespaceId, QueueId, SessionId, ShardId, Token};
 use crate::per_shard::PerShard;
+use crate::schedule::JobGuard;
 pub use crate::shard_state::Retention;
 use crate::shard_state::{Fact, SettleReason};
 use crate::topology::{
@@ -113,6 +116,7 @@ use retention::RetentionProgress;
 use shard::{PendingEntry, Shard};
 use slice_digest::RequestedDigest;
 pub use slice_digest::{SliceDigest, StateSlice};
+use temporary_targets::TemporaryTargets;
 use timers::TimerProgress;
 use undelivered::UndeliveredRemovals;
 use waiting_room::WaitingRoom;
@@ -153,6 +157,9 @@ pub struct Node {
     removal_watcher: Option<(SessionId, NamespaceId)>,
     /// The session that is told of the messages that the jobs of a namespace send.
     job_watcher: Option<(SessionId, Token, NamespaceId)>,
+    /// Jobs with a sender wait until the front end has set it.
+    job_guard: Option<JobGuard>,
+    temporary_targets: TemporaryTargets,
     undelivered: UndeliveredRemovals,
     branches: BranchTable,
     timer_progress: TimerProgress,
@@ -229,6 +236,8 @@ impl Node {
             pending_removals: PendingRemovals::default(),
             removal_watcher: None,
             job_watcher: None,
+            job_guard: None,
+            temporary_targets: TemporaryTargets::default(),
             undelivered: UndeliveredRemovals::default(),
             branches: BranchTable::default(),
             timer_progress: TimerProgress::default(),
@@ -378,6 +387,9 @@ impl Node {
                     }
                     self.sweep_orphans();
                     self.deleted_targets.applied(change);
+                    let last = self.shards[ShardId::LOG].state.applied();
+                    let last = pending.index.unwrap_or(last);
+                    self.temporary_targets.applied(change, last);
                     for shard in self.shards.values_mut() {
                         // The shard of a log entry applies the change with the entry.
                         if shard.id != source || pending.index.is_none() {

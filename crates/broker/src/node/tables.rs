@@ -31,6 +31,15 @@ const TABLES: &[NodeTable] = &[
         },
     },
     SharedTable {
+        name: "jobs",
+        unit: "scheduled messages",
+        usage: |node| node.job_shares().usage(node.visible.limits().jobs),
+        release: TableRelease::Free {
+            effect: "cancels the messages that the user has scheduled over OpenWire or STOMP; they are lost",
+            free: |_, user| vec![super::job_shares::cancellation(user)],
+        },
+    },
+    SharedTable {
         name: "recalls",
         unit: "recalled messages",
         usage: Node::usage_of_recalls,

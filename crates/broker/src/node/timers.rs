@@ -50,8 +50,10 @@ const PAGES_AHEAD: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct TimerProgress {
     ready: BTreeMap<DueMessage, TimerPosition>,
-    /// Due jobs that continue, while an alarm is raised or the disk is full.
+    /// Due jobs for which [`Node::must_postpone`] holds.
     postponed: BTreeMap<DueMessage, TimerPosition>,
+    /// Whether room was short and a guard was set at the last step. A change ends the postponement.
+    conditions: (bool, bool),
     /// Cancelled messages whose `Fired` fact is not applied yet.
     cancelled: BTreeSet<(Bucket, Position)>,
     /// How far each reached bucket has been read.
@@ -76,7 +78,7 @@ struct TimerPosition {
     bucket: Bucket,
     position: Position,
     size: u32,
-    /// Whether an address holds the message.
+    /// Whether the message counts for a [`HolderKey`].
     is_held: bool,
 }
 
@@ -139,7 +141,7 @@ impl TimerPosition {
         Fact::Fired {
             bucket: self.bucket,
             range: self.position..self.position.next(),
-            holder: envelope.map(|held| HolderKey::of(held.namespace, held.address)),
+            holder: envelope.map(HolderKey::of_delayed),
         }
     }
 }
@@ -281,8 +283,9 @@ impl Node {
     pub(super) fn fire(&mut self, now: Millis, records: &dyn Records, effects: &mut Effects) {
         let time = now.max(self.shards[ShardId::LOG].state.time());
         self.recall_progress.fired_until = self.recall_progress.fired_until.max(time);
-        if !self.timer_progress.postponed.is_empty() && !self.is_short_of_room() {
-            let progress = &mut self.timer_progress;
+        let conditions = (self.is_short_of_room(), self.job_guard.is_some());
+        let progress = &mut self.timer_progress;
+        if std::mem::replace(&mut progress.conditions, conditions) != conditions {
             progress.ready.append(&mut progress.postponed);
         }
         let timers = self.shards[ShardId::LOG].state.timers();
@@ -313,7 +316,7 @@ impl Node {
             self.timer_progress.ready.remove(&due);
             let record = Record::decode(bytes).ok();
             let schedule = record.as_ref().and_then(|one| Schedule::of(&one.envelope));
-            if self.is_short_of_room() && schedule.is_some_and(|schedule| schedule.continues()) {
+            if schedule.is_some_and(|schedule| self.must_postpone(&schedule)) {
                 self.timer_progress.postponed.insert(due, timer_position);
                 continue;
             }
@@ -327,9 +330,12 @@ impl Node {
                 continue;
             }
             match schedule {
-                Some(schedule) => self.fire_job(&record, schedule, now, records),
+                Some(schedule) => self.fire_job((&record, due.index), schedule, now, records),
                 None if self.is_recalled(due.at, &record, records) => {
                     self.count_drops(DropReason::Purged, 1);
+                }
+                None if self.is_name_taken(&record.envelope, due.index) => {
+                    self.count_drops(DropReason::DelayedUnroutable, 1);
                 }
                 None => self.route_due(&record, now, records),
             }

@@ -1,4 +1,4 @@
-//! How many delayed messages each address holds.
+//! How many delayed messages each address holds, and how many jobs each user has.
 //!
 //! Caveats: a message whose record is damaged stays counted. Messages of logs that older versions
 //! wrote are not counted.
@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use crate::bytes::{ByteReader, ByteWriter, Undecodable};
 use crate::id::NamespaceId;
+use crate::record::Envelope;
+use crate::schedule::Schedule;
 use crate::state_slice::{SliceFlow, SliceKey, SliceWriter};
 
 /// Names an address by a hash: a held message is released by name, whether the address still exists
@@ -23,37 +25,58 @@ impl HolderKey {
             (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193)
         }))
     }
+
+    /// For the jobs of a user in all namespaces. No namespace has this id.
+    pub fn of_sender(user: &str) -> HolderKey {
+        HolderKey::of(NamespaceId(u64::MAX), user)
+    }
+
+    /// That of its sender, if the message is a job that has one.
+    pub(crate) fn of_job(envelope: &Envelope<'_>) -> Option<HolderKey> {
+        Some(HolderKey::of_sender(Schedule::of(envelope)?.sender?.name))
+    }
+
+    pub(crate) fn of_delayed(envelope: &Envelope<'_>) -> HolderKey {
+        HolderKey::of_job(envelope).unwrap_or(HolderKey::of(envelope.namespace, envelope.address))
+    }
 }
 
 /// Holders of no message are missing.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct HeldMessages(BTreeMap<HolderKey, u64>);
+pub(super) struct HeldMessages {
+    counts: BTreeMap<HolderKey, u64>,
+    /// Their sum.
+    pub total: u64,
+}
 
 impl HeldMessages {
     pub fn count(&self, holder: HolderKey) -> u64 {
-        self.0.get(&holder).copied().unwrap_or(0)
+        self.counts.get(&holder).copied().unwrap_or(0)
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.counts.is_empty()
     }
 
     pub fn add(&mut self, holder: HolderKey) {
-        *self.0.entry(holder).or_default() += 1;
+        *self.counts.entry(holder).or_default() += 1;
+        self.total += 1;
     }
 
     pub fn release(&mut self, holder: HolderKey, messages: u64) {
-        if let Some(count) = self.0.get_mut(&holder) {
-            *count = count.saturating_sub(messages);
+        if let Some(count) = self.counts.get_mut(&holder) {
+            let released = messages.min(*count);
+            *count -= released;
+            self.total -= released;
             if *count == 0 {
-                self.0.remove(&holder);
+                self.counts.remove(&holder);
             }
         }
     }
 
     pub fn encode(&self, out: &mut Vec<u8>) {
-        out.put_number(self.0.len() as u64);
-        for (HolderKey(key), count) in &self.0 {
+        out.put_number(self.counts.len() as u64);
+        for (HolderKey(key), count) in &self.counts {
             out.put_number(u64::from(*key));
             out.put_number(*count);
         }
@@ -61,7 +84,7 @@ impl HeldMessages {
 
     pub fn slice(&self, from: SliceKey, out: &mut SliceWriter) -> SliceFlow {
         let last = HolderKey(u32::try_from(from[0]).unwrap_or(u32::MAX));
-        let mut counts = self.0.range(..=last).rev();
+        let mut counts = self.counts.range(..=last).rev();
         counts.try_for_each(|(key, count)| {
             out.item([key.0.into(), 0, 0], |out| out.put_number(*count))
         })
@@ -70,8 +93,10 @@ impl HeldMessages {
     pub fn decode(reader: &mut ByteReader<'_>) -> Result<HeldMessages, Undecodable> {
         let mut held = HeldMessages::default();
         for _ in 0..reader.count()? {
-            held.0.insert(HolderKey(reader.u32()?), reader.number()?);
+            held.counts
+                .insert(HolderKey(reader.u32()?), reader.number()?);
         }
+        held.total = (held.counts.values()).fold(0, |sum, count| count.saturating_add(sum));
         Ok(held)
     }
 }

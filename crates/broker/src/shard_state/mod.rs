@@ -167,6 +167,10 @@ impl ShardState {
         self.held.count(holder)
     }
 
+    pub fn held_by_all(&self) -> u64 {
+        self.held.total
+    }
+
     /// Queues with messages that may expire, in order, starting at `from`.
     pub fn expiring(&self, from: QueueId) -> impl Iterator<Item = QueueId> + '_ {
         self.expiring.range(from..).copied()

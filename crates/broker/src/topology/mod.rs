@@ -36,6 +36,7 @@ mod cache;
 mod checkpoint;
 mod chooser;
 mod component;
+mod coverage;
 mod deduplication;
 mod durability;
 mod encode;
@@ -101,6 +102,7 @@ pub use component::{
     COMPONENT_PARAMETERS_MAX, ComponentChange, ComponentParameter, ParameterText,
     progress_component,
 };
+pub use coverage::covers_pattern;
 pub use deduplication::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 pub use explain::{AddressArrival, AddressVisit, BindingVerdict};
 pub use name_pattern::{InvalidPattern, ListMatcher, NamePattern, compile_pattern};
@@ -166,6 +168,8 @@ pub struct TopologyLimits {
     pub parameters: usize,
     /// A user's share of the marks of recalled messages, of about 120 bytes each.
     pub recall_marks: usize,
+    /// A user's share of the stored jobs.
+    pub jobs: usize,
     /// The maximum length of names and binding keys.
     pub name_bytes: usize,
 }
@@ -183,6 +187,7 @@ impl Default for TopologyLimits {
             permissions: 1_000_000,
             parameters: 1_000,
             recall_marks: 500_000,
+            jobs: 5_000_000,
             name_bytes: 255,
         }
     }

@@ -1,17 +1,22 @@
 //! The verbs of scripts for jobs, and scans of more messages than a step takes.
 
+use std::sync::Arc;
+
 use broker::command_batch::{Command, Destination};
 use broker::event::CommandAnswer;
 use broker::id::SessionId;
 use broker::record::{Envelope, Language};
-use broker::schedule::{CronRule, DelayedAction, DelayedSelection, JobListing, Repeats, Schedule};
+use broker::schedule::{
+    CronRule, DelayedAction, DelayedSelection, JobGuard, JobListing, JobUser, Repeats, Schedule,
+};
 
 use super::script_words::ScriptWords;
 use super::script_world::ScriptWorld;
 use super::test_node::{START, TestNode, queue};
 
 impl ScriptWorld {
-    /// `job NAME KEY delay=1s [address=a] [repeat=2|endless] [period=1s] [ttl=1s] [cron=1m] [creating]`.
+    /// `job NAME KEY delay=1s [address=a] [repeat=2|endless] [period=1s] [ttl=1s] [cron=1m] [creating]
+    /// [temporary] [user=u]`.
     /// The rule `cron=1m` means each whole minute.
     pub fn job(&mut self, words: &ScriptWords<'_>, session: SessionId) {
         let (name, key, now) = (words.plain[1], words.plain[2], self.world.now);
@@ -31,6 +36,8 @@ impl ScriptWorld {
                 time_zone: "",
             }),
             creates_queue: words.has("creating"),
+            is_temporary: words.has("temporary"),
+            sender: words.value("user").map(|name| JobUser { name, login: "" }),
         };
         let schedule = schedule.encode();
         let envelope = Envelope {
@@ -45,7 +52,17 @@ impl ScriptWorld {
         (self.world).publish(session, Some(token), &envelope, &timer, name);
     }
 
-    /// `cancel-delayed` or `list-jobs QUEUE`, with `[job=NAME] [key=KEY] [until=1s] [only-jobs]`.
+    /// `guard-jobs u:Write:KEY …` permits only these.
+    pub fn guard_jobs(&mut self, words: &ScriptWords<'_>, session: SessionId) {
+        let permitted = Vec::from_iter(words.plain[1..].iter().map(ToString::to_string));
+        let guard = JobGuard(Arc::new(move |_, user, action, job| {
+            permitted.contains(&format!("{}:{action:?}:{}", user.name, job.key))
+        }));
+        self.world.commands.push(session, Command::GuardJobs(guard));
+    }
+
+    /// `cancel-delayed` or `list-jobs QUEUE`, with `[job=NAME] [key=KEY] [until=1s] [only-jobs]
+    /// [user=u]`.
     pub fn scan_delayed(&mut self, words: &ScriptWords<'_>, session: SessionId, line: &str) {
         let selection = DelayedSelection {
             job: words.value("job").map(Into::into),
@@ -53,6 +70,10 @@ impl ScriptWorld {
             only_jobs: words.has("only-jobs"),
             due: words.time("until").map(|ms| START..=START.plus(ms)),
             namespace: Some(self.world.namespace),
+            user: words.value("user").map(|name| JobUser {
+                name: name.into(),
+                login: "".into(),
+            }),
             ..DelayedSelection::default()
         };
         let action = match words.plain[0] {
@@ -127,7 +148,9 @@ fn a_removal_by_name_reads_no_other_job_twice() {
             schedule: Some(&schedule),
             ..Envelope::new(Language(1), "", "q", world.now)
         };
-        let timer = [Destination::Timer(START.plus(3_600_000 + number % 7 * 200_000))];
+        let timer = [Destination::Timer(
+            START.plus(3_600_000 + number % 7 * 200_000),
+        )];
         world.publish(SessionId(1), None, &envelope, &timer, &job);
     };
     let remove = |world: &mut TestNode, number: u64| {

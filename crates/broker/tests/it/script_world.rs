@@ -297,6 +297,10 @@ impl ScriptWorld {
                 from: None,
                 messages_max: 10,
             }),
+            "guard-jobs" => self.guard_jobs(&words, session),
+            "jobs-of" => self
+                .reports
+                .push(format!("jobs {}", self.world.node.jobs_of(plain[1]))),
             "job" => self.job(&words, session),
             "cancel-delayed" | "list-jobs" => self.scan_delayed(&words, session, line),
             "recall" => self.recall(&words, session, line),

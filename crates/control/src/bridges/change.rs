@@ -2,6 +2,7 @@
 
 use api::bridge::{BridgeAction, BridgeChange, BridgeKind, without_passwords};
 use api::missing::ObjectKind;
+use bridge::federation::check_set_rights;
 use broker::id::NamespaceId;
 use broker::topology::{
     ComponentChange, ComponentParameter, Topology, TopologyChange, TopologyScope,
@@ -12,7 +13,8 @@ use gateway::bridges::{
 use serde_json::Value;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
-use super::{check, rights, secrets, status};
+use super::{check, peers, secrets, status};
+use crate::author::AuthorRights;
 use crate::changes::change_in;
 use crate::error::ControlError;
 use crate::lists::scope;
@@ -114,8 +116,25 @@ impl FoundBridge<'_> {
 impl<'a> NamedBridge<'a> {
     /// The user, unless the request comes from an administrator or from the control socket.
     fn restricted_user(&self) -> Option<String> {
-        let user = self.handle.author().map(|author| author.user.clone());
-        user.filter(|user| !rights::is_administrator(self.topology, user))
+        let rights = AuthorRights::of(self.handle, self.scope);
+        rights.restricted().map(|it| it.user_name().to_owned())
+    }
+
+    fn check_needs(&self, user: &str, needs: &BridgeNeeds) -> Result<(), String> {
+        (needs.local.iter()).try_for_each(|need| need.check(user, self.topology))
+    }
+
+    /// The password of another user's bridge is not for other queues and exchanges of its peer.
+    fn check_passwords(&self, user: &str, kind: BridgeKind, value: &Value) -> Result<(), String> {
+        let known = self
+            .scope
+            .component_parameter(kind.name(), &self.change.name);
+        let mut restored = value.clone();
+        if let Some(known) = known.filter(|known| known.creator.as_deref() != Some(user)) {
+            secrets::restore(&mut restored, known);
+        }
+        let text = "only its creator or an administrator can keep the password of a bridge";
+        (restored == *value).then_some(()).ok_or(text.to_owned())
     }
 
     fn set(&self, value: &Value) -> Result<Option<String>, ControlError> {
@@ -126,17 +145,22 @@ impl<'a> NamedBridge<'a> {
         let planned = planned_definition(self.scope, vhost, kind, name, value.clone());
         let mut planned = planned.map_err(ControlError::Invalid)?;
         if let Some(author) = self.handle.author() {
-            let check = |need| rights::check_local(self.topology, &author.user, need);
-            (planned.needs.local.iter().try_for_each(check)).map_err(ControlError::Invalid)?;
+            (self.check_needs(&author.user, &planned.needs)).map_err(ControlError::Invalid)?;
             planned.parameter.creator = Some(author.user.as_str().into());
         }
+        if let Some(user) = self.restricted_user() {
+            (self.check_passwords(&user, kind, value)).map_err(ControlError::Invalid)?;
+            if kind == BridgeKind::FederationUpstreamSet {
+                check_set_rights(value, &user, self.scope).map_err(ControlError::Invalid)?;
+            }
+        }
         let needs_allow_list = self.restricted_user().is_some();
-        let peers = planned.needs.remote.iter();
-        let peers = peers.map(|uri| rights::endpoint(uri, needs_allow_list));
-        let peers = peers
+        let endpoints = planned.needs.remote.iter();
+        let endpoints = endpoints.map(|uri| peers::endpoint(uri, needs_allow_list));
+        let endpoints = endpoints
             .collect::<Result<_, _>>()
             .map_err(ControlError::Invalid)?;
-        let checked = self.handle.ask(rights::CheckPeers(peers))?;
+        let checked = self.handle.ask(peers::CheckPeers(endpoints))?;
         checked.map_err(ControlError::Invalid)?;
         self.log(
             self.scope.namespace(),
@@ -259,6 +283,14 @@ impl<'a> NamedBridge<'a> {
         let (mut found, name) = (self.find()?, &self.change.name);
         if found.definition.is_some_and(|definition| definition.paused) {
             return Err(ControlError::Refused(format!("\"{name}\" is paused")));
+        }
+        // To skip a message is to remove it from the source.
+        if let (LinkOrder::Skip, Some(definition)) = (order, found.definition)
+            && let Some(user) = self.restricted_user()
+        {
+            let needs = check::check(found.kind, &self.change.vhost, &secrets::masked(definition));
+            let checked = needs.and_then(|needs| self.check_needs(&user, &needs));
+            checked.map_err(ControlError::Forbidden)?;
         }
         if let Some(wanted) = link {
             found

@@ -1,13 +1,13 @@
 //! Bridges for operators: shovels, upstreams and network connectors.
 //!
-//! - `check`: what a definition must be. `rights`: who may create it. `secrets`: its passwords.
+//! - `check`: what a definition must be. `peers`: whom it may dial. `secrets`: its passwords.
 //! - `change`: creates, deletes, pauses, restarts and skips. [`status`]: the rows, with their links.
 //!
 //! Invariant: a stored value leaves this module only through `secrets::masked`.
 
 mod change;
 mod check;
-mod rights;
+mod peers;
 mod secrets;
 pub mod status;
 

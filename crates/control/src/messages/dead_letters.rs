@@ -10,13 +10,15 @@ use api::answer::{DeadLetterRow, DeadLetterTotal};
 use api::json::to_json;
 use broker::id::QueueId;
 use broker::record::{DeathReason, Record};
-use broker::topology::{Queue, QueueType, TopologyScope};
+use broker::topology::{Action, Queue, QueueType, TopologyScope};
+use gateway::access::Resource;
 use gateway::amqp::death_reason;
 use gateway::rocketmq::dead_letter_group;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 
 use super::browse::{MessageBrowser, MessageStore, read_first_messages};
+use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::lists;
 use crate::page::EmitRow;
@@ -25,7 +27,7 @@ use crate::queries::{ReportQueues, SLICE_MAX};
 /// Messages of a queue that are read.
 const EXAMINED_MAX: u64 = 10_000;
 
-/// Emits one row for each queue, origin and reason.
+/// Emits one row for each queue that the user may read, origin and reason.
 pub(crate) fn list(
     handle: &ControlHandle,
     vhost: Option<&str>,
@@ -67,8 +69,10 @@ fn dead_letter_queues<'t>(
     scope: TopologyScope<'t>,
 ) -> Result<Vec<(&'t Queue, u64)>, ControlError> {
     let queues = scope.queues().map(|queue| &**queue);
+    let rights = AuthorRights::of(handle, scope);
     let queues: Vec<&Queue> = queues
         .filter(|queue| queue.spec.queue_type != QueueType::Stream)
+        .filter(|queue| rights.check_reading(queue).is_ok())
         .collect();
     let mut filled = Vec::new();
     for slice in queues.chunks(SLICE_MAX) {
@@ -195,8 +199,11 @@ fn rows_of_topics(
     scope: TopologyScope<'_>,
 ) -> Result<Vec<DeadLetterRow>, ControlError> {
     let mut rows = Vec::new();
+    let rights = AuthorRights::of(handle, scope);
     for topic in scope.addresses() {
-        let Some(group) = dead_letter_group(&topic.spec.name) else {
+        let name = &*topic.spec.name;
+        let may_read = |_: &&str| rights.check(Action::Read, Resource::Address(name)).is_ok();
+        let Some(group) = dead_letter_group(name).filter(may_read) else {
             continue;
         };
         let reports = lists::partition_reports(handle, &lists::partitions(topic))?;

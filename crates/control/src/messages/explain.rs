@@ -23,7 +23,7 @@ use broker::topology::{
     Action, Address, AddressArrival, AddressVisit, Binding, BindingTarget, BindingVerdict,
     NamespaceAccess, Queue, Router, Topology, TopologyScope,
 };
-use gateway::access::DEFAULT_EXCHANGE;
+use gateway::access::{DEFAULT_EXCHANGE, Resource};
 use gateway::report::SubscriptionReport;
 use gateway::rocketmq::denies_topic;
 use gateway::selector;
@@ -34,6 +34,7 @@ use super::described_message::DescribedMessage;
 use super::explained_queue::ReachedQueue;
 use super::network_notes::network_notes;
 use super::selection::parse_selector;
+use crate::author::AuthorRights;
 use crate::changes::find;
 use crate::error::ControlError;
 use crate::queries::{MEASURED_MAX, MeasureQueues, ReportQueues, SLICE_MAX, TakeOverview};
@@ -66,7 +67,10 @@ pub(crate) fn explain(
     });
     let queues: BTreeSet<QueueId> = visits.iter().flat_map(AddressVisit::queues).collect();
     let asked = queues.iter().copied().chain(key_queues(&visits));
-    let known = find_known(handle, asked, &record)?;
+    // Whether a message is a duplicate tells what others have sent. Only a sender would learn that.
+    let rights = AuthorRights::of(handle, scope);
+    let may_send = (rights.check(Action::Write, Resource::Address(&address.spec.name))).is_ok();
+    let known = find_known(handle, asked.filter(|_| may_send), &record)?;
     let exchanges = visits
         .iter()
         .map(|visit| exchange(&topology, visit, &known));

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Instant;
 
 use broker::id::{Millis, NamespaceId};
-use broker::record::Record;
+use broker::record::{Envelope, Record};
 use broker::schedule::{DelayedSelection, Schedule};
 use gateway::openwire::scheduler::has_delay;
 use server::audit::AuditedAction;
@@ -28,12 +28,15 @@ pub struct JobSummary {
     pub delay_ms: u64,
     pub period_ms: u64,
     pub cron: Option<String>,
+    /// Otherwise it may only be counted.
+    pub is_readable: bool,
 }
 
 /// All jobs of a namespace, by their ids. `None` if the server has more delayed messages than a list reads.
 pub fn list(
     handle: &ControlHandle,
     namespace: NamespaceId,
+    may_read: impl Fn(&Envelope<'_>) -> bool,
 ) -> Result<Option<BTreeMap<String, JobSummary>>, ControlError> {
     let end = Instant::now() + SEARCH_MAX;
     let (mut browser, mut scheduled) = (DelayedBrowser::open(handle)?, 0);
@@ -64,6 +67,7 @@ pub fn list(
                 },
                 period_ms: schedule.period_ms,
                 cron: schedule.cron.map(|rule| rule.expression.to_owned()),
+                is_readable: may_read(&envelope),
             };
             jobs.insert(schedule.job.to_owned(), job);
         }

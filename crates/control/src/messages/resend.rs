@@ -8,7 +8,8 @@ use api::message_request::SelectedMessages;
 use broker::event::Event;
 use broker::id::{Millis, PartitionId, SessionId, Token};
 use broker::record::Record;
-use broker::topology::{Address, TopologyScope};
+use broker::topology::{Action, Address, TopologyScope};
+use gateway::access::Resource;
 use gateway::rocketmq::{ResentMessage, dead_letter_group, retry_topic};
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
@@ -16,6 +17,7 @@ use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
 use super::browse::{MessageBrowser, MessageStore};
 use super::selection::{MessageFilter, MessagePlace};
 use super::transferred::StayReason;
+use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::lists;
 use crate::queries::TakeTime;
@@ -43,6 +45,10 @@ impl<'t> GroupDeadLetters<'t> {
         scope: TopologyScope<'_>,
         messages: &SelectedMessages,
     ) -> Result<TransferOutcome, ControlError> {
+        let rights = AuthorRights::of(handle, scope);
+        rights.check(Action::Read, Resource::Address(&self.topic.spec.name))?;
+        // As for a consumer that sends a message back.
+        rights.check(Action::Read, Resource::Group(self.group))?;
         let name = retry_topic(self.group);
         let missing = || {
             let text = format!("group \"{}\" has never consumed", self.group);

@@ -15,7 +15,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use broker::counters::MessageState;
 use broker::id::{Position, QueueId};
 use broker::record::{Death, Record};
-use broker::topology::{Topology, TopologyScope};
+use broker::topology::{Action, Topology, TopologyScope};
+use gateway::access::Resource;
 use gateway::frontend::Protocol;
 use gateway::language::StoredLanguage;
 use server::mailbox::session::ControlSession;
@@ -25,6 +26,7 @@ use super::browse::{BrowsedMessage, MessageBrowser, MessageStore};
 use super::delayed::DelayedBrowser;
 use super::scheduled::delayed_row;
 use super::selection::{MessageFilter, MessagePlace};
+use crate::author::AuthorRights;
 use crate::error::ControlError;
 use crate::lists;
 use crate::page::EmitRow;
@@ -46,7 +48,7 @@ pub(crate) fn peek(
     ControlSession::open(handle)?.wait_for_dead_letters()?;
     let end = Instant::now() + SEARCH_MAX;
     let mut count = 0;
-    for store in stores(scope, &request.name)? {
+    for store in stores(scope, &request.name, &AuthorRights::of(handle, scope))? {
         let mut browser = MessageBrowser::open(handle, store, filter.after())?;
         while count < request.limit
             && let Some(message) = browser.next()?
@@ -72,10 +74,16 @@ pub(crate) fn peek(
 }
 
 /// Where the messages of a queue or topic are.
-fn stores(scope: TopologyScope<'_>, name: &str) -> Result<Vec<MessageStore>, ControlError> {
+fn stores(
+    scope: TopologyScope<'_>,
+    name: &str,
+    rights: &AuthorRights<'_>,
+) -> Result<Vec<MessageStore>, ControlError> {
     if let Some(queue) = scope.queue(name) {
+        rights.check_reading(queue)?;
         return Ok(vec![MessageStore::Queue(queue.id)]);
     }
+    rights.check(Action::Read, Resource::Address(name))?;
     let topic = scope.address(name).filter(|topic| lists::is_topic(topic));
     let partitions = lists::partitions(topic.ok_or_else(|| no_store(name))?).into_iter();
     Ok(partitions.map(MessageStore::Partition).collect())

@@ -16,7 +16,8 @@ use broker::counters::MessageState;
 use broker::event::Event;
 use broker::id::{Millis, Position, QueueId, SessionId, Token};
 use broker::record::Record;
-use broker::topology::{Topology, TopologyScope};
+use broker::topology::{Action, Topology, TopologyScope};
+use gateway::access::Resource;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 
@@ -24,6 +25,7 @@ use super::browse::{MessageBrowser, MessageStore};
 use super::resend::GroupDeadLetters;
 use super::selection::{MessageFilter, MessagePlace};
 use super::transferred::{StayReason, TransferredMessages};
+use crate::author::AuthorRights;
 use crate::changes::{find, find_emptiable};
 use crate::error::ControlError;
 use crate::lists;
@@ -41,6 +43,9 @@ pub(crate) fn move_messages(
     let topology = handle.ask(TakeTopology)?;
     let scope = lists::scope(&topology, &messages.vhost)?;
     let (source, target) = (find_emptiable(scope, &messages.queue)?, find(scope, to)?);
+    let rights = AuthorRights::of(handle, scope);
+    rights.check_reading(source)?;
+    rights.check_writing(target)?;
     if source.id == target.id {
         let text = "the messages are already in this queue";
         return Err(ControlError::Invalid(text.to_owned()));
@@ -68,6 +73,10 @@ pub(crate) fn retry_messages(
         return dead.resend(handle, scope, messages);
     }
     let source = find_emptiable(scope, &messages.queue)?;
+    let rights = AuthorRights::of(handle, scope);
+    rights.check_reading(source)?;
+    // The origins are not known in advance, and this right is one for all queues.
+    rights.check(Action::Write, Resource::Address(""))?;
     let mut transfer = QueueTransfer {
         handle,
         topology: &topology,
@@ -227,7 +236,9 @@ pub(crate) fn delete_messages(
 ) -> Result<TransferOutcome, ControlError> {
     let topology = handle.ask(TakeTopology)?;
     let scope = lists::scope(&topology, &messages.vhost)?;
-    let queue = find_emptiable(scope, &messages.queue)?.id;
+    let queue = find_emptiable(scope, &messages.queue)?;
+    AuthorRights::of(handle, scope).check_reading(queue)?;
+    let queue = queue.id;
     let session = ControlSession::open(handle)?;
     session.wait_for_dead_letters()?;
     let mut reader = SelectionReader::open(handle, queue, messages)?;

@@ -81,6 +81,7 @@ impl PolicyDefinition {
         let stored = StoredPolicy {
             apply_to: self.apply_to.clone(),
             definition: self.definition.clone(),
+            creator: None,
         };
         Ok(PolicySpec {
             targets,

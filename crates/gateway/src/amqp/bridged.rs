@@ -24,6 +24,7 @@ use super::rendering::{self, AddedHeaders};
 use super::requester::{ChangeRequester, QueueRefusal};
 use super::{exchange_kind, names, parameter, queue_type};
 use crate::frontend::Context;
+use crate::guard::Forbidden;
 use crate::language::StoredLanguage;
 use crate::predeclared::{GENERATED_PREFIX, is_reserved_name};
 
@@ -40,6 +41,12 @@ impl BridgedError {
     pub fn text(&self, names: TopologyScope<'_>) -> String {
         let vhost = names.topology().namespace_name(names.namespace());
         self.0.code.text(&self.0.text(vhost))
+    }
+}
+
+impl From<Forbidden> for BridgedError {
+    fn from(forbidden: Forbidden) -> BridgedError {
+        BridgedError(forbidden.into())
     }
 }
 

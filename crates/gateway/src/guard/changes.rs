@@ -186,6 +186,9 @@ impl Rights {
         if let Some(dead_letter) = &spec.options.dead_letter {
             self.check(Action::Read, resource, cx)?;
             self.check(Action::Write, Resource::Address(&dead_letter.address), cx)?;
+            if let Some(key) = &dead_letter.key {
+                self.check_key(Action::Write, &dead_letter.address, key, cx)?;
+            }
         }
         Ok(())
     }

@@ -29,8 +29,12 @@ pub enum Exception {
     NetworkState,
     /// A transaction manager lists and decides prepared branches.
     Branches,
-    /// A shovel or a link of a federation. The rights were checked when it was defined.
-    Bridge,
+    /// A shovel or an upstream has no user: an operator on the machine or an import has defined it. Only
+    /// [`LinkRights`](super::LinkRights) may use it.
+    OperatorBridge,
+    /// Bridges record their progress, remove a shovel that is complete, await the demand of federated queues, and name
+    /// the cluster. No definition chooses the objects.
+    BridgeState,
 }
 
 /// Why a user needs no permission for the name of a queue or address. [`Rights`] finds these itself.
@@ -62,8 +66,9 @@ impl Exception {
             Exception::Observation
             | Exception::Recovery
             | Exception::HalfMessages
-            | Exception::Bridge => SendPermit::ANYWHERE,
-            Exception::HeldDelivery
+            | Exception::OperatorBridge => SendPermit::ANYWHERE,
+            Exception::BridgeState
+            | Exception::HeldDelivery
             | Exception::CheckedAnswer
             | Exception::Housekeeping
             | Exception::Branches
@@ -99,6 +104,7 @@ impl Exception {
                         | Command::Measure { .. }
                         | Command::WatchRemovals(_)
                         | Command::WatchJobs { .. }
+                        | Command::GuardJobs(_)
                 ) || matches!(
                     change,
                     Some(
@@ -128,7 +134,18 @@ impl Exception {
                     || matches!(change, Some(Change::Component(_)))
             }
             Exception::Branches => matches!(command, Command::Branch(_)),
-            Exception::Bridge => true,
+            Exception::OperatorBridge => true,
+            Exception::BridgeState => {
+                matches!(
+                    command,
+                    Command::Bookmark(_)
+                        | Command::ReadBookmark { .. }
+                        | Command::AwaitDemand { .. }
+                ) || matches!(
+                    change,
+                    Some(Change::Component(_) | Change::SetParameter { .. })
+                )
+            }
         }
     }
 }

@@ -120,6 +120,10 @@ impl Rights {
                 | BranchCommand::Acknowledge { .. } => self.refuse_command(),
             },
             Command::ScanDelayed { selection, .. } if selection.only_jobs && self.is_jms() => {
+                // The broker asks the job guard about each job, for this user.
+                if selection.user.is_none() || selection.user != self.job_user(cx.topology) {
+                    self.refuse_command()?;
+                }
                 let management = JmsObject::Topic(MANAGEMENT);
                 match selection.namespace {
                     Some(namespace) => self.check_namespace(namespace, cx)?,
@@ -153,6 +157,7 @@ impl Rights {
             | Command::ScanDelayed { .. }
             | Command::WatchRemovals(_)
             | Command::WatchJobs { .. }
+            | Command::GuardJobs(_)
             | Command::Bookmark(_)
             | Command::ReadBookmark { .. } => self.refuse_command(),
         }

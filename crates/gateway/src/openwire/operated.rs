@@ -50,6 +50,7 @@ impl OperatedFrontend for OpenwireFrontend {
         let (settings, usage) = (&self.shared.settings, &self.shared.system_usage);
         ActivemqReport {
             broker_name: settings.broker_name.clone(),
+            authorization: settings.activemq.authorization.clone(),
             memory_bytes_max: settings.activemq.system_limits.memory,
             store: usage.report(SystemStore::Persistent),
             temp: usage.report(SystemStore::Temporary),

@@ -245,7 +245,7 @@ impl OpenwireConnection {
         // Selectors may refer to this field.
         message.broker_in_time = scope.cx.now.0.cast_signed();
         let sender = self.client.user_name();
-        let job = ScheduledJob::of(message, &place, copy, scope)?;
+        let job = ScheduledJob::of(message, &place, copy, self.client.rights(), scope)?;
         let retained = &scope.shared.retained;
         let retain = match job {
             Some(_) => RetainAction::Nothing,

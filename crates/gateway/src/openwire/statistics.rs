@@ -144,6 +144,14 @@ impl OpenwireConnection {
         if let Some(refused) = REFUSED_PROPERTIES.iter().find(|it| has(request, it)) {
             return Err(OpenwireError::jms(format!("{refused} is not supported")));
         }
+        // A request in a transaction has not waited for the end of the alarm.
+        if scope.shared.alarms.any() && request.transaction_id.is_some() {
+            let text = "Statistics cannot be sent during an alarm";
+            return Err(OpenwireError::new(
+                openwire::ExceptionClass::ResourceAllocation,
+                text,
+            ));
+        }
         // The counts must include what this connection has sent before.
         let key = (i64::MIN, request.base.command_id.into());
         if self.waiting.must_synchronize(key) {

@@ -1,6 +1,6 @@
 //! The messages that the scheduler makes, field by field. `transcripts/openwire/scheduler.txt` has the rest.
 
-use broker::topology::{PermissionSpec, TopologyChange, UserSpec};
+use broker::topology::{PermissionSpec, TopologyChange, TopologyLimits, UserSpec};
 use gateway::frontend::Protocol;
 use gateway::openwire::OpenwireFrontend;
 use gateway::openwire::scheduler::SchedulerSettings;
@@ -174,24 +174,126 @@ fn without_the_scheduler_the_properties_have_no_effect() {
     assert!(answer[0].starts_with("Response"), "{answer:?}");
 }
 
+/// The patterns are those to configure, write and read.
+fn permit(world: &mut GatewayHarness, user: &str, [configure, write, read]: [&str; 3]) {
+    world.change(TopologyChange::SetUser(UserSpec::created(user)));
+    world.change(TopologyChange::SetPermission(PermissionSpec {
+        configure: configure.into(),
+        write: write.into(),
+        read: read.into(),
+        ..PermissionSpec::new(user)
+    }));
+}
+
+fn log_in(world: &mut GatewayHarness, user: &str, patterns: [&str; 3]) -> OpenwireTestClient {
+    permit(world, user, patterns);
+    let id = format!("ID:{user}");
+    let mut client = OpenwireTestClient::negotiate(world, &id, &OpenwireTestClient::plain());
+    let info = ConnectionInfo {
+        user_name: Some(user.into()),
+        password: Some(user.into()),
+        ..client.connection_info()
+    };
+    client.request(world, OpenwireCommand::ConnectionInfo(info));
+    client
+}
+
+/// Schedules a message for each of the next ten seconds, and returns the answer.
+fn schedule(world: &mut GatewayHarness, client: &mut OpenwireTestClient, to: &str) -> String {
+    let properties = [
+        ("AMQ_SCHEDULED_PERIOD", text("1000")),
+        ("AMQ_SCHEDULED_REPEAT", text("9")),
+    ];
+    let message = with_properties(client, queue(to), &properties);
+    client
+        .request(world, OpenwireCommand::Message(message))
+        .concat()
+}
+
+fn manage(world: &mut GatewayHarness, client: &mut OpenwireTestClient, action: &str) {
+    let properties = [("AMQ_SCHEDULER_ACTION", text(action))];
+    let request = Message {
+        reply_to: Some(queue("q")),
+        ..with_properties(client, topic("ActiveMQ.Scheduler.Management"), &properties)
+    };
+    let answer = client.request(world, OpenwireCommand::Message(request));
+    assert!(answer[0].starts_with("Response"), "{answer:?}");
+}
+
+#[test]
+fn a_job_ends_when_its_sender_loses_the_right_or_is_deleted() {
+    let (mut world, mut reader) = start(SchedulerSettings::default());
+    for user in ["guest", "admin"] {
+        let mut client = log_in(&mut world, user, ["", "^q$", ""]);
+        schedule(&mut world, &mut client, "q");
+    }
+    let mut count_after_a_second = |world: &mut GatewayHarness| {
+        world.advance_time(1000);
+        received(world, &mut reader).len()
+    };
+    assert_eq!(count_after_a_second(&mut world), 2);
+    permit(&mut world, "guest", [".*", "^other$", ".*"]);
+    assert_eq!(count_after_a_second(&mut world), 3);
+    permit(&mut world, "guest", [".*"; 3]);
+    world.change(TopologyChange::DeleteUser {
+        name: "admin".into(),
+    });
+    assert_eq!(count_after_a_second(&mut world), 3);
+}
+
+#[test]
+fn a_user_browses_and_removes_only_the_jobs_for_which_it_has_a_right() {
+    let (mut world, mut reader) = start(SchedulerSettings::default());
+    let mut admin = log_in(&mut world, "admin", [".*"; 3]);
+    let mut guest = log_in(
+        &mut world,
+        "guest",
+        ["^(amq.topic|managed)$", ".*", "^open$"],
+    );
+    for to in ["secret", "open", "managed"] {
+        schedule(&mut world, &mut admin, to);
+    }
+    schedule(&mut world, &mut guest, "own");
+    let mut browse = |world: &mut GatewayHarness, client: &mut OpenwireTestClient| {
+        reader.dispatched.clear();
+        manage(world, client, "BROWSE");
+        reader.receive(world);
+        let copies = reader.dispatched.iter();
+        Vec::from_iter(copies.map(|one| one.message.original_destination.clone().unwrap()))
+    };
+    assert_eq!(browse(&mut world, &mut guest), [queue("open")]);
+    manage(&mut world, &mut guest, "REMOVEALL");
+    let left = [queue("secret"), queue("open")];
+    assert_eq!(browse(&mut world, &mut admin), left);
+}
+
+#[test]
+fn a_user_has_a_share_of_the_jobs() {
+    let limits = TopologyLimits {
+        jobs: 2,
+        ..TopologyLimits::default()
+    };
+    let frontend = Box::new(OpenwireFrontend::new(settings()));
+    let mut world = GatewayHarness::limited(vec![(Protocol::Openwire, frontend)], limits);
+    let mut accepted = |user| {
+        let mut client = log_in(&mut world, user, [".*"; 3]);
+        let answers = [(); 3].map(|()| schedule(&mut world, &mut client, "q"));
+        assert!(
+            answers[2].ends_with("openwire-jobs has reached 2"),
+            "{answers:?}"
+        );
+        answers
+            .iter()
+            .filter(|it| it.starts_with("Response"))
+            .count()
+    };
+    assert_eq!([accepted("guest"), accepted("admin")], [2, 1]);
+}
+
 #[test]
 fn managing_jobs_needs_the_permission_to_configure() {
     let (mut world, _) = start(SchedulerSettings::default());
-    world.change(TopologyChange::SetUser(UserSpec::created("guest")));
-    world.change(TopologyChange::SetPermission(PermissionSpec {
-        configure: "mine".into(),
-        write: ".*".into(),
-        read: ".*".into(),
-        ..PermissionSpec::new("guest")
-    }));
-    let mut client =
-        OpenwireTestClient::negotiate(&mut world, "ID:b", &OpenwireTestClient::plain());
-    let info = ConnectionInfo {
-        user_name: Some("guest".into()),
-        password: Some("guest".into()),
-        ..client.connection_info()
-    };
-    client.request(&mut world, OpenwireCommand::ConnectionInfo(info));
+    let mut client = log_in(&mut world, "guest", ["mine", ".*", ".*"]);
     let name = "ActiveMQ.Scheduler.Management";
     for place in [
         topic(name),

@@ -27,6 +27,7 @@ const FEW: TopologyLimits = TopologyLimits {
     permissions: 10,
     parameters: 1,
     recall_marks: 8,
+    jobs: 8,
     name_bytes: 255,
 };
 

@@ -157,6 +157,7 @@ impl From<ControlError> for ApiError {
     fn from(error: ControlError) -> ApiError {
         match error {
             ControlError::Missing(_) => ApiError::no_object(),
+            ControlError::Forbidden(reason) => ApiError::not_authorised(&reason),
             ControlError::Unavailable(reason) => ApiError::unavailable(reason),
             ControlError::Refused(reason)
             | ControlError::Exists(reason)

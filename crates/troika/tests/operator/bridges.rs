@@ -24,7 +24,7 @@ pub fn put(api: SocketAddr, login: &str, path: &str, value: &Value) -> Reply {
     call(api, login, "PUT", &format!("/parameters/{path}"), &body)
 }
 
-fn shovel(source: &str, target_uri: &str, target: &str) -> Value {
+pub fn shovel(source: &str, target_uri: &str, target: &str) -> Value {
     json!({"src-uri": "amqp://", "src-queue": source, "dest-uri": target_uri, "dest-queue": target})
 }
 
@@ -53,7 +53,7 @@ pub fn ctl_rows(dir: &Path, line: &str) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|_| panic!("{lines:?}"))
 }
 
-fn add_user(api: SocketAddr, name: &str, tags: &str, pattern: &str) -> String {
+pub fn add_user(api: SocketAddr, name: &str, tags: &str, pattern: &str) -> String {
     let user = json!({"password": PASSWORD, "tags": tags});
     let permission = json!({"configure": pattern, "write": pattern, "read": pattern});
     for (path, body) in [("users", user), ("permissions/%2F", permission)] {

@@ -211,6 +211,9 @@ fn the_scheduler_shows_and_removes_only_jobs() {
     assert_eq!(bean["DelayedMessageCount"], 0);
     let listed = run("ann:secret", "getAllJobs", json!([next, next]));
     assert_eq!(listed["value"], bean["NextScheduleJobs"]);
+    done(dir, "permission set ann .* .* ^other$");
+    let listed = run("ann:secret", "getAllJobs", json!([next, next]));
+    assert_eq!(listed["value"], json!({}));
     assert_eq!(run(ADMIN, "getExecutionCount", json!([first]))["value"], 0);
 
     let past = json!(["2001-01-01 00:00:00", "2002-01-01 00:00:00"]);

@@ -29,6 +29,7 @@ mod inspect;
 mod jms_producer;
 mod jms_topics;
 mod jolokia;
+mod lent_rights;
 mod limits;
 mod local_client;
 mod log;

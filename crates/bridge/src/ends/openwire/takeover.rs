@@ -9,7 +9,6 @@
 use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId, Token};
-use gateway::guard::Exception;
 use gateway::openwire::subscription_changes;
 use openwire::outgoing::Incoming;
 use openwire::{BrokerInfo, ConsumerInfo, JavaString};
@@ -105,10 +104,7 @@ impl SubscriptionTakeover {
         self.phase = TurnPhase::Creating(Box::new(info), changes.len());
         for change in changes {
             let command = Command::change(CHANGE_TOKEN, namespace, change);
-            cx.cx.commands.push(
-                self.source.bookmark.session,
-                Exception::Bridge.permit(command),
-            );
+            cx.command(self.source.bookmark.session, command);
         }
         self.consume_if_created(cx)
     }

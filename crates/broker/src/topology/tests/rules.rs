@@ -340,6 +340,7 @@ fn exceeded_limits_are_refused() {
         permissions: 1,
         parameters: 1,
         recall_marks: 1,
+        jobs: 1,
         name_bytes: 4,
     };
     let mut topology = Topology::new(

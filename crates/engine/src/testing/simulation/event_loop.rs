@@ -153,6 +153,10 @@ impl Engine for SimEngine {
         self.engine.time_skipped(ms);
     }
 
+    fn has_room_for_job(&self, user: &str) -> bool {
+        self.engine.has_room_for_job(user)
+    }
+
     fn set_alarm(&mut self, is_raised: bool) {
         self.engine.set_alarm(is_raised);
     }

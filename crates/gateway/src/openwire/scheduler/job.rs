@@ -2,14 +2,16 @@
 
 use broker::command_batch::{Destination, IfDeleted, ProducerSequence, PublishCommand};
 use broker::id::{Millis, Token};
-use broker::node::MACHINE_VERSION_THIRD;
+use broker::node::{MACHINE_VERSION_FOURTH, MACHINE_VERSION_THIRD};
 use broker::properties::Value;
 use broker::record::Envelope;
-use broker::schedule::{CronRule, Repeats, Schedule};
+use broker::schedule::{CronRule, JobUser, Repeats, Schedule};
 use openwire::{Message, decode_canonical};
 
 use super::cron::time_after;
 use super::{CRON, DELAY, JOB_ID, PERIOD, REPEAT, SchedulerProperties, malformed};
+use crate::frontend::Context;
+use crate::guard::{JmsObject, Rights};
 use crate::language::StoredLanguage;
 use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
 use crate::openwire::destination::DestinationName;
@@ -35,6 +37,7 @@ impl ScheduledJob {
         message: &Message<'_>,
         place: &DestinationName,
         copy: usize,
+        rights: &Rights,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Box<ScheduledJob>>, OpenwireError> {
         // Search the raw bytes first: most messages need no decoding.
@@ -45,7 +48,7 @@ impl ScheduledJob {
                 bytes.contains(&b'Q') && bytes.windows(PREFIX.len()).any(|part| part == PREFIX)
             });
         match is_named && scope.shared.settings.activemq.scheduler.is_on {
-            true => ScheduledJob::read(message, place, copy, scope),
+            true => ScheduledJob::read(message, place, copy, rights, scope),
             false => Ok(None),
         }
     }
@@ -54,6 +57,7 @@ impl ScheduledJob {
         message: &Message<'_>,
         place: &DestinationName,
         copy: usize,
+        rights: &Rights,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<Option<Box<ScheduledJob>>, OpenwireError> {
         let properties = SchedulerProperties::of(message)?;
@@ -68,7 +72,7 @@ impl ScheduledJob {
         if is_marked(message, place) {
             return Err(malformed("A scheduled message cannot be retained"));
         }
-        let job = job_id(message, copy, scope)?;
+        let (job, sender) = (job_id(message, copy, scope)?, sender(rights, scope.cx)?);
         let settings = &scope.shared.settings.activemq.scheduler;
         let repeats = match properties.number(REPEAT)?.unwrap_or(0) {
             ..0 => Repeats::Endless,
@@ -107,9 +111,29 @@ impl ScheduledJob {
             ttl_ms: time_to_live(message),
             cron,
             creates_queue: place.is_created_on_use(),
+            is_temporary: matches!(
+                place.object(),
+                JmsObject::TemporaryQueue(_) | JmsObject::TemporaryTopic(_)
+            ),
+            sender: sender.as_ref().map(JobUser::borrowed),
         };
         let schedule = schedule.encode();
         Ok(Some(Box::new(ScheduledJob { schedule })))
+    }
+}
+
+/// `None` while a member of the cluster could not count the job for its sender.
+///
+/// # Errors
+/// The user has its share of jobs.
+fn sender(rights: &Rights, cx: &Context<'_>) -> Result<Option<JobUser<Box<str>>>, OpenwireError> {
+    let version = (cx.topology).require_version(MACHINE_VERSION_FOURTH, "the sender of a job");
+    match rights.job_user(cx.topology).filter(|_| version.is_ok()) {
+        Some(user) if !(cx.has_room_for_job)(&user.name) => Err(OpenwireError::limit(
+            "openwire-jobs",
+            cx.topology.limits().jobs,
+        )),
+        sender => Ok(sender),
     }
 }
 

@@ -29,8 +29,8 @@ pub(in crate::openwire) fn is_management(place: &DestinationName) -> bool {
 }
 
 impl OpenwireConnection {
-    /// A request concerns the jobs of all users, so it needs the permission to configure, too. Both are those of
-    /// the topic itself, whatever name the client has used: a temporary destination needs none.
+    /// A request needs the permissions to write to and to configure the topic itself, whatever name the client has
+    /// used. The broker then selects only the jobs for which the user has a right.
     pub(in crate::openwire) fn manage_jobs(
         &mut self,
         message: &Message<'_>,
@@ -44,6 +44,7 @@ impl OpenwireConnection {
         let mut selection = DelayedSelection {
             only_jobs: true,
             namespace: Some(scope.cx.names.namespace()),
+            user: self.client.rights().job_user(scope.cx.topology),
             ..DelayedSelection::default()
         };
         let action = properties.text(ACTION)?;

@@ -5,7 +5,7 @@ use broker::command_batch::Command;
 use broker::schedule::JobOccurrence;
 use openwire::decode_canonical;
 
-use crate::guard::{Exception, SendPermit};
+use crate::guard::{Exception, SendPermit, job_guard};
 use crate::openwire::connection::OpenwireScope;
 use crate::openwire::destination::DestinationName;
 use crate::openwire::housekeeping::{HOUSEKEEPING_SESSION, HousekeepingToken};
@@ -15,6 +15,9 @@ use crate::openwire::retained_messages::RetainAction;
 impl OpenwireScope<'_, '_> {
     /// Must be called when a lead begins, before overdue jobs fire.
     pub(in crate::openwire) fn watch_jobs(&mut self) {
+        let guard = job_guard(self.shared.settings.activemq.authorization.clone());
+        let guard = Exception::Housekeeping.permit(Command::GuardJobs(guard));
+        self.cx.commands.push(HOUSEKEEPING_SESSION, guard);
         if self.shared.policy_steps.publishing {
             let watch = Command::WatchJobs {
                 token: HousekeepingToken::Nothing.token(),
@@ -26,7 +29,7 @@ impl OpenwireScope<'_, '_> {
         }
     }
 
-    /// A job has no user, so all jobs have one share of the recovery buffers.
+    /// All jobs have one share of the recovery buffers.
     pub(in crate::openwire) fn job_occurred(&mut self, occurrence: JobOccurrence) {
         let is_routed = occurrence.is_routed;
         let Some(sent) = sent_message(occurrence) else {

@@ -84,7 +84,10 @@ impl From<LoopEnded> for JmxFailure {
 
 impl From<ControlError> for JmxFailure {
     fn from(error: ControlError) -> JmxFailure {
-        JmxFailure::in_operation(error.into_text())
+        match matches!(error, ControlError::Forbidden(_)) {
+            true => JmxFailure::forbidden(error.into_text()),
+            false => JmxFailure::in_operation(error.into_text()),
+        }
     }
 }
 

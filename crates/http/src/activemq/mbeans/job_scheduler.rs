@@ -1,12 +1,15 @@
 //! The MBean of the scheduler. Its times are texts in the time zone of the system.
 //!
-//! Caveat: there is no index of jobs, so each request that asks about them reads all delayed messages.
+//! A user sees the jobs whose destination it may read, and the counts of all.
+//!
+//! Caveat: each request that asks about them reads all delayed messages.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Instant;
 
 use broker::id::Millis;
+use broker::topology::Action;
 use control::messages::jobs::{self, JobSummary};
 use gateway::openwire::scheduler::{local_time, parse_local_time};
 use serde_json::{Value, json};
@@ -99,6 +102,7 @@ pub(super) static OPERATIONS: [MbeanOperation; 6] = [
         "How often a job has been due; 0 if it does not exist",
         |call| {
             let job = all(call.server)?.get(&call.text(0));
+            let job = job.filter(|job| job.is_readable);
             Ok(job.map_or(0, |job| job.fired).into())
         },
     ),
@@ -139,7 +143,10 @@ fn scanned<'s>(server: &'s MbeanServer<'_>) -> Result<Option<&'s JobsById>, JmxF
     let scan = || {
         server.budget.spend(NAME_STEPS)?;
         let begun = Instant::now();
-        let jobs = jobs::list(&server.user.node.control.handle, server.namespace);
+        let (rights, entries) = server.rights();
+        let jobs = jobs::list(&server.user.node.control.handle, server.namespace, |job| {
+            rights.is_administrator() || rights.permits_job(Action::Read, job, entries)
+        });
         let steps = begun.elapsed().as_nanos() as usize / STEP_NANOSECONDS;
         server.budget.note(steps.min(SCAN_STEPS_MAX));
         Ok(jobs?)
@@ -183,7 +190,9 @@ fn table(
     due: RangeInclusive<Millis>,
 ) -> Result<Value, JmxFailure> {
     let zone = system_time_zone();
-    let wanted = jobs.iter().filter(|(_, job)| due.contains(&job.due));
+    let wanted = jobs
+        .iter()
+        .filter(|(_, job)| job.is_readable && due.contains(&job.due));
     server.budget.spend(wanted.clone().count() * JOB_STEPS)?;
     let row = |(id, job): (&String, &JobSummary)| {
         let fields = json!({

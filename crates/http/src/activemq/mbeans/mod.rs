@@ -27,12 +27,13 @@ use std::sync::Arc;
 
 use broker::counters::QueueReport;
 use broker::id::{NamespaceId, QueueId};
-use broker::topology::{BindingTarget, NamespaceAccess, Queue, Topology, TopologyScope};
+use broker::topology::{BindingTarget, Queue, Topology, TopologyScope};
 use control::lists::jms_topics;
 use control::queries::{
     FindNamespace, Overview, ReportActivemq, ReportQueues, SLICE_MAX, TakeOverview,
 };
 use gateway::frontend::Protocol;
+use gateway::guard::{AuthorizationEntry, StoredRights};
 use gateway::openwire::SubscriptionQueue;
 use gateway::report::ActivemqReport;
 use openwire::{Destination, DestinationKind};
@@ -265,8 +266,7 @@ impl<'r> MbeanServer<'r> {
         let handle = &user.node.control.handle;
         let topology = handle.ask(TakeTopology)?;
         let namespace = handle.ask(FindNamespace(Protocol::Openwire))?;
-        let access = topology.scope(namespace).access(&user.login.name);
-        let may_enter = !matches!(access, NamespaceAccess::Refused);
+        let may_enter = StoredRights::of(topology.scope(namespace), &user.login.name).is_admitted();
         let is_admitted = user.login.is_administrator() || user.login.is_management() && may_enter;
         if !is_admitted {
             let name = &user.login.name;
@@ -294,6 +294,14 @@ impl<'r> MbeanServer<'r> {
 
     fn may_read(&self, attribute: &AboutAttribute) -> bool {
         !attribute.needs_monitoring || self.user.login.is_monitoring()
+    }
+
+    pub fn rights(&self) -> (StoredRights<'_>, Option<&Arc<[AuthorizationEntry]>>) {
+        let rights = StoredRights::of(self.scope(), &self.user.login.name);
+        // As on its OpenWire connections, ActiveMQ's authorization does not apply to an administrator.
+        let entries = self.broker.authorization.as_ref();
+        let entries = entries.filter(|_| !rights.is_administrator());
+        (rights, entries)
     }
 
     pub fn scope(&self) -> TopologyScope<'_> {

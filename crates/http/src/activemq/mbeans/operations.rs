@@ -8,7 +8,8 @@ use api::message_request::{MessageSelection, SelectedMessages};
 use api::question::{self, NoRow, Question};
 use api::request::ChangeRequest;
 use broker::topology::Action;
-use gateway::access::DEFAULT_EXCHANGE;
+use gateway::access::{DEFAULT_EXCHANGE, Resource};
+use gateway::guard::JmsObject;
 use openwire::primitive::OpenwireValue;
 use openwire::{Destination, DestinationInfo, Message};
 use serde_json::{Map, Value};
@@ -464,8 +465,11 @@ impl OperationCall<'_> {
     fn retry(&self, selection: MessageSelection) -> Result<u64, JmxFailure> {
         self.check_reader()?;
         let user = &self.server.user.login.name;
-        let access = self.server.scope().access(user);
-        if !access.permits(Action::Write, DEFAULT_EXCHANGE) {
+        let (rights, entries) = self.server.rights();
+        // The origins are not known in advance.
+        if rights.check(Action::Write, Resource::Address("")).is_err()
+            || !rights.entries_permit(Action::Write, &JmsObject::Queue(">"), entries)
+        {
             let text = format!("user \"{user}\" may not write to {DEFAULT_EXCHANGE}");
             return Err(JmxFailure::forbidden(text));
         }
@@ -493,7 +497,8 @@ impl OperationCall<'_> {
             return Err(JmxFailure::forbidden(text));
         }
         let (user, name) = (&self.server.user.login.name, &*self.destination().name);
-        match self.server.scope().access(user).permits(Action::Read, name) {
+        let (rights, entries) = self.server.rights();
+        match rights.permits_jms(Action::Read, &JmsObject::Queue(name), entries) {
             true => Ok(()),
             false => Err(JmxFailure::forbidden(format!(
                 "user \"{user}\" may not read from {name}"

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use broker::command_batch::Command;
 use broker::id::{ConsumerGroupId, Millis, Position};
-use gateway::guard::Exception;
 use remoting::body::{GroupList, from_slice};
 use remoting::header::Header;
 use remoting::header::offset::{OffsetResponse, QueryConsumerOffset};
@@ -149,9 +148,7 @@ impl MirrorSource {
                 partition: queue.partition,
                 offset: Position(offset.min(queue.next)),
             };
-            cx.cx
-                .commands
-                .push(self.session, Exception::Bridge.permit(command));
+            cx.command(self.session, command);
         }
     }
 }

@@ -19,7 +19,7 @@ use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{BrokerGroup, Millis, NamespaceId, PartitionId, SessionId, Token};
 use broker::record::Record;
-use gateway::guard::{Exception, SessionCommand};
+use gateway::guard::SessionCommand;
 use remoting::header::Header;
 use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
 use remoting::{CommandRef, RequestCode, ResponseCode};
@@ -118,10 +118,7 @@ impl MirrorSource {
                 self.by_broker.entry(broker).or_default().push(number);
                 self.starting += 1;
                 let token = Token(number as u64);
-                (cx.cx.commands).push(
-                    self.session,
-                    Exception::Bridge.permit(Command::Bounds { token, partition }),
-                );
+                cx.command(self.session, Command::Bounds { token, partition });
             }
         }
         Ok(())

@@ -4,7 +4,6 @@ use broker::command_batch::{Command, Destination, IfDeleted, PartitionRead, Publ
 use broker::event::{CommandAnswer, Event, PartitionBounds};
 use broker::id::{PartitionId, Position, Token};
 use broker::record::Envelope;
-use gateway::guard::Exception;
 use gateway::language::StoredLanguage;
 use gateway::partition::tag_hash;
 use gateway::rocketmq::body_range;
@@ -45,7 +44,7 @@ impl MirrorSource {
                 break;
             }
             let (native, rest) = records.split_at(size);
-            self.publish(number, &stored, native, cx);
+            self.publish(number, &stored, native, cx)?;
             records = rest;
         }
         if self.queues[number].unstored == 0 {
@@ -61,7 +60,7 @@ impl MirrorSource {
         stored: &RemotingRecord<'_>,
         native: &[u8],
         cx: &mut EndContext<'_, '_>,
-    ) {
+    ) -> EndResult {
         let queue = &mut self.queues[number];
         let (language, tag) = (StoredLanguage::Rocketmq.id(), stored.properties().tags());
         let tag = tag.unwrap_or_default();
@@ -72,6 +71,11 @@ impl MirrorSource {
             body: body_range(native),
             ..Envelope::new(language, &self.brokers.topic, tag, cx.cx.now)
         };
+        cx.cx.names = cx.cx.topology.scope(self.namespace);
+        let permit = cx
+            .link
+            .rights
+            .permit_topic_send(&self.brokers.topic, cx.cx)?;
         let publish = PublishCommand {
             token: Some(Token(number as u64)),
             envelope: &envelope,
@@ -80,15 +84,13 @@ impl MirrorSource {
             producer: None,
             if_deleted: IfDeleted::Notify,
         };
-        cx.cx.commands.publish(
-            self.session,
-            Exception::Bridge.permit_send(),
-            publish,
-            &[native],
-        );
+        cx.cx
+            .commands
+            .publish(self.session, permit, publish, &[native]);
         cx.counters().forwarded_bytes += stored.body.len() as u64;
         queue.unstored += 1;
         self.unstored += 1;
+        Ok(())
     }
 
     fn continue_at(
@@ -109,9 +111,7 @@ impl MirrorSource {
             partition: queue.partition,
             at: Position(offset),
         };
-        cx.cx
-            .commands
-            .push(self.session, Exception::Bridge.permit(command));
+        cx.command(self.session, command);
         self.unstored += 1;
         let dropped = queue.next - queue.first;
         queue.starts_at = offset;
@@ -176,10 +176,7 @@ impl MirrorSource {
             wait_until: None,
         };
         let token = Token(number as u64);
-        (cx.cx.commands).push(
-            self.session,
-            Exception::Bridge.permit(Command::Read { token, read }),
-        );
+        cx.command(self.session, Command::Read { token, read });
     }
 
     fn started(&mut self, number: usize, cx: &mut EndContext<'_, '_>) {

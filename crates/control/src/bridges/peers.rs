@@ -1,0 +1,25 @@
+//! The peers of a bridge, which `[bridges]` must allow.
+
+use gateway::bridges::BridgeUri;
+use gateway::dial::Endpoint;
+use gateway::frontend::Connections;
+use server::mailbox::{LoopQuery, LoopView};
+
+pub(super) fn endpoint(uri: &BridgeUri, needs_allow_list: bool) -> Result<Endpoint, String> {
+    Ok(Endpoint {
+        needs_allow_list,
+        ..bridge::endpoint(uri)?
+    })
+}
+
+/// Fails if the settings in effect forbid one of them. The size of a definition limits their number.
+pub(super) struct CheckPeers(pub Vec<Endpoint>);
+
+impl LoopQuery for CheckPeers {
+    type Answer = Result<(), String>;
+
+    fn answer(self, view: &mut LoopView<'_>) -> Result<(), String> {
+        let check = |peer| view.event_loop.connections.check_dial(peer);
+        (self.0.iter().try_for_each(check)).map_err(|failure| failure.reason)
+    }
+}

@@ -1,0 +1,34 @@
+//! Who may set a policy that sends messages elsewhere.
+//!
+//! The tag `policymaker` permits limits and times for all objects of a virtual host, as in RabbitMQ. A target for
+//! their messages needs the permissions that a declaration with this target would need, for every name that the
+//! policy can match.
+
+use broker::topology::{Action, PolicySpec};
+use gateway::access::Resource;
+use gateway::guard::StoredRights;
+
+use crate::error::ControlError;
+
+pub(crate) fn check(policy: &PolicySpec, rights: &StoredRights<'_>) -> Result<(), ControlError> {
+    let options = &policy.options;
+    let targets = [&options.dead_letter_address, &options.alternate];
+    let redirects = targets.iter().any(|target| target.is_some())
+        || options.dead_letter_key.is_some()
+        || options.subqueues.is_some();
+    if redirects && !rights.permits_all(Action::Read, &policy.pattern) {
+        return Err(ControlError::Forbidden(format!(
+            "this policy sends messages elsewhere, so user \"{}\" needs the read permission for every name that \
+             \"{}\" can match",
+            rights.user_name(),
+            policy.pattern
+        )));
+    }
+    for target in targets.into_iter().flatten() {
+        rights.check(Action::Write, Resource::Address(target))?;
+    }
+    if let (Some(address), Some(key)) = (&options.dead_letter_address, &options.dead_letter_key) {
+        rights.check_key(Action::Write, address, key)?;
+    }
+    Ok(())
+}
