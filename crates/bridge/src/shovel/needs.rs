@@ -51,6 +51,10 @@ impl ShovelDefinition {
             let remote = end.uris.iter().filter(|uri| uri.host().is_some());
             needs.remote.extend(remote.cloned());
         }
+        if target.local_vhosts().next().is_some() {
+            let user_id = self.properties.as_ref().and_then(|it| it.user_id());
+            needs.user_id = user_id.map(Vec::from);
+        }
         needs
     }
 }

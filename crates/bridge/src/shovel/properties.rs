@@ -62,6 +62,10 @@ impl PublishProperties {
         self.0 == PropertiesRef::EMPTY.as_bytes()
     }
 
+    pub fn user_id(&self) -> Option<&[u8]> {
+        PropertiesRef::trusted(&self.0).to_properties().user_id
+    }
+
     pub fn applied_to<'a>(&'a self, old: BasicProperties<'a>) -> BasicProperties<'a> {
         let new = PropertiesRef::trusted(&self.0).to_properties();
         BasicProperties {

@@ -7,9 +7,11 @@ use broker::id::NamespaceId;
 use broker::topology::{
     ComponentChange, ComponentParameter, Topology, TopologyChange, TopologyScope,
 };
+use gateway::access::User;
 use gateway::bridges::{
     BridgeNeeds, LinkId, LinkOrder, OrderOutcome, PAUSED_NETWORKS, is_network_paused,
 };
+use gateway::convert::vouched::MessageSender;
 use serde_json::Value;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
@@ -121,7 +123,21 @@ impl<'a> NamedBridge<'a> {
     }
 
     fn check_needs(&self, user: &str, needs: &BridgeNeeds) -> Result<(), String> {
-        (needs.local.iter()).try_for_each(|need| need.check(user, self.topology))
+        (needs.local.iter()).try_for_each(|need| need.check(user, self.topology))?;
+        let Some(claimed) = needs
+            .user_id
+            .as_ref()
+            .filter(|_| self.restricted_user().is_some())
+        else {
+            return Ok(());
+        };
+        let creator = self.topology.user(user).map(|spec| User::stored(spec));
+        match creator.is_some_and(|creator| MessageSender(&creator).may_claim(claimed)) {
+            true => Ok(()),
+            false => Err(format!(
+                "user \"{user}\" needs the tag impersonator to set the user_id of another user"
+            )),
+        }
     }
 
     /// The password of another user's bridge is not for other queues and exchanges of its peer.

@@ -126,11 +126,7 @@ pub fn with_delivered(
     queue_type: QueueType,
     look: impl FnOnce(&[u8], &[u8]),
 ) {
-    let added = AddedHeaders {
-        offset: (queue_type == QueueType::Stream).then_some(delivery.position),
-        returns: delivery.counts,
-    };
-    rendering::with_added(record, added, look);
+    rendering::with_added(record, AddedHeaders::of(delivery, queue_type), look);
 }
 
 /// An encoded table with the members of a JSON object. `None` if it is none, or fits no table.

@@ -8,6 +8,7 @@ use broker::id::SessionId;
 
 use super::error::AmqpError;
 use crate::access::User;
+use crate::convert::vouched::MessageSender;
 use crate::frontend::Peer;
 use crate::guard::Rights;
 
@@ -147,8 +148,7 @@ impl AmqpClientInfo {
         let Some(user) = self.user() else {
             return Ok(());
         };
-        let may_impersonate = || user.tags.iter().any(|tag| &**tag == "impersonator");
-        if claimed == user.name.as_bytes() || may_impersonate() {
+        if MessageSender(user).may_claim(claimed) {
             return Ok(());
         }
         Err(AmqpError::precondition(format!(

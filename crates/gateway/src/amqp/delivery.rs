@@ -49,10 +49,7 @@ impl AmqpConnection {
         self.heartbeats.count_output();
         let record = stored(delivery, scope);
         let out = scope.cx.connections.out(self.session);
-        let added = AddedHeaders {
-            offset: consumer.reads_stream().then_some(delivery.position),
-            returns: delivery.counts,
-        };
+        let added = AddedHeaders::of(delivery, consumer.queue_type);
         rendering::with_added(&record, added, |properties, body| {
             encode::encode_deliver(
                 out,
@@ -119,8 +116,8 @@ impl AmqpConnection {
             message_count: u32::try_from(ready).unwrap_or(u32::MAX),
         };
         let frame_max = self.tuning.frame_max;
+        let added = AddedHeaders::of_returns(delivery, scope.cx.topology);
         let out = self.out(scope);
-        let added = AddedHeaders::of_returns(delivery.counts);
         rendering::with_added(&record, added, |properties, body| {
             encode::content(
                 out,

@@ -57,7 +57,7 @@ impl AmqpConnection {
         }
         let queue = scope.cx.topology.queue_by_id(delivery.queue);
         let queue = queue.map_or("", |queue| &queue.spec.name);
-        let added = AddedHeaders::of_returns(delivery.counts);
+        let added = AddedHeaders::of_returns(delivery, scope.cx.topology);
         rendering::with_added(record, added, |properties, body| {
             let properties = amqp::PropertiesRef::trusted(properties).to_properties();
             let headers = traced(&record.envelope, &properties, scope)

@@ -10,13 +10,16 @@
 use amqp::{
     AmqpValueRef, BasicProperties, BorrowedTable, EncodedArray, EncodedTable, PropertiesRef,
 };
+use broker::event::Delivery;
 use broker::id::Position;
 use broker::record::{Death, DeathReason, Envelope, Record};
 use broker::shard_state::ReleaseCounts;
+use broker::topology::{QueueType, Topology};
 
 use super::exchange_kind::DELAY;
 use super::view::value_of;
 use crate::convert;
+use crate::convert::vouched::{ACQUIRED_COUNT, DELIVERY_COUNT};
 use crate::language::StoredLanguage;
 
 /// The header with the offset of a message in its stream.
@@ -31,18 +34,42 @@ pub(super) struct AddedHeaders {
     pub offset: Option<Position>,
     /// How often it was returned to a quorum queue.
     pub returns: ReleaseCounts,
+    /// Consumers of such a queue rely on its counts, so those of the publisher are removed.
+    pub is_counted: bool,
 }
 
 impl AddedHeaders {
-    pub const fn of_returns(returns: ReleaseCounts) -> Self {
+    #[inline]
+    pub fn of(delivery: &Delivery, queue_type: QueueType) -> Self {
         AddedHeaders {
-            offset: None,
-            returns,
+            offset: (queue_type == QueueType::Stream).then_some(delivery.position),
+            returns: delivery.counts,
+            is_counted: queue_type == QueueType::Quorum,
         }
     }
 
-    fn are_none(self) -> bool {
-        self.offset.is_none() && self.returns.releases == 0
+    /// For a fetched or traced message, which shows no offset.
+    pub fn of_returns(delivery: &Delivery, topology: &Topology) -> Self {
+        let queue = topology.queue_by_id(delivery.queue);
+        let queue_type = queue.map_or(QueueType::Classic, |queue| queue.spec.queue_type);
+        AddedHeaders {
+            offset: None,
+            ..AddedHeaders::of(delivery, queue_type)
+        }
+    }
+
+    /// Whether a message with these properties stays as it is.
+    fn are_none(self, raw: &[u8]) -> bool {
+        let is_count = |name: &[u8]| {
+            [ACQUIRED_COUNT, DELIVERY_COUNT]
+                .iter()
+                .any(|it| it.as_bytes() == name)
+        };
+        let claims_count = || {
+            let headers = PropertiesRef::trusted(raw).headers();
+            headers.is_some_and(|table| table.entries().any(|(name, _)| is_count(name)))
+        };
+        self.offset.is_none() && self.returns.releases == 0 && !(self.is_counted && claims_count())
     }
 }
 
@@ -78,7 +105,7 @@ pub(super) fn with_added(
 
 /// The properties as consumers see them; `None` if they are unchanged.
 fn changed(raw: &[u8], envelope: &Envelope<'_>, added: AddedHeaders) -> Option<Vec<u8>> {
-    if envelope.deaths.is_empty() && envelope.delivery_time.is_none() && added.are_none() {
+    if envelope.deaths.is_empty() && envelope.delivery_time.is_none() && added.are_none(raw) {
         return None;
     }
     let mut properties = PropertiesRef::trusted(raw).to_properties();
@@ -87,7 +114,7 @@ fn changed(raw: &[u8], envelope: &Envelope<'_>, added: AddedHeaders) -> Option<V
     let held_ms = delay
         .filter(|_| envelope.delivery_time.is_some())
         .and_then(|value| value.as_delay_ms());
-    if envelope.deaths.is_empty() && held_ms.is_none() && added.are_none() {
+    if envelope.deaths.is_empty() && held_ms.is_none() && added.are_none(raw) {
         return None;
     }
     let mut headers = BorrowedTable::from(table);
@@ -103,6 +130,10 @@ fn changed(raw: &[u8], envelope: &Envelope<'_>, added: AddedHeaders) -> Option<V
         deaths = death_history(&envelope.deaths, properties.expiration);
         add_deaths(&mut headers, &envelope.deaths, &deaths);
         properties.expiration = None;
+    }
+    if added.is_counted {
+        headers.remove(ACQUIRED_COUNT);
+        headers.remove(DELIVERY_COUNT);
     }
     if added.returns.releases > 0 {
         add_returns(&mut headers, added.returns);
@@ -120,8 +151,8 @@ fn changed(raw: &[u8], envelope: &Envelope<'_>, added: AddedHeaders) -> Option<V
 /// Adds how often the message was returned, and how many of these deliveries have failed.
 fn add_returns(headers: &mut BorrowedTable<'_>, returns: ReleaseCounts) {
     for (key, count) in [
-        ("x-acquired-count", returns.releases),
-        ("x-delivery-count", returns.attempts),
+        (ACQUIRED_COUNT, returns.releases),
+        (DELIVERY_COUNT, returns.attempts),
     ] {
         if count > 0 {
             headers.set(key, AmqpValueRef::I64(count.into()));

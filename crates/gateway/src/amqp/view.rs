@@ -7,6 +7,8 @@ use broker::record::{Envelope, Record};
 
 use crate::convert::JMS_PRIORITY_DEFAULT;
 use crate::convert::from_amqp::{LONG_CORRELATION_ID, LONG_MESSAGE_ID, decimal};
+use crate::convert::vouched::VouchedName;
+use crate::language::StoredLanguage;
 use crate::property_index::PropertyIndex;
 use crate::view::TIMESTAMP;
 
@@ -58,7 +60,6 @@ impl<'a> AmqpView<'a> {
             "JMSCorrelationID" => self.long_text(Property::CorrelationId, LONG_CORRELATION_ID),
             "JMSType" => self.text(Property::Type),
             "JMSReplyTo" => self.text(Property::ReplyTo),
-            "JMSXUserID" => self.text(Property::UserId),
             "JMSXAppID" => self.text(Property::AppId),
             "JMSPriority" => {
                 let priority = self.envelope.priority.unwrap_or(JMS_PRIORITY_DEFAULT);
@@ -86,7 +87,10 @@ impl<'a> AmqpView<'a> {
 
 impl Properties for AmqpView<'_> {
     fn property(&self, name: &str) -> Option<Value<'_>> {
-        self.header(name).or_else(|| self.field(name))
+        match VouchedName::foreign_to(StoredLanguage::Amqp, name) {
+            Some(vouched) => self.text(Property::UserId).filter(|_| vouched.is_user),
+            None => self.header(name).or_else(|| self.field(name)),
+        }
     }
 }
 
@@ -132,7 +136,6 @@ mod tests {
     use broker::id::Millis;
 
     use super::*;
-    use crate::language::StoredLanguage;
 
     #[test]
     fn the_first_of_many_headers_is_found_with_and_without_the_index() {

@@ -25,6 +25,8 @@ pub struct BridgeNeeds {
     pub local: Vec<LocalAccess>,
     /// The URIs that are dialled.
     pub remote: Vec<BridgeUri>,
+    /// The user id that it gives to messages in this broker.
+    pub user_id: Option<Vec<u8>>,
 }
 
 /// A permission that a local end needs.

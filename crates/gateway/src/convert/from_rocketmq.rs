@@ -79,6 +79,7 @@ pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
             name::SHARDING_KEY => portable.group = text,
             name::CORRELATION_ID => portable.correlation_id = text,
             name::TAGS => properties.push((Cow::Borrowed(TAGS), PortableValue::Text(value.into()))),
+            RECONSUME_TIMES => {}
             // The last value of a repeated key counts, as in a Java map.
             _ if !is_reserved(key) => {
                 if properties.len() < COMPARED_MAX {

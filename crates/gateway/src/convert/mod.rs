@@ -1,6 +1,6 @@
 //! Converts messages between protocols. One module per direction reads a [`PortableMessage`] from a
 //! stored record or writes one for delivery. The tables are documented in `docs/interop.md`.
-//! Conversion never fails.
+//! Conversion never fails. `vouched` keeps senders from forging the fields that the broker vouches for.
 //!
 //! Each `from_<protocol>` module offers `pub fn portable<'a>(record: &Record<'a>) ->
 //! PortableMessage<'a>`; each `to_<protocol>` module writes one for delivery.
@@ -12,6 +12,7 @@ pub(crate) mod json;
 pub mod to_amqp;
 pub mod to_openwire;
 pub mod to_rocketmq;
+pub mod vouched;
 
 use std::borrow::Cow;
 

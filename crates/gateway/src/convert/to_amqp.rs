@@ -30,7 +30,9 @@ use broker::record::Envelope;
 use super::from_amqp::{
     APPLICATION, GROUP, GROUP_SEQUENCE, KEYS, LONG_CORRELATION_ID, LONG_MESSAGE_ID, TOPIC_PREFIX,
 };
+use super::vouched::VouchedName;
 use super::{PortableBody, PortableMessage, PortableValue, ReplyDestination, character, json};
+use crate::language::StoredLanguage;
 
 /// Maximum encoded size of all headers.
 pub const HEADERS_BYTES_MAX: usize = 64 << 10;
@@ -174,7 +176,7 @@ fn headers(portable: &PortableMessage<'_>, long: &[(&'static str, Cow<'_, str>)]
     }
     for (name, property) in &portable.properties {
         let is_field = name == APPLICATION && matches!(property, PortableValue::Text(_));
-        if !is_field {
+        if !is_field && !VouchedName::is_claim_in(StoredLanguage::Amqp, name) {
             push(name, value(property, 0));
         }
     }
@@ -221,7 +223,6 @@ mod tests {
 
     use super::super::from_amqp;
     use super::*;
-    use crate::language::StoredLanguage;
 
     fn sample() -> PortableMessage<'static> {
         PortableMessage {

@@ -26,7 +26,9 @@ use openwire::{
     TIGHT_STRING_BYTES_MAX,
 };
 
+use super::vouched::VouchedName;
 use super::{JMS_PRIORITY_DEFAULT, PortableBody, PortableMessage, PortableValue, ReplyDestination};
+use crate::language::StoredLanguage;
 
 const DROPPED: &str = "TROIKA_DROPPED";
 const REPLY_TO: &str = "TROIKA_REPLY_TO";
@@ -75,7 +77,9 @@ pub fn message<'a>(
         }
     };
     for (key, scalar) in &portable.properties {
-        fields.add(key, value(scalar));
+        if !VouchedName::is_claim_in(StoredLanguage::Openwire, key) {
+            fields.add(key, value(scalar));
+        }
     }
     let (kind, content) = content(&portable.body);
     let producer_id = ProducerId {
@@ -215,7 +219,6 @@ mod tests {
 
     use super::*;
     use crate::convert::from_openwire;
-    use crate::language::StoredLanguage;
 
     fn name() -> MessageRef {
         MessageRef::new(ShardId::LOG, Index(9), 2)

@@ -28,9 +28,11 @@ use broker::record::Envelope;
 use remoting::message::properties::{self, name};
 use remoting::message::{PROPERTIES_BYTES_MAX, RemotingRecord as Stored, UniqueKey, body_crc};
 
+use super::vouched::{ROCKETMQ_USER, VouchedName};
 use super::{
     PortableBody, PortableMessage, PortableValue, ReplyDestination, character, from_rocketmq, json,
 };
+use crate::language::StoredLanguage;
 
 /// Maximum body size, so that a frame has space for headers and properties.
 pub const BODY_BYTES_MAX: usize = 15 << 20;
@@ -43,7 +45,6 @@ const BODY_BYTES: &str = "TROIKA_BODY_BYTES";
 const MESSAGE_ID: &str = "TROIKA_MESSAGE_ID";
 const KIND: &str = "TROIKA_TYPE";
 const REPLY_TO: &str = "TROIKA_REPLY_TO";
-const USER: &str = "TROIKA_USER";
 const CONTENT_TYPE: &str = "TROIKA_CONTENT_TYPE";
 const CONTENT_ENCODING: &str = "TROIKA_CONTENT_ENCODING";
 const GROUP_SEQUENCE: &str = "TROIKA_GROUP_SEQUENCE";
@@ -81,7 +82,7 @@ pub fn write(
     translated(portable, &mut text);
     for (key, value) in &portable.properties {
         // The tag is the message key; a property of that name is ignored.
-        if key == name::TAGS {
+        if key == name::TAGS || VouchedName::is_claim_in(StoredLanguage::Rocketmq, key) {
             continue;
         }
         let value = scalar_text(value);
@@ -142,7 +143,7 @@ fn translated(portable: &PortableMessage<'_>, text: &mut PropertiesText) {
     add(name::CORRELATION_ID, &portable.correlation_id);
     add(MESSAGE_ID, &portable.message_id);
     add(KIND, &portable.kind);
-    add(USER, &portable.user);
+    add(ROCKETMQ_USER, &portable.user);
     add(CONTENT_TYPE, &portable.content_type);
     add(CONTENT_ENCODING, &portable.content_encoding);
     if let Some(sequence) = portable.group_sequence {
@@ -240,7 +241,6 @@ mod tests {
     use broker::id::{Index, Millis, ShardId};
 
     use super::*;
-    use crate::language::StoredLanguage;
 
     fn location() -> RocketmqLocation<'static> {
         RocketmqLocation {

@@ -11,6 +11,7 @@ use super::limits::NAME_SHOWN_MAX;
 use super::manage_destination::owner;
 use super::network::BridgeOptions;
 use crate::access::{Access, Action, Credentials, Denied, Login, User, UserKind};
+use crate::convert::vouched::MessageSender;
 use crate::frontend::{Context, Peer};
 use crate::guard::{Rights, SendPermit};
 
@@ -176,6 +177,10 @@ impl OpenwireClientInfo {
             .exchange()
             .map_or_else(|| place.qualified(), |_| place.name.to_string());
         OpenwireError::unauthorized(user, what, &place)
+    }
+
+    pub fn as_sender(&self) -> MessageSender<'_> {
+        MessageSender(self.rights.user().expect("it has logged in to send"))
     }
 
     pub fn is_user(&self, name: &str) -> bool {

@@ -47,6 +47,7 @@ mod advising;
 mod advisory;
 mod attachments;
 mod blocked_sends;
+mod claims;
 mod client;
 mod cluster_clients;
 mod codec;

@@ -160,6 +160,7 @@ impl OpenwireConnection {
         if self.network.is_some() && self.drop_repeat(message, scope) {
             return Ok(CommandProgress::Done);
         }
+        self.correct_claims(message, scope.cx);
         if scope.shared.settings.activemq.plugins.see_sends()
             && let Some(progress) = self.apply_plugins(message, scope)?
         {

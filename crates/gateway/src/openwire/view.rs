@@ -10,6 +10,7 @@ use openwire::primitive::{OpenwireValueRef, PrimitiveLimits};
 use openwire::{CanonicalMessageRef, DestinationRef, JavaStr};
 
 use crate::convert::from_openwire::message_id_text;
+use crate::convert::vouched::VouchedName;
 use crate::property_index::PropertyIndex;
 use crate::view::TIMESTAMP;
 
@@ -168,7 +169,6 @@ impl<'a> OpenwireView<'a> {
             "JMSCorrelationID" => self.optional(TextField::CorrelationId, message.correlation_id),
             "JMSType" => self.optional(TextField::Type, message.message_type),
             "JMSXGroupID" => self.optional(TextField::GroupId, message.group_id),
-            "JMSXUserID" => self.optional(TextField::UserId, message.user_id),
             "JMSRedelivered" => Some(Value::Bool(message.redelivery_counter > 0)),
             SENDER => self.optional(
                 TextField::Sender,
@@ -202,7 +202,11 @@ impl Properties for OpenwireView<'_> {
         if let Some(value) = self.header(message, name) {
             return Some(value);
         }
-        self.own(message, name)
+        match VouchedName::of(name) {
+            Some(vouched) if vouched.is_user => self.optional(TextField::UserId, message.user_id),
+            Some(_) => None,
+            None => self.own(message, name),
+        }
     }
 }
 

@@ -121,7 +121,7 @@ impl RocketmqConnection {
                 flag: item.flag,
                 sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
                 born_timestamp: header.born_timestamp,
-                reconsume_times: header.reconsume_times.unwrap_or(0),
+                reconsume_times: self.reconsume_times(header),
                 body: item.body,
                 properties: &properties,
                 system_properties: system,

@@ -10,6 +10,8 @@ use remoting::message::properties::{RemotingProperties, name};
 use super::error::RocketmqError;
 use super::settings::RocketmqSettings;
 
+use crate::convert::vouched::ROCKETMQ_USER;
+
 /// Tick of the timer wheel in the reference implementation.
 const TIMER_PRECISION_MS: u64 = 1_000;
 
@@ -27,6 +29,8 @@ pub struct SystemProperties<'a> {
     pub has_trace: bool,
     /// A POP receipt handle, which only a broker may create.
     pub has_receipt: bool,
+    /// The user id of a converted message.
+    pub claims_user: bool,
     delay: Option<&'a str>,
     timer_sec: Option<&'a str>,
     timer_ms: Option<&'a str>,
@@ -61,6 +65,7 @@ impl<'a> SystemProperties<'a> {
                 name::MSG_REGION => system.has_region = true,
                 name::TRACE_ON => system.has_trace = true,
                 name::POP_CK => system.has_receipt = true,
+                ROCKETMQ_USER => system.claims_user = true,
                 name::DELAY => system.delay = text,
                 name::TIMER_DELAY_SEC => system.timer_sec = text,
                 name::TIMER_DELAY_MS => system.timer_ms = text,

@@ -84,7 +84,6 @@ impl RocketmqConnection {
         if let Some(text) = &cleaned {
             system = SystemProperties::of(text);
         }
-        let reconsume_times = header.reconsume_times.unwrap_or(0);
         let draft = MessageDraft {
             responder,
             permit,
@@ -94,13 +93,14 @@ impl RocketmqConnection {
             flag: header.flag,
             sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
             born_timestamp: header.born_timestamp,
-            reconsume_times,
+            reconsume_times: self.reconsume_times(&header),
             body: request.command.body,
             properties: cleaned.as_deref().unwrap_or(given),
             system_properties: system,
         };
         // Consumers before 4.6.1 return a committed message that is still marked as a half message.
-        let is_returned = target.is_dead_letter || reconsume_times > 0 && system.delay_level() > 0;
+        let is_returned =
+            target.is_dead_letter || draft.reconsume_times > 0 && system.delay_level() > 0;
         if system.is_half && !is_returned {
             self.send_half(&draft, scope)?;
         } else {

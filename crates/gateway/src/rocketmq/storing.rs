@@ -7,6 +7,8 @@ use broker::id::{MessageRef, Millis, PartitionId, SessionId, Token};
 use broker::record::Envelope;
 use broker::topology::{Address, OtherTargets};
 use remoting::ResponseCode;
+use remoting::header::send::SendMessage;
+use remoting::message::properties::RemotingProperties;
 use remoting::message::properties::name;
 use remoting::message::{RemotingRecord as Stored, UniqueKey, body_crc};
 
@@ -17,6 +19,7 @@ use super::message::{AddedProperties, DeliveryTime, SystemProperties, body_range
 use super::responder::Responder;
 use super::settings::RocketmqSettings;
 use super::view::RocketmqView;
+use crate::convert::vouched::{MessageSender, ROCKETMQ_USER};
 use crate::frontend::Context;
 use crate::guard::SendPermit;
 use crate::language::StoredLanguage;
@@ -74,6 +77,21 @@ pub struct StoreTarget<'a> {
 }
 
 impl RocketmqConnection {
+    fn sends_for_others(&self) -> bool {
+        let sender = self.identity.user().map(MessageSender);
+        sender.is_some_and(MessageSender::is_trusted)
+    }
+
+    /// The count with which a sent message is stored.
+    #[inline]
+    pub fn reconsume_times(&self, header: &SendMessage<'_>) -> i32 {
+        let claim = header.reconsume_times.filter(|times| *times != 0);
+        claim.zip(self.identity.user()).map_or(0, |(times, user)| {
+            let is_retry = header.topic.starts_with(super::topic::RETRY_PREFIX);
+            MessageSender(user).reconsume_times(times, is_retry)
+        })
+    }
+
     /// Encodes the record into an empty buffer.
     pub fn encode(
         &self,
@@ -84,6 +102,9 @@ impl RocketmqConnection {
     ) -> Result<(), RocketmqError> {
         let born = self.identity.peer().remote;
         let born_host = SocketAddr::new(born.ip().to_canonical(), born.port());
+        let is_forged = draft.system_properties.claims_user && !self.sends_for_others();
+        let honest =
+            is_forged.then(|| RemotingProperties::new(draft.properties).without(ROCKETMQ_USER));
         let stored = Stored {
             body_crc: body_crc(draft.body),
             // With its broker group, which the commit of a half message needs. Deliveries replace it.
@@ -100,7 +121,7 @@ impl RocketmqConnection {
             prepared_transaction_offset: 0,
             body: draft.body,
             topic: draft.topic,
-            properties: draft.properties,
+            properties: honest.as_deref().unwrap_or(draft.properties),
         };
         native.clear();
         stored

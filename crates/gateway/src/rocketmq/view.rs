@@ -10,6 +10,8 @@ use broker::record::Record;
 use remoting::message::RemotingRecord as Stored;
 use remoting::message::properties::{RemotingProperties as Pairs, name};
 
+use crate::convert::vouched::VouchedName;
+use crate::language::StoredLanguage;
 use crate::property_index::PropertyIndex;
 use crate::view::TIMESTAMP;
 
@@ -61,6 +63,7 @@ impl Properties for RocketmqView<'_> {
             "JMSMessageID" => self.text(name::UNIQ_KEY),
             "JMSXGroupID" => self.text(name::SHARDING_KEY),
             "JMSDeliveryMode" => Some(Value::Text("PERSISTENT")),
+            _ if VouchedName::foreign_to(StoredLanguage::Rocketmq, key).is_some() => None,
             other => self.text(other),
         }
     }

@@ -68,3 +68,4 @@ mod transcript_rocketmq;
 mod transcript_stomp;
 mod transcript_virtual;
 mod transcript_words;
+mod vouched;

@@ -81,6 +81,8 @@ pub fn delivered(record: &RemotingRecord<'_>, topic: Resource, body: Bytes) -> p
         },
         message_type: message_type::NORMAL,
         born_timestamp: Some(Timestamp::of_millis(record.born_timestamp)),
+        // Not `BORN_HOST`, which is what the sender calls its machine.
+        born_host: record.born_host.ip().to_string(),
         store_timestamp: Some(Timestamp::of_millis(record.store_timestamp)),
         store_host: record.store_host.to_string(),
         queue_id: record.queue_id,
@@ -102,7 +104,6 @@ pub fn delivered(record: &RemotingRecord<'_>, topic: Resource, body: Bytes) -> p
                     .collect()
             }
             name::UNIQ_KEY => system.message_id = value.to_owned(),
-            BORN_HOST => system.born_host = value.to_owned(),
             TRACE_CONTEXT => system.trace_context = Some(value.to_owned()),
             name::DLQ_ORIGIN_TOPIC => origin_topic = Some(value),
             name::DLQ_ORIGIN_MESSAGE_ID => origin_id = Some(value),
@@ -129,9 +130,6 @@ pub fn delivered(record: &RemotingRecord<'_>, topic: Resource, body: Bytes) -> p
                 topic: topic.to_owned(),
                 message_id: id.to_owned(),
             });
-    if system.born_host.is_empty() {
-        system.born_host = record.born_host.ip().to_string();
-    }
     if system.message_id.is_empty() {
         let (host, physical_offset) = (record.store_host, record.physical_offset);
         system.message_id = OffsetMessageId {

@@ -146,6 +146,7 @@ fn a_delivered_message_has_what_was_sent() {
         message_type: message_type::DELAY,
         born_timestamp: Some(Timestamp::of_millis(1500)),
         store_timestamp: Some(Timestamp::of_millis(2000)),
+        born_host: "10.0.0.1".into(),
         store_host: "10.0.0.2:2".into(),
         queue_id: 3,
         queue_offset: Some(5),

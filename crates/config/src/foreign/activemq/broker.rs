@@ -105,7 +105,8 @@ impl XmlTranslator<'_> {
         ] {
             self.expect(broker, name, usual, Omitted(MISSING.into()));
         }
-        let unproven = "Troika does not set JMSXUserID, so a sender could claim any";
+        let unproven =
+            "Troika sets JMSXUserID only if the sender names a user, so a message may have none";
         self.expect(
             broker,
             "populateJMSXUserID",

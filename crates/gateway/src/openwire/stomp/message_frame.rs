@@ -14,6 +14,7 @@ use super::map_forms::{self, StompForm};
 use super::subscriptions::{StompAckMode, StompDelivery};
 use super::{STOMP_CONNECTION, StompConnection, advisory_forms};
 use crate::convert::from_openwire::{COMPRESSED, INFLATED_BYTES_MAX, plain_body, scalar};
+use crate::convert::vouched::VouchedName;
 use crate::convert::{self, PortableBody, json, to_openwire};
 use crate::language::StoredLanguage;
 use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
@@ -25,12 +26,11 @@ use crate::openwire::exchange_name::PercentEscaped;
 use crate::openwire::part_label::address_to_part;
 
 /// The server writes these headers. A property of such a name is left out.
-const OWN_HEADERS: [&str; 12] = [
+const OWN_HEADERS: [&str; 11] = [
     "ack",
     "browser",
     "content-length",
     "destination",
-    "JMSXUserID",
     "message-id",
     "persistent",
     "priority",
@@ -287,7 +287,8 @@ impl StompConnection {
                 to_openwire::CONTENT_TYPE => "content-type",
                 to_openwire::CONTENT_ENCODING => "content-encoding",
                 "JMSXAppID" if self.is_rabbitmq() => "app-id",
-                "user-id" if self.is_rabbitmq() => continue,
+                other if self.is_rabbitmq() && other.trim() == "user-id" => continue,
+                other if VouchedName::of(other.trim()).is_some() => continue,
                 other => other,
             };
             if !OWN_HEADERS.contains(&name.trim()) && described.is_none_or(|(own, _)| own != name) {

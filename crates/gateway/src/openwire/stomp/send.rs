@@ -180,10 +180,12 @@ impl OpenwireConnection {
                 "expiration" if is_rabbitmq => {
                     message.expiration = now + i64::from(parsed::<u32>(name, value)?);
                 }
-                "user-id" if is_rabbitmq => match self.client.is_user(value) {
-                    true => message.user_id = Some(value.into()),
-                    false => return Err(invalid(name, value)),
-                },
+                "user-id" if is_rabbitmq => {
+                    match self.client.as_sender().may_claim(value.as_bytes()) {
+                        true => message.user_id = Some(value.into()),
+                        false => return Err(invalid(name, value)),
+                    }
+                }
                 "timestamp" | "JMSTimestamp" => message.timestamp = parsed(name, value)?,
                 "expires" | "JMSExpiration" if !is_rabbitmq => {
                     message.expiration = parsed(name, value)?;
