@@ -20,8 +20,8 @@ use crate::calls;
 use crate::session::{CloseOnPanic, GrpcSession};
 use crate::socket::{GrpcSocket, SharedGrpcSocket};
 
-/// What hyper gets in one poll. It reads all that it can before it accepts a call, and closes the connection if too many
-/// of the waiting calls are cancelled.
+/// What hyper gets in one poll. It reads all that it can before it accepts a call, and closes the connection if too
+/// many of the waiting calls are cancelled.
 const POLL_BYTES_MAX: usize = 64 << 10;
 /// Never reached: a cancelled call has at least 25 bytes, and hyper buffers less than one more poll's bytes.
 const CANCELLED_UNSEEN_MAX: usize = 2 * POLL_BYTES_MAX / 25;
