@@ -64,7 +64,7 @@ impl OpenwireConnection {
         }
         let (subscribed, record) = (
             consumer.info.destination.as_ref()?,
-            cx.record(delivery.message)?,
+            cx.record_in(delivery.message, delivery.queue)?,
         );
         let forwarded = forwarding_topic(subscribed, &record, cx);
         let topic = match &forwarded {
