@@ -13,7 +13,7 @@ impl ScriptWorld {
     pub fn begin_branch(&mut self, words: &ScriptWords<'_>, session: SessionId) {
         let preparation = BranchPreparation {
             name: words.plain[1].into(),
-            user: "ann".into(),
+            user: words.value("user").unwrap_or("ann").into(),
             fingerprint: words.number("fingerprint"),
             is_reconnected: words.has("reconnected"),
             only_repeats: words.has("only-repeats"),
@@ -32,19 +32,24 @@ impl ScriptWorld {
         });
     }
 
-    /// `decide NAME commit`, `decide NAME abort`.
+    /// `decide NAME commit`, `decide NAME abort`; as an operator, or with `user=` or `checked=`.
     pub fn decide(&mut self, words: &ScriptWords<'_>, session: SessionId, line: &str) {
         let decision = match words.plain[2] {
             "commit" => TransactionDecision::Commit,
             "abort" => TransactionDecision::Abort,
             other => panic!("no decision {other}"),
         };
+        let by = match (words.value("user"), words.number("checked")) {
+            (Some(user), _) => BranchDecider::Owner(user.into()),
+            (None, Some(transaction)) => BranchDecider::Checked { transaction },
+            (None, None) => BranchDecider::Operator,
+        };
         self.ask(session, line, |token| {
             let name = words.plain[1].into();
             let decide = BranchCommand::Decide {
                 token,
                 name,
-                by: BranchDecider::Operator,
+                by,
                 decision,
             };
             decide.into()

@@ -16,7 +16,7 @@ impl ScriptWorld {
         self.ask(session, line, |token| Command::Recall {
             token,
             mark,
-            user: "ann".into(),
+            user: words.value("user").unwrap_or("ann").into(),
         });
     }
 }

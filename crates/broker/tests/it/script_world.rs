@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::command_batch::{
-    BranchCommand, Command, ConsumerOptions, Credit, DeleteCondition, Exclusivity, LeaseReceipt,
-    OffsetBoundary, StreamStart, TakeOver,
+    BranchCommand, Command, ConsumerOptions, Credit, DeleteCondition, Exclusivity, LeaseCommand,
+    LeaseReceipt, OffsetBoundary, StreamStart, TakeOver,
 };
 use broker::event::CommandAnswer;
 use broker::id::{
@@ -304,6 +304,30 @@ impl ScriptWorld {
             "job" => self.job(&words, session),
             "cancel-delayed" | "list-jobs" => self.scan_delayed(&words, session, line),
             "recall" => self.recall(&words, session, line),
+            "table" => {
+                let reports = self.world.node.table_reports();
+                let report = reports.iter().find(|table| table.name == plain[1]);
+                let holders = report.expect("a table").usage.holders.iter();
+                let holders = holders.map(|one| format!(" {}={}", one.name, one.held));
+                self.reports
+                    .push(format!("{line}:{}", String::from_iter(holders)));
+            }
+            "free-table" => {
+                for mut command in self.world.node.table_freeing(plain[1], plain[2]) {
+                    self.ask(session, line, |new| {
+                        if let Command::Branch(branch) = &mut command
+                            && let BranchCommand::Decide { token, .. } = &mut **branch
+                        {
+                            *token = new;
+                        } else if let Command::Lease(lease) = &mut command
+                            && let LeaseCommand::ForgetIdle { token, .. } = &mut **lease
+                        {
+                            *token = new;
+                        }
+                        command
+                    });
+                }
+            }
             "recalls" => self
                 .reports
                 .push(format!("recalls {}", self.world.node.recall_marks())),

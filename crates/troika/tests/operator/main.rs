@@ -65,6 +65,7 @@ mod standby;
 mod start;
 mod surface;
 mod surprises;
+mod tables;
 mod transactions;
 mod two_machines;
 mod unread;
