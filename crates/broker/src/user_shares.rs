@@ -110,6 +110,10 @@ impl ClaimedShares {
         self.shares.borrow().held_by(user)
     }
 
+    pub fn share_of(&self, user: &str) -> usize {
+        self.shares.borrow().share_of(user, self.share_max)
+    }
+
     /// `None` if the user has no room.
     pub fn claim(&self, user: &Arc<str>) -> Option<ShareClaim> {
         self.has_room(user, 1).then(|| {

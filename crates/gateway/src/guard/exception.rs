@@ -27,8 +27,6 @@ pub enum Exception {
     HalfMessages,
     /// A network bridge records which messages it has received, under a name that the broker chooses.
     NetworkState,
-    /// A transaction manager lists and decides prepared branches.
-    Branches,
     /// A shovel or an upstream has no user: an operator on the machine or an import has defined it. Only
     /// [`LinkRights`](super::LinkRights) may use it.
     OperatorBridge,
@@ -71,7 +69,6 @@ impl Exception {
             | Exception::HeldDelivery
             | Exception::CheckedAnswer
             | Exception::Housekeeping
-            | Exception::Branches
             | Exception::NetworkState => panic!("{self:?} is no reason for a send"),
         }
     }
@@ -133,7 +130,6 @@ impl Exception {
                 matches!(command, Command::Bookmark(_) | Command::ReadBookmark { .. })
                     || matches!(change, Some(Change::Component(_)))
             }
-            Exception::Branches => matches!(command, Command::Branch(_)),
             Exception::OperatorBridge => true,
             Exception::BridgeState => {
                 matches!(

@@ -24,6 +24,7 @@
 //! sends had.
 
 mod activemq;
+mod branches;
 mod changes;
 mod commands;
 mod exception;

@@ -1,6 +1,6 @@
 //! The rights that each command needs.
 
-use broker::command_batch::{BranchCommand, Command, LeaseCommand};
+use broker::command_batch::{Command, LeaseCommand};
 use broker::event::FoundMessage;
 use broker::id::{AddressId, ConsumerGroupId, MessageRef, Millis, NamespaceId, PartitionId, Token};
 use broker::shard_state::RecallMark;
@@ -110,15 +110,7 @@ impl Rights {
             } => self.check_cursor(*group, *partition, cx),
             Command::Lease(command) => self.check_lease(command, cx),
 
-            Command::Branch(command) => match &**command {
-                BranchCommand::Decide { .. } | BranchCommand::List { .. } if self.is_jms() => {
-                    Ok(())
-                }
-                BranchCommand::Decide { .. }
-                | BranchCommand::List { .. }
-                | BranchCommand::Prepare(_)
-                | BranchCommand::Acknowledge { .. } => self.refuse_command(),
-            },
+            Command::Branch(command) => self.check_branch(command),
             Command::ScanDelayed { selection, .. } if selection.only_jobs && self.is_jms() => {
                 // The broker asks the job guard about each job, for this user.
                 if selection.user.is_none() || selection.user != self.job_user(cx.topology) {

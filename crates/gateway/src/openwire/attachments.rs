@@ -6,9 +6,9 @@
 use broker::command_batch::{AckMode, Credit};
 use broker::id::{ConsumerId as Attached, QueueId};
 use broker::topology::Pattern;
+use broker::user_shares::ShareClaim;
 use openwire::{Destination, DestinationRef};
 
-use super::limits::ATTACHMENTS_MAX;
 use crate::guard::SessionCommand;
 
 pub(super) struct QueueAttachments {
@@ -29,6 +29,8 @@ pub(super) struct QueueAttachment {
     credit: u32,
     /// The queue has messages to fetch.
     is_ready: bool,
+    /// Set if several queues share the window.
+    _claim: Option<ShareClaim>,
 }
 
 /// The destination that the client sees for an attachment.
@@ -68,6 +70,7 @@ impl QueueAttachment {
         queue: QueueId,
         source: AttachmentSource,
         ack_mode: AckMode,
+        claim: Option<ShareClaim>,
     ) -> QueueAttachment {
         QueueAttachment {
             attached,
@@ -76,6 +79,7 @@ impl QueueAttachment {
             ack_mode,
             credit: 0,
             is_ready: false,
+            _claim: claim,
         }
     }
 
@@ -107,9 +111,13 @@ impl QueueAttachments {
         !self.followed.is_empty()
     }
 
-    /// Whether the queue can be added: once, and up to [`ATTACHMENTS_MAX`].
+    pub fn len(&self) -> usize {
+        self.parts.len()
+    }
+
+    /// Whether the queue is not attached yet.
     pub fn accepts(&self, queue: QueueId) -> bool {
-        self.parts.len() < ATTACHMENTS_MAX && self.parts.iter().all(|part| part.queue != queue)
+        self.parts.iter().all(|part| part.queue != queue)
     }
 
     /// Adds a queue and returns its first credit.
@@ -203,7 +211,7 @@ mod tests {
     fn attach(to: &mut QueueAttachments, number: u64, room: u32) -> (Attached, Credit) {
         let attached = Attached::new(ReactorId::SINGLE, number);
         let source = AttachmentSource::Topic { last: None };
-        let part = QueueAttachment::new(attached, QueueId(number), source, AckMode::Manual);
+        let part = QueueAttachment::new(attached, QueueId(number), source, AckMode::Manual, None);
         (attached, to.add(part, room))
     }
 

@@ -25,7 +25,7 @@ impl OpenwireConnection {
             OpenwireError::jms(format!("Unknown transaction info type: {}", info.step))
         })?;
         if step == TransactionStep::Recover {
-            self.recover_branches(info.base, scope);
+            self.recover_branches(info.base, scope)?;
             return Ok(CommandProgress::Done);
         }
         let id = info

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use broker::command_batch::{AckMode, Exclusivity, TakeOver};
 use broker::counters::DeliveryCounters;
 use broker::filter::Predicate;
+use broker::user_shares::ShareClaim;
 use openwire::{BaseCommand, ConsumerId, ConsumerInfo};
 
 use super::attachments::QueueAttachments;
@@ -32,6 +33,9 @@ pub(super) struct OpenwireConsumer {
     /// The policy of one of its queues makes it an exclusive consumer there.
     pub has_exclusive_queue: bool,
     pub advisories: ConsumerAdvisories,
+    /// Its client was told that a limit keeps it from a new queue.
+    pub has_missed_queue: bool,
+    pub _claim: ShareClaim,
 }
 
 /// A consumer that is being opened. The client gets its response when all attachments are answered.

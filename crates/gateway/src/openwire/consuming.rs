@@ -12,10 +12,10 @@ use super::input::CommandProgress;
 use super::message_advisories::ConsumedOrder;
 use super::requeue::{LastDelivered, requeue};
 use super::token::OpenwireToken;
-use crate::guard::{Forbidden, SessionCommand};
+use crate::guard::SessionCommand;
 
 impl OpenwireConnection {
-    /// Attaches a consumer to one more queue, if the user may read that.
+    /// Attaches a consumer to one more queue, if the user may read that and has room for it.
     pub fn attach(
         &mut self,
         key: ConsumerKey,
@@ -23,15 +23,23 @@ impl OpenwireConnection {
         source: AttachmentSource,
         mode: AckMode,
         scope: &mut OpenwireScope<'_, '_>,
-    ) -> Result<(), Forbidden> {
+    ) -> Result<(), OpenwireError> {
         let permit = self.client.rights().permit_consumer(queue, scope.cx)?;
+        let known = self
+            .consumers
+            .get(key)
+            .map(|consumer| &consumer.attachments);
+        let Some(known) = known.filter(|known| known.accepts(queue)) else {
+            return Ok(());
+        };
+        let claim = known
+            .is_shared()
+            .then(|| self.claim_wildcard_queue(known.len(), scope));
+        let claim = claim.transpose()?;
         let attached = scope.cx.new_consumer();
         let Some(consumer) = self.consumers.get_mut(key) else {
             return Ok(());
         };
-        if !consumer.attachments.accepts(queue) {
-            return Ok(());
-        }
         // The binding of a subscription already filters.
         let filter = match source {
             AttachmentSource::Queue(_) => consumer.filter.clone(),
@@ -52,7 +60,7 @@ impl OpenwireConnection {
         if let Some(opening) = &mut consumer.opening {
             opening.add_attachment();
         }
-        let part = QueueAttachment::new(attached, queue, source, mode);
+        let part = QueueAttachment::new(attached, queue, source, mode, claim);
         let options = ConsumerOptions {
             ack_mode: mode,
             exclusivity,
@@ -79,15 +87,45 @@ impl OpenwireConnection {
         let Some(consumer) = self.consumers.get(key) else {
             return;
         };
-        if !consumer.attachments.follows(name) {
+        // A wildcard stands for the queues that its user may read.
+        if !consumer.attachments.follows(name)
+            || !self.client.rights().may_read_queue(queue, scope.cx)
+        {
             return;
         }
         let mode = consumer.queue_ack_mode();
         let source = AttachmentSource::Queue(openwire::Destination::queue(name));
-        // A wildcard stands for the queues that its user may read.
-        if self.attach(key, queue, source, mode, scope).is_ok() {
-            self.consumers.touch(key);
+        match self.attach(key, queue, source, mode, scope) {
+            Ok(()) => self.consumers.touch(key),
+            Err(failure) => self.report_missed(key, name, failure, scope),
         }
+    }
+
+    /// A limit keeps a consumer from a new queue. It keeps its other queues. Its client and the log are told once.
+    fn report_missed(
+        &mut self,
+        key: ConsumerKey,
+        queue: &str,
+        mut failure: OpenwireError,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let Some(consumer) = self
+            .consumers
+            .get_mut(key)
+            .filter(|it| !it.has_missed_queue)
+        else {
+            return;
+        };
+        consumer.has_missed_queue = true;
+        let (id, limit) = (&consumer.id, &failure.message);
+        let user = self.client.user_name().map_or("", |user| user);
+        let line =
+            format!("a consumer of user {user:?} does not get the new queue {queue:?}: {limit}");
+        scope.shared.housekeeping.log(line);
+        failure.message = format!(
+            "Consumer {id} does not get queue://{queue}, and may miss further ones: {limit}"
+        );
+        self.fail(BaseCommand::default(), &failure, scope);
     }
 
     /// A queue with a shared window has messages to fetch.

@@ -11,6 +11,7 @@ use openwire::WireFormatOptions;
 
 use super::cluster_clients::ClusterClients;
 use super::consumer::{ConsumerKey, OpenwireConsumer};
+use super::consumer_shares::ConsumerShares;
 use super::enqueue_times::EnqueueTimes;
 use super::housekeeping::Housekeeping;
 use super::memory_usage::MemoryUsage;
@@ -53,6 +54,7 @@ pub(super) struct OpenwireCoordinator {
     pub producers: UsageCounts,
     /// Consumers that attach to matching queues created later.
     pub followers: BTreeSet<(SessionId, ConsumerKey)>,
+    pub consumer_shares: ConsumerShares,
     pub sequence: DispatchSequence,
     pub routing: OpenwireRouting,
     /// The record of the current message; kept to reuse its memory.
@@ -106,6 +108,7 @@ impl OpenwireCoordinator {
             consumers: UsageCounts::default(),
             producers: UsageCounts::default(),
             followers: BTreeSet::new(),
+            consumer_shares: ConsumerShares::default(),
             sequence: DispatchSequence::default(),
             routing: OpenwireRouting::default(),
             record_buffer: Vec::new(),

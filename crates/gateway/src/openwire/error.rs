@@ -24,12 +24,16 @@ pub(super) enum XaErrorCode {
     RolledBack = 100,
     /// XA_RBOTHER
     RolledBackOther = 104,
+    /// XAER_RMERR
+    Failed = -3,
     /// XAER_NOTA
     Unknown = -4,
     /// XAER_INVAL
     Invalid = -5,
     /// XAER_PROTO
     Protocol = -6,
+    /// XAER_DUPID
+    Duplicate = -8,
 }
 
 /// The refused operation; it determines some texts.

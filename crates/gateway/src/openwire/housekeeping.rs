@@ -110,7 +110,9 @@ impl Housekeeping {
     }
 
     pub fn log(&mut self, line: String) {
-        self.log_lines.push(line);
+        if self.log_lines.last() != Some(&line) {
+            self.log_lines.push(line);
+        }
     }
 
     pub fn take_log_lines(&mut self) -> Vec<String> {

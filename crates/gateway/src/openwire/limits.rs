@@ -50,6 +50,10 @@ pub(super) const UNACKNOWLEDGED_MAX: u32 = 1_000_000;
 pub(super) const AHEAD_MAX: usize = 64;
 /// Queues attached to one composite or wildcard consumer.
 pub(super) const ATTACHMENTS_MAX: usize = 4_096;
+/// A user's share of the pairs of such a consumer and a queue. Each needs about 800 bytes.
+pub(super) const WILDCARD_QUEUES_MAX: usize = 100_000;
+/// A user's share of the consumers of all connections.
+pub(super) const USER_CONSUMERS_MAX: usize = 1_000_000;
 /// Parts of one composite destination.
 pub(super) const COMPOSITE_MAX: usize = 256;
 /// Messages waiting for a topic consumer beyond its window, without a policy; older ones are

@@ -59,6 +59,7 @@ mod connect;
 mod connection;
 mod connections;
 mod consumer;
+mod consumer_shares;
 mod consumers;
 mod consuming;
 mod coordinator;

@@ -9,6 +9,7 @@ use broker::filter::Predicate;
 use broker::id::{ConsumerId as Attached, QueueId};
 use broker::refusal::Refusal;
 use broker::topology::Pattern;
+use broker::user_shares::ShareClaim;
 use openwire::{ConsumerId, ConsumerInfo, DestinationKind, ExceptionClass};
 
 use super::attachments::{AttachmentSource, QueueAttachments};
@@ -21,12 +22,19 @@ use super::error::{OpenwireError, RefusedOperation};
 use super::input::CommandProgress;
 use super::message_advisories::ConsumerAdvisories;
 use super::requeue::LastDelivered;
-use super::selection::{ConsumerSources, apply_options, filter, foreign, matching};
+use super::selection::{ConsumerSources, apply_options, filter, foreign};
 use super::subscription::TopicSubscription;
 use super::token::OpenwireToken;
 use super::window::PrefetchWindow;
 use crate::access::Action;
 use crate::guard::SessionCommand;
+
+/// What a new consumer attaches to, and its place in the share of its user.
+struct FoundSources {
+    queues: Vec<(QueueId, DestinationName)>,
+    subscribed: Option<(QueueId, AckMode)>,
+    claim: ShareClaim,
+}
 
 impl OpenwireConnection {
     pub fn open_consumer(
@@ -96,6 +104,12 @@ impl OpenwireConnection {
             return Ok(CommandProgress::Retry);
         }
         self.waiting.synchronized();
+        let claim = self.claim_consumer(scope)?;
+        let queues = wanted.matching_queues(self.client.rights(), scope.cx);
+        if wanted.shares_window() {
+            let added = queues.len() + usize::from(!wanted.topics.is_empty());
+            self.check_wildcard_room((0, added), scope)?;
+        }
         // A composite does not create topics.
         if let ([place], true) = (&*wanted.topics, wanted.queues.is_empty()) {
             self.register_topic(place, scope);
@@ -120,7 +134,12 @@ impl OpenwireConnection {
                 None => return Ok(CommandProgress::Retry),
             }
         };
-        self.attach_consumer(id, info, filter, wanted, subscribed, scope)?;
+        let found = FoundSources {
+            queues,
+            subscribed,
+            claim,
+        };
+        self.attach_consumer(id, info, filter, wanted, found, scope)?;
         Ok(CommandProgress::Done)
     }
 
@@ -164,16 +183,15 @@ impl OpenwireConnection {
         info: ConsumerInfo,
         filter: Option<Arc<Predicate>>,
         wanted: ConsumerSources,
-        subscribed: Option<(QueueId, AckMode)>,
+        found: FoundSources,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Result<(), OpenwireError> {
         let key = (id.session_id, id.value);
-        let base = info.base;
+        let (base, subscribed) = (info.base, found.subscribed);
         let queues = wanted.queues.iter();
         let followed = queues.filter(|place| place.kind == DestinationKind::Queue);
         let followed = followed.map(|place| Pattern::new(pattern(&place.name)));
         let has_wildcard = wanted.queues.iter().any(DestinationName::is_wildcard);
-        let sources = wanted.queues.len() + usize::from(subscribed.is_some());
         let holds = !wanted.queues.is_empty()
             || subscribed.is_some_and(|(_, mode)| mode == AckMode::Manual);
         // After a failover, the client may name messages of its earlier connection.
@@ -185,32 +203,30 @@ impl OpenwireConnection {
             receives_advisories: !wanted.advisories.is_empty(),
             id,
             info: Box::new(info),
-            attachments: QueueAttachments::new(followed.collect(), sources > 1 || has_wildcard),
+            attachments: QueueAttachments::new(followed.collect(), wanted.shares_window()),
             filter,
             touched: false,
             opening: Some(PendingConsumer::new(base)),
             counters: DeliveryCounters::default(),
             has_exclusive_queue: false,
             advisories: ConsumerAdvisories::default(),
+            has_missed_queue: false,
+            _claim: found.claim,
         };
         let mode = consumer.queue_ack_mode();
         self.consumers.add(key, consumer);
         if !wanted.advisories.is_empty() {
             self.watch(key, &wanted.advisories, scope);
         }
-        let rights = self.client.rights();
-        let queues = wanted
-            .queues
-            .iter()
-            .flat_map(|it| matching(it, rights, scope.cx));
+        let queues = found.queues.into_iter();
         let queues = queues
             .map(|(queue, place)| (queue, AttachmentSource::Queue(place.destination()), mode));
         let topics =
             subscribed.map(|(queue, mode)| (queue, AttachmentSource::Topic { last: None }, mode));
-        for (queue, source, mode) in Vec::from_iter(queues.chain(topics)) {
-            if let Err(forbidden) = self.attach(key, queue, source, mode, scope) {
+        for (queue, source, mode) in queues.chain(topics) {
+            if let Err(failure) = self.attach(key, queue, source, mode, scope) {
                 self.close_consumer(key, LastDelivered::Nothing, scope);
-                return Err(forbidden.into());
+                return Err(failure);
             }
         }
         if has_wildcard {

@@ -1,5 +1,6 @@
 //! Resolves the sources and the filter of a consumer.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker::filter::{Literal, Predicate};
@@ -35,6 +36,27 @@ impl ConsumerSources {
             advisories,
         }
     }
+
+    /// Whether several queues may share the window of the consumer.
+    pub fn shares_window(&self) -> bool {
+        let sources = self.queues.len() + usize::from(!self.topics.is_empty());
+        sources > 1 || self.queues.iter().any(DestinationName::is_wildcard)
+    }
+
+    /// The queues that match, each once. It stops at one more than a consumer may have.
+    pub fn matching_queues(
+        &self,
+        rights: &Rights,
+        cx: &Context<'_>,
+    ) -> Vec<(QueueId, DestinationName)> {
+        let mut seen = BTreeSet::new();
+        let queues = self
+            .queues
+            .iter()
+            .flat_map(|place| matching(place, rights, cx));
+        let queues = queues.filter(|(queue, _)| seen.insert(*queue));
+        queues.take(ATTACHMENTS_MAX + 1).collect()
+    }
 }
 
 pub(super) fn foreign(kind: &str) -> OpenwireError {
@@ -49,27 +71,25 @@ pub(super) fn matching(
     place: &DestinationName,
     rights: &Rights,
     cx: &Context<'_>,
-) -> Vec<(QueueId, DestinationName)> {
-    if !place.is_wildcard() {
-        let queue = cx.names.queue(&place.name);
-        return queue
-            .map(|queue| (queue.id, place.clone()))
-            .into_iter()
-            .collect();
-    }
-    let pattern = Pattern::new(pattern(&place.name));
-    cx.names
-        .queues()
-        .filter(|queue| is_followed(&queue.spec) && pattern.matches(&queue.spec.name))
-        .filter(|queue| rights.may_read_queue(queue.id, cx))
-        .take(ATTACHMENTS_MAX)
-        .map(|queue| {
-            (
-                queue.id,
-                DestinationName::new(DestinationKind::Queue, &queue.spec.name),
-            )
-        })
-        .collect()
+) -> impl Iterator<Item = (QueueId, DestinationName)> {
+    let pattern = place
+        .is_wildcard()
+        .then(|| Pattern::new(pattern(&place.name)));
+    let named = cx.names.queue(&place.name).filter(|_| pattern.is_none());
+    let matched = pattern.map(|pattern| {
+        cx.names
+            .queues()
+            .filter(move |queue| is_followed(&queue.spec) && pattern.matches(&queue.spec.name))
+            .filter(|queue| rights.may_read_queue(queue.id, cx))
+            .map(|queue| {
+                (
+                    queue.id,
+                    DestinationName::new(DestinationKind::Queue, &queue.spec.name),
+                )
+            })
+    });
+    let named = named.map(|queue| (queue.id, place.clone()));
+    named.into_iter().chain(matched.into_iter().flatten())
 }
 
 /// Whether wildcards match a queue.

@@ -5,10 +5,33 @@ use broker::shared_table::{SharedTable, TableRelease};
 use openwire::DestinationKind;
 
 use super::OpenwireFrontend;
+use super::consumer::OpenwireConsumer;
 use crate::frontend::Context;
 use crate::operated::{FrontendTable, OperatedFrontend, TABLE_FREED};
 
 pub(super) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
+    SharedTable {
+        name: "jms-consumers",
+        unit: "consumers",
+        usage: |frontend, _| frontend.shared.consumer_shares.consumers.usage(),
+        release: TableRelease::Free {
+            effect: "closes the user's OpenWire and STOMP connections that have consumers, and its bridges; their \
+                     temporary queues are lost",
+            free: |frontend, user, cx| frontend.close_consuming(|_| true, user, cx),
+        },
+    },
+    SharedTable {
+        name: "wildcard-queues",
+        unit: "pairs of consumer and queue",
+        usage: |frontend, _| frontend.shared.consumer_shares.wildcard_queues.usage(),
+        release: TableRelease::Free {
+            effect: "closes the user's connections that have wildcard or composite consumers, and its bridges; \
+                     their temporary queues are lost",
+            free: |frontend, user, cx| {
+                frontend.close_consuming(|it| it.attachments.is_shared(), user, cx)
+            },
+        },
+    },
     SharedTable {
         name: "temporary-queues",
         unit: "temporary queues",
@@ -77,6 +100,23 @@ pub(super) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
 ];
 
 impl OpenwireFrontend {
+    fn close_consuming(
+        &mut self,
+        counts: fn(&OpenwireConsumer) -> bool,
+        user: &str,
+        cx: &mut Context<'_>,
+    ) -> Vec<Command> {
+        for session in self.connections.of_user(user) {
+            let connection = self.connections.get(session);
+            if connection
+                .is_some_and(|it| it.forwarder.is_some() || it.consumers.iter().any(counts))
+            {
+                self.disconnect(session, TABLE_FREED, cx);
+            }
+        }
+        Vec::new()
+    }
+
     fn close_owners(
         &mut self,
         kind: DestinationKind,

@@ -9,6 +9,8 @@
 //! | COMMIT_TWO_PHASE, ROLLBACK, FORGET | the broker decides the prepared branch |
 //! | RECOVER | the broker lists the prepared branches |
 //!
+//! The guard says which branches of other users a client may use and see. All others are unknown to it.
+//!
 //! Acknowledged messages stay in the list of their consumer until the decision. The broker tells each
 //! connection the outcome, whoever has decided.
 //!
@@ -64,6 +66,7 @@ enum XaRequest {
     },
     Decide {
         base: BaseCommand,
+        decision: TransactionDecision,
         /// The answer if the branch is not prepared.
         unknown: Result<(), OpenwireError>,
         /// An active branch with the same Xid, which ends with the prepared one.
@@ -84,6 +87,11 @@ struct XaPart {
 }
 
 impl XaRequests {
+    /// That of the request that is added next.
+    fn next_token(&self) -> Token {
+        OpenwireToken::Branch.token(self.last + 1)
+    }
+
     fn add(&mut self, request: XaRequest) -> Token {
         self.last += 1;
         self.pending.insert(self.last, request);
@@ -122,7 +130,7 @@ impl OpenwireConnection {
     ) -> Result<CommandProgress, OpenwireError> {
         let name = branch_name(xid)?;
         let id = &TransactionId::Xa(xid.clone());
-        let is_active = scope.shared.branches.contains(&name);
+        let is_active = self.is_branch_active(&name, scope);
         let stores = matches!(
             step,
             TransactionStep::Prepare | TransactionStep::CommitOnePhase
@@ -130,6 +138,10 @@ impl OpenwireConnection {
         if stores && let Some(queue) = self.missing_queue_of_branch(id, &name, scope) {
             self.create_queue(&queue, scope)?;
             return Ok(CommandProgress::Retry);
+        }
+        // A client does not wait for the answer to BEGIN, so END must fail, too.
+        if !is_active && matches!(step, TransactionStep::Begin | TransactionStep::End) {
+            self.check_xid_is_free(id, &name, scope)?;
         }
         match step {
             TransactionStep::Begin => {
@@ -153,10 +165,11 @@ impl OpenwireConnection {
                 let repeated = is_active.then(|| (id.clone(), Arc::clone(&name)));
                 let request = XaRequest::Decide {
                     base,
+                    decision: TransactionDecision::Commit,
                     unknown: Err(unknown),
                     repeated,
                 };
-                self.decide(name, TransactionDecision::Commit, request, scope);
+                self.decide(name, TransactionDecision::Commit, request, scope)?;
             }
             TransactionStep::Rollback | TransactionStep::Forget => {
                 let ended = self.end_branch(id, &name, scope);
@@ -167,25 +180,29 @@ impl OpenwireConnection {
                 }
                 let request = XaRequest::Decide {
                     base,
+                    decision: TransactionDecision::Abort,
                     unknown: is_known.then_some(()).ok_or_else(|| not_started(id)),
                     repeated: None,
                 };
-                self.decide(name, TransactionDecision::Abort, request, scope);
+                self.decide(name, TransactionDecision::Abort, request, scope)?;
             }
-            TransactionStep::Recover => self.recover_branches(base, scope),
+            TransactionStep::Recover => self.recover_branches(base, scope)?,
         }
         Ok(CommandProgress::Done)
     }
 
     /// The answer can be large, so the next command waits for it.
-    pub fn recover_branches(&mut self, base: BaseCommand, scope: &mut OpenwireScope<'_, '_>) {
+    pub fn recover_branches(
+        &mut self,
+        base: BaseCommand,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), OpenwireError> {
+        let list = BranchCommand::List {
+            token: self.xa.next_token(),
+        };
+        self.ask_about_branches(list, XaRequest::Recover(base), scope)?;
         self.waiting.add_barrier();
-        let token = self.xa.add(XaRequest::Recover(base));
-        let list = BranchCommand::List { token };
-        scope
-            .cx
-            .commands
-            .push(self.session, Exception::Branches.permit(list.into()));
+        Ok(())
     }
 
     fn decide(
@@ -194,17 +211,27 @@ impl OpenwireConnection {
         decision: TransactionDecision,
         request: XaRequest,
         scope: &mut OpenwireScope<'_, '_>,
-    ) {
+    ) -> Result<(), OpenwireError> {
         let decide = BranchCommand::Decide {
-            token: self.xa.add(request),
+            token: self.xa.next_token(),
             name,
-            by: BranchDecider::Operator,
+            by: BranchDecider::Owner(self.client.user_name().cloned().unwrap_or_default()),
             decision,
         };
-        scope
-            .cx
-            .commands
-            .push(self.session, Exception::Branches.permit(decide.into()));
+        self.ask_about_branches(decide, request, scope)
+    }
+
+    /// The command must have the next token.
+    fn ask_about_branches(
+        &mut self,
+        command: BranchCommand,
+        request: XaRequest,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), OpenwireError> {
+        let command = self.client.rights().permit(command.into(), scope.cx)?;
+        self.xa.add(request);
+        scope.cx.commands.push(self.session, command);
+        Ok(())
     }
 
     fn prepare_branch(
@@ -416,6 +443,7 @@ impl OpenwireConnection {
                 base,
                 unknown,
                 repeated,
+                ..
             } => {
                 if let Some((id, name)) = repeated.filter(|_| result.is_ok())
                     && let Some(ended) = self.end_branch(&id, &name, scope)
@@ -445,7 +473,7 @@ impl OpenwireConnection {
         }
     }
 
-    /// The broker has listed the prepared branches.
+    /// The broker has listed the prepared branches, or has answered a decision with the branch of another user.
     pub fn branches_listed(
         &mut self,
         token: Token,
@@ -453,14 +481,38 @@ impl OpenwireConnection {
         scope: &mut OpenwireScope<'_, '_>,
     ) {
         let (_, number) = OpenwireToken::of(token);
-        let Some(XaRequest::Recover(base)) = self.xa.pending.remove(&number) else {
-            return;
-        };
-        let xids = branches.iter().filter_map(|branch| xid_of(&branch.name));
-        let ids = xids.map(|xid| OpenwireIdentity::Transaction(TransactionId::Xa(xid)));
-        let response =
-            DataArrayResponse::to(base.command_id, ids.map(AnyStructure::Identity).collect());
-        self.send(&OpenwireCommand::DataArrayResponse(response), scope);
-        self.barrier_removed(scope);
+        let visible = self.client.rights().visible_branches(branches, scope.cx);
+        match (self.xa.pending.get(&number), &visible[..]) {
+            (Some(&XaRequest::Recover(base)), _) => {
+                self.xa.pending.remove(&number);
+                let xids = visible.iter().filter_map(|branch| xid_of(&branch.name));
+                let ids = xids.map(|xid| OpenwireIdentity::Transaction(TransactionId::Xa(xid)));
+                let response = DataArrayResponse::to(
+                    base.command_id,
+                    ids.map(AnyStructure::Identity).collect(),
+                );
+                self.send(&OpenwireCommand::DataArrayResponse(response), scope);
+                self.barrier_removed(scope);
+            }
+            (Some(&XaRequest::Decide { base, decision, .. }), [branch]) => {
+                match self
+                    .client
+                    .rights()
+                    .permit_decision(token, branch, decision, scope.cx)
+                {
+                    Ok(decide) => scope.cx.commands.push(self.session, decide),
+                    // With XAER_NOTA, a transaction manager would forget the branch.
+                    Err(forbidden) => {
+                        self.xa.pending.remove(&number);
+                        let text = format!(
+                            "User {} is not authorized to decide another user's transaction",
+                            forbidden.user
+                        );
+                        self.fail(base, &OpenwireError::xa(XaErrorCode::Failed, text), scope);
+                    }
+                }
+            }
+            _ => self.branch_answered(number, Err(Refusal::NoTransaction), scope),
+        }
     }
 }

@@ -1,5 +1,7 @@
 //! The XA branches that are started and not prepared. Several connections can join one. Each buffers its part
 //! like a local transaction; the prepared branches are in the broker.
+//!
+//! For a user who may not use it, a branch is not active. Only its Xid is taken.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,7 +10,7 @@ use broker::id::SessionId;
 use openwire::TransactionId;
 
 use super::connection::{OpenwireConnection, OpenwireScope};
-use super::error::OpenwireError;
+use super::error::{OpenwireError, XaErrorCode};
 use super::lifecycle::OpenwirePhase;
 use super::produce::PreparedMessage;
 use super::transactions::{OpenwireTransaction, TransactionSize};
@@ -24,6 +26,8 @@ pub(super) struct ActiveBranches {
 
 #[derive(Default)]
 struct ActiveBranch {
+    /// Who has begun it.
+    user: Arc<str>,
     /// Not empty. Each has a part.
     sessions: BTreeSet<SessionId>,
     /// The work of a connection is missing, so the branch cannot be committed.
@@ -52,19 +56,40 @@ impl EndedBranch {
     }
 }
 
-impl ActiveBranches {
-    pub fn contains(&self, name: &str) -> bool {
-        self.by_name.contains_key(name)
-    }
-
-    fn sessions(&self, name: &str) -> impl Iterator<Item = SessionId> + '_ {
-        let branch = self.by_name.get(name).into_iter();
-        branch.flat_map(|branch| branch.sessions.iter().copied())
-    }
-}
-
 impl OpenwireConnection {
-    /// Starts, joins or resumes a branch: the client does not say which.
+    fn active_branch<'s>(
+        &self,
+        name: &str,
+        scope: &'s OpenwireScope<'_, '_>,
+    ) -> Option<&'s ActiveBranch> {
+        let branch = scope.shared.branches.by_name.get(name);
+        branch.filter(|branch| {
+            self.client
+                .rights()
+                .may_use_open_branch(&branch.user, scope.cx)
+        })
+    }
+
+    pub fn is_branch_active(&self, name: &str, scope: &OpenwireScope<'_, '_>) -> bool {
+        self.active_branch(name, scope).is_some()
+    }
+
+    /// # Errors
+    /// Another user has this branch open.
+    pub fn check_xid_is_free(
+        &self,
+        id: &TransactionId,
+        name: &str,
+        scope: &OpenwireScope<'_, '_>,
+    ) -> Result<(), OpenwireError> {
+        if scope.shared.branches.by_name.contains_key(name) && !self.is_branch_active(name, scope) {
+            let text = format!("Transaction '{id}' belongs to another user");
+            return Err(OpenwireError::xa(XaErrorCode::Duplicate, text));
+        }
+        Ok(())
+    }
+
+    /// Starts, joins or resumes a branch: the client does not say which. Its Xid must be free.
     pub fn join_branch(
         &mut self,
         id: &TransactionId,
@@ -79,7 +104,10 @@ impl OpenwireConnection {
             }
             return Err(failure);
         }
-        let branch = branches.entry(name).or_default();
+        let branch = branches.entry(name).or_insert_with(|| ActiveBranch {
+            user: self.client.user_name().cloned().unwrap_or_default(),
+            ..ActiveBranch::default()
+        });
         branch.sessions.insert(self.session);
         Ok(())
     }
@@ -138,7 +166,7 @@ impl OpenwireConnection {
         name: &str,
         scope: &OpenwireScope<'_, '_>,
     ) -> Option<Arc<str>> {
-        let mut sessions = scope.shared.branches.sessions(name);
+        let mut sessions = self.active_branch(name, scope)?.sessions.iter().copied();
         sessions.find_map(|session| {
             let connection = scope.others.get(session).unwrap_or(self);
             let mut sends = connection.transactions.get(id).ok()?.sends().iter();
@@ -153,6 +181,7 @@ impl OpenwireConnection {
         name: &str,
         scope: &mut OpenwireScope<'_, '_>,
     ) -> Option<EndedBranch> {
+        self.active_branch(name, scope)?;
         let branch = scope.shared.branches.by_name.remove(name)?;
         let mut ended = EndedBranch {
             parts: Vec::new(),

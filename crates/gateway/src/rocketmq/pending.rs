@@ -350,6 +350,7 @@ mod tests {
     use remoting::{Language, Opaque, Serialization, Version};
 
     use super::*;
+    use crate::frontend::Protocol;
 
     fn responder(session: SessionId) -> Responder {
         Responder {
@@ -395,5 +396,28 @@ mod tests {
         pending.close(SessionId(1));
         assert!(pending.take(sent.unwrap()).is_none());
         assert!(pending.take(decided.unwrap()).is_some());
+    }
+
+    #[test]
+    fn the_connections_of_one_user_leave_slots_to_others() {
+        let mut pending = PendingRequests::default();
+        let mut fill = |number: u64, user: &str| {
+            let session = Protocol::Rocketmq.session(number);
+            pending.set_user(session, &user.into());
+            let add = || {
+                pending
+                    .add(responder(session), RequestContinuation::SentBack)
+                    .ok()
+            };
+            Vec::from_iter(std::iter::from_fn(add))
+        };
+        let taken: usize = (0..40).map(|number| fill(number, "ann").len()).sum();
+        assert_eq!(taken, UNCOUNTED_MAX + COUNTED_MAX);
+        let tokens = fill(40, "bob");
+        assert_eq!(tokens.len(), IN_FLIGHT_MAX);
+        pending.take(token_map::with_part(tokens[0], 3));
+        pending.close(Protocol::Rocketmq.session(4));
+        let held = ["ann", "bob"].map(|user| pending.usage().held_by(user));
+        assert_eq!(held, [COUNTED_MAX - IN_FLIGHT_MAX, IN_FLIGHT_MAX - 1]);
     }
 }

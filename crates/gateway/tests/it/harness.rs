@@ -454,6 +454,31 @@ impl GatewayHarness {
         self.run();
     }
 
+    /// Who holds how much of a shared table, as `name=amount` with spaces.
+    pub fn holders(&mut self, table: &str) -> String {
+        let mut reports = self.event_loop.engine.node.table_reports();
+        self.event_loop
+            .for_each_frontend(|frontend, cx| reports.extend(frontend.table_reports(cx.topology)));
+        let report = reports.iter().find(|report| report.name == table);
+        let holders = report.expect("a known table").usage.holders.iter();
+        let mut holders = Vec::from_iter(holders.map(|one| format!("{}={}", one.name, one.held)));
+        holders.sort();
+        holders.join(" ")
+    }
+
+    /// Removes a user's entries from a shared table, as an operator does.
+    pub fn free_table(&mut self, table: &str, user: &str) {
+        let mut commands = self.event_loop.engine.node.table_freeing(table, user);
+        self.event_loop.for_each_frontend(|frontend, cx| {
+            commands.extend(frontend.free_table(table, user, cx))
+        });
+        for command in commands {
+            self.event_loop.commands.push(SessionId(1), command);
+        }
+        self.run();
+        self.event_loop.internal_events.clear();
+    }
+
     pub fn dropped(&self, reason: DropReason) -> u64 {
         self.event_loop.engine.node.drop_counters().of(reason)
     }

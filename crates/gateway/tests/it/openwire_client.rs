@@ -135,6 +135,22 @@ impl OpenwireTestClient {
         client
     }
 
+    /// Like [`OpenwireTestClient::open`], for a user whose name is its password.
+    pub fn open_as(world: &mut GatewayHarness, id: &str, user: &str) -> OpenwireTestClient {
+        let mut client = OpenwireTestClient::negotiate(world, id, &OpenwireTestClient::plain());
+        let info = ConnectionInfo {
+            user_name: Some(user.into()),
+            password: Some(user.into()),
+            ..client.connection_info()
+        };
+        assert_eq!(
+            client.request(world, OpenwireCommand::ConnectionInfo(info)),
+            ["Response 1"]
+        );
+        client.send_commands(world, [client.session_info(1)]);
+        client
+    }
+
     pub fn connect(&mut self, world: &mut GatewayHarness) -> Vec<String> {
         let info = self.connection_info();
         self.request(world, OpenwireCommand::ConnectionInfo(info))

@@ -37,7 +37,7 @@ fn failover_client(world: &mut GatewayHarness, failover_reconnect: bool) -> Open
 }
 
 /// Begins a branch with one message.
-fn work(client: &mut OpenwireTestClient, world: &mut GatewayHarness, number: u32) {
+pub fn work(client: &mut OpenwireTestClient, world: &mut GatewayHarness, number: u32) {
     let mut message = client.text(queue("q"), &format!("m{number}"));
     message.transaction_id = Some(xid(number));
     let begin = step(xid(number), TransactionStep::Begin);
@@ -45,7 +45,7 @@ fn work(client: &mut OpenwireTestClient, world: &mut GatewayHarness, number: u32
 }
 
 /// The answer, without its correlation id.
-fn ask(
+pub fn ask(
     client: &mut OpenwireTestClient,
     world: &mut GatewayHarness,
     number: u32,
@@ -64,7 +64,7 @@ fn complete(client: &mut OpenwireTestClient, world: &mut GatewayHarness, number:
     assert_eq!(done, "Response");
 }
 
-fn assert_stored(world: &mut GatewayHarness, texts: &[&str]) {
+pub fn assert_stored(world: &mut GatewayHarness, texts: &[&str]) {
     let lines = OpenwireTestClient::open(world, "ID:2").consume(world, 1, queue("q"), 10);
     let expected = texts
         .iter()
@@ -229,4 +229,14 @@ fn prepared_branches_are_limited() {
     ask(&mut client, &mut world, 0, TransactionStep::Rollback);
     work(&mut client, &mut world, MAX);
     complete(&mut client, &mut world, MAX);
+
+    let mut other = OpenwireTestClient::open_as(&mut world, "ID:2", "guest");
+    for number in [MAX + 1, MAX + 2] {
+        work(&mut other, &mut world, number);
+        let vote = ask(&mut other, &mut world, number, TransactionStep::Prepare);
+        assert_eq!(vote, "IntegerResponse 0", "another user has a share");
+    }
+    assert_eq!(world.holders("xa-transactions"), "=8191 guest=2");
+    world.free_table("xa-transactions", "");
+    assert_eq!(world.holders("xa-operations"), "guest=2");
 }

@@ -61,7 +61,7 @@ impl Forwarder {
                     .queue(&self.subscription(number, demand, session))
                     .map(|it| (it.id, place.clone())),
             ),
-            false => matching(place, conn.client.rights(), scope.cx),
+            false => matching(place, conn.client.rights(), scope.cx).collect(),
         };
         queues
             .into_iter()
@@ -101,6 +101,12 @@ impl Forwarder {
         if self.demands.sources.len() >= DEMAND_MAX {
             return Err(format!("the peer asks for more than {DEMAND_MAX} queues"));
         }
+        // A demand has no window to share, so it may have any number of queues.
+        let claim = match demand.key.place().is_wildcard() && !place.kind.is_topic() {
+            true => conn.claim_wildcard_queue(0, scope),
+            false => conn.claim_consumer(scope),
+        };
+        let claim = claim.map_err(|failure| failure.message)?;
         let filter = (!place.kind.is_topic()).then(|| self.filter(demand));
         let consumer = self.push_attach(demand, (permit, filter), conn.session, scope);
         self.demands.sources.insert(consumer, (number, place));
@@ -111,6 +117,7 @@ impl Forwarder {
                     consumer,
                     replay: None,
                     unused_since: None,
+                    _claim: claim,
                 },
             );
         }

@@ -10,6 +10,7 @@ use broker::command_batch::{Command as Ask, DeleteCondition};
 use broker::counters::DeliveryCounters;
 use broker::filter::Predicate;
 use broker::id::{ConsumerId as Attached, Millis, QueueId};
+use broker::user_shares::ShareClaim;
 use openwire::{BrokerId, ConsumerId, ConsumerInfo, DestinationKind, JavaString};
 
 use super::topic_routes::RouteKey;
@@ -72,6 +73,7 @@ pub(super) struct DemandAttachment {
     pub replay: Option<Attached>,
     /// Since when the queue has had no local consumer.
     pub unused_since: Option<Millis>,
+    pub _claim: ShareClaim,
 }
 
 #[derive(Default)]

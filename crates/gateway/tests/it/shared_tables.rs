@@ -1,0 +1,183 @@
+//! Tests that shared tables count for their users, and that an operator frees them.
+
+use broker::id::Durability;
+use broker::topology::{QueueSpec, TopologyChange};
+use gateway::openwire::BridgeOptions;
+use openwire::primitive::{OpenwireValue, encode_map};
+use openwire::{Destination, DestinationInfo, DestinationKind, OpenwireCommand};
+use remoting::RequestCode as Code;
+
+use crate::amqp_client::{AmqpTestClient, consume, declare};
+use crate::broker_network::{BrokerNetwork, connector};
+use crate::harness::GatewayHarness;
+use crate::harness_access::SIGNING_SECRET;
+use crate::openwire_client::{OpenwireTestClient, queue, topic};
+use crate::rocketmq_client::{RocketmqTestClient, send_fields};
+use crate::transcript::harness;
+
+fn create_queues(world: &mut GatewayHarness, prefix: &str, count: usize) {
+    for number in 0..count {
+        let spec = QueueSpec::new(format!("{prefix}.{number}"), Durability::Volatile);
+        world.change(TopologyChange::DeclareQueue(spec));
+    }
+}
+
+#[test]
+fn wildcard_consumers_have_a_share_of_the_pairs() {
+    let mut world = harness();
+    create_queues(&mut world, "q", 250);
+    let [mut busy, mut other] =
+        ["guest", "admin"].map(|user| OpenwireTestClient::open_as(&mut world, user, user));
+    for number in 0..400 {
+        assert_eq!(
+            busy.consume(&mut world, number, queue("q.>,q.*"), 1).len(),
+            1
+        );
+    }
+    let refused = busy.consume(&mut world, 400, queue("q.0,q.1"), 1).concat();
+    assert!(
+        refused.ends_with(
+            "ResourceAllocationException: openwire-wildcard-queues-of-user has reached 100000"
+        ),
+        "{refused}"
+    );
+    assert!(busy.consume(&mut world, 401, queue("q.0"), 1)[0].starts_with("Response"));
+    assert!(other.consume(&mut world, 1, queue("q.>"), 1)[0].starts_with("Response"));
+
+    create_queues(&mut world, "q.late", 2);
+    let told = busy.receive(&mut world);
+    assert_eq!(told.len(), 400, "each consumer once");
+    assert!(
+        told[0].contains("does not get queue://q.late.0"),
+        "{}",
+        told[0]
+    );
+    assert_eq!(world.take_log_lines().len(), 1);
+    assert_eq!(world.holders("wildcard-queues"), "admin=252 guest=100000");
+    assert_eq!(world.holders("jms-consumers"), "admin=1 guest=401");
+
+    world.free_table("wildcard-queues", "guest");
+    assert!(world.closing(busy.session).is_some() && world.closing(other.session).is_none());
+    world.disconnect(busy.session);
+    assert_eq!(world.holders("wildcard-queues"), "admin=252");
+}
+
+#[test]
+fn a_wildcard_for_too_many_queues_is_refused() {
+    let mut world = harness();
+    create_queues(&mut world, "q", 4097);
+    let mut client = OpenwireTestClient::open(&mut world, "ID:1");
+    let refused = client.consume(&mut world, 1, queue("q.>"), 1).concat();
+    assert!(
+        refused.ends_with("openwire-queues-of-consumer has reached 4096"),
+        "{refused}"
+    );
+    assert_eq!(world.holders("jms-consumers"), "");
+}
+
+#[test]
+fn the_queues_of_a_bridge_count_for_its_connector() {
+    let options = BridgeOptions {
+        statically_included: vec![queue("q.>"), queue("named")],
+        ..BridgeOptions::default()
+    };
+    let mut network = BrokerNetwork::new(&[(0, connector("b", options))]);
+    create_queues(&mut network.brokers[0], "q", 3);
+    let holders = |network: &mut BrokerNetwork| {
+        ["wildcard-queues", "jms-consumers"].map(|table| network.brokers[0].holders(table))
+    };
+    assert_eq!(
+        holders(&mut network),
+        ["network connector NC=3", "network connector NC=1"]
+    );
+    network.cut(|_| true);
+    assert_eq!(holders(&mut network), ["", ""]);
+}
+
+#[test]
+fn an_operator_frees_what_jms_and_amqp_clients_hold() {
+    let mut world = harness();
+    let clients = ["guest", "admin"].map(|user| {
+        let mut client = OpenwireTestClient::open_as(&mut world, user, user);
+        let mut properties = Vec::new();
+        encode_map(
+            &[("ActiveMQ.Retain".into(), OpenwireValue::Bool(true))],
+            &mut properties,
+        );
+        let mut message = client.text(topic(user), "kept");
+        message.marshalled_properties = Some(properties.into());
+        client.request(&mut world, OpenwireCommand::Message(message));
+        let temporary = Destination::new(DestinationKind::TempQueue, format!("ID:{user}:1"));
+        client.request(
+            &mut world,
+            client.temporary(temporary, DestinationInfo::ADD),
+        );
+        client.session
+    });
+    for table in ["retained-messages", "topic-names"] {
+        let before = world.holders(table);
+        world.free_table(table, "guest");
+        assert_eq!(
+            before.split_once(" guest=").unwrap().0,
+            world.holders(table)
+        );
+    }
+    assert_eq!(world.holders("temporary-queues"), "admin=1 guest=1");
+    world.free_table("temporary-topics", "guest");
+    assert_eq!(world.closing(clients[0]), None);
+    world.free_table("temporary-queues", "guest");
+    assert_eq!(
+        clients.map(|session| world.closing(session).is_some()),
+        [true, false]
+    );
+
+    let mut amqp = AmqpTestClient::open(&mut world);
+    amqp.call(&mut world, 1, &[declare("q"), consume("q", "c")]);
+    assert_eq!(world.holders("amqp-consumers"), "guest=1");
+    world.free_table("amqp-consumers", "guest");
+    world.disconnect(amqp.session);
+    assert_eq!(world.holders("amqp-consumers"), "");
+}
+
+#[test]
+fn an_operator_frees_what_rocketmq_clients_hold() {
+    let mut world = harness();
+    world.enable_signing();
+    world.advance_time(1);
+    for user in ["guest", "admin"] {
+        let mut client = RocketmqTestClient::new(&mut world).signing(user, SIGNING_SECRET);
+        assert_eq!(client.send(&mut world, user, 0, "", "x").code, 0);
+        let mut half = send_fields(user, "0", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}");
+        half[5] = ("f", "4");
+        let entry = [("namespace", "n"), ("key", user), ("value", "v")];
+        let lock = format!(
+            r#"{{"consumerGroup":"G","clientId":"{user}","mqSet":[{{"topic":"{user}","brokerName":"broker-a","queueId":0}}]}}"#
+        );
+        for (code, fields, body) in [
+            (Code::SendMessageV2, &half[..], "half"),
+            (Code::PutKvConfig, &entry[..], ""),
+            (Code::LockBatchMq, &[], &lock),
+        ] {
+            let answer = client.request(&mut world, code, fields, body.as_bytes());
+            assert_eq!(answer.code, 0, "{code:?}: {}", answer.remark);
+        }
+    }
+    for table in [
+        "half-messages",
+        "key-values",
+        "queue-locks",
+        "topic-statistics",
+    ] {
+        let before = world.holders(table);
+        world.free_table(table, "guest");
+        let others = before.split_once(" guest=").map(|(others, _)| others);
+        assert_eq!(others, Some(&*world.holders(table)), "{table}: {before}");
+    }
+    world.crash(crate::rocketmq_client::frontends());
+    world.advance_time(1);
+    assert_eq!(
+        world.holders("half-messages"),
+        "=1",
+        "the rollback is durable"
+    );
+}
