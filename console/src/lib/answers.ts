@@ -582,6 +582,8 @@ export interface ExportedVhost {
 /** It has only the fields that its code needs. */
 export interface Finding {
   code: FindingCode;
+  /** The command that frees it. */
+  command?: string;
   free_bytes?: number | null;
   group?: string;
   limit_bytes?: number | null;
@@ -595,14 +597,18 @@ export interface Finding {
   reason?: string;
   /** When the condition began. */
   since_ms?: number | null;
+  /** A table that all users share. */
+  table?: string;
   target?: string;
   /** In English. */
   text: string;
   used_bytes?: number | null;
+  /** Who holds most of it. */
+  user?: string;
   vhost?: string;
 }
 
-export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "other";
+export type FindingCode = "memory_alarm" | "disk_alarm" | "suspended" | "port_taken" | "frontend_panic" | "certificate_broken" | "certificate_expires" | "group_without_members" | "group_falls_behind" | "full_drops" | "full_refuses" | "dead_letters" | "dead_letters_lost" | "dead_letters_wait" | "never_acknowledged" | "nothing_acknowledged" | "slow_consumers" | "no_consumer" | "no_dead_letter_target" | "no_dead_letter_binding" | "dead_letters_not_durable" | "no_leader" | "cluster_at_risk" | "member_absent" | "member_lags" | "member_alarm" | "name_server_fault" | "bridge_fails" | "table_nearly_full" | "other";
 
 /** Sums over the groups of a RocketMQ topic, or over the topics of a group. */
 export interface FlowRates {

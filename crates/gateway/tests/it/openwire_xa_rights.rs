@@ -76,9 +76,10 @@ fn an_open_branch_is_joined_only_with_all_rights() {
 #[test]
 fn a_prepared_branch_needs_the_rights_for_its_queues() {
     let (mut world, [mut owner, _]) = two_users();
+    owner.consume(&mut world, 1, topic("t"), 1);
     work(&mut owner, &mut world, 1);
     work(&mut owner, &mut world, 2);
-    let mut message = owner.text(topic("t"), "for no queue");
+    let mut message = owner.text(topic("t"), "routed after the commit");
     message.transaction_id = Some(xid(2));
     owner.send_commands(
         &mut world,

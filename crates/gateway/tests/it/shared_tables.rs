@@ -149,25 +149,30 @@ fn an_operator_frees_what_rocketmq_clients_hold() {
         assert_eq!(client.send(&mut world, user, 0, "", "x").code, 0);
         let mut half = send_fields(user, "0", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}");
         half[5] = ("f", "4");
-        let entry = [("namespace", "n"), ("key", user), ("value", "v")];
         let lock = format!(
             r#"{{"consumerGroup":"G","clientId":"{user}","mqSet":[{{"topic":"{user}","brokerName":"broker-a","queueId":0}}]}}"#
         );
         for (code, fields, body) in [
             (Code::SendMessageV2, &half[..], "half"),
-            (Code::PutKvConfig, &entry[..], ""),
-            (Code::LockBatchMq, &[], &lock),
+            (Code::LockBatchMq, &[][..], lock.as_str()),
         ] {
             let answer = client.request(&mut world, code, fields, body.as_bytes());
             assert_eq!(answer.code, 0, "{code:?}: {}", answer.remark);
         }
     }
-    for table in [
-        "half-messages",
-        "key-values",
-        "queue-locks",
-        "topic-statistics",
-    ] {
+    let entry = [("namespace", "n"), ("key", "k"), ("value", "v")];
+    let mut local = RocketmqTestClient::new(&mut world);
+    assert_eq!(
+        local
+            .request(&mut world, Code::PutKvConfig, &entry, &[])
+            .code,
+        0
+    );
+    for (user, left) in [("guest", "=1"), ("", "")] {
+        world.free_table("key-values", user);
+        assert_eq!(world.holders("key-values"), left);
+    }
+    for table in ["half-messages", "queue-locks", "topic-statistics"] {
         let before = world.holders(table);
         world.free_table(table, "guest");
         let others = before.split_once(" guest=").map(|(others, _)| others);

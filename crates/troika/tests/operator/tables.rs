@@ -45,6 +45,7 @@ fn table(dir: &Path, name: &str) -> Value {
 fn the_status_names_the_command_that_frees_a_table() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
+    std::fs::write(dir.join("troika.toml"), "listeners.stomp = 0").unwrap();
     let (mut server, api) = start(dir);
     let all = r#"{"configure": ".*", "write": ".*", "read": ".*"}"#;
     assert_eq!(
