@@ -9,7 +9,7 @@
 //! No index leads from a message to its bucket: a scan for one reads the index pages up to it. A scan for
 //! one job uses the [`JobIndex`]. A listing keeps a hash of each job until it ends.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::Node;
 use super::job_index::JobIndex;
@@ -25,6 +25,7 @@ use crate::record::{Envelope, Record};
 use crate::refusal::Refusal;
 use crate::schedule::{DelayedAction, DelayedSelection, JobUser, Schedule};
 use crate::shard_state::{Bucket, EntryLookup, ShardState};
+use crate::shared_table::{HolderKind, TableUsage};
 use crate::topology::Action;
 
 /// Further scans are refused.
@@ -78,6 +79,21 @@ enum ScanFlow {
 }
 
 impl DelayedScans {
+    pub fn usage(&self) -> TableUsage {
+        let mut held: BTreeMap<&str, usize> = BTreeMap::new();
+        for request in &self.waiting {
+            let user = request.selection.user.as_ref();
+            *held.entry(user.map_or("", |user| &user.name)).or_default() += 1;
+        }
+        let held = held.into_iter().map(|(user, held)| (user.into(), held));
+        let mut usage =
+            TableUsage::without_shares((self.waiting.len(), SCANS_MAX), HolderKind::User, held);
+        for holder in &mut usage.holders {
+            holder.room = holder.room.min(USER_SCANS_MAX.saturating_sub(holder.held));
+        }
+        usage
+    }
+
     pub fn drop_removed_buckets(&mut self, buckets: &[Bucket], state: &ShardState) {
         for bucket in buckets {
             if state.timers().bucket(*bucket).is_none() {

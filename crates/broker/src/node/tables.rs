@@ -40,6 +40,12 @@ const TABLES: &[NodeTable] = &[
         },
     },
     SharedTable {
+        name: "job-searches",
+        unit: "requests to browse or remove jobs",
+        usage: |node| node.delayed_scans.usage(),
+        release: TableRelease::Advice("the requests are executed one after the other"),
+    },
+    SharedTable {
         name: "recalls",
         unit: "recalled messages",
         usage: Node::usage_of_recalls,
