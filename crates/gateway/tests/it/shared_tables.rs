@@ -149,9 +149,8 @@ fn an_operator_frees_what_rocketmq_clients_hold() {
         assert_eq!(client.send(&mut world, user, 0, "", "x").code, 0);
         let mut half = send_fields(user, "0", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}");
         half[5] = ("f", "4");
-        let lock = format!(
-            r#"{{"consumerGroup":"G","clientId":"{user}","mqSet":[{{"topic":"{user}","brokerName":"broker-a","queueId":0}}]}}"#
-        );
+        let queue = format!(r#"{{"topic":"{user}","brokerName":"broker-a","queueId":0}}"#);
+        let lock = format!(r#"{{"consumerGroup":"G","clientId":"{user}","mqSet":[{queue}]}}"#);
         for (code, fields, body) in [
             (Code::SendMessageV2, &half[..], "half"),
             (Code::LockBatchMq, &[][..], lock.as_str()),
