@@ -1,8 +1,8 @@
 //! The names of JMS temporary destinations.
 //!
 //! Creating one needs no right, so it must not take the name of a lasting queue or exchange, not even of one that
-//! is created later. ActiveMQ's clients begin these names with `ID:`, and treat every such name as a temporary
-//! one. A name that begins otherwise is stored with a prefix.
+//! is created later. ActiveMQ's clients make these names of `ID:`, the rest of a connection id, a colon and a
+//! number, and treat every such name as a temporary one. A name of another form is stored with a prefix.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,12 @@ const ADDED_PREFIX: &str = "ID::";
 
 /// Whether a temporary destination can be stored under this name.
 pub fn is_temporary_name(name: &str) -> bool {
-    name.starts_with(TEMPORARY_PREFIX)
+    let Some(rest) = name.strip_prefix(TEMPORARY_PREFIX) else {
+        return false;
+    };
+    let before_number = rest.trim_end_matches(|it: char| it.is_ascii_digit());
+    name.starts_with(ADDED_PREFIX)
+        || (before_number.len() < rest.len() && before_number.ends_with(':'))
 }
 
 /// The name of the queue or address for a temporary destination. A stored name stays as it is.
@@ -38,7 +43,9 @@ mod tests {
             ("ID:host-1-2-1:1:1", "ID:host-1-2-1:1:1"),
             ("orders", "ID::orders"),
             ("app-1-2-1:1:1", "ID::app-1-2-1:1:1"),
-            ("ID::ID:x", "ID::ID:x"),
+            ("ID:orders", "ID::ID:orders"),
+            ("ID:orders:", "ID::ID:orders:"),
+            ("ID::ID:x:1", "ID::ID:x:1"),
         ] {
             assert_eq!(stored_temporary_name(name), stored);
             assert_eq!(stored_temporary_name(stored), stored);

@@ -155,15 +155,15 @@ const TABLE: &[Row] = &[
     // Temporary destinations need no permission, but this one is the permanent queue.
     Row(
         "JMS: send to a queue as to a temporary one",
-        &["w ID:q"],
+        &["w ID:q:1"],
         |w, c| c.openwire.send(w, temporary_q(), "").concat(),
     ),
-    Row("JMS: consume from it", &["r ID:q"], |w, c| {
+    Row("JMS: consume from it", &["r ID:q:1"], |w, c| {
         c.consumers += 1;
         let consumed = c.openwire.consume(w, c.consumers, temporary_q(), 0);
         consumed.concat()
     }),
-    Row("JMS: remove it", &["c ID:q"], |w, c| {
+    Row("JMS: remove it", &["c ID:q:1"], |w, c| {
         let command = c.openwire.temporary(temporary_q(), DestinationInfo::REMOVE);
         c.openwire.request(w, command).concat()
     }),
@@ -311,7 +311,7 @@ fn number(sent: &ReceivedCommand) -> u64 {
 
 /// A lasting queue has its name.
 fn temporary_q() -> Destination {
-    Destination::new(DestinationKind::TempQueue, "ID:q")
+    Destination::new(DestinationKind::TempQueue, "ID:q:1")
 }
 
 impl Clients {
@@ -371,7 +371,7 @@ fn reset(world: &mut GatewayHarness) {
         condition,
     });
     let durable = Durability::Durable;
-    for name in ["q", "ID:q"] {
+    for name in ["q", "ID:q:1"] {
         world.change(TopologyChange::DeclareQueue(QueueSpec::new(name, durable)));
     }
     for name in ["x", "dlx"] {
