@@ -35,7 +35,7 @@ const TABLES: &[NodeTable] = &[
         unit: "scheduled messages",
         usage: |node| node.job_shares().usage(node.visible.limits().jobs),
         release: TableRelease::Free {
-            effect: "cancels the messages that the user has scheduled over OpenWire or STOMP; they are lost",
+            effect: "cancels the jobs that the user has scheduled; their messages are lost",
             free: |_, user| vec![super::job_shares::cancellation(user)],
         },
     },

@@ -57,7 +57,7 @@ fn rights_of<'t>(names: TopologyScope<'t>, user: JobUser<&str>) -> StoredRights<
         tags: tags.lines().map(Box::from).collect(),
         kind: UserKind::Anonymous,
     };
-    StoredRights::of_anonymous(names, user)
+    StoredRights::of_user(names, user)
 }
 
 impl StoredRights<'_> {

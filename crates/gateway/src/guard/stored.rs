@@ -23,25 +23,17 @@ pub struct StoredRights<'t> {
 impl<'t> StoredRights<'t> {
     /// A user who is deleted or disabled may do nothing.
     pub fn of(names: TopologyScope<'t>, user: &str) -> StoredRights<'t> {
-        let known = names.topology().user(user).filter(|it| !it.is_disabled);
-        let tags = known.iter().flat_map(|known| &known.tags);
-        StoredRights {
-            user: User {
-                name: user.into(),
-                tags: tags.map(|tag| Box::from(&**tag)).collect(),
-                kind: UserKind::Stored,
-            },
-            names,
-            access: known.map_or(NamespaceAccess::Refused, |_| names.access(user)),
-        }
+        let unknown = || User {
+            name: user.into(),
+            tags: Vec::new(),
+            kind: UserKind::Stored,
+        };
+        let known = names.topology().user(user);
+        StoredRights::of_user(names, known.map_or_else(unknown, |it| User::stored(it)))
     }
 
-    /// Clients without credentials have all permissions, unless a user of their name was created to limit them.
-    pub(super) fn of_anonymous(names: TopologyScope<'t>, user: User) -> StoredRights<'t> {
-        let access = match names.topology().user(&user.name) {
-            Some(_) => StoredRights::of(names, &user.name).access,
-            None => NamespaceAccess::Full,
-        };
+    pub(super) fn of_user(names: TopologyScope<'t>, user: User) -> StoredRights<'t> {
+        let access = user.access(names);
         StoredRights {
             user,
             names,
@@ -55,7 +47,8 @@ impl<'t> StoredRights<'t> {
 
     /// Such a user can grant itself every right.
     pub fn is_administrator(&self) -> bool {
-        self.user.tags.iter().any(|tag| &**tag == "administrator")
+        let known = self.names.topology().user(&self.user.name);
+        known.is_some_and(|it| !it.is_disabled && acl::is_administrator(it))
     }
 
     pub fn is_admitted(&self) -> bool {
