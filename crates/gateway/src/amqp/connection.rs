@@ -18,7 +18,7 @@ use super::pending::{PendingMethods, UnstoredPublishes};
 use super::settings::AmqpSettings;
 use crate::access::{Action, Resource};
 use crate::frontend::{Context, Peer};
-use crate::guard::{Permitted, SessionCommand};
+use crate::guard::{PermittedCommand, SessionCommand};
 
 /// What a connection may use during a call.
 pub(super) struct AmqpScope<'a, 'c> {
@@ -411,7 +411,7 @@ impl AmqpConnection {
     }
 
     /// Sends a command, after the settlements collected before it.
-    pub fn command(&mut self, command: impl Into<Permitted>, scope: &mut AmqpScope<'_, '_>) {
+    pub fn command(&mut self, command: impl Into<PermittedCommand>, scope: &mut AmqpScope<'_, '_>) {
         self.flush_accepted(scope);
         scope.cx.commands.push(self.session, command);
     }

@@ -9,7 +9,7 @@ use broker::id::Token;
 use broker::map::IdMap;
 use broker::shard_state::TransactionDecision;
 
-use super::{Forbidden, ForbiddenObject, JmsObject, Permitted, Rights};
+use super::{Forbidden, ForbiddenObject, JmsObject, PermittedCommand, Rights};
 use crate::access::{Action, NamespaceAccess};
 use crate::frontend::Context;
 
@@ -45,7 +45,7 @@ impl Rights {
         branch: &BranchReport,
         decision: TransactionDecision,
         cx: &Context<'_>,
-    ) -> Result<Permitted, Forbidden> {
+    ) -> Result<PermittedCommand, Forbidden> {
         if !self.branch_check(Action::Configure, cx)(branch) {
             return Err(self.forbidden(Action::Configure, ForbiddenObject::Server));
         }
@@ -57,7 +57,7 @@ impl Rights {
             },
             decision,
         };
-        Ok(Permitted(decide.into()))
+        Ok(PermittedCommand(decide.into()))
     }
 
     /// The answer to a list must pass [`Rights::visible_branches`].

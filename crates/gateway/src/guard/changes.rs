@@ -4,7 +4,7 @@ use broker::command_batch::Command;
 use broker::id::{NamespaceId, Token};
 use broker::topology::{AddressSpec, BindingTargetName, QueueSpec, Router, TopologyChange};
 
-use super::{Exception, Forbidden, JmsObject, Permitted, Rights, Waiver};
+use super::{Exception, Forbidden, JmsObject, PermittedCommand, Rights, Waiver};
 use crate::access::{Action, Resource};
 use crate::frontend::Context;
 use crate::openwire::{SubscriptionQueue, TOPICS};
@@ -36,7 +36,7 @@ impl ChangePermit {
         token: Token,
         namespace: NamespaceId,
         change: TopologyChange,
-    ) -> Permitted {
+    ) -> PermittedCommand {
         use TopologyChange as Change;
         let is_covered = match (&self.0, &change) {
             (ChangeScope::Exception(exception), _) => {
@@ -63,7 +63,7 @@ impl ChangePermit {
             _ => false,
         };
         assert!(is_covered, "a change has the permit of another");
-        Permitted(Command::change(token, namespace, change))
+        PermittedCommand(Command::change(token, namespace, change))
     }
 
     fn of(resource: Resource<'_>) -> ChangePermit {

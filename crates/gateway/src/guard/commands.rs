@@ -12,7 +12,7 @@ use super::SendPermit;
 /// A command that its user may give.
 #[derive(Clone, PartialEq, Debug)]
 #[must_use]
-pub struct Permitted(pub(super) Command);
+pub struct PermittedCommand(pub(super) Command);
 
 /// The commands that name no object, but at most a consumer or a request of their own session. They need no
 /// right. [`Command`] describes them.
@@ -45,10 +45,10 @@ pub enum SessionCommand {
     },
 }
 
-impl From<SessionCommand> for Permitted {
+impl From<SessionCommand> for PermittedCommand {
     #[inline]
-    fn from(command: SessionCommand) -> Permitted {
-        Permitted(match command {
+    fn from(command: SessionCommand) -> PermittedCommand {
+        PermittedCommand(match command {
             SessionCommand::Barrier { token } => Command::Barrier { token },
             SessionCommand::Detach { token, consumer } => Command::Detach { token, consumer },
             SessionCommand::Credit { consumer, credit } => Command::Credit { consumer, credit },
@@ -64,10 +64,10 @@ impl From<SessionCommand> for Permitted {
     }
 }
 
-impl Permitted {
+impl PermittedCommand {
     /// See [`Command::requested_by`].
-    pub fn requested_by(self, session: Option<SessionId>) -> Permitted {
-        Permitted(self.0.requested_by(session))
+    pub fn requested_by(self, session: Option<SessionId>) -> PermittedCommand {
+        PermittedCommand(self.0.requested_by(session))
     }
 }
 
@@ -80,7 +80,7 @@ impl<'a> GuardedCommands<'a> {
     }
 
     #[inline]
-    pub fn push(&mut self, session: SessionId, command: impl Into<Permitted>) {
+    pub fn push(&mut self, session: SessionId, command: impl Into<PermittedCommand>) {
         self.0.push(session, command.into().0);
     }
 

@@ -3,7 +3,7 @@
 use broker::command_batch::{AckMode, BranchCommand, Command};
 use broker::topology::TopologyChange;
 
-use super::{ChangePermit, Forbidden, Permitted, Rights, SendPermit};
+use super::{ChangePermit, Forbidden, PermittedCommand, Rights, SendPermit};
 use crate::frontend::Context;
 
 /// Why a front end gives a command for which it shows no right.
@@ -52,9 +52,9 @@ impl Exception {
     /// # Panics
     /// If the reason does not hold for such a command.
     #[inline]
-    pub fn permit(self, command: Command) -> Permitted {
+    pub fn permit(self, command: Command) -> PermittedCommand {
         assert!(self.covers(&command), "{self:?} is no reason for a command");
-        Permitted(command)
+        PermittedCommand(command)
     }
 
     /// # Panics
@@ -148,28 +148,28 @@ impl Exception {
 
 /// Either source of proofs, for code that serves both.
 #[derive(Clone, Copy)]
-pub enum Authority<'a> {
+pub enum PermitSource<'a> {
     User(&'a Rights),
     Exception(Exception),
 }
 
-impl Authority<'_> {
-    pub fn permit(self, command: Command, cx: &Context<'_>) -> Result<Permitted, Forbidden> {
+impl PermitSource<'_> {
+    pub fn permit(self, command: Command, cx: &Context<'_>) -> Result<PermittedCommand, Forbidden> {
         match self {
-            Authority::User(rights) => rights.permit(command, cx),
-            Authority::Exception(exception) => Ok(exception.permit(command)),
+            PermitSource::User(rights) => rights.permit(command, cx),
+            PermitSource::Exception(exception) => Ok(exception.permit(command)),
         }
     }
 }
 
-impl<'a> From<&'a Rights> for Authority<'a> {
-    fn from(rights: &'a Rights) -> Authority<'a> {
-        Authority::User(rights)
+impl<'a> From<&'a Rights> for PermitSource<'a> {
+    fn from(rights: &'a Rights) -> PermitSource<'a> {
+        PermitSource::User(rights)
     }
 }
 
-impl From<Exception> for Authority<'_> {
+impl From<Exception> for PermitSource<'_> {
     fn from(exception: Exception) -> Self {
-        Authority::Exception(exception)
+        PermitSource::Exception(exception)
     }
 }

@@ -10,7 +10,7 @@ use broker::id::{NamespaceId, SessionId};
 use broker::record::Envelope;
 use broker::topology::{Address, BindingTargetName, Topology, TopologyChange};
 
-use super::{Exception, Forbidden, Permitted, Rights, SendPermit, StoredRights};
+use super::{Exception, Forbidden, PermittedCommand, Rights, SendPermit, StoredRights};
 use crate::access::{Action, Resource, User, UserKind};
 use crate::bridges::LocalAccess;
 use crate::frontend::Context;
@@ -77,7 +77,7 @@ impl LinkRights {
         session: SessionId,
         command: Command,
         cx: &mut Context<'_>,
-    ) -> Result<Permitted, Forbidden> {
+    ) -> Result<PermittedCommand, Forbidden> {
         let Some(rights) = &self.creator else {
             return Ok(Exception::OperatorBridge.permit(command));
         };
@@ -89,7 +89,7 @@ impl LinkRights {
             cx.names = cx.topology.scope(namespace);
         }
         let permitted = match check_own_queue(rights, session, &command, cx) {
-            Some(checked) => checked.map(|()| Permitted(command)),
+            Some(checked) => checked.map(|()| PermittedCommand(command)),
             None => rights.permit(command, cx),
         };
         cx.names = before;

@@ -1,7 +1,7 @@
 //! The guard: the only place that decides what a user may do, and the only way from a front end to the broker.
 //!
 //! ```text
-//! Command ── Rights::permit ─────▶ Permitted ──▶ GuardedCommands::push
+//! Command ── Rights::permit ─────▶ PermittedCommand ──▶ GuardedCommands::push
 //!         └─ Exception::permit ──▶
 //! address, key ── Rights::permit_send ──▶ SendPermit ──▶ GuardedCommands::publish
 //! ```
@@ -43,8 +43,8 @@ mod visibility;
 
 pub use activemq::{AuthorizationEntry, AuthorizedPlaces};
 pub use changes::ChangePermit;
-pub use commands::{GuardedCommands, Permitted, SessionCommand};
-pub use exception::{Authority, Exception, Waiver};
+pub use commands::{GuardedCommands, PermittedCommand, SessionCommand};
+pub use exception::{Exception, PermitSource, Waiver};
 pub use forbidden::{Forbidden, ForbiddenObject};
 pub use jms::JmsObject;
 pub use jobs::job_guard;

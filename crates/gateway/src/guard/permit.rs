@@ -6,7 +6,7 @@ use broker::id::{AddressId, ConsumerGroupId, MessageRef, Millis, NamespaceId, Pa
 use broker::shard_state::RecallMark;
 use remoting::RequestCode;
 
-use super::{Forbidden, ForbiddenObject, JmsObject, Permitted, Rights};
+use super::{Forbidden, ForbiddenObject, JmsObject, PermittedCommand, Rights};
 use crate::access::{Action, Resource};
 use crate::frontend::Context;
 use crate::openwire::scheduler::MANAGEMENT;
@@ -14,9 +14,13 @@ use crate::rocketmq::acl;
 
 impl Rights {
     /// Checks the rights for the objects that a command names.
-    pub fn permit(&self, command: Command, cx: &Context<'_>) -> Result<Permitted, Forbidden> {
+    pub fn permit(
+        &self,
+        command: Command,
+        cx: &Context<'_>,
+    ) -> Result<PermittedCommand, Forbidden> {
         self.check_command(&command, cx)?;
-        Ok(Permitted(command))
+        Ok(PermittedCommand(command))
     }
 
     /// The command that recalls the delayed messages of a topic with this unique key and time. It has only a hash of
@@ -26,14 +30,14 @@ impl Rights {
         token: Token,
         (topic, unique, due): (&str, &str, Millis),
         cx: &Context<'_>,
-    ) -> Result<Permitted, Forbidden> {
+    ) -> Result<PermittedCommand, Forbidden> {
         self.check(Action::Write, Resource::Address(topic), cx)?;
         let mark = RecallMark::of(due, cx.names.namespace(), topic, unique);
         let user = self
             .user()
             .map(|user| user.name.clone())
             .unwrap_or_default();
-        Ok(Permitted(Command::Recall { token, mark, user }))
+        Ok(PermittedCommand(Command::Recall { token, mark, user }))
     }
 
     /// Checks that a RocketMQ user may read a message that it has named by its number. All messages of the server

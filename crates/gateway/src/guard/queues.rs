@@ -4,7 +4,7 @@ use broker::command_batch::{Command, ConsumerOptions};
 use broker::id::{ConsumerId, QueueId, Token};
 use broker::topology::{BindingTarget, Queue, QueueSpec};
 
-use super::{Forbidden, ForbiddenObject, JmsObject, Permitted, Rights, Waiver};
+use super::{Forbidden, ForbiddenObject, JmsObject, PermittedCommand, Rights, Waiver};
 use crate::access::{Action, Resource};
 use crate::frontend::Context;
 use crate::openwire::{SubscriptionQueue, TOPICS};
@@ -14,8 +14,13 @@ use crate::openwire::{SubscriptionQueue, TOPICS};
 pub struct ConsumerPermit(QueueId);
 
 impl ConsumerPermit {
-    pub fn attach(self, token: Token, consumer: ConsumerId, options: ConsumerOptions) -> Permitted {
-        Permitted(Command::Attach {
+    pub fn attach(
+        self,
+        token: Token,
+        consumer: ConsumerId,
+        options: ConsumerOptions,
+    ) -> PermittedCommand {
+        PermittedCommand(Command::Attach {
             token,
             consumer,
             queue: self.0,

@@ -10,7 +10,7 @@ use remoting::{ResponseCode, Version};
 
 use super::attributes::{RESERVE_TIME, altered, check_version};
 use super::connection::{RocketmqConnection, RocketmqScope};
-use super::creation::{RequestError, RequestedChange};
+use super::creation::{PermittedChange, RequestError};
 use super::dispatch::Request;
 use super::error::RocketmqError;
 use super::group;
@@ -42,7 +42,7 @@ impl RocketmqConnection {
         header: &CreateTopic<'_>,
         responder: Responder,
         scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<RequestedChange, RequestError> {
+    ) -> Result<PermittedChange, RequestError> {
         if let Some(fault) = topic::name_error(&header.topic) {
             return Err(RocketmqError::invalid(responder.version, fault).into());
         }
@@ -94,7 +94,7 @@ impl RocketmqConnection {
         };
         let change = self.topic_change(&header.topic, TopicEdit::Set(partitions));
         let key = format!("update {}", header.topic).into();
-        Ok(RequestedChange {
+        Ok(PermittedChange {
             key,
             change,
             permit,
@@ -131,7 +131,7 @@ impl RocketmqConnection {
                 let change = self.topic_change(&header.topic, TopicEdit::Delete);
                 let key = format!("delete {}", header.topic).into();
                 scope.request_change(
-                    RequestedChange {
+                    PermittedChange {
                         key,
                         change,
                         permit,
@@ -193,7 +193,7 @@ impl RocketmqConnection {
         config: SubscriptionGroupConfig,
         responder: Responder,
         scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<RequestedChange, RequestError> {
+    ) -> Result<PermittedChange, RequestError> {
         if !group::is_legal(&config.group_name) {
             let remark = "the specified group is blank, too long or contains illegal characters, \
                           allowing only ^[%|a-zA-Z0-9_-]+$";
@@ -211,7 +211,7 @@ impl RocketmqConnection {
         let spec = ConsumerGroupSpec::new(name, to_vec(&config));
         let key = format!("update group {name}").into();
         let change = TopologyChange::SetGroup(spec).into();
-        Ok(RequestedChange {
+        Ok(PermittedChange {
             key,
             change,
             permit,
@@ -242,7 +242,7 @@ impl RocketmqConnection {
         }
         .into();
         scope.request_change(
-            RequestedChange {
+            PermittedChange {
                 key,
                 change,
                 permit,

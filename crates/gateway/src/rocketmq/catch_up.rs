@@ -9,7 +9,7 @@ use broker::id::{ConsumerGroupId, Millis, PartitionId, SessionId, Token};
 
 use super::coordinator::RocketmqCoordinator;
 use crate::frontend::Context;
-use crate::guard::Permitted;
+use crate::guard::PermittedCommand;
 
 /// A group with at least this many unread messages in a partition reads a backlog.
 const BACKLOG_MIN: u64 = 10_000;
@@ -40,7 +40,7 @@ pub struct CatchUpPace {
     /// The time until which the pace is used up, times [`MESSAGES_PER_MS`].
     used_until: u64,
     readers: HashMap<Reader, BacklogReader>,
-    delayed: BTreeMap<(Millis, u64), (SessionId, Permitted)>,
+    delayed: BTreeMap<(Millis, u64), (SessionId, PermittedCommand)>,
 }
 
 impl CatchUpPace {
@@ -83,7 +83,7 @@ impl CatchUpPace {
         reader: Reader,
         session: SessionId,
         token: Token,
-        read: Permitted,
+        read: PermittedCommand,
         cx: &mut Context<'_>,
     ) {
         match self.readers.get(&reader) {

@@ -19,7 +19,7 @@ use super::responder::Responder;
 use super::topic;
 use crate::access::{Access, Resource};
 use crate::frontend::{Context, Peer};
-use crate::guard::{Authority, Permitted, Rights};
+use crate::guard::{PermitSource, PermittedCommand, Rights};
 
 /// With more unsent bytes, responses with messages are delayed.
 pub const UNSENT_BYTES_MAX: usize = 32 << 20;
@@ -37,12 +37,12 @@ impl RocketmqScope<'_, '_> {
     /// Sends a command to the broker. The request continues when it is answered.
     pub fn ask_broker<'r>(
         &mut self,
-        authority: impl Into<Authority<'r>>,
+        source: impl Into<PermitSource<'r>>,
         responder: Responder,
         continuation: RequestContinuation,
         command: impl FnOnce(Token) -> Command,
     ) -> Result<(), RocketmqError> {
-        let (_, command) = self.permit(authority.into(), responder, continuation, command)?;
+        let (_, command) = self.permit(source.into(), responder, continuation, command)?;
         self.cx.commands.push(responder.session, command);
         Ok(())
     }
@@ -69,7 +69,7 @@ impl RocketmqScope<'_, '_> {
     /// Like [`RocketmqScope::ask_broker`], for a command that searches the log.
     pub fn search_log<'r>(
         &mut self,
-        authority: impl Into<Authority<'r>>,
+        source: impl Into<PermitSource<'r>>,
         responder: Responder,
         continuation: RequestContinuation,
         command: impl FnOnce(Token) -> Command,
@@ -78,7 +78,7 @@ impl RocketmqScope<'_, '_> {
         if !self.shared.lookups.has_room(&user, LOOKUPS_MAX) {
             return Err(RocketmqError::busy("searches"));
         }
-        let (token, command) = self.permit(authority.into(), responder, continuation, command)?;
+        let (token, command) = self.permit(source.into(), responder, continuation, command)?;
         self.shared.lookups.take(token, responder.session, user);
         self.cx.commands.push(responder.session, command);
         Ok(())
@@ -87,13 +87,13 @@ impl RocketmqScope<'_, '_> {
     /// Registers a request, unless its command is forbidden. The caller must give that command.
     pub fn permit(
         &mut self,
-        authority: Authority<'_>,
+        source: PermitSource<'_>,
         responder: Responder,
         continuation: RequestContinuation,
         command: impl FnOnce(Token) -> Command,
-    ) -> Result<(Token, Permitted), RocketmqError> {
+    ) -> Result<(Token, PermittedCommand), RocketmqError> {
         let token = self.shared.pending.add(responder, continuation)?;
-        let command = authority.permit(command(token), self.cx);
+        let command = source.permit(command(token), self.cx);
         Ok((
             token,
             command.inspect_err(|_| drop(self.shared.pending.take(token)))?,

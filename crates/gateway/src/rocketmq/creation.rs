@@ -41,7 +41,7 @@ pub struct Prerequisite {
 
 /// A change with the proof that it may be made.
 #[derive(Debug)]
-pub struct RequestedChange {
+pub struct PermittedChange {
     pub key: Box<str>,
     pub change: WantedChange,
     pub permit: ChangePermit,
@@ -62,9 +62,9 @@ impl Prerequisite {
         rights.permit_first_use(resource, cx)
     }
 
-    pub fn with(self, permit: ChangePermit) -> RequestedChange {
+    pub fn with(self, permit: ChangePermit) -> PermittedChange {
         let Prerequisite { key, change } = self;
-        RequestedChange {
+        PermittedChange {
             key,
             change,
             permit,
@@ -180,7 +180,7 @@ impl PendingChanges {
     /// Requests a change, or joins an equal pending one.
     pub fn join(
         &mut self,
-        wanted: RequestedChange,
+        wanted: PermittedChange,
         user: Arc<str>,
         waiter: ChangeWaiter,
         cx: &mut Context<'_>,
@@ -199,7 +199,7 @@ impl PendingChanges {
     /// want another result.
     pub fn request(
         &mut self,
-        wanted: RequestedChange,
+        wanted: PermittedChange,
         user: Arc<str>,
         responder: Responder,
         cx: &mut Context<'_>,
@@ -226,12 +226,12 @@ impl PendingChanges {
     /// Requests a change without checking the room for it.
     pub fn push(
         &mut self,
-        wanted: RequestedChange,
+        wanted: PermittedChange,
         user: Arc<str>,
         waiter: ChangeWaiter,
         cx: &mut Context<'_>,
     ) {
-        let RequestedChange {
+        let PermittedChange {
             key,
             change,
             permit,
@@ -267,7 +267,7 @@ impl PendingChanges {
 
 impl RocketmqScope<'_, '_> {
     /// See [`PendingChanges::request`].
-    pub fn request_change(&mut self, wanted: RequestedChange, responder: Responder) {
+    pub fn request_change(&mut self, wanted: PermittedChange, responder: Responder) {
         let user = self.shared.connections.user(responder.session);
         self.shared
             .changes

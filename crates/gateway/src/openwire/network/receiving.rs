@@ -11,7 +11,7 @@ use openwire::{Message, MessageDispatch, OpenwireCommand};
 
 use super::body_bytes;
 use super::recent_keys::key_of;
-use crate::guard::{Exception, Permitted};
+use crate::guard::{Exception, PermittedCommand};
 use crate::openwire::connection::{OpenwireConnection, OpenwireScope};
 use crate::openwire::token::OpenwireToken;
 
@@ -104,7 +104,7 @@ impl OpenwireConnection {
 
     /// The command that logs the key of a received message. It must be in one transaction with the message.
     #[inline]
-    pub fn key_to_log(&self, message: &Message<'_>) -> Option<Permitted> {
+    pub fn key_to_log(&self, message: &Message<'_>) -> Option<PermittedCommand> {
         let peer = self.network.as_ref().filter(|_| message.persistent)?;
         message
             .destination

@@ -15,7 +15,7 @@ use remoting::body::{
 
 use crate::access::{Action, Resource};
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
-use crate::rocketmq::creation::{RequestError, RequestedChange};
+use crate::rocketmq::creation::{PermittedChange, RequestError};
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::group;
@@ -123,7 +123,7 @@ impl RocketmqConnection {
         let change = |change: TopologyChange, responder, scope: &mut RocketmqScope<'_, '_>| {
             let (key, change, permit) = ("consume mode".into(), change.into(), permit.clone());
             scope.request_change(
-                RequestedChange {
+                PermittedChange {
                     key,
                     change,
                     permit,

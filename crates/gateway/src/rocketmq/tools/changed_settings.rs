@@ -17,7 +17,7 @@ use super::setting_keys::{self, BROKER_KEYS, NAME_SERVER_KEYS, PERMISSION};
 use crate::guard::ChangePermit;
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
 use crate::rocketmq::coordinator::RocketmqCoordinator;
-use crate::rocketmq::creation::{RequestError, RequestedChange};
+use crate::rocketmq::creation::{PermittedChange, RequestError};
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::topic::{self, INHERIT, READ, WRITE};
@@ -68,8 +68,8 @@ impl SettingsEdit {
         self.set(name, false.to_string(), is_wiped.to_string());
     }
 
-    pub fn wanted(self, permit: ChangePermit) -> RequestedChange {
-        RequestedChange {
+    pub fn wanted(self, permit: ChangePermit) -> PermittedChange {
+        PermittedChange {
             key: PARAMETER.into(),
             change: WantedChange::Settings(self),
             permit,

@@ -9,7 +9,7 @@ use remoting::header::client::GroupForbidden;
 use super::lists::ListedAnswer;
 use crate::access::{Action, Resource};
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
-use crate::rocketmq::creation::{RequestError, RequestedChange};
+use crate::rocketmq::creation::{PermittedChange, RequestError};
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::{group, topic};
@@ -55,7 +55,7 @@ impl RocketmqConnection {
                 true => TopologyChange::DeleteParameter { name },
                 false => scope.owned_parameter(self.session, FOLDER, name, "")?,
             };
-            wanted.push(RequestedChange {
+            wanted.push(PermittedChange {
                 key,
                 change: change.into(),
                 permit,

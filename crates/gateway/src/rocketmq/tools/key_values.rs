@@ -10,7 +10,7 @@ use super::owned_value;
 use crate::access::Resource;
 use crate::guard::ChangePermit;
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
-use crate::rocketmq::creation::{RequestError, RequestedChange};
+use crate::rocketmq::creation::{PermittedChange, RequestError};
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::settings::RocketmqSettings;
@@ -103,7 +103,7 @@ impl RocketmqConnection {
             .owned_parameter(self.session, FOLDER, name, &value)?
             .into();
         scope.request_change(
-            RequestedChange {
+            PermittedChange {
                 key,
                 change,
                 permit,
@@ -129,7 +129,7 @@ impl RocketmqConnection {
         let (key, name) = (name.as_str().into(), name.into());
         let change = TopologyChange::DeleteParameter { name }.into();
         scope.request_change(
-            RequestedChange {
+            PermittedChange {
                 key,
                 change,
                 permit,

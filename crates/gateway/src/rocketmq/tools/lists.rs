@@ -18,7 +18,7 @@ use remoting::header::topic::{AllTopicConfig, AllTopicConfigResponse, CreateTopi
 use crate::access::Resource;
 use crate::frontend::Context;
 use crate::rocketmq::connection::{RocketmqConnection, RocketmqScope};
-use crate::rocketmq::creation::{ChangeWaiter, RequestError, RequestedChange};
+use crate::rocketmq::creation::{ChangeWaiter, PermittedChange, RequestError};
 use crate::rocketmq::dispatch::Request;
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::heartbeat::unreadable;
@@ -80,7 +80,7 @@ impl RocketmqScope<'_, '_> {
     /// Requests changes in this order. The request gets the first refusal, or else `answer` after the last change.
     pub fn request_changes(
         &mut self,
-        wanted: Vec<RequestedChange>,
+        wanted: Vec<PermittedChange>,
         answer: ListedAnswer,
         responder: Responder,
     ) -> Result<(), RocketmqError> {

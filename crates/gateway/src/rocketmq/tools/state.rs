@@ -14,7 +14,7 @@ use super::setting_keys::{self, PERMISSION};
 use crate::frontend::Context;
 use crate::guard::Exception;
 use crate::rocketmq::coordinator::RocketmqCoordinator;
-use crate::rocketmq::creation::{ChangeWaiter, RequestedChange};
+use crate::rocketmq::creation::{ChangeWaiter, PermittedChange};
 use crate::rocketmq::error::RocketmqError;
 use crate::rocketmq::mirrored::MirroredTopics;
 use crate::rocketmq::settings::RocketmqSettings;
@@ -166,7 +166,7 @@ impl RocketmqCoordinator {
             let change = TopologyChange::DeleteParameter { name }.into();
             let permit = Exception::Housekeeping.permit_later();
             self.changes.push(
-                RequestedChange {
+                PermittedChange {
                     key,
                     change,
                     permit,
