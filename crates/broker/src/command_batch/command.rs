@@ -59,6 +59,8 @@ pub enum Command {
         change: Box<TopologyChange>,
         /// The session that requested the change, if this one acts for another.
         requester: Option<SessionId>,
+        /// The user in whose shares new objects count. `None` for one who may configure everything.
+        creator: Option<Arc<str>>,
     },
     /// Deletes a queue under conditions that only its shard can check. A barrier.
     DeleteQueue {
@@ -270,7 +272,16 @@ impl Command {
             namespace,
             change: Box::new(change),
             requester: None,
+            creator: None,
         }
+    }
+
+    /// The same command, within the shares of a user if it is a change.
+    pub fn created_by(mut self, user: Option<Arc<str>>) -> Command {
+        if let Command::Change { creator, .. } = &mut self {
+            *creator = user;
+        }
+        self
     }
 
     /// The same command, for a change that another session has requested.

@@ -139,13 +139,14 @@ impl Node {
                 namespace,
                 change,
                 requester,
+                creator,
             } => {
                 let is_temporary = self.is_temporary(namespace, &change);
                 let replaced_user = match &*change {
                     TopologyChange::SetUser(spec) => self.planned.user(&spec.name).cloned(),
                     _ => None,
                 };
-                let result = self.change(namespace, &change, context);
+                let result = self.change_for(creator.as_ref(), namespace, &change, context);
                 // Redeclaring a queue counts as a use.
                 if let Ok(TopologyAnswer::QueueDeclared { id, .. }) = result {
                     self.watch_idle(id, context.now);

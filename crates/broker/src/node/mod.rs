@@ -33,6 +33,7 @@ mod branches;
 mod change_reports;
 mod checkpoint;
 mod commits;
+mod created_objects;
 mod created_queues;
 mod dead_letters;
 mod deduplication;
@@ -96,6 +97,7 @@ use crate::topology::{
 };
 use branches::BranchTable;
 pub use checkpoint::{NodeCheckpoint, NodeSnapshot};
+use created_objects::CreatedObjects;
 use created_queues::CreatedQueues;
 use deferred_work::DeferredWork;
 use delayed_scans::DelayedScans;
@@ -160,6 +162,7 @@ pub struct Node {
     /// Jobs with a sender wait until the front end has set it.
     job_guard: Option<JobGuard>,
     temporary_targets: TemporaryTargets,
+    created_objects: CreatedObjects,
     undelivered: UndeliveredRemovals,
     branches: BranchTable,
     timer_progress: TimerProgress,
@@ -238,6 +241,7 @@ impl Node {
             job_watcher: None,
             job_guard: None,
             temporary_targets: TemporaryTargets::default(),
+            created_objects: CreatedObjects::default(),
             undelivered: UndeliveredRemovals::default(),
             branches: BranchTable::default(),
             timer_progress: TimerProgress::default(),

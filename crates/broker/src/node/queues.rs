@@ -24,11 +24,29 @@ impl Node {
         change: &TopologyChange,
         context: &mut BatchContext<'_>,
     ) -> Result<TopologyAnswer, Refusal> {
+        self.change_for(None, namespace, change, context)
+    }
+
+    /// The same within the shares of `creator`.
+    pub(super) fn change_for(
+        &mut self,
+        creator: Option<&Arc<str>>,
+        namespace: NamespaceId,
+        change: &TopologyChange,
+        context: &mut BatchContext<'_>,
+    ) -> Result<TopologyAnswer, Refusal> {
         let plan = self.planned.scope(namespace).plan(change)?;
+        if let Some(user) = creator {
+            self.created_objects
+                .check(user, &plan.facts, &self.planned)?;
+        }
         let start = context.log_draft().facts.len();
         for fact in plan.facts {
             let trims = self.trims_of_removed_groups(&fact);
             self.void_retired_leases(&fact, context);
+            if let Some(user) = creator {
+                self.created_objects.count(user, &fact, &self.planned);
+            }
             self.decide(&fact);
             let draft = context.log_draft();
             trims.into_iter().for_each(|trim| draft.fact(trim));
@@ -48,6 +66,7 @@ impl Node {
         }
         self.note_policy(fact);
         self.created_queues.decided(fact, &self.planned);
+        self.created_objects.release(fact, &self.planned);
         self.planned.apply(fact);
         self.note_policy(fact);
         self.sweep_orphans();

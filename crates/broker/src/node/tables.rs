@@ -1,6 +1,7 @@
 //! The [shared tables](crate::shared_table) of a node.
 
 use super::Node;
+use super::created_objects::CreatedKind;
 use crate::command_batch::{Command, LeaseCommand};
 use crate::id::{ShardId, Token};
 use crate::shared_table::{SharedTable, TableRelease, TableReport, TableUsage};
@@ -12,6 +13,66 @@ const ROLLS_BACK: &str = "rolls back the user's prepared XA transactions, whatev
                           decided: their sends are lost, and the messages that they have acknowledged return";
 
 const TABLES: &[NodeTable] = &[
+    SharedTable {
+        name: "created-queues",
+        unit: "queues",
+        usage: |node| {
+            node.created_objects
+                .usage(CreatedKind::Queue, &node.planned)
+        },
+        release: TableRelease::Free {
+            effect: "deletes the queues that the user has created, with their messages, except exclusive ones",
+            free: |node, user| {
+                node.created_objects
+                    .deletions(CreatedKind::Queue, user, &node.planned)
+            },
+        },
+    },
+    SharedTable {
+        name: "created-addresses",
+        unit: "addresses and topics",
+        usage: |node| {
+            node.created_objects
+                .usage(CreatedKind::Address, &node.planned)
+        },
+        release: TableRelease::Free {
+            effect: "deletes the addresses and topics that the user has created, with their messages and bindings",
+            free: |node, user| {
+                node.created_objects
+                    .deletions(CreatedKind::Address, user, &node.planned)
+            },
+        },
+    },
+    SharedTable {
+        name: "created-bindings",
+        unit: "bindings",
+        usage: |node| {
+            node.created_objects
+                .usage(CreatedKind::Binding, &node.planned)
+        },
+        release: TableRelease::Free {
+            effect: "deletes the bindings that the user has created; their queues get no further messages by them",
+            free: |node, user| {
+                node.created_objects
+                    .deletions(CreatedKind::Binding, user, &node.planned)
+            },
+        },
+    },
+    SharedTable {
+        name: "created-groups",
+        unit: "groups",
+        usage: |node| {
+            node.created_objects
+                .usage(CreatedKind::Group, &node.planned)
+        },
+        release: TableRelease::Free {
+            effect: "deletes the groups that the user has created, with their offsets",
+            free: |node, user| {
+                node.created_objects
+                    .deletions(CreatedKind::Group, user, &node.planned)
+            },
+        },
+    },
     SharedTable {
         name: "xa-transactions",
         unit: "prepared transactions",

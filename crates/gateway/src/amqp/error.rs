@@ -130,6 +130,9 @@ impl AmqpError {
     /// A refused declaration. If there are too many queues or exchanges, the text names the new one.
     pub fn not_declared(kind: ResourceKind, name: &str, refusal: Refusal) -> AmqpError {
         match (kind, refusal) {
+            (_, share @ Refusal::LimitReached { limit, .. }) if limit.ends_with("of one user") => {
+                share.into()
+            }
             (ResourceKind::Queue, Refusal::LimitReached { limit: _, max }) => {
                 AmqpError::precondition(format!(
                     "cannot declare queue '{name}': queue limit in cluster ({max}) is reached"

@@ -1,18 +1,26 @@
 //! The rights that each change of the topology needs.
 
+use std::sync::Arc;
+
 use broker::command_batch::Command;
 use broker::id::{NamespaceId, Token};
-use broker::topology::{AddressSpec, BindingTargetName, QueueSpec, Router, TopologyChange};
+use broker::topology::{
+    AddressSpec, BindingTargetName, QueueSpec, Router, TopologyChange, covers_pattern,
+};
 
 use super::{Exception, Forbidden, JmsObject, PermittedCommand, Rights, Waiver};
-use crate::access::{Action, Resource};
+use crate::access::{Action, NamespaceAccess, Resource};
 use crate::frontend::Context;
 use crate::openwire::{SubscriptionQueue, TOPICS};
 use crate::rocketmq::acl;
 
 /// The proof for a change that waits for its turn, and is worked out only then.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ChangePermit(ChangeScope);
+pub struct ChangePermit {
+    scope: ChangeScope,
+    /// The user in whose shares new objects count.
+    creator: Option<Arc<str>>,
+}
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum ChangeScope {
@@ -26,7 +34,10 @@ enum ChangeScope {
 
 impl ChangePermit {
     pub(super) fn of_exception(exception: Exception) -> ChangePermit {
-        ChangePermit(ChangeScope::Exception(exception))
+        ChangePermit {
+            scope: ChangeScope::Exception(exception),
+            creator: None,
+        }
     }
 
     /// # Panics
@@ -38,7 +49,7 @@ impl ChangePermit {
         change: TopologyChange,
     ) -> PermittedCommand {
         use TopologyChange as Change;
-        let is_covered = match (&self.0, &change) {
+        let is_covered = match (&self.scope, &change) {
             (ChangeScope::Exception(exception), _) => {
                 return exception.permit(Command::change(token, namespace, change));
             }
@@ -63,14 +74,15 @@ impl ChangePermit {
             _ => false,
         };
         assert!(is_covered, "a change has the permit of another");
-        PermittedCommand(Command::change(token, namespace, change))
+        PermittedCommand(Command::change(token, namespace, change).created_by(self.creator.clone()))
     }
 
-    fn of(resource: Resource<'_>) -> ChangePermit {
-        ChangePermit(match resource {
+    fn of(resource: Resource<'_>, creator: Option<Arc<str>>) -> ChangePermit {
+        let scope = match resource {
             Resource::Address(name) | Resource::Queue(name) => ChangeScope::Topic(name.into()),
             Resource::Group(name) => ChangeScope::Group(name.into()),
-        })
+        };
+        ChangePermit { scope, creator }
     }
 }
 
@@ -82,7 +94,7 @@ impl Rights {
         cx: &Context<'_>,
     ) -> Result<ChangePermit, Forbidden> {
         self.check(Action::Configure, resource, cx)?;
-        Ok(ChangePermit::of(resource))
+        Ok(ChangePermit::of(resource, self.creator(cx)))
     }
 
     /// For the creation of a RocketMQ topic or group by its first use. Any right for it is enough, and for the topics
@@ -95,13 +107,29 @@ impl Rights {
         let (_, owner) = acl::by_patterns(Action::Write, resource);
         self.check_any(resource, cx)
             .or_else(|_| self.check_any(owner, cx))?;
-        Ok(ChangePermit::of(resource))
+        Ok(ChangePermit::of(resource, self.creator(cx)))
     }
 
     /// For changes of users and settings. `None` unless the user is an administrator.
     pub fn permit_administration(&self, cx: &Context<'_>) -> Option<ChangePermit> {
-        self.is_administrator(cx)
-            .then_some(ChangePermit(ChangeScope::Server))
+        self.is_administrator(cx).then_some(ChangePermit {
+            scope: ChangeScope::Server,
+            creator: None,
+        })
+    }
+
+    /// The user in whose shares new objects count. One who may configure every name has no share: it could delete
+    /// the objects of all others, and RabbitMQ lets it use a limit in full.
+    pub(super) fn creator(&self, cx: &Context<'_>) -> Option<Arc<str>> {
+        let user = self.user().filter(|_| !self.is_connector())?;
+        let configures_all = match cx.access.namespace_access(user, cx.names) {
+            NamespaceAccess::Full => !self.has_entries(),
+            NamespaceAccess::Limited(permission) => {
+                covers_pattern(&permission.spec.configure, ".*") && !self.has_entries()
+            }
+            NamespaceAccess::Refused => false,
+        };
+        (!configures_all).then(|| Arc::clone(&user.name))
     }
 
     pub(super) fn check_change(

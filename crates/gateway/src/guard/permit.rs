@@ -20,7 +20,10 @@ impl Rights {
         cx: &Context<'_>,
     ) -> Result<PermittedCommand, Forbidden> {
         self.check_command(&command, cx)?;
-        Ok(PermittedCommand(command))
+        Ok(PermittedCommand(match command {
+            Command::Change { .. } => command.created_by(self.creator(cx)),
+            other => other,
+        }))
     }
 
     /// The command that recalls the delayed messages of a topic with this unique key and time. It has only a hash of

@@ -10,7 +10,6 @@ use crate::frontend::Context;
 use crate::openwire::{SubscriptionQueue, TOPICS};
 
 /// The proof that a user may consume a queue, for a front end that must know before it registers the consumer.
-
 pub struct ConsumerPermit(QueueId);
 
 impl ConsumerPermit {

@@ -1,7 +1,7 @@
 //! Tests that shared tables count for their users, and that an operator frees them.
 
 use broker::id::Durability;
-use broker::topology::{QueueSpec, TopologyChange};
+use broker::topology::{QueueSpec, TopologyChange, TopologyLimits};
 use gateway::openwire::BridgeOptions;
 use openwire::primitive::{OpenwireValue, encode_map};
 use openwire::{Destination, DestinationInfo, DestinationKind, OpenwireCommand};
@@ -14,6 +14,7 @@ use crate::harness_access::SIGNING_SECRET;
 use crate::openwire_client::{OpenwireTestClient, queue, topic};
 use crate::rocketmq_client::{RocketmqTestClient, send_fields};
 use crate::transcript::harness;
+use crate::{openwire_client, rocketmq_client};
 
 fn create_queues(world: &mut GatewayHarness, prefix: &str, count: usize) {
     for number in 0..count {
@@ -60,6 +61,53 @@ fn wildcard_consumers_have_a_share_of_the_pairs() {
     assert!(world.closing(busy.session).is_some() && world.closing(other.session).is_none());
     world.disconnect(busy.session);
     assert_eq!(world.holders("wildcard-queues"), "admin=252");
+}
+
+#[test]
+fn a_user_with_narrow_rights_creates_as_much_as_stays_free() {
+    let limits = TopologyLimits {
+        queues: 10,
+        groups: 4,
+        ..TopologyLimits::default()
+    };
+    let frontends = [openwire_client::frontends(), rocketmq_client::frontends()];
+    let mut world = GatewayHarness::limited(frontends.into_iter().flatten().collect(), limits);
+    world.enable_signing();
+    let [mut busy, mut other] =
+        ["guest", "admin"].map(|user| OpenwireTestClient::open_as(&mut world, user, user));
+    for number in 0..3 {
+        assert!(busy.send(&mut world, queue(&format!("q{number}")), "")[0].starts_with("Response"));
+    }
+    for number in 0..2 {
+        assert!(busy.consume(&mut world, number, topic("t"), 1)[0].starts_with("Response"));
+    }
+    let refused = busy.send(&mut world, queue("more"), "").concat();
+    assert!(
+        refused.ends_with("the limit of 5 queues of one user is reached"),
+        "{refused}"
+    );
+    assert!(other.send(&mut world, queue("other"), "")[0].starts_with("Response"));
+    assert_eq!(world.holders("created-bindings"), "guest=2");
+    world.disconnect(busy.session);
+    assert_eq!(world.holders("created-queues"), "admin=1 guest=3");
+    assert_eq!(world.holders("created-bindings"), "");
+    world.free_table("created-queues", "guest");
+    assert_eq!(world.holders("created-queues"), "admin=1");
+    assert!(world.queue_status("q0").is_none() && world.queue_status("other").is_some());
+
+    let mut tool = RocketmqTestClient::new(&mut world).signing("guest", SIGNING_SECRET);
+    let codes = ["a", "b", "c"].map(|group| {
+        tool.request(
+            &mut world,
+            Code::GetSubscriptionGroupConfig,
+            &[("group", group)],
+            &[],
+        )
+        .code
+    });
+    assert_eq!(codes, [0, 0, 2]);
+    world.free_table("created-groups", "guest");
+    assert_eq!(world.holders("created-groups"), "");
 }
 
 #[test]
