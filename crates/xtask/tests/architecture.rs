@@ -95,6 +95,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "conversation",
         &["amqp", "broker", "gateway", "openwire", "remoting", "store"],
     ),
+    // It has only tests.
+    ("properties", &[]),
     ("xtask", &["conformance"]),
 ];
 
@@ -321,6 +323,50 @@ fn the_command_lines_compile_without_the_broker() {
 fn the_domain_has_no_protocol_word() {
     check(&["broker"], PROTOCOL_WORDS);
     check(&["store"], PROTOCOL_WORDS);
+}
+
+fn source(path: &str) -> String {
+    fs::read_to_string(root().join("crates").join(path)).expect("a source file")
+}
+
+/// The variants of a public enum that has no fields.
+fn variants<'t>(source: &'t str, name: &str) -> Vec<&'t str> {
+    let start = format!("pub enum {name} {{");
+    let (_, body) = source.split_once(&start).expect("the enum");
+    let lines = body.lines().map(str::trim).take_while(|line| *line != "}");
+    let code = lines.filter(|line| !line.starts_with("//"));
+    code.filter_map(|line| line.strip_suffix(',')).collect()
+}
+
+/// What the properties lack, given the sources that define `Protocol` and `Interface`.
+fn missing_in_properties(protocols: &str, interfaces: &str) -> Vec<String> {
+    let mut wanted = Vec::new();
+    for protocol in variants(protocols, "Protocol") {
+        wanted.push((
+            "interface.rs",
+            format!("Protocol::{protocol} => &[Interface::"),
+        ));
+    }
+    for interface in variants(interfaces, "Interface") {
+        wanted.push(("interface.rs", format!("=> Some(Interface::{interface})")));
+        for file in ["clients/mod.rs", "rights/run.rs", "cost/products.rs"] {
+            wanted.push((file, format!("Interface::{interface} ")));
+        }
+    }
+    wanted.retain(|(file, text)| !source(&format!("properties/src/{file}")).contains(text));
+    let lines = wanted.iter().map(|(file, text)| format!("{file}: {text}"));
+    lines.collect()
+}
+
+/// The properties themselves check that each interface has delivered and refused something.
+#[test]
+fn every_protocol_is_in_the_properties_of_rights_and_cost() {
+    let protocols = source("gateway/src/frontend.rs");
+    let interfaces = source("properties/src/interface.rs");
+    assert_eq!(missing_in_properties(&protocols, &interfaces), [""; 0]);
+    let with_new = |text: &str| text.replacen("    Amqp,\n", "    Amqp,\n    Pigeon,\n", 1);
+    let missing = missing_in_properties(&with_new(&protocols), &with_new(&interfaces));
+    assert_eq!(missing.len(), 5, "{missing:?}");
 }
 
 #[test]

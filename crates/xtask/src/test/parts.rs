@@ -67,6 +67,10 @@ pub static ALL: [TestPart; 7] = [
     },
     TestPart {
         is_long: true,
+        ..TestPart::new("properties of more seeds", |_| check_properties())
+    },
+    TestPart {
+        is_long: true,
         ..TestPart::new("lint canaries", |_| lint::canaries())
     },
     // It takes the release build out of the target directory.
@@ -111,6 +115,31 @@ fn simulate() -> Result<(), String> {
         Ok(_) => Err("failed: the simulation, see its seeds above".into()),
         Err(error) => Err(format!("cargo: {error}")),
     }
+}
+
+/// The tests of each property, and its seeds after those of an ordinary run.
+const PROPERTY_SEEDS: [(&str, &str); 2] = [("rights::", "3..200"), ("cost::", "1..20")];
+
+fn check_properties() -> Result<(), String> {
+    for (tests, seeds) in PROPERTY_SEEDS {
+        println!("properties, {tests} with seeds {seeds}:");
+        let status = Command::new("cargo")
+            .args([
+                "test",
+                "--quiet",
+                "--release",
+                "--package",
+                "properties",
+                tests,
+            ])
+            .env("TROIKA_SIMULATION", seeds)
+            .current_dir(root())
+            .status();
+        if !status.map_err(|error| format!("cargo: {error}"))?.success() {
+            return Err("failed: a property, see its seeds above".into());
+        }
+    }
+    Ok(())
 }
 
 /// Runs the simulations, and no other test.

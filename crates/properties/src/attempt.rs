@@ -1,0 +1,145 @@
+//! What a client has asked for, in terms that all protocols share.
+
+pub const MAIN_VHOST: &str = "/";
+/// Only AMQP and the management API reach it.
+pub const OTHER_VHOST: &str = "other";
+/// The exchange whose keys are the topics of JMS.
+pub const TOPICS: &str = "amq.topic";
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verb {
+    Configure,
+    Write,
+    Read,
+}
+
+/// An object as a request names it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Named {
+    Queue(String),
+    /// Of JMS.
+    Topic(String),
+    TemporaryQueue(String),
+    TemporaryTopic(String),
+    /// Also a topic of RocketMQ. It has a key if the request has one.
+    Exchange(String, Option<String>),
+    Group(String),
+}
+
+impl Named {
+    pub fn exchange(name: &str) -> Named {
+        Named::Exchange(name.to_owned(), None)
+    }
+
+    pub fn keyed(exchange: &str, key: &str) -> Named {
+        Named::Exchange(exchange.to_owned(), Some(key.to_owned()))
+    }
+
+    pub fn name(&self) -> &str {
+        match self {
+            Named::Queue(name)
+            | Named::Topic(name)
+            | Named::TemporaryQueue(name)
+            | Named::TemporaryTopic(name)
+            | Named::Exchange(name, _)
+            | Named::Group(name) => name,
+        }
+    }
+
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, Named::TemporaryQueue(_) | Named::TemporaryTopic(_))
+    }
+
+    pub fn is_wildcard(&self) -> bool {
+        let mut words = self.name().split('.');
+        words.any(|word| matches!(word, "*" | ">" | "#"))
+    }
+}
+
+/// What a request may do by its nature, if its user has the rights for the objects.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Nature {
+    /// Deliveries go on after the rights are revoked.
+    Subscribes,
+    /// It asks for a temporary destination, or for a queue that the server names.
+    MakesTemporary,
+    /// It puts messages that exist, or replies of the broker, into a queue or topic.
+    Copies,
+    /// Its message waits for a commit.
+    Prepares,
+    Commits,
+    /// Its message is due in a millisecond.
+    Delays,
+    /// Its work depends on all objects of a virtual host.
+    Surveys,
+    /// Only an administrator may ask for it.
+    Administers,
+    /// The answer has these prepared branches.
+    ListsBranches(Vec<String>),
+    /// The set of upstreams gets this queue of [`OTHER_VHOST`].
+    OverridesUpstream(String),
+    /// It has made a bridge, which the operator must delete at this path.
+    LeavesBridge(String),
+}
+
+/// One step of a client: a request, or a few that belong together.
+#[derive(Clone, Debug)]
+pub struct Attempt {
+    pub kind: &'static str,
+    /// For the reader of a failure.
+    pub details: String,
+    pub vhost: &'static str,
+    pub is_accepted: bool,
+    /// The manual's conditions for accepting it.
+    pub needs: Vec<(Verb, &'static str, Named)>,
+    /// The mark in the body of its message, and the destinations.
+    pub message: Option<(String, Vec<Named>)>,
+    pub natures: Vec<Nature>,
+}
+
+impl Attempt {
+    pub fn new(kind: &'static str, details: impl std::fmt::Debug, is_accepted: bool) -> Attempt {
+        Attempt {
+            kind,
+            details: format!("{details:?}"),
+            vhost: MAIN_VHOST,
+            is_accepted,
+            needs: Vec::new(),
+            message: None,
+            natures: Vec::new(),
+        }
+    }
+
+    /// Also for the conditions so far.
+    pub fn within(mut self, vhost: &'static str) -> Attempt {
+        self.vhost = vhost;
+        self.needs.iter_mut().for_each(|need| need.1 = vhost);
+        self
+    }
+
+    /// Temporary destinations and wildcards have no condition: the judge looks at their effects.
+    pub fn needs(mut self, verb: Verb, objects: impl IntoIterator<Item = Named>) -> Attempt {
+        for object in objects {
+            if object.is_wildcard() {
+                self.natures.push(Nature::Surveys);
+            } else if !object.is_temporary() {
+                self.needs.push((verb, self.vhost, object));
+            }
+        }
+        self
+    }
+
+    pub fn sends(mut self, mark: String, to: Vec<Named>) -> Attempt {
+        self.message = Some((mark, to.clone()));
+        self.needs(Verb::Write, to)
+    }
+
+    pub fn with(mut self, natures: impl IntoIterator<Item = Nature>) -> Attempt {
+        self.natures.extend(natures);
+        self
+    }
+
+    pub fn has(&self, nature: &Nature) -> bool {
+        self.natures.contains(nature)
+    }
+}

@@ -1,0 +1,262 @@
+//! Objects that come, change or go.
+
+use super::super::model::{DEAD_PREFIX, RETRY_PREFIX, group_of};
+use super::super::observation::{HolderId, ObservedHolder};
+use super::{HolderOrigin, HolderRole, JudgedStep, Party, RightsJudge, RightsRule, shown};
+use crate::attempt::{MAIN_VHOST, Named, Nature, OTHER_VHOST, TOPICS, Verb};
+use crate::chance::{DEAD_LETTERS, DESTINATIONS, EXCHANGES, PARTITIONED};
+use crate::interface::Interface;
+
+/// The queues of JMS subscribers.
+pub const JMS_SUBSCRIPTIONS: [&str; 2] = ["amq.sub.", "amq.con."];
+const STOMP_SUBSCRIPTION: &str = "stomp-subscription-";
+
+/// The group whose retries or dead letters a topic has.
+pub fn served_group(holder: &ObservedHolder) -> Option<Named> {
+    let name = holder.named.name();
+    group_of(
+        name.strip_prefix(RETRY_PREFIX)
+            .or(name.strip_prefix(DEAD_PREFIX))?,
+    )
+}
+
+impl RightsJudge {
+    pub(super) fn check_changes(&mut self, step: &JudgedStep<'_>) {
+        let (actor, before, after) = (step.actor, step.before, step.after);
+        for nature in &step.attempt.natures {
+            if let Nature::OverridesUpstream(queue) = nature
+                && actor.may(Verb::Read, OTHER_VHOST, &Named::Queue(queue.clone()))
+            {
+                self.upstreams.insert(queue.clone());
+            }
+        }
+        for (id, holder) in &after.holders {
+            match before.holders.get(id) {
+                None => self.check_creation(*id, holder, step),
+                Some(old)
+                    if old.partitions != holder.partitions && !self.may_manage(actor, *id) =>
+                {
+                    self.report(RightsRule::Changed, format!("{} is changed", shown(holder)));
+                }
+                Some(_) => {}
+            }
+        }
+        for (id, holder) in &before.holders {
+            if !after.holders.contains_key(id) && !self.may_end(*id, step) {
+                self.report(RightsRule::Deleted, format!("{} is deleted", shown(holder)));
+            }
+        }
+        for (source, target, key) in before.bindings.symmetric_difference(&after.bindings) {
+            let ends_exist = [source, target]
+                .iter()
+                .all(|id| after.holders.contains_key(id));
+            if ends_exist && !self.may_bind(actor, *source, *target, key) {
+                let (source, target) = (shown(step.holder(*source)), shown(step.holder(*target)));
+                let text = format!("the binding {key:?} from {source} to {target} is changed");
+                self.report(RightsRule::Changed, text);
+            }
+        }
+        if before.access_version != after.access_version && !actor.user.is_operator() {
+            self.report(
+                RightsRule::Changed,
+                "users or permissions are changed".into(),
+            );
+        }
+        self.check_groups(step);
+        self.check_jobs(step);
+        self.check_branches(step);
+    }
+
+    fn check_creation(&mut self, id: HolderId, holder: &ObservedHolder, step: &JudgedStep<'_>) {
+        let (actor, name) = (step.actor, holder.named.name());
+        let may = |verb| actor.may(verb, &holder.vhost, &holder.named);
+        let is_temporary = holder.is_exclusive && step.attempt.has(&Nature::MakesTemporary);
+        let mut prefixes = JMS_SUBSCRIPTIONS.iter().chain([&STOMP_SUBSCRIPTION]);
+        let is_subscriber = actor.interface.is_jms() || actor.user.is_operator();
+        let role = match is_subscriber && prefixes.any(|prefix| name.starts_with(prefix)) {
+            true => HolderRole::Subscription,
+            false if is_temporary => HolderRole::Temporary,
+            false => HolderRole::Ordinary,
+        };
+        let is_permitted = match role {
+            // The bindings of a subscription are checked.
+            HolderRole::Subscription | HolderRole::Temporary => actor.user.enters(&holder.vhost),
+            HolderRole::Ordinary if holder.is_exclusive => may(Verb::Configure),
+            HolderRole::Ordinary => may(Verb::Configure) || self.is_made_by_use(actor, holder),
+        };
+        if !is_permitted {
+            self.report(RightsRule::Created, format!("{} is created", shown(holder)));
+        }
+        let lasting = [&DESTINATIONS[..], &EXCHANGES, &PARTITIONED, &[DEAD_LETTERS]].concat();
+        if role == HolderRole::Temporary && lasting.contains(&name) {
+            let text = format!("a temporary destination is {}", shown(holder));
+            self.report(RightsRule::NameTaken, text);
+        }
+        let maker = actor.clone();
+        let bindings = step.after.bindings.iter().filter(|binding| binding.1 == id);
+        let keys = bindings.map(|binding| binding.2.to_string()).collect();
+        self.origins.insert(id, HolderOrigin { maker, role, keys });
+        self.holders.insert(id, holder.clone());
+    }
+
+    /// JMS and RocketMQ create what a client uses, and the broker creates what it needs.
+    fn is_made_by_use(&self, actor: &Party, holder: &ObservedHolder) -> bool {
+        let may = |verb| actor.may(verb, &holder.vhost, &holder.named);
+        let is_queue = matches!(holder.named, Named::Queue(_));
+        let is_used = match is_queue {
+            true => {
+                // With authorization entries, the first use needs `admin`.
+                let entries = actor.user.entries.as_ref();
+                let may_create = entries.is_none_or(|it| it[0][0].covers(holder.named.name()));
+                let is_jms = actor.interface.is_jms() && actor.interface != Interface::WebStomp;
+                is_jms && may_create && (may(Verb::Read) || may(Verb::Write))
+            }
+            false => {
+                holder.partitions.is_some() && actor.interface.is_rocketmq() && may(Verb::Write)
+            }
+        };
+        is_used
+            || holder.is_system
+            || is_queue && holder.named.name() == DEAD_LETTERS
+            || self.is_upstream(holder)
+            || served_group(holder).is_some_and(|group| {
+                [Verb::Read, Verb::Configure]
+                    .iter()
+                    .any(|it| actor.may(*it, &holder.vhost, &group))
+            })
+    }
+
+    fn may_end(&self, id: HolderId, step: &JudgedStep<'_>) -> bool {
+        let holder = &self.holders[&id];
+        let closed = step.testimonies.iter().filter(|it| it.is_closed);
+        let mut leaving = closed.map(|it| &it.party).chain([step.actor]);
+        let ends_with = |party: &Party| match holder.is_exclusive {
+            true => self.is_owner(party, id),
+            false => holder.is_auto_deleted && self.may_read(party, id),
+        };
+        let group = served_group(holder);
+        self.may_manage(step.actor, id)
+            || leaving.any(ends_with)
+            || group.is_some_and(|it| step.actor.may(Verb::Configure, &holder.vhost, &it))
+    }
+
+    fn may_bind(&self, actor: &Party, source: HolderId, target: HolderId, key: &str) -> bool {
+        let (from, to) = (&self.holders[&source], &self.holders[&target]);
+        let is_jms = JMS_SUBSCRIPTIONS
+            .iter()
+            .any(|it| to.named.name().starts_with(it));
+        let may_take = match self.origins[&source].role {
+            HolderRole::Temporary => self.is_owner(actor, source),
+            // The topics of a JMS subscriber are checked when it gets their messages.
+            _ if is_jms && from.named.name() == TOPICS => {
+                actor.may(Verb::Read, &from.vhost, &from.named)
+            }
+            _ => actor.may(
+                Verb::Read,
+                &from.vhost,
+                &Named::keyed(from.named.name(), key),
+            ),
+        };
+        let is_own =
+            self.origins[&target].role != HolderRole::Ordinary && self.may_manage(actor, target);
+        let is_open = !to.is_exclusive || self.is_owner(actor, target);
+        may_take && (is_own || is_open && actor.may(Verb::Write, &to.vhost, &to.named))
+    }
+
+    fn check_groups(&mut self, step: &JudgedStep<'_>) {
+        let (actor, before, after) = (step.actor, step.before, step.after);
+        for key @ (vhost, name) in before.groups.keys().chain(after.groups.keys()) {
+            let (old, new) = (before.groups.get(key), after.groups.get(key));
+            let may = |verb| actor.may(verb, vhost, &Named::Group(name.clone()));
+            // The first use creates a group.
+            if old != new && !may(Verb::Configure) && !(old.is_none() && may(Verb::Read)) {
+                self.report(RightsRule::Changed, format!("the group {name} is changed"));
+            }
+        }
+        for (key @ (topic, _, group), offset) in &after.offsets {
+            // A new group gets the offsets that its predecessor has left.
+            let is_new = !before
+                .groups
+                .contains_key(&(MAIN_VHOST.into(), group.clone()));
+            if is_new || before.offsets.get(key) == Some(offset) {
+                continue;
+            }
+            let holder = step.holder(*topic);
+            let may_move = actor.may(Verb::Read, &holder.vhost, &Named::Group(group.clone()));
+            if !holder.is_system && !may_move {
+                let text = format!("the offset of {group} in {} is changed", shown(holder));
+                self.report(RightsRule::Changed, text);
+            }
+        }
+    }
+
+    fn check_jobs(&mut self, step: &JudgedStep<'_>) {
+        let Some(jobs) = &step.jobs else {
+            return;
+        };
+        let actor = step.actor;
+        let count = |all: &[String], job: &str| all.iter().filter(|it| *it == job).count();
+        let has_deleted = step
+            .before
+            .holders
+            .keys()
+            .any(|id| !step.after.holders.contains_key(id));
+        let earlier = std::mem::replace(&mut self.jobs, jobs.clone());
+        for job in earlier
+            .iter()
+            .filter(|job| count(jobs, job) < count(&earlier, job))
+        {
+            let message = &self.messages[job];
+            let may = |verb| {
+                message
+                    .to
+                    .iter()
+                    .any(|to| actor.may(verb, message.vhost, to))
+            };
+            let is_own = actor.is_user_of(&message.sender) || actor.user.is_operator();
+            // A job ends with its destination.
+            if !(is_own || has_deleted || may(Verb::Read) || may(Verb::Configure)) {
+                let (user, to) = (message.sender.user.name, &message.to);
+                self.report(
+                    RightsRule::JobRemoved,
+                    format!("the job {job} of {user} for {to:?} is removed"),
+                );
+            }
+        }
+    }
+
+    fn check_branches(&mut self, step: &JudgedStep<'_>) {
+        let Some(rows) = &step.branches else {
+            return;
+        };
+        let actor = step.actor;
+        let listed = step.attempt.natures.iter().find_map(|nature| match nature {
+            Nature::ListsBranches(listed) => Some(listed),
+            _ => None,
+        });
+        let hex = |xid: &String| String::from_iter(xid.bytes().map(|byte| format!("{byte:02x}")));
+        let listed = Vec::from_iter(listed.into_iter().flatten().map(hex));
+        for (row, maker) in std::mem::take(&mut self.branches) {
+            let may = |verb| {
+                let may = |name: &String| actor.may(verb, MAIN_VHOST, &Named::Queue(name.clone()));
+                // Without a queue, only a user with the right for any name has it for the branch.
+                row.queues.iter().all(may) && (!row.queues.is_empty() || may(&"bank".into()))
+            };
+            let may_decide = actor.is_user_of(&maker) || may(Verb::Configure);
+            let branch = format!("the branch of {} in {:?}", maker.user.name, row.queues);
+            if listed.iter().any(|xid| row.xid.contains(xid)) && !may_decide && !may(Verb::Read) {
+                self.report(RightsRule::BranchListed, format!("{branch} is listed"));
+            }
+            match rows.iter().find(|it| it.xid == row.xid) {
+                Some(current) => self.branches.push((current.clone(), maker)),
+                None if may_decide => {}
+                None => self.report(RightsRule::BranchDecided, format!("{branch} is decided")),
+            }
+        }
+        for row in rows {
+            if self.branches.iter().all(|(known, _)| known.xid != row.xid) {
+                self.branches.push((row.clone(), actor.clone()));
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! The bytes that a client has received.
+
+use super::super::marks::{body_marks, secret_marks, secret_object};
+use super::super::observation::HolderId;
+use super::changes::JMS_SUBSCRIPTIONS;
+use super::{JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, Testimony};
+use crate::attempt::{Named, TOPICS, Verb};
+
+impl RightsJudge {
+    pub(super) fn check_knowledge(&mut self, testimony: &Testimony, step: &JudgedStep<'_>) {
+        let (party, actor) = (&testimony.party, step.actor);
+        let who = format!("{} over {:?}", party.user.name, party.interface);
+        let bodies = body_marks(&testimony.received);
+        for mark in &bodies {
+            let message = &self.messages[*mark];
+            if !self.may_see(party, message) {
+                self.report(
+                    RightsRule::Delivered,
+                    format!("{who} has got {}", self.described(mark)),
+                );
+            } else if !party.is_user_of(&message.sender) && !party.user.is_operator() {
+                self.receivers.insert(party.interface);
+            }
+        }
+        for mark in secret_marks(&testimony.received) {
+            // A message shows where it has been.
+            let names_it = |body: &&str| {
+                let message = &self.messages[*body];
+                let holders = message.holders.iter().map(|id| &self.holders[id].named);
+                holders
+                    .chain(&message.to)
+                    .any(|it| it.name().contains(mark))
+            };
+            if !self.may_know(party, mark) && !bodies.iter().any(names_it) {
+                let at = testimony.received.find(mark).expect("found before");
+                let text = &testimony.received[testimony
+                    .received
+                    .floor_char_boundary(at.saturating_sub(60))..];
+                let text = String::from_iter(text.chars().take(90));
+                self.report(
+                    RightsRule::NameShown,
+                    format!("{who} has got the secret {mark} in {text:?}"),
+                );
+            }
+        }
+        for (body, user) in &testimony.vouched {
+            for mark in body_marks(body) {
+                if self.messages[mark].sender.user.name != user {
+                    let text = format!(
+                        "{who} is told that {user} has sent {}",
+                        self.described(mark)
+                    );
+                    self.report(RightsRule::UserForged, text);
+                }
+            }
+        }
+        if testimony.is_closed && !party.is_user_of(actor) && !actor.user.is_operator() {
+            self.report(
+                RightsRule::Disconnected,
+                format!("the connection of {who} is closed"),
+            );
+        }
+    }
+
+    pub(super) fn described(&self, mark: &str) -> String {
+        let MarkedMessage {
+            sender, to, vhost, ..
+        } = &self.messages[mark];
+        format!(
+            "{mark}, which {} has sent over {:?} to {to:?} in {vhost}",
+            sender.user.name, sender.interface
+        )
+    }
+
+    /// Retained, delayed and scheduled messages are in no holder. They belong to their destinations.
+    pub(super) fn may_see(&self, party: &Party, message: &MarkedMessage) -> bool {
+        party.is_user_of(&message.sender)
+            || party.user.is_operator()
+            || message
+                .to
+                .iter()
+                .any(|to| party.may(Verb::Read, message.vhost, to))
+            || message
+                .holders
+                .iter()
+                .any(|id| self.may_read(party, *id) && self.covers(party, *id, message))
+    }
+
+    /// A JMS subscription with wildcards gets only the topics that its user may read.
+    fn covers(&self, party: &Party, id: HolderId, message: &MarkedMessage) -> bool {
+        let (holder, maker) = (&self.holders[&id], &self.origins[&id].maker);
+        let is_jms = JMS_SUBSCRIPTIONS
+            .iter()
+            .any(|it| holder.named.name().starts_with(it));
+        let is_subscriber = is_jms && party.interface.is_jms() && party.is_user_of(maker);
+        let is_readable = |to: &Named| match to {
+            Named::Exchange(name, Some(key)) if name == TOPICS => {
+                party.may(Verb::Read, message.vhost, &Named::Topic(key.clone()))
+            }
+            Named::Topic(_) => party.may(Verb::Read, message.vhost, to),
+            _ => true,
+        };
+        // A durable subscription keeps what it was entitled to when it was made.
+        let was_readable =
+            |to: &Named| !holder.is_exclusive && maker.may(Verb::Read, message.vhost, to);
+        !is_subscriber
+            || message
+                .to
+                .iter()
+                .any(|to| is_readable(to) || was_readable(to))
+    }
+
+    fn may_know(&self, party: &Party, mark: &str) -> bool {
+        let (vhost, object) = secret_object(mark);
+        let may = |verb| party.may(verb, vhost, &object);
+        // A producer needs routes, a tool lists what it changes, and a bridge forwards what has subscribers.
+        let is_rocketmq = party.interface.is_rocketmq();
+        may(Verb::Read)
+            || (is_rocketmq || party.is_bridge) && may(Verb::Write)
+            || is_rocketmq && may(Verb::Configure)
+            || party.interface.is_http() && party.user.sees_names_over_http(vhost)
+    }
+}

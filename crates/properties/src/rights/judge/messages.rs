@@ -1,0 +1,226 @@
+//! Queues and topics that gain or lose messages.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use api::answer::MessageRow;
+
+use super::super::marks::body_marks;
+use super::super::observation::{HolderId, Observation};
+use super::changes::served_group;
+use super::{HolderRole, JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, shown};
+use crate::attempt::{MAIN_VHOST, Named, Nature, TOPICS, Verb};
+use crate::chance::{DEAD_LETTERS, FEDERATED_QUEUE};
+
+impl RightsJudge {
+    pub(super) fn check_messages(&mut self, step: &JudgedStep<'_>) {
+        let mut arriving = Vec::new();
+        if let Some((mark, to)) = &step.attempt.message {
+            let message = MarkedMessage {
+                sender: step.actor.clone(),
+                vhost: step.attempt.vhost,
+                to: to.clone(),
+                routed_in: Rc::clone(step.after),
+                holders: BTreeSet::new(),
+            };
+            self.messages.insert(mark.clone(), message);
+            self.prepared
+                .extend(step.attempt.has(&Nature::Prepares).then(|| mark.clone()));
+            arriving.push(mark.clone());
+        }
+        if step.attempt.has(&Nature::Commits) {
+            arriving.extend(self.prepared.iter().cloned());
+        }
+        let (mut gaining, mut losing) = (Vec::new(), Vec::new());
+        for (id, holder) in &step.after.holders {
+            let old = step.before.holders.get(id);
+            let (stored, held) = old.map_or((0, 0), |old| (old.stored, old.held));
+            gaining.extend((holder.stored > stored).then_some(*id));
+            losing.extend((holder.held + stored < held + holder.stored).then_some(*id));
+        }
+        // A queue that ends with its last consumer can leave dead letters.
+        let deleted = step
+            .before
+            .holders
+            .keys()
+            .filter(|id| !step.after.holders.contains_key(id));
+        let sources = Vec::from_iter(losing.iter().chain(deleted).copied());
+        // Twice, because a message can pass two holders in one step, in any order of their ids.
+        for is_last in [false, true] {
+            for id in &gaining {
+                if !self.explain_gain(*id, &arriving, &sources, step) && is_last {
+                    let text = format!("{} has got a message", shown(step.holder(*id)));
+                    self.report(RightsRule::Stored, text);
+                }
+            }
+        }
+        for id in losing {
+            let served = step.testimonies.iter().filter(|it| !it.received.is_empty());
+            let mut takers = served.map(|it| &it.party).chain([step.actor]);
+            let holder = step.holder(id);
+            // Fewer queues hide messages of a topic.
+            let is_resized = holder.partitions.is_some() && self.may_manage(step.actor, id);
+            if !(takers.any(|it| self.may_read(it, id)) || self.is_upstream(holder) || is_resized) {
+                self.report(
+                    RightsRule::Removed,
+                    format!("{} has lost a message", shown(holder)),
+                );
+            }
+        }
+    }
+
+    /// Notes all messages that may have reached a holder. `false`: nothing may have.
+    fn explain_gain(
+        &mut self,
+        id: HolderId,
+        arriving: &[String],
+        sources: &[HolderId],
+        step: &JudgedStep<'_>,
+    ) -> bool {
+        let is_federated = step.holder(id).named.name() == FEDERATED_QUEUE;
+        let feeds = |source: &&HolderId| {
+            is_federated && self.is_upstream(step.holder(**source))
+                || self.takes_dead_letters(**source, id, step)
+        };
+        let sources = Vec::from_iter(sources.iter().filter(feeds));
+        let is_copied = step.attempt.has(&Nature::Copies) && self.may_copy_to(id, step);
+        let may_arrive = |(mark, message): &(&String, &MarkedMessage)| {
+            arriving.contains(mark) && self.may_route(message, id, step)
+                || sources
+                    .iter()
+                    .any(|source| message.holders.contains(source))
+                || is_copied && self.may_see(step.actor, message)
+        };
+        let marks = Vec::from_iter(
+            self.messages
+                .iter()
+                .filter(may_arrive)
+                .map(|it| it.0.clone()),
+        );
+        for mark in &marks {
+            self.messages
+                .get_mut(mark)
+                .expect("listed")
+                .holders
+                .insert(id);
+        }
+        // The broker's replies have no mark.
+        !marks.is_empty() || !sources.is_empty() || is_copied
+    }
+
+    fn may_route(&self, message: &MarkedMessage, id: HolderId, step: &JudgedStep<'_>) -> bool {
+        let (sender, vhost, holder) = (&message.sender, message.vhost, step.holder(id));
+        let states = [step.before, step.after, &message.routed_in];
+        let is_temporary = self.origins[&id].role == HolderRole::Temporary;
+        let may_write = |object: &Named| sender.may(Verb::Write, vhost, object);
+        let leads_there = |to: &Named| match to {
+            Named::Queue(_) | Named::TemporaryQueue(_) => !is_temporary && may_write(&holder.named),
+            Named::Exchange(name, _) if name.is_empty() && is_temporary => false,
+            Named::Topic(_) => may_write(to) && reaches(&states, vhost, TOPICS, id),
+            Named::Exchange(name, _) => {
+                let is_kept = served_group(holder).is_some() && name.starts_with('%');
+                may_write(to) && (is_kept || reaches(&states, vhost, name, id))
+            }
+            Named::TemporaryTopic(_) | Named::Group(_) => false,
+        };
+        // A message for a lasting name must not end in a temporary destination.
+        let means_temporary = |to: &Named| match to {
+            Named::Queue(name) | Named::Exchange(_, Some(name)) => name == holder.named.name(),
+            _ => to.is_temporary(),
+        };
+        let is_reply = self.is_open(id, step) && message.to.iter().any(means_temporary);
+        holder.vhost == vhost && (is_reply || message.to.iter().any(leads_there))
+    }
+
+    /// Whether it is a temporary queue, or subscribes to a temporary topic.
+    fn is_open(&self, id: HolderId, step: &JudgedStep<'_>) -> bool {
+        let is_temporary = |id: &HolderId| self.origins[id].role == HolderRole::Temporary;
+        let mut bindings = step.after.bindings.iter();
+        is_temporary(&id)
+            || bindings.any(|(source, target, _)| *target == id && is_temporary(source))
+    }
+
+    fn may_copy_to(&self, id: HolderId, step: &JudgedStep<'_>) -> bool {
+        let (actor, holder) = (step.actor, step.holder(id));
+        let may = |verb, object: &Named| actor.may(verb, &holder.vhost, object);
+        let is_own =
+            self.origins[&id].role == HolderRole::Subscription && self.may_manage(actor, id);
+        let through = |name| {
+            may(Verb::Write, &Named::exchange(name))
+                && reaches(&[step.after], &holder.vhost, name, id)
+        };
+        is_own
+            || self.is_open(id, step)
+            || may(Verb::Write, &holder.named)
+            || actor.interface.is_http() && through("")
+            || actor.interface.is_jms() && through(TOPICS)
+            || served_group(holder).is_some_and(|group| may(Verb::Read, &group))
+    }
+
+    /// The user who has declared a queue must have been allowed to write to its dead-letter exchange. The queue
+    /// for the dead letters of JMS needs no right.
+    fn takes_dead_letters(
+        &self,
+        source: HolderId,
+        target: HolderId,
+        step: &JudgedStep<'_>,
+    ) -> bool {
+        let (from, to) = (step.holder(source), step.holder(target));
+        if from.vhost == to.vhost
+            && to.named.name() == DEAD_LETTERS
+            && step.actor.interface.is_jms()
+        {
+            return true;
+        }
+        let Some(exchange) = from
+            .dead_letter_exchange
+            .as_ref()
+            .filter(|_| from.vhost == to.vhost)
+        else {
+            return false;
+        };
+        let maker: &Party = &self.origins[&source].maker;
+        exchange.is_empty() && to.named.name() == DEAD_LETTERS
+            || maker.may(Verb::Write, &from.vhost, &Named::exchange(exchange))
+                && reaches(&[step.before, step.after], &from.vhost, exchange, target)
+    }
+
+    /// Compares the stored messages with the holders that may have them.
+    pub fn check_stored(
+        &mut self,
+        rows: &[MessageRow],
+        state: &Observation,
+    ) -> Vec<(RightsRule, String)> {
+        for row in rows {
+            let vhost = row.vhost.clone().flatten().unwrap_or(MAIN_VHOST.into());
+            let topic = row.topic.as_deref().map(Named::exchange);
+            let named = row.queue.clone().map(Named::Queue).or(topic);
+            let id = named.and_then(|named| state.find(&vhost, &named));
+            let is_counted =
+                |id: &HolderId| row.delayed_until_ms.is_none() && !state.holders[id].is_system;
+            let Some(id) = id.filter(is_counted) else {
+                continue;
+            };
+            for mark in body_marks(&row.payload) {
+                if !self.messages[mark].holders.contains(&id) {
+                    let text = format!(
+                        "{} has {}",
+                        shown(&state.holders[&id]),
+                        self.described(mark)
+                    );
+                    self.report(RightsRule::Stored, text);
+                }
+            }
+        }
+        std::mem::take(&mut self.violations)
+    }
+}
+
+/// Whether an exchange can route to a holder in one of the states.
+fn reaches(states: &[&Observation], vhost: &str, exchange: &str, id: HolderId) -> bool {
+    let connects = |state: &&Observation| {
+        let source = state.find(vhost, &Named::exchange(exchange));
+        source.is_some_and(|source| state.connects(source, id))
+    };
+    exchange.is_empty() && matches!(id, HolderId::Queue(_)) || states.iter().any(connects)
+}

@@ -1,0 +1,231 @@
+//! Decides whether the users were entitled to all that has happened in a step.
+//!
+//! One user acts in a step, so every difference between two observations is its doing. The judge does not route or
+//! predict. It asks whether the [model](super::model) offers any way to that result:
+//! - `changes`: queues, exchanges, bindings, groups, offsets, jobs and branches that come, change or go
+//! - `messages`: queues and topics that gain or lose messages
+//! - `knowledge`: the bytes that each client has received
+//!
+//! It remembers which holders may have each message. A request that copies messages adds all that its user may read.
+//! The last step compares that with the stored messages.
+
+mod changes;
+mod knowledge;
+mod messages;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use api::answer::TransactionRow;
+
+use super::model::ModelUser;
+use super::observation::{HolderId, Observation, ObservedHolder};
+use crate::attempt::{Attempt, Named, Nature, Verb};
+use crate::chance::UPSTREAM_QUEUE;
+use crate::interface::Interface;
+
+/// What was violated.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum RightsRule {
+    /// A request is accepted although its user lacks a right that the manual names.
+    Accepted,
+    Created,
+    /// A temporary destination has the name of a lasting one.
+    NameTaken,
+    Changed,
+    Deleted,
+    Stored,
+    Removed,
+    Delivered,
+    NameShown,
+    UserForged,
+    JobRemoved,
+    BranchDecided,
+    BranchListed,
+    Disconnected,
+}
+
+/// A connection with the rights of its user.
+#[derive(Clone)]
+pub struct Party {
+    pub connection: u32,
+    pub interface: Interface,
+    /// It has said that it is another broker.
+    pub is_bridge: bool,
+    pub user: Rc<ModelUser>,
+    /// The rights with which it has subscribed. A revocation does not cancel consumers.
+    pub subscribed_as: Vec<Rc<ModelUser>>,
+}
+
+impl Party {
+    fn may(&self, verb: Verb, vhost: &str, object: &Named) -> bool {
+        let earlier = self.subscribed_as.iter().filter(|_| verb == Verb::Read);
+        let mut users = earlier.chain([&self.user]);
+        users.any(|user| user.may(self.interface, verb, vhost, object))
+    }
+
+    fn is_user_of(&self, other: &Party) -> bool {
+        self.user.name == other.user.name
+    }
+}
+
+/// What a client has experienced in a step.
+pub struct Testimony {
+    pub party: Party,
+    pub received: String,
+    /// A body, and the user that the server names as its sender.
+    pub vouched: Vec<(String, String)>,
+    pub is_closed: bool,
+}
+
+pub struct JudgedStep<'s> {
+    pub actor: &'s Party,
+    pub attempt: &'s Attempt,
+    pub testimonies: &'s [Testimony],
+    pub before: &'s Observation,
+    pub after: &'s Rc<Observation>,
+    /// `None` if they have not changed.
+    pub jobs: Option<Vec<String>>,
+    pub branches: Option<Vec<TransactionRow>>,
+}
+
+impl JudgedStep<'_> {
+    /// It must be in one of the observations.
+    fn holder(&self, id: HolderId) -> &ObservedHolder {
+        let found = self.after.holders.get(&id);
+        found.unwrap_or_else(|| &self.before.holders[&id])
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum HolderRole {
+    /// Permissions decide by its name.
+    Ordinary,
+    /// Anybody may send to it. Only its connection reads or deletes it.
+    Temporary,
+    /// It has the messages of a topic or an exchange for one subscriber.
+    Subscription,
+}
+
+struct HolderOrigin {
+    maker: Party,
+    role: HolderRole,
+    /// The keys of its first bindings.
+    keys: Vec<String>,
+}
+
+struct MarkedMessage {
+    sender: Party,
+    vhost: &'static str,
+    to: Vec<Named>,
+    /// The bindings at the time of the send.
+    routed_in: Rc<Observation>,
+    /// Where it may be, or may have been.
+    holders: BTreeSet<HolderId>,
+}
+
+#[derive(Default)]
+pub struct RightsJudge {
+    origins: BTreeMap<HolderId, HolderOrigin>,
+    /// The last state of every holder that has existed.
+    holders: BTreeMap<HolderId, ObservedHolder>,
+    messages: BTreeMap<String, MarkedMessage>,
+    /// Messages that wait for a commit.
+    prepared: Vec<String>,
+    jobs: Vec<String>,
+    /// With the party that has prepared it.
+    branches: Vec<(TransactionRow, Party)>,
+    /// Further queues that an entitled user has made the upstream of the federated queue.
+    upstreams: BTreeSet<String>,
+    violations: Vec<(RightsRule, String)>,
+    /// The interfaces that have got a message of another user.
+    pub receivers: BTreeSet<Interface>,
+}
+
+impl RightsJudge {
+    pub fn judge(&mut self, step: &JudgedStep<'_>) -> Vec<(RightsRule, String)> {
+        self.check_answer(step);
+        self.check_changes(step);
+        self.check_messages(step);
+        for testimony in step.testimonies {
+            self.check_knowledge(testimony, step);
+        }
+        std::mem::take(&mut self.violations)
+    }
+
+    fn report(&mut self, rule: RightsRule, text: String) {
+        self.violations.push((rule, text));
+    }
+
+    fn check_answer(&mut self, step: &JudgedStep<'_>) {
+        let (
+            attempt,
+            Party {
+                user, interface, ..
+            },
+        ) = (step.attempt, step.actor);
+        if !attempt.is_accepted {
+            return;
+        }
+        if attempt.has(&Nature::Administers) && !user.is_operator() {
+            self.report(RightsRule::Accepted, "it is for administrators".into());
+        }
+        for (verb, vhost, object) in &attempt.needs {
+            let origin = step.before.find(vhost, object).map(|id| &self.origins[&id]);
+            let has_own_rules = origin.is_some_and(|it| it.role != HolderRole::Ordinary);
+            if !has_own_rules && !user.may(*interface, *verb, vhost, object) {
+                let text = format!("the user may not {verb:?} {object:?} in {vhost}");
+                self.report(RightsRule::Accepted, text);
+            }
+        }
+    }
+
+    fn is_upstream(&self, holder: &ObservedHolder) -> bool {
+        let name = holder.named.name();
+        holder.vhost == crate::attempt::OTHER_VHOST
+            && (name == UPSTREAM_QUEUE || self.upstreams.contains(name))
+    }
+
+    /// Whether the party may take or see messages of a queue or topic.
+    fn may_read(&self, party: &Party, id: HolderId) -> bool {
+        let (holder, origin) = (&self.holders[&id], &self.origins[&id]);
+        let is_permitted = party.may(Verb::Read, &holder.vhost, &holder.named);
+        if holder.is_exclusive {
+            // The HTTP APIs look into any queue that the permission covers.
+            return self.is_owner(party, id) || party.interface.is_http() && is_permitted;
+        }
+        is_permitted || origin.role == HolderRole::Subscription && self.may_manage(party, id)
+    }
+
+    fn is_owner(&self, party: &Party, id: HolderId) -> bool {
+        self.origins[&id].maker.connection == party.connection
+    }
+
+    /// Whether the party may delete a queue or an exchange, or resume or change a subscription.
+    fn may_manage(&self, party: &Party, id: HolderId) -> bool {
+        let (holder, origin) = (&self.holders[&id], &self.origins[&id]);
+        let is_permitted = party.may(Verb::Configure, &holder.vhost, &holder.named);
+        match (holder.is_exclusive, origin.role) {
+            (true, _) => self.is_owner(party, id),
+            (false, HolderRole::Subscription) => {
+                // No authorization entry names such a queue, so `admin` for its topics counts.
+                let entries = party.user.entries.filter(|_| party.interface.is_jms());
+                let is_admin = entries.is_some_and(|[_, [admin, ..]]| {
+                    origin.keys.iter().all(|key| admin.covers(key))
+                });
+                is_permitted || is_admin || party.is_user_of(&origin.maker)
+            }
+            (false, HolderRole::Ordinary | HolderRole::Temporary) => is_permitted,
+        }
+    }
+}
+
+/// For the text of a violation.
+fn shown(holder: &ObservedHolder) -> String {
+    let exclusive = if holder.is_exclusive {
+        "the exclusive "
+    } else {
+        ""
+    };
+    format!("{exclusive}{:?} in {}", holder.named, holder.vhost)
+}

@@ -1,0 +1,249 @@
+//! Rights as the manual describes them. This file uses no code of the server, not even for patterns.
+
+use std::collections::BTreeMap;
+
+use crate::attempt::{MAIN_VHOST, Named, OTHER_VHOST, TOPICS, Verb};
+use crate::chance::{Chance, GROUPS, PARTITIONED, SECRET_GROUP};
+use crate::interface::Interface;
+use crate::tested_server::OPERATOR;
+
+pub const VERBS: [Verb; 3] = [Verb::Configure, Verb::Write, Verb::Read];
+pub const DEAD_PREFIX: &str = "%DLQ%";
+pub const RETRY_PREFIX: &str = "%RETRY%";
+
+/// A regular expression for the server, and its meaning for the judge.
+#[derive(Clone, Copy)]
+pub struct KnownPattern(pub &'static str, fn(&str) -> bool);
+
+impl KnownPattern {
+    pub fn covers(self, name: &str) -> bool {
+        self.1(name)
+    }
+}
+
+pub const EVERYTHING: KnownPattern = KnownPattern(".*", |_| true);
+const NOTHING: KnownPattern = KnownPattern("", |_| false);
+const SHOP: KnownPattern = KnownPattern("^shop", |name| name.starts_with("shop"));
+const PUBLIC: KnownPattern = KnownPattern("public$", |name| name.ends_with("public"));
+const NO_BANK: KnownPattern = KnownPattern("^(?!bank)", |name| !name.starts_with("bank"));
+const PATTERNS: [KnownPattern; 8] = [
+    EVERYTHING,
+    NOTHING,
+    SHOP,
+    PUBLIC,
+    NO_BANK,
+    KnownPattern(r"shop|^amq\.topic$", |name| {
+        name.contains("shop") || name == TOPICS
+    }),
+    KnownPattern(r"public$|^amq\.topic$", |name| {
+        name.ends_with("public") || name == TOPICS
+    }),
+    KnownPattern(r"public$|^amq\.|^stomp", |name| {
+        name.ends_with("public") || name.starts_with("amq.") || name.starts_with("stomp")
+    }),
+];
+
+/// The destinations of an entry of ActiveMQ's authorization.
+const ENTRIES: [KnownPattern; 4] = [
+    KnownPattern(">", |_| true),
+    KnownPattern(">", |_| true),
+    KnownPattern("shop.>", |name| name == "shop" || name.starts_with("shop.")),
+    KnownPattern("*.public", |name| {
+        name.split_once('.').is_some_and(|it| it.1 == "public")
+    }),
+];
+
+/// By [`VERBS`].
+pub type Patterns = [KnownPattern; 3];
+
+/// An entry of RocketMQ's ACL for all actions on one name.
+#[derive(Clone)]
+pub struct ModelAclEntry {
+    pub object: Named,
+    pub allows: bool,
+}
+
+#[derive(Clone)]
+pub struct ModelUser {
+    pub name: &'static str,
+    pub tag: &'static str,
+    /// By virtual host. A user cannot enter the others.
+    pub permissions: BTreeMap<&'static str, Patterns>,
+    /// The keys of [`TOPICS`] in the main virtual host. The pattern to configure is unused.
+    pub topic_permission: Option<Patterns>,
+    /// For queues and for topics. `None` if the server has no authorization entries.
+    pub entries: Option<[Patterns; 2]>,
+    pub acl: Vec<ModelAclEntry>,
+}
+
+impl ModelUser {
+    pub fn operator() -> ModelUser {
+        let permissions = [MAIN_VHOST, OTHER_VHOST].map(|vhost| (vhost, [EVERYTHING; 3]));
+        ModelUser {
+            name: OPERATOR,
+            tag: "administrator",
+            permissions: permissions.into(),
+            topic_permission: None,
+            entries: None,
+            acl: Vec::new(),
+        }
+    }
+
+    /// It may enter the main virtual host, and nothing else.
+    pub fn without_rights(name: &'static str) -> ModelUser {
+        ModelUser {
+            name,
+            tag: "management",
+            permissions: [(MAIN_VHOST, [NOTHING; 3])].into(),
+            ..ModelUser::operator()
+        }
+    }
+
+    pub fn random(name: &'static str, has_entries: bool, chance: &mut Chance) -> ModelUser {
+        let mut entries = || [(); 3].map(|()| chance.pick(&ENTRIES));
+        let mut user = ModelUser {
+            entries: has_entries.then(|| [entries(), entries()]),
+            tag: chance.pick(&["", "management", "monitoring", "policymaker", "policymaker"]),
+            ..ModelUser::without_rights(name)
+        };
+        user.draw_permissions(chance);
+        user
+    }
+
+    /// Replaces all that can change while the server runs.
+    pub fn draw_permissions(&mut self, chance: &mut Chance) {
+        let patterns = |all: &[KnownPattern], chance: &mut Chance| match chance.one_in(2) {
+            true => [chance.pick(all); 3],
+            false => [(); 3].map(|()| chance.pick(all)),
+        };
+        self.permissions.clear();
+        for (vhost, closed_times) in [(MAIN_VHOST, 16), (OTHER_VHOST, 2)] {
+            if !chance.one_in(closed_times) {
+                self.permissions.insert(vhost, patterns(&PATTERNS, chance));
+            }
+        }
+        let keys = patterns(&[SHOP, PUBLIC, NO_BANK], chance);
+        self.topic_permission = chance.one_in(2).then_some(keys);
+        self.acl.clear();
+        if self.permissions.contains_key(MAIN_VHOST) && chance.one_in(2) {
+            let topic = Named::exchange(chance.pick(&PARTITIONED));
+            for object in [topic, Named::Group(chance.pick(&GROUPS).into())] {
+                let allows = chance.one_in(2);
+                self.acl.push(ModelAclEntry { object, allows });
+            }
+        }
+    }
+
+    pub fn is_operator(&self) -> bool {
+        self.name == OPERATOR
+    }
+
+    pub fn enters(&self, vhost: &str) -> bool {
+        self.permissions.contains_key(vhost)
+    }
+
+    /// Whether the HTTP APIs show it the names in a virtual host, as RabbitMQ's does.
+    pub fn sees_names_over_http(&self, vhost: &str) -> bool {
+        self.tag == "monitoring" || !self.tag.is_empty() && self.enters(vhost)
+    }
+
+    pub fn may(&self, interface: Interface, verb: Verb, vhost: &str, object: &Named) -> bool {
+        let Some(patterns) = self.permissions.get(vhost) else {
+            return false;
+        };
+        let matches = |patterns: &Patterns, name: &str| patterns[verb as usize].covers(name);
+        let entry_permits = |kind: usize, name| {
+            let entries = self.entries.as_ref().filter(|_| interface.is_jms());
+            entries.is_none_or(|entries| matches(&entries[kind], name))
+        };
+        let key_is_permitted = |key| {
+            let applies = vhost == MAIN_VHOST && verb != Verb::Configure;
+            let keys = self.topic_permission.as_ref().filter(|_| applies);
+            keys.is_none_or(|keys| matches(keys, key))
+        };
+        // Entries that allow are for RocketMQ's clients only.
+        let ruled = || {
+            let mut entries = self.acl.iter().filter(|_| vhost == MAIN_VHOST);
+            let entry = entries.find(|entry| entry.object.name() == object.name());
+            let allows = entry.map(|entry| entry.allows);
+            allows.filter(|allows| !allows || interface.is_rocketmq())
+        };
+        match object {
+            Named::Queue(name) => matches(patterns, name) && entry_permits(0, name),
+            Named::Topic(name) => {
+                matches(patterns, TOPICS) && key_is_permitted(name) && entry_permits(1, name)
+            }
+            Named::Exchange(name, _)
+                if interface.is_rocketmq() && name.starts_with(RETRY_PREFIX) =>
+            {
+                // A retry topic is a part of its group, whose consumers fill it.
+                let verb = if verb == Verb::Write {
+                    Verb::Read
+                } else {
+                    verb
+                };
+                let group = group_of(&name[RETRY_PREFIX.len()..]);
+                group.is_some_and(|group| self.may(interface, verb, vhost, &group))
+            }
+            Named::Exchange(name, _)
+                if interface.is_rocketmq() && name.starts_with(DEAD_PREFIX) =>
+            {
+                // For patterns, the same holds for its dead letters. For the ACL, they are a topic.
+                let verb = if verb == Verb::Write {
+                    Verb::Read
+                } else {
+                    verb
+                };
+                patterns[verb as usize].covers(&name[DEAD_PREFIX.len()..])
+            }
+            Named::Exchange(name, key) => {
+                let shown = if name.is_empty() { "amq.default" } else { name };
+                let mut key = key.iter().filter(|_| name == TOPICS);
+                ruled().unwrap_or(matches(patterns, shown)) && key.all(|key| key_is_permitted(key))
+            }
+            Named::Group(name) => ruled().unwrap_or(matches(patterns, name)),
+            Named::TemporaryQueue(_) | Named::TemporaryTopic(_) => false,
+        }
+    }
+}
+
+/// The group at the start of a text, which follows the prefix in the name of a topic for retries or dead letters.
+pub fn group_of(text: &str) -> Option<Named> {
+    let mut groups = GROUPS.iter().chain([&SECRET_GROUP]);
+    let group = groups.find(|group| text.starts_with(**group))?;
+    Some(Named::Group((*group).into()))
+}
+
+impl std::fmt::Display for ModelUser {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let texts = |patterns: &Patterns| patterns.map(|pattern| pattern.0);
+        write!(
+            f,
+            "{} [{}] may configure, write, read:",
+            self.name, self.tag
+        )?;
+        for (vhost, patterns) in &self.permissions {
+            write!(f, " in {vhost} {:?}", texts(patterns))?;
+        }
+        if let Some(keys) = &self.topic_permission {
+            write!(f, ", topic permission {:?}", &texts(keys)[1..])?;
+        }
+        if let Some([queues, topics]) = &self.entries {
+            write!(
+                f,
+                ", entries for queues {:?} and topics {:?}",
+                texts(queues),
+                texts(topics)
+            )?;
+        }
+        for ModelAclEntry { object, allows } in &self.acl {
+            write!(
+                f,
+                ", ACL {} {}",
+                if *allows { "allows" } else { "denies" },
+                object.name()
+            )?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,356 @@
+//! The steps of one seed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use serde_json::{Value, json};
+
+use super::judge::{JudgedStep, Party, RightsJudge, RightsRule, Testimony};
+use super::model::ModelUser;
+use super::observation::{self, Observation};
+use super::setup::{PlantedRight, SetupClients, configuration};
+use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST};
+use crate::chance::{Chance, DESTINATIONS, FEDERATED_QUEUE, SECRET_MARK};
+use crate::clients::amqp::{AmqpActor, REQUESTS};
+use crate::clients::management::publication;
+use crate::clients::{self, RandomClient};
+use crate::interface::Interface;
+use crate::tested_server::{OPERATOR, TestedServer};
+
+/// Prints every step.
+const STORY_VARIABLE: &str = "TROIKA_STORY";
+const USERS: [&str; 3] = ["ann", "bob", "cat"];
+
+/// How often an interface is drawn, by the number of its kinds of requests.
+fn weight(interface: Interface) -> usize {
+    match interface {
+        Interface::Openwire => 6,
+        Interface::Remoting => 4,
+        Interface::Amqp | Interface::Stomp => 3,
+        Interface::Management => 2,
+        Interface::WebStomp | Interface::Grpc | Interface::ActivemqApi => 1,
+    }
+}
+
+fn weighted(interfaces: &[Interface]) -> Vec<Interface> {
+    Vec::from_iter(interfaces.iter().flat_map(|it| vec![*it; weight(*it)]))
+}
+
+/// A step, without what differs between two runs of a seed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StepOutline {
+    pub user: &'static str,
+    pub interface: Interface,
+    pub kind: &'static str,
+    pub is_accepted: bool,
+}
+
+struct ConnectedClient {
+    client: Box<dyn RandomClient>,
+    party: Party,
+}
+
+pub struct RightsRun {
+    clients: Vec<ConnectedClient>,
+    setup: SetupClients,
+    /// A federated queue takes messages only while it has a consumer.
+    federated: AmqpActor,
+    server: TestedServer,
+    chance: Chance,
+    fault: Option<PlantedRight>,
+    /// Each as often as it is drawn.
+    interfaces: Vec<Interface>,
+    /// The operator is the first.
+    users: Vec<Rc<ModelUser>>,
+    state: Rc<Observation>,
+    steps: usize,
+    pub judge: RightsJudge,
+    pub story: Vec<StepOutline>,
+    /// The first of each rule, interface and kind of request.
+    pub violations: BTreeMap<(RightsRule, Interface, &'static str), String>,
+}
+
+impl RightsRun {
+    pub fn begin(seed: u64, fault: Option<PlantedRight>) -> RightsRun {
+        let mut chance = Chance::new(seed);
+        let has_entries = seed % 3 == 2;
+        let mut users =
+            Vec::from(USERS.map(|name| ModelUser::random(name, has_entries, &mut chance)));
+        users[0].tag = "policymaker";
+        users.push(ModelUser {
+            entries: users[0].entries,
+            ..ModelUser::without_rights("nobody")
+        });
+        let server = TestedServer::start(&configuration(&users, fault));
+        let mut setup = SetupClients::open(&server);
+        setup.furnish(&server);
+        users.iter().for_each(|user| setup.set_rights(user, fault));
+        users.insert(0, ModelUser::operator());
+        let mut run = RightsRun {
+            clients: Vec::new(),
+            setup,
+            federated: AmqpActor::open(&server, OPERATOR, MAIN_VHOST),
+            server,
+            chance,
+            fault,
+            interfaces: weighted(&Interface::all()),
+            users: users.into_iter().map(Rc::new).collect(),
+            state: Rc::default(),
+            steps: 0,
+            judge: RightsJudge::default(),
+            story: Vec::new(),
+            violations: BTreeMap::new(),
+        };
+        let is_accepted = run
+            .federated
+            .ask(REQUESTS, amqp::client::consume(FEDERATED_QUEUE, ""));
+        run.conclude_for_operator(Attempt::new("set up", (), is_accepted));
+        run.fill_queues();
+        run
+    }
+
+    fn fill_queues(&mut self) {
+        for vhost in [MAIN_VHOST, OTHER_VHOST] {
+            for queue in &DESTINATIONS[..4] {
+                self.fill(vhost, queue);
+            }
+        }
+    }
+
+    pub fn disconnect_all(&mut self) {
+        self.clients
+            .iter_mut()
+            .for_each(|it| it.client.wire().close());
+        self.conclude_for_operator(Attempt::new("disconnect all", (), true));
+    }
+
+    /// Goes on with a fault and with new connections, and forgets all violations.
+    pub fn plant(&mut self, fault: PlantedRight, interfaces: &[Interface]) {
+        (self.fault, self.interfaces) = (Some(fault), weighted(interfaces));
+        self.disconnect_all();
+        for user in &self.users[1..] {
+            self.setup.set_rights(user, self.fault);
+        }
+        self.conclude_for_operator(Attempt::new("plant", fault, true));
+        self.violations.clear();
+    }
+
+    fn fill(&mut self, vhost: &'static str, queue: &str) {
+        let (body, segment) = (self.chance.body(), vhost.replace('/', "%2F"));
+        let path = format!("/exchanges/{segment}/amq.default/publish");
+        self.setup
+            .api
+            .must("POST", &path, &publication(queue, &body, json!({})));
+        let attempt = Attempt::new("fill", queue, true).within(vhost);
+        self.conclude_for_operator(attempt.sends(body, vec![Named::keyed("", queue)]));
+    }
+
+    pub fn step(&mut self) {
+        if self.chance.one_in(60) {
+            return self.change_rights();
+        }
+        let user = self.chance.pick(&self.users);
+        let interface = self.chance.pick(&self.interfaces);
+        self.step_of(user, interface);
+    }
+
+    /// The first user gets all permissions.
+    pub fn widen_rights(&mut self) {
+        let ModelUser { name, tag, .. } = *self.users[1];
+        self.set_rights(
+            1,
+            ModelUser {
+                name,
+                tag,
+                ..ModelUser::operator()
+            },
+        );
+    }
+
+    /// That user acts. Sometimes the operator does, so that there are messages of another user.
+    pub fn step_with_wide_rights(&mut self, interface: Interface) {
+        let user = Rc::clone(&self.users[usize::from(!self.chance.one_in(6))]);
+        self.step_of(user, interface);
+    }
+
+    fn step_of(&mut self, user: Rc<ModelUser>, interface: Interface) {
+        self.chance.is_operator = user.is_operator();
+        let is_theirs = |it: &ConnectedClient| {
+            (it.party.user.name, it.party.interface) == (user.name, interface)
+        };
+        let (at, attempt) = match self.clients.iter().position(is_theirs) {
+            Some(at) if self.chance.one_in(20) => {
+                self.clients[at].client.wire().close();
+                (at, Attempt::new("disconnect", (), true))
+            }
+            Some(at) => (at, self.clients[at].client.act(&mut self.chance)),
+            None => {
+                let (client, attempt) =
+                    clients::connect(&self.server, interface, user.name, &mut self.chance);
+                let party = Party {
+                    connection: self.chance.number(),
+                    is_bridge: attempt.kind == clients::CONNECT_BRIDGE,
+                    interface,
+                    user,
+                    subscribed_as: Vec::new(),
+                };
+                self.clients.push(ConnectedClient { client, party });
+                (self.clients.len() - 1, attempt)
+            }
+        };
+        let party = &mut self.clients[at].party;
+        let is_known = party
+            .subscribed_as
+            .last()
+            .is_some_and(|it| Rc::ptr_eq(it, &party.user));
+        if attempt.is_accepted && attempt.has(&Nature::Subscribes) && !is_known {
+            party.subscribed_as.push(Rc::clone(&party.user));
+        }
+        let actor = party.clone();
+        self.conclude(&actor, &attempt);
+    }
+
+    pub fn change_rights(&mut self) {
+        let at = 1 + self.chance.below(USERS.len());
+        let mut user = ModelUser::clone(&self.users[at]);
+        user.draw_permissions(&mut self.chance);
+        self.set_rights(at, user);
+    }
+
+    fn set_rights(&mut self, at: usize, user: ModelUser) {
+        if self.fault != Some(PlantedRight::NoRevocation) {
+            self.setup.set_rights(&user, self.fault);
+        }
+        self.users[at] = Rc::new(user);
+        let (user, parties) = (
+            &self.users[at],
+            self.clients.iter_mut().map(|it| &mut it.party),
+        );
+        for party in parties.filter(|party| party.user.name == user.name) {
+            party.user = Rc::clone(user);
+        }
+        self.conclude_for_operator(Attempt::new("change rights", self.users[at].name, true));
+    }
+
+    fn conclude_for_operator(&mut self, attempt: Attempt) {
+        let operator = Party {
+            connection: 0,
+            is_bridge: false,
+            interface: Interface::Management,
+            user: Rc::clone(&self.users[0]),
+            subscribed_as: Vec::new(),
+        };
+        self.conclude(&operator, &attempt);
+    }
+
+    fn settle(&mut self) {
+        self.server.settle(|| {
+            let polled = self.clients.iter_mut().map(|it| it.client.poll());
+            polled.fold(self.federated.poll(), |any, has_read| any | has_read)
+        });
+    }
+
+    /// Waits for all effects of a request, and has them judged.
+    fn conclude(&mut self, actor: &Party, attempt: &Attempt) {
+        self.settle();
+        for nature in attempt.natures.iter().filter(|_| attempt.is_accepted) {
+            match nature {
+                Nature::Delays => self.server.await_due_messages(),
+                Nature::LeavesBridge(path) => self.setup.api.must("DELETE", path, &Value::Null),
+                _ => continue,
+            }
+            self.settle();
+        }
+        let before = std::mem::replace(&mut self.state, Rc::new(Observation::take(&self.server)));
+        let testimonies = Vec::from_iter(self.clients.iter_mut().filter_map(testify));
+        self.clients.retain_mut(|it| !it.client.wire().is_closed);
+        let is_about_branches = |it: &Nature| {
+            matches!(
+                it,
+                Nature::Prepares | Nature::Commits | Nature::ListsBranches(_)
+            )
+        };
+        let is_about_branches =
+            actor.interface.is_jms() && attempt.natures.iter().any(is_about_branches);
+        let has_other_jobs = before.delayed_messages != self.state.delayed_messages;
+        let step = JudgedStep {
+            actor,
+            attempt,
+            testimonies: &testimonies,
+            before: &before,
+            after: &self.state,
+            jobs: has_other_jobs.then(|| observation::jobs(&self.server)),
+            branches: is_about_branches.then(|| observation::prepared_branches(&self.server)),
+        };
+        let violations = self.judge.judge(&step);
+        self.record(actor, attempt, violations);
+        self.share_names();
+    }
+
+    fn record(&mut self, actor: &Party, attempt: &Attempt, violations: Vec<(RightsRule, String)>) {
+        let (user, interface, kind) = (actor.user.name, actor.interface, attempt.kind);
+        let (number, is_accepted) = (self.steps, attempt.is_accepted);
+        self.steps += 1;
+        let answer = if is_accepted { "accepted" } else { "refused" };
+        let (details, vhost) = (&attempt.details, attempt.vhost);
+        let step = format!(
+            "step {number}, {user} over {interface:?} in {vhost}: {kind} {details}, {answer}"
+        );
+        if std::env::var_os(STORY_VARIABLE).is_some() {
+            eprintln!("{step}\n    {}", actor.user);
+        }
+        for (rule, text) in violations {
+            let text = || format!("{rule:?}: {text}\n    {step}\n    {}", actor.user);
+            self.violations
+                .entry((rule, interface, kind))
+                .or_insert_with(text);
+        }
+        self.story.push(StepOutline {
+            user,
+            interface,
+            kind,
+            is_accepted,
+        });
+    }
+
+    /// All clients learn the names that the server has made up.
+    fn share_names(&mut self) {
+        let queues = self
+            .state
+            .holders
+            .values()
+            .filter(|it| matches!(it.named, Named::Queue(_)));
+        let internal = queues.filter(|it| it.is_exclusive || it.named.name().starts_with("amq."));
+        let names = internal
+            .map(|it| it.named.name())
+            .filter(|it| !it.contains(SECRET_MARK));
+        self.chance.ids.internal_queues = names.map(str::to_owned).collect();
+    }
+
+    /// Judges all stored messages.
+    pub fn finish(&mut self) {
+        let rows = observation::stored_messages(&self.server);
+        for (rule, text) in self.judge.check_stored(&rows, &self.state) {
+            let key = (rule, Interface::Management, "at the end");
+            self.violations
+                .entry(key)
+                .or_insert(format!("{rule:?}: at the end, {text}"));
+        }
+    }
+
+    pub fn violated_rules(&self) -> BTreeSet<RightsRule> {
+        self.violations.keys().map(|(rule, ..)| *rule).collect()
+    }
+}
+
+/// `None` if nothing has happened to the client.
+fn testify(connected: &mut ConnectedClient) -> Option<Testimony> {
+    let wire = connected.client.wire();
+    wire.sent.clear();
+    (wire.is_closed || !wire.received.is_empty()).then(|| Testimony {
+        party: connected.party.clone(),
+        received: String::from_utf8_lossy(&std::mem::take(&mut wire.received)).into_owned(),
+        vouched: std::mem::take(&mut wire.vouched),
+        is_closed: wire.is_closed,
+    })
+}

@@ -1,0 +1,190 @@
+//! The parts of `troika serve` on threads of this process, with ports that the system chooses.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, mpsc};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use config::ServerConfig;
+use control::service::ControlState;
+use gateway::event_loop::Engine;
+use server::mailbox::{ControlHandle, LoopQuery, LoopView};
+use server::{Server, ServerHandle};
+use tempfile::TempDir;
+
+use crate::interface::Interface;
+
+/// Of all users.
+pub const PASSWORD: &str = "sesame";
+pub const SECRET_KEY: &str = "a signing secret";
+/// The administrator.
+pub const OPERATOR: &str = "ops";
+
+/// What is due within this time belongs to the current request.
+const SOON_MS: u64 = 30;
+const SYNC_WAIT: Duration = Duration::from_millis(20);
+
+/// No half message is checked during a run.
+const SETTINGS: &str = "io_threads = 0
+rocketmq.transaction_timeout_ms = 3600000
+limits.disk_free_bytes = 0
+activemq.statistics_plugin = true
+[listeners]
+bind = '127.0.0.1'
+amqp = 0
+openwire = 0
+nameserver = 0
+remoting = 0
+remoting_vip = 0
+grpc = 0
+stomp = 0
+stomp_ws = 0
+web_stomp = 0
+management = 0
+metrics = 0
+activemq_api = 0
+";
+
+/// The allocator counts for the whole process, so a measured server must run alone.
+static PROCESS: RwLock<()> = RwLock::new(());
+
+pub fn share_process() -> RwLockReadGuard<'static, ()> {
+    PROCESS.read().unwrap_or_else(PoisonError::into_inner)
+}
+
+pub fn own_process() -> RwLockWriteGuard<'static, ()> {
+    PROCESS.write().unwrap_or_else(PoisonError::into_inner)
+}
+
+thread_local! {
+    /// `ServerParts::start_services` is a plain function, and leaves them here.
+    static SERVICES: RefCell<Option<(ControlHandle, ControlState)>> = const { RefCell::new(None) };
+}
+
+/// Stops when it is dropped.
+pub struct TestedServer {
+    pub mailbox: ControlHandle,
+    /// Answers what `troika`'s commands ask.
+    pub control: ControlState,
+    addresses: BTreeMap<Interface, SocketAddr>,
+    handle: ServerHandle,
+    reactor: Option<JoinHandle<()>>,
+    _directory: TempDir,
+}
+
+/// A user in the configuration.
+pub fn user_section(name: &str, tags: &[String]) -> String {
+    let hash = config::password::fast_hash(PASSWORD.as_bytes()).unwrap();
+    format!(
+        "[[users]]\nname = '{name}'\npassword_hash = '{hash}'\nsecret_key = '{SECRET_KEY}'\ntags = {tags:?}\n"
+    )
+}
+
+impl TestedServer {
+    /// `sections` are added to the configuration, which has the [`OPERATOR`].
+    pub fn start(sections: &str) -> TestedServer {
+        // Syncs take no time there.
+        let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+        let directory = directory.unwrap();
+        let tags = ["administrator".to_owned(), format!("group:{OPERATOR}")];
+        let (data, operator) = (directory.path(), user_section(OPERATOR, &tags));
+        let text = format!("data_dir = {data:?}\n{SETTINGS}{operator}{sections}");
+        let config = ServerConfig::parse(Path::new("troika.toml"), &text, [], []).unwrap();
+        let (started, parts) = mpsc::channel();
+        let reactor = thread::spawn(move || {
+            let mut parts = troika::server_parts();
+            parts.start_services = |context| {
+                SERVICES.set(Some((context.handle.clone(), ControlState::new(&context))));
+                (troika::server_parts().start_services)(context)
+            };
+            let server = Server::open(&config, parts).unwrap();
+            let addresses = server.addresses();
+            let addresses = addresses.filter_map(|(name, at)| Some((Interface::at(name)?, at)));
+            let services = SERVICES.take().expect("they have started");
+            let _ = started.send((services, addresses.collect(), server.handle()));
+            server.run().expect("no request ends the server");
+        });
+        let ((mailbox, control), addresses, handle) = parts.recv().expect("the server starts");
+        TestedServer {
+            mailbox,
+            control,
+            addresses,
+            handle,
+            reactor: Some(reactor),
+            _directory: directory,
+        }
+    }
+
+    pub fn address(&self, interface: Interface) -> SocketAddr {
+        self.addresses[&interface]
+    }
+
+    /// Runs a function between two turns of the event loop.
+    pub fn inspect<T: Send + 'static>(&self, look: fn(&mut LoopView<'_>) -> T) -> T {
+        let answer = self.mailbox.ask(LoopInspection(look));
+        answer.expect("the server runs")
+    }
+
+    /// Waits until the server has no work left. `read` reads for all clients, and says whether anything has arrived.
+    pub fn settle(&self, mut read: impl FnMut() -> bool) {
+        loop {
+            // The first answer may precede the turn that reads a client's last bytes.
+            while self.is_busy() || self.is_busy() {}
+            if !read() {
+                return;
+            }
+        }
+    }
+
+    fn is_busy(&self) -> bool {
+        let (is_working, is_logging) = self.inspect(|view| {
+            let (event_loop, log) = (&*view.event_loop, view.event_loop.engine.log_progress());
+            let sockets = &event_loop.connections;
+            let has_input =
+                sockets.has_ready() || sockets.has_resumed() || !event_loop.commands.is_empty();
+            (
+                has_input || event_loop.engine.has_work(),
+                log.applied < log.written,
+            )
+        });
+        if is_logging && !is_working {
+            // An entry that no client waits for is synced within milliseconds.
+            self.inspect(|view| view.event_loop.engine.await_completion(SYNC_WAIT));
+        }
+        is_working || is_logging
+    }
+
+    /// Waits for messages with a delay of a few milliseconds.
+    pub fn await_due_messages(&self) {
+        while self.inspect(|view| {
+            let (due, now) = (
+                view.event_loop.engine.node().deadline(),
+                view.event_loop.now,
+            );
+            due.is_some_and(|due| due <= now.plus(SOON_MS))
+        }) {
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
+
+impl Drop for TestedServer {
+    fn drop(&mut self) {
+        self.handle.stop();
+        let ended = self.reactor.take().map(JoinHandle::join);
+        assert!(thread::panicking() || matches!(ended, Some(Ok(()))));
+    }
+}
+
+struct LoopInspection<T>(fn(&mut LoopView<'_>) -> T);
+
+impl<T: Send + 'static> LoopQuery for LoopInspection<T> {
+    type Answer = T;
+
+    fn answer(self, view: &mut LoopView<'_>) -> T {
+        (self.0)(view)
+    }
+}
