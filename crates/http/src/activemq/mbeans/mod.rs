@@ -420,6 +420,10 @@ impl<'r> MbeanServer<'r> {
                 .filter(|one| encode_value(&one.destination) == name);
             return Ok(named.cloned().map(Mbean::Subscription).collect());
         }
+        // `find_queue` finds every queue whose name is not encoded.
+        if wanted.property("destinationType") == Some("Queue") && !name.contains(['_', '&']) {
+            return Ok(Vec::new());
+        }
         let all = self.queues().chain(self.topics()?.iter().cloned());
         let named = all.filter(|one| encode_value(&one.name) == name);
         Ok(named.map(Mbean::Destination).collect())
