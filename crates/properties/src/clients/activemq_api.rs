@@ -96,7 +96,10 @@ impl ActivemqApiActor {
     fn use_broker(&mut self, chance: &mut Chance) -> Attempt {
         let scheduler = ",service=JobScheduler,name=JMS";
         let (queue, topic) = (chance.known_queue(), chance.pick(&DESTINATIONS));
-        let read = |of: &str, attribute| json!({"type": "read", "mbean": format!("{BROKER}{of}"), "attribute": attribute});
+        let read = |of: &str, attribute| {
+            let mbean = format!("{BROKER}{of}");
+            json!({"type": "read", "mbean": mbean, "attribute": attribute})
+        };
         let attempt = match chance.below(9) {
             0 => self.execute("", "addQueue", json!([queue])),
             1 => self.execute("", "removeQueue", json!([queue])),

@@ -142,7 +142,13 @@ impl AmqpActor {
             .with("x-dead-letter-exchange", &*target)
             .with("x-dead-letter-routing-key", chance.pick(&DESTINATIONS))
             .to_bytes();
-        let (kind, method) = match chance.below(3) {
+        let variant = chance.below(3);
+        // Most names exist, with other options.
+        let queue = match variant != 1 && chance.one_in(2) {
+            true => format!("shop.{}.public", chance.number()),
+            false => queue,
+        };
+        let (kind, method) = match variant {
             0 => ("declare an exclusive queue", client::exclusive(&queue)),
             1 => ("declare a queue", client::declare(&queue)),
             _ => (

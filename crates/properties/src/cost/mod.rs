@@ -64,7 +64,11 @@ fn assert_none(tests: &str, run: fn(u64, &[Interface], PlantedCost) -> CostViola
 /// Declares a queue for each name, and binds it to an exchange.
 fn declare_queues(server: &TestedServer, names: &[String], exchanges: &[&str]) {
     let queue = |name| json!({"name": name, "durable": true});
-    let binding = |source, name| json!({"source": source, "destination": name, "destination_type": "queue", "routing_key": "#"});
+    let binding = |source, name| {
+        json!({
+            "source": source, "destination": name, "destination_type": "queue", "routing_key": "#",
+        })
+    };
     let bindings = exchanges
         .iter()
         .flat_map(|source| names.iter().map(move |name| binding(source, name)));

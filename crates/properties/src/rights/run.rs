@@ -9,7 +9,7 @@ use super::judge::{JudgedStep, Party, RightsJudge, RightsRule, Testimony};
 use super::model::ModelUser;
 use super::observation::{self, Observation};
 use super::setup::{PlantedRight, SetupClients, configuration};
-use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST};
+use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, Verb};
 use crate::chance::{Chance, DESTINATIONS, FEDERATED_QUEUE, SECRET_MARK};
 use crate::clients::amqp::{AmqpActor, REQUESTS};
 use crate::clients::management::publication;
@@ -62,6 +62,8 @@ pub struct RightsRun {
     interfaces: Vec<Interface>,
     /// The operator is the first.
     users: Vec<Rc<ModelUser>>,
+    /// The numbers of the users who act, and of those whose rights change.
+    actors: (&'static [usize], &'static [usize]),
     state: Rc<Observation>,
     steps: usize,
     pub judge: RightsJudge,
@@ -95,6 +97,7 @@ impl RightsRun {
             fault,
             interfaces: weighted(&Interface::all()),
             users: users.into_iter().map(Rc::new).collect(),
+            actors: (&[0, 1, 2, 3, 4], &[1, 2, 3]),
             state: Rc::default(),
             steps: 0,
             judge: RightsJudge::default(),
@@ -127,6 +130,13 @@ impl RightsRun {
     /// Goes on with a fault and with new connections, and forgets all violations.
     pub fn plant(&mut self, fault: PlantedRight, interfaces: &[Interface]) {
         (self.fault, self.interfaces) = (Some(fault), weighted(interfaces));
+        // Fewer users find it sooner. The one without rights meets every planted pattern.
+        self.actors = match fault {
+            // A binding also needs the right to read.
+            PlantedRight::Everywhere(Verb::Write) => (&[1, 1, 1, 4], &[1]),
+            PlantedRight::Everywhere(_) | PlantedRight::OtherVhost => (&[0, 4, 4, 4], &[1]),
+            _ => (&[0, 1, 1, 1, 1], &[1]),
+        };
         self.disconnect_all();
         for user in &self.users[1..] {
             self.setup.set_rights(user, self.fault);
@@ -149,7 +159,7 @@ impl RightsRun {
         if self.chance.one_in(60) {
             return self.change_rights();
         }
-        let user = self.chance.pick(&self.users);
+        let user = Rc::clone(&self.users[self.chance.pick(self.actors.0)]);
         let interface = self.chance.pick(&self.interfaces);
         self.step_of(user, interface);
     }
@@ -211,7 +221,7 @@ impl RightsRun {
     }
 
     pub fn change_rights(&mut self) {
-        let at = 1 + self.chance.below(USERS.len());
+        let at = self.chance.pick(self.actors.1);
         let mut user = ModelUser::clone(&self.users[at]);
         user.draw_permissions(&mut self.chance);
         self.set_rights(at, user);

@@ -60,7 +60,17 @@ impl RightsJudge {
             let holder = step.holder(id);
             // Fewer queues hide messages of a topic.
             let is_resized = holder.partitions.is_some() && self.may_manage(step.actor, id);
-            if !(takers.any(|it| self.may_read(it, id)) || self.is_upstream(holder) || is_resized) {
+            // A subscription with wildcards discards arriving topics that its user may not read.
+            let origin = &self.origins[&id];
+            let is_filtered = origin.role == HolderRole::Subscription
+                && origin.keys.iter().any(|key| key.contains(['*', '#']))
+                && step
+                    .before
+                    .holders
+                    .get(&id)
+                    .is_none_or(|old| old.held <= holder.held);
+            let needs_no_taker = is_resized || is_filtered || self.is_upstream(holder);
+            if !needs_no_taker && !takers.any(|it| self.may_read(it, id)) {
                 self.report(
                     RightsRule::Removed,
                     format!("{} has lost a message", shown(holder)),
