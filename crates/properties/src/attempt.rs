@@ -7,7 +7,7 @@ pub const OTHER_VHOST: &str = "other";
 pub const TOPICS: &str = "amq.topic";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Verb {
+pub enum RightTo {
     Configure,
     Write,
     Read,
@@ -91,7 +91,7 @@ pub struct Attempt {
     pub vhost: &'static str,
     pub is_accepted: bool,
     /// The manual's conditions for accepting it.
-    pub needs: Vec<(Verb, &'static str, Named)>,
+    pub needs: Vec<(RightTo, &'static str, Named)>,
     /// The mark in the body of its message, and the destinations.
     pub message: Option<(String, Vec<Named>)>,
     pub natures: Vec<Nature>,
@@ -118,7 +118,7 @@ impl Attempt {
     }
 
     /// Temporary destinations and wildcards have no condition: the judge looks at their effects.
-    pub fn needs(mut self, verb: Verb, objects: impl IntoIterator<Item = Named>) -> Attempt {
+    pub fn needs(mut self, verb: RightTo, objects: impl IntoIterator<Item = Named>) -> Attempt {
         for object in objects {
             if object.is_wildcard() {
                 self.natures.push(Nature::Surveys);
@@ -131,7 +131,7 @@ impl Attempt {
 
     pub fn sends(mut self, mark: String, to: Vec<Named>) -> Attempt {
         self.message = Some((mark, to.clone()));
-        self.needs(Verb::Write, to)
+        self.needs(RightTo::Write, to)
     }
 
     pub fn with(mut self, natures: impl IntoIterator<Item = Nature>) -> Attempt {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::http::{HttpCaller, segment};
 use super::openwire::LONG_DELAY;
 use super::{RandomClient, RecordedWire};
-use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, Verb};
+use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, RightTo};
 use crate::chance::{ABSENT_USER, Chance, DESTINATIONS};
 use crate::interface::Interface;
 use crate::tested_server::TestedServer;
@@ -61,7 +61,7 @@ impl ActivemqApiActor {
         let parts = Vec::from_iter(drawn.iter().map(|part| kind(part.name().into())));
         if chance.one_in(2) {
             let is_accepted = self.message("GET", &parts, "readTimeout=0&oneShot=true", "");
-            return Attempt::new("consume", &parts, is_accepted).needs(Verb::Read, parts);
+            return Attempt::new("consume", &parts, is_accepted).needs(RightTo::Read, parts);
         }
         let (name, value) = chance.pick(&[("a", "b"), ("JMSXUserID", ABSENT_USER), LONG_DELAY]);
         let body = chance.body();
@@ -89,7 +89,7 @@ impl ActivemqApiActor {
         };
         let copies = matches!(operation, "moveMatchingMessagesTo" | "retryMessages");
         self.execute(&queue, operation, arguments)
-            .needs(Verb::Read, [Named::Queue(name)])
+            .needs(RightTo::Read, [Named::Queue(name)])
             .with(copies.then_some(Nature::Copies))
     }
 

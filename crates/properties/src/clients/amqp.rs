@@ -8,7 +8,7 @@ use amqp::{
 };
 
 use super::{RandomClient, RecordedWire};
-use crate::attempt::{Attempt, Named, Nature, Verb};
+use crate::attempt::{Attempt, Named, Nature, RightTo};
 use crate::chance::{ABSENT_USER, Chance, DESTINATIONS, EXCHANGES};
 use crate::interface::Interface;
 use crate::tested_server::{PASSWORD, TestedServer};
@@ -157,7 +157,7 @@ impl AmqpActor {
             ),
         };
         Attempt::new(kind, (&queue, target), self.ask(REQUESTS, method))
-            .needs(Verb::Configure, [Named::Queue(queue.clone())])
+            .needs(RightTo::Configure, [Named::Queue(queue.clone())])
     }
 
     fn bind(&mut self, chance: &mut Chance) -> Attempt {
@@ -180,7 +180,7 @@ impl AmqpActor {
         let bind = client::bind(&queue, &source, routing_key);
         let method = chance.pick(&[bind, bind, unbind, bind_exchange]);
         Attempt::new(method.name(), method, self.ask(REQUESTS, method))
-            .needs(Verb::Read, [Named::exchange(&source)])
+            .needs(RightTo::Read, [Named::exchange(&source)])
     }
 
     fn settle(&mut self, chance: &mut Chance) -> Attempt {
@@ -205,10 +205,14 @@ impl AmqpActor {
             nowait,
         };
         let (channel, verb, method) = match chance.below(8) {
-            0..3 => (CONSUMERS, Verb::Read, client::consume(queue, &tag)),
-            3..6 => (REQUESTS, Verb::Read, client::get(queue)),
-            6 => (REQUESTS, Verb::Read, Method::QueuePurge { queue, nowait }),
-            _ => (REQUESTS, Verb::Configure, delete),
+            0..3 => (CONSUMERS, RightTo::Read, client::consume(queue, &tag)),
+            3..6 => (REQUESTS, RightTo::Read, client::get(queue)),
+            6 => (
+                REQUESTS,
+                RightTo::Read,
+                Method::QueuePurge { queue, nowait },
+            ),
+            _ => (REQUESTS, RightTo::Configure, delete),
         };
         Attempt::new(method.name(), queue, self.ask(channel, method))
             .needs(verb, [Named::Queue(queue.into())])
@@ -224,7 +228,7 @@ impl AmqpActor {
         };
         let method = chance.pick(&[client::exchange(exchange, "fanout"), delete]);
         Attempt::new(method.name(), exchange, self.ask(REQUESTS, method))
-            .needs(Verb::Configure, [Named::exchange(exchange)])
+            .needs(RightTo::Configure, [Named::exchange(exchange)])
     }
 
     fn await_replies(&mut self) -> Attempt {

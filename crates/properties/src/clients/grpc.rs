@@ -8,7 +8,7 @@ use grpc::proto::{self, Resource, Status, code, message_type};
 use prost::Message;
 
 use super::{RandomClient, RecordedWire};
-use crate::attempt::{Attempt, Named, Nature, Verb};
+use crate::attempt::{Attempt, Named, Nature, RightTo};
 use crate::chance::{Chance, RocketmqHandle};
 use crate::interface::Interface;
 use crate::tested_server::TestedServer;
@@ -140,7 +140,10 @@ impl GrpcActor {
             ..RocketmqHandle::default()
         });
         chance.ids.grpc_receipts.extend(handles);
-        attempt.needs(Verb::Read, [Named::exchange(&topic), Named::Group(group)])
+        attempt.needs(
+            RightTo::Read,
+            [Named::exchange(&topic), Named::Group(group)],
+        )
     }
 
     fn end_transaction(&mut self, chance: &mut Chance) -> Attempt {
@@ -162,7 +165,7 @@ impl GrpcActor {
             .grpc_halves
             .retain(|it| !is_accepted || it.text != half.text);
         Attempt::new("EndTransaction", &request, is_accepted)
-            .needs(Verb::Write, [Named::exchange(&half.topic)])
+            .needs(RightTo::Write, [Named::exchange(&half.topic)])
             .with([Nature::Commits])
     }
 
@@ -222,7 +225,7 @@ impl GrpcActor {
         };
         Attempt::new(method, (&group, &receipt), is_accepted)
             .needs(
-                Verb::Read,
+                RightTo::Read,
                 [Named::exchange(&receipt.topic), Named::Group(group)],
             )
             .with([Nature::Copies])

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::http::{HttpCaller, segment};
 use super::{RandomClient, RecordedWire};
-use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, Verb};
+use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo};
 use crate::chance::{ABSENT_USER, Chance, DESTINATIONS};
 use crate::interface::Interface;
 use crate::tested_server::{OPERATOR, TestedServer};
@@ -129,9 +129,9 @@ impl ManagementActor {
             ("delete a queue", "DELETE", "/queues/{}", &Value::Null),
         ]);
         let verb = if path == "/queues/{}" {
-            Verb::Configure
+            RightTo::Configure
         } else {
-            Verb::Read
+            RightTo::Read
         };
         self.attempt(kind, method, &path.replace("{}", &name), body.clone())
             .needs(verb, [Named::Queue(queue)])
@@ -162,10 +162,10 @@ impl ManagementActor {
                     &path,
                     json!({"type": "fanout", "durable": true}),
                 )
-                .needs(Verb::Configure, [object]),
+                .needs(RightTo::Configure, [object]),
             1 => self
                 .attempt("delete an exchange", "DELETE", &path, Value::Null)
-                .needs(Verb::Configure, [object]),
+                .needs(RightTo::Configure, [object]),
             2 => {
                 let body = json!({"destination": name, "key": key});
                 self.attempt("explain", "POST", &format!("/troika/explain/{vhost}"), body)
@@ -174,7 +174,7 @@ impl ManagementActor {
             _ => {
                 let path = format!("/bindings/{vhost}/e/{name}/q/{queue}");
                 self.attempt("bind", "POST", &path, json!({"routing_key": key}))
-                    .needs(Verb::Read, [object])
+                    .needs(RightTo::Read, [object])
             }
         }
     }
@@ -197,7 +197,7 @@ impl ManagementActor {
                     &topic_path,
                     body(json!({"queues": 1})),
                 )
-                .needs(Verb::Configure, [named]),
+                .needs(RightTo::Configure, [named]),
             1 => self
                 .attempt(
                     "change a group",
@@ -205,7 +205,7 @@ impl ManagementActor {
                     &group_path,
                     body(json!({"retries": 3})),
                 )
-                .needs(Verb::Configure, [Named::Group(group)]),
+                .needs(RightTo::Configure, [Named::Group(group)]),
             2 => self
                 .attempt(
                     "reset a group",
@@ -213,11 +213,11 @@ impl ManagementActor {
                     &format!("{group_path}/reset"),
                     reset,
                 )
-                .needs(Verb::Read, [named, Named::Group(group)]),
+                .needs(RightTo::Read, [named, Named::Group(group)]),
             _ => {
                 let path = format!("/troika/messages/%2F/{}", segment(&topic));
                 self.attempt("peek", "GET", &path, Value::Null)
-                    .needs(Verb::Read, [named])
+                    .needs(RightTo::Read, [named])
             }
         }
     }
@@ -243,7 +243,7 @@ impl ManagementActor {
             .within(vhost);
         attempt
             .needs
-            .push((Verb::Read, source, Named::Queue(queue.into())));
+            .push((RightTo::Read, source, Named::Queue(queue.into())));
         attempt.with([Nature::Copies, Nature::Surveys, Nature::LeavesBridge(path)])
     }
 

@@ -10,7 +10,7 @@ use openwire::{
 };
 
 use super::{RandomClient, RecordedWire};
-use crate::attempt::{Attempt, Named, Nature, Verb};
+use crate::attempt::{Attempt, Named, Nature, RightTo};
 use crate::chance::{ABSENT_USER, CLIENT_IDS, Chance, DEAD_LETTERS, DESTINATIONS, SUBSCRIPTION};
 use crate::interface::Interface;
 use crate::tested_server::{PASSWORD, TestedServer};
@@ -285,7 +285,7 @@ impl OpenwireActor {
         let attempt = Attempt::new(kind, &from, is_accepted).with([Nature::Subscribes]);
         match kind {
             "watch advisories" => attempt.with([Nature::Surveys]),
-            _ => attempt.needs(Verb::Read, from).with(copies),
+            _ => attempt.needs(RightTo::Read, from).with(copies),
         }
     }
 

@@ -8,17 +8,17 @@ use remoting::{RequestCode as Code, ResponseCode, Version};
 use serde_json::json;
 
 use super::{RandomClient, RecordedWire};
-use crate::attempt::{Attempt, Named, Nature, Verb};
+use crate::attempt::{Attempt, Named, Nature, RightTo};
 use crate::chance::{Chance, RocketmqHandle};
 use crate::interface::Interface;
 use crate::tested_server::{SECRET_KEY, TestedServer};
 
 const BROKER: &str = "broker-a";
-const READ: Option<Verb> = Some(Verb::Read);
-const CONFIGURE: Option<Verb> = Some(Verb::Configure);
+const READ: Option<RightTo> = Some(RightTo::Read);
+const CONFIGURE: Option<RightTo> = Some(RightTo::Configure);
 
 /// Requests that name a topic and a group, with the right that each needs for them.
-const ON_OBJECTS: &[(Code, Option<Verb>, Option<Verb>)] = &[
+const ON_OBJECTS: &[(Code, Option<RightTo>, Option<RightTo>)] = &[
     (Code::LitePullMessage, READ, READ),
     (Code::PeekMessage, READ, READ),
     (Code::Notification, READ, READ),
@@ -241,8 +241,10 @@ impl RemotingActor {
                 text: format!("{offset} {time} 36000000 {revive} 0 {BROKER} 0 {offset}"),
             });
         }
-        Attempt::new(code.name(), (&topic, &group), is_accepted)
-            .needs(Verb::Read, [Named::exchange(&topic), Named::Group(group)])
+        Attempt::new(code.name(), (&topic, &group), is_accepted).needs(
+            RightTo::Read,
+            [Named::exchange(&topic), Named::Group(group)],
+        )
     }
 
     /// Uses an id of any client. The request may name another topic than the one of the id.
@@ -291,10 +293,14 @@ impl RemotingActor {
         let (topic, group) = (Named::exchange(&handle.topic), Named::Group(group));
         match code {
             Code::ViewMessageById => attempt,
-            Code::ConsumerSendMsgBack => attempt.needs(Verb::Read, [group]).with([Nature::Copies]),
-            Code::EndTransaction => attempt.needs(Verb::Write, [topic]).with([Nature::Commits]),
-            Code::RecallMessage => attempt.needs(Verb::Write, [topic]),
-            _ => attempt.needs(Verb::Read, [topic, group]),
+            Code::ConsumerSendMsgBack => {
+                attempt.needs(RightTo::Read, [group]).with([Nature::Copies])
+            }
+            Code::EndTransaction => attempt
+                .needs(RightTo::Write, [topic])
+                .with([Nature::Commits]),
+            Code::RecallMessage => attempt.needs(RightTo::Write, [topic]),
+            _ => attempt.needs(RightTo::Read, [topic, group]),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::openwire::{LONG_DELAY, SHORT_DELAY};
 use super::{RandomClient, RecordedWire};
-use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, TOPICS, Verb};
+use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, RightTo, TOPICS};
 use crate::chance::{ABSENT_USER, Chance, DESTINATIONS, SUBSCRIPTION};
 use crate::interface::Interface;
 use crate::tested_server::{PASSWORD, TestedServer};
@@ -87,14 +87,14 @@ impl StompActor {
     }
 
     /// A destination, and the objects that it means for a sender or a subscriber.
-    fn destination(&self, verb: Verb, chance: &mut Chance) -> (String, Vec<Named>) {
+    fn destination(&self, verb: RightTo, chance: &mut Chance) -> (String, Vec<Named>) {
         let (queue, exchange) = (chance.queue(MAIN_VHOST), chance.exchange());
         let key = match verb {
-            Verb::Read => chance.binding_key(),
+            RightTo::Read => chance.binding_key(),
             _ => chance.pick(&DESTINATIONS).to_owned(),
         };
         let existing = match verb {
-            Verb::Read => Named::Queue(queue.clone()),
+            RightTo::Read => Named::Queue(queue.clone()),
             _ => Named::keyed("", &queue),
         };
         let escaped = queue
@@ -112,14 +112,14 @@ impl StompActor {
             (3 | 4, true) => (format!("/topic/{key}"), vec![Named::keyed(TOPICS, &key)]),
             (_, true) => (format!("/queue/{escaped}"), vec![existing]),
             (_, false) => {
-                let parts = chance.destination(if verb == Verb::Read { 3 } else { 20 });
+                let parts = chance.destination(if verb == RightTo::Read { 3 } else { 20 });
                 (path(&parts), parts)
             }
         }
     }
 
     fn send(&mut self, chance: &mut Chance) -> Attempt {
-        let ((destination, to), body) = (self.destination(Verb::Write, chance), chance.body());
+        let ((destination, to), body) = (self.destination(RightTo::Write, chance), chance.body());
         let transaction = format!("t{}", chance.number());
         let (kind, header, nature) = match chance.below(10) {
             0 => ("send with a short delay", SHORT_DELAY, Some(Nature::Delays)),
@@ -151,7 +151,7 @@ impl StompActor {
     }
 
     fn subscribe(&mut self, chance: &mut Chance) -> Attempt {
-        let (mut destination, mut from) = self.destination(Verb::Read, chance);
+        let (mut destination, mut from) = self.destination(RightTo::Read, chance);
         let (queue, target) = (chance.known_queue(), chance.exchange());
         let (id, mut nature) = (format!("s{}", chance.number()), None);
         let (kind, mut headers) = match (chance.below(10), self.is_rabbitmq) {
@@ -202,7 +202,7 @@ impl StompActor {
         self.subscriptions
             .extend(is_accepted.then_some((id, destination)));
         attempt
-            .needs(Verb::Read, from)
+            .needs(RightTo::Read, from)
             .with([Nature::Subscribes])
             .with(nature)
     }
@@ -210,7 +210,7 @@ impl StompActor {
     fn unsubscribe(&mut self, chance: &mut Chance) -> Attempt {
         let unknown = (
             SUBSCRIPTION.to_owned(),
-            self.destination(Verb::Read, chance).0,
+            self.destination(RightTo::Read, chance).0,
         );
         let (id, destination) = self.subscriptions.pop().unwrap_or(unknown);
         let queue = chance.known_queue();

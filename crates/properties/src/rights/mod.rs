@@ -18,7 +18,7 @@ mod setup;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::attempt::Verb;
+use crate::attempt::RightTo;
 use crate::interface::Interface;
 use crate::tested_server::{OPERATOR, share_process};
 use crate::{chosen_seeds, repetition};
@@ -177,11 +177,16 @@ fn the_judge_catches_planted_permissions() {
     let _process = share_process();
     let mut run = RightsRun::begin(0, None);
     for interface in Interface::all() {
-        assert_caught(&mut run, Everywhere(Verb::Read), &[interface], &[Delivered]);
+        assert_caught(
+            &mut run,
+            Everywhere(RightTo::Read),
+            &[interface],
+            &[Delivered],
+        );
     }
     let planted: [(_, &[_], &[_]); 7] = [
         (
-            Everywhere(Verb::Read),
+            Everywhere(RightTo::Read),
             &[Remoting, Amqp],
             &[NameShown, Removed],
         ),
@@ -189,8 +194,8 @@ fn the_judge_catches_planted_permissions() {
         (NoTopicPermissions, &[Stomp], &[Accepted]),
         (NoAcl, &[Remoting], &[Accepted]),
         (NoRevocation, &[Stomp], &[Accepted]),
-        (Everywhere(Verb::Write), &[Amqp], &[Stored, Changed]),
-        (Everywhere(Verb::Configure), &[Amqp], &[Created, Deleted]),
+        (Everywhere(RightTo::Write), &[Amqp], &[Stored, Changed]),
+        (Everywhere(RightTo::Configure), &[Amqp], &[Created, Deleted]),
     ];
     for (fault, interfaces, rules) in planted {
         assert_caught(&mut run, fault, interfaces, rules);

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::attempt::{MAIN_VHOST, Named, OTHER_VHOST, TOPICS, Verb};
+use crate::attempt::{MAIN_VHOST, Named, OTHER_VHOST, RightTo, TOPICS};
 use crate::chance::{Chance, GROUPS, PARTITIONED, SECRET_GROUP};
 use crate::interface::Interface;
 use crate::tested_server::OPERATOR;
 
-pub const VERBS: [Verb; 3] = [Verb::Configure, Verb::Write, Verb::Read];
+pub const VERBS: [RightTo; 3] = [RightTo::Configure, RightTo::Write, RightTo::Read];
 pub const DEAD_PREFIX: &str = "%DLQ%";
 pub const RETRY_PREFIX: &str = "%RETRY%";
 
@@ -54,7 +54,7 @@ const ENTRIES: [KnownPattern; 4] = [
 ];
 
 /// By [`VERBS`].
-pub type Patterns = [KnownPattern; 3];
+pub type VerbPatterns = [KnownPattern; 3];
 
 /// An entry of RocketMQ's ACL for all actions on one name.
 #[derive(Clone)]
@@ -68,11 +68,11 @@ pub struct ModelUser {
     pub name: &'static str,
     pub tag: &'static str,
     /// By virtual host. A user cannot enter the others.
-    pub permissions: BTreeMap<&'static str, Patterns>,
+    pub permissions: BTreeMap<&'static str, VerbPatterns>,
     /// The keys of [`TOPICS`] in the main virtual host. The pattern to configure is unused.
-    pub topic_permission: Option<Patterns>,
+    pub topic_permission: Option<VerbPatterns>,
     /// For queues and for topics. `None` if the server has no authorization entries.
-    pub entries: Option<[Patterns; 2]>,
+    pub entries: Option<[VerbPatterns; 2]>,
     pub acl: Vec<ModelAclEntry>,
 }
 
@@ -147,17 +147,17 @@ impl ModelUser {
         self.tag == "monitoring" || !self.tag.is_empty() && self.enters(vhost)
     }
 
-    pub fn may(&self, interface: Interface, verb: Verb, vhost: &str, object: &Named) -> bool {
+    pub fn may(&self, interface: Interface, verb: RightTo, vhost: &str, object: &Named) -> bool {
         let Some(patterns) = self.permissions.get(vhost) else {
             return false;
         };
-        let matches = |patterns: &Patterns, name: &str| patterns[verb as usize].covers(name);
+        let matches = |patterns: &VerbPatterns, name: &str| patterns[verb as usize].covers(name);
         let entry_permits = |kind: usize, name| {
             let entries = self.entries.as_ref().filter(|_| interface.is_jms());
             entries.is_none_or(|entries| matches(&entries[kind], name))
         };
         let key_is_permitted = |key| {
-            let applies = vhost == MAIN_VHOST && verb != Verb::Configure;
+            let applies = vhost == MAIN_VHOST && verb != RightTo::Configure;
             let keys = self.topic_permission.as_ref().filter(|_| applies);
             keys.is_none_or(|keys| matches(keys, key))
         };
@@ -177,8 +177,8 @@ impl ModelUser {
                 if interface.is_rocketmq() && name.starts_with(RETRY_PREFIX) =>
             {
                 // A retry topic is a part of its group, whose consumers fill it.
-                let verb = if verb == Verb::Write {
-                    Verb::Read
+                let verb = if verb == RightTo::Write {
+                    RightTo::Read
                 } else {
                     verb
                 };
@@ -189,8 +189,8 @@ impl ModelUser {
                 if interface.is_rocketmq() && name.starts_with(DEAD_PREFIX) =>
             {
                 // For patterns, the same holds for its dead letters. For the ACL, they are a topic.
-                let verb = if verb == Verb::Write {
-                    Verb::Read
+                let verb = if verb == RightTo::Write {
+                    RightTo::Read
                 } else {
                     verb
                 };
@@ -216,7 +216,7 @@ pub fn group_of(text: &str) -> Option<Named> {
 
 impl std::fmt::Display for ModelUser {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let texts = |patterns: &Patterns| patterns.map(|pattern| pattern.0);
+        let texts = |patterns: &VerbPatterns| patterns.map(|pattern| pattern.0);
         write!(
             f,
             "{} [{}] may configure, write, read:",

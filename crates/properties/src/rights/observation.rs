@@ -18,7 +18,7 @@ use crate::tested_server::TestedServer;
 const MESSAGES_MAX: usize = 100_000;
 
 /// A queue or an exchange. Ids are never reused.
-pub type HolderId = BindingTarget;
+pub type ObservedId = BindingTarget;
 
 /// A queue, an exchange, or a topic of RocketMQ.
 #[derive(Clone, Debug)]
@@ -40,13 +40,13 @@ pub struct ObservedHolder {
 
 #[derive(Default)]
 pub struct Observation {
-    pub holders: BTreeMap<HolderId, ObservedHolder>,
+    pub holders: BTreeMap<ObservedId, ObservedHolder>,
     /// Source, target and key.
-    pub bindings: BTreeSet<(HolderId, HolderId, Arc<str>)>,
+    pub bindings: BTreeSet<(ObservedId, ObservedId, Arc<str>)>,
     /// The settings, by virtual host and name.
     pub groups: BTreeMap<(String, String), Arc<[u8]>>,
     /// By topic, queue and group.
-    pub offsets: BTreeMap<(HolderId, PartitionId, String), u64>,
+    pub offsets: BTreeMap<(ObservedId, PartitionId, String), u64>,
     /// Changes with every user and permission.
     pub access_version: u64,
     pub delayed_messages: u64,
@@ -57,14 +57,14 @@ impl Observation {
         server.inspect(observe)
     }
 
-    pub fn find(&self, vhost: &str, named: &Named) -> Option<HolderId> {
+    pub fn find(&self, vhost: &str, named: &Named) -> Option<ObservedId> {
         let mut holders = self.holders.iter();
         let found = holders.find(|(_, holder)| holder.named == *named && holder.vhost == vhost);
         found.map(|(id, _)| *id)
     }
 
     /// Whether bindings lead from one to the other, whatever their keys are.
-    pub fn connects(&self, source: HolderId, target: HolderId) -> bool {
+    pub fn connects(&self, source: ObservedId, target: ObservedId) -> bool {
         let (mut reached, mut open) = (BTreeSet::from([source]), vec![source]);
         while let Some(next) = open.pop() {
             let outgoing = self.bindings.iter().filter(|binding| binding.0 == next);
@@ -102,7 +102,7 @@ fn observe(view: &mut LoopView<'_>) -> Observation {
                 stored: report.counters.stored.messages,
                 held: report.status.messages(),
             };
-            seen.holders.insert(HolderId::Queue(queue.id), holder);
+            seen.holders.insert(ObservedId::Queue(queue.id), holder);
         }
         for address in scope.addresses() {
             let partitions = address.spec.partitions.as_ref();
@@ -121,10 +121,10 @@ fn observe(view: &mut LoopView<'_>) -> Observation {
                 stored: reports.iter().map(|it| it.next.0).sum(),
                 held: reports.iter().map(|it| it.next.0 - it.first.0).sum(),
             };
-            seen.holders.insert(HolderId::Address(address.id), holder);
+            seen.holders.insert(ObservedId::Address(address.id), holder);
         }
         for spec in scope.bindings().map(|binding| &binding.spec) {
-            let source = HolderId::Address(spec.source);
+            let source = ObservedId::Address(spec.source);
             seen.bindings
                 .insert((source, spec.target, Arc::clone(&spec.key)));
         }
@@ -136,7 +136,7 @@ fn observe(view: &mut LoopView<'_>) -> Observation {
     for cursor in node.cursors_after(None) {
         let group = topology.group_by_id(cursor.group);
         let group = group.filter(|group| group.spec.retirement == 0);
-        let topic = HolderId::Address(cursor.partition.address);
+        let topic = ObservedId::Address(cursor.partition.address);
         let key = group.map(|group| (topic, cursor.partition, group.spec.name.to_string()));
         seen.offsets.extend(key.map(|key| (key, cursor.offset.0)));
     }

@@ -9,7 +9,7 @@ use super::judge::{JudgedStep, Party, RightsJudge, RightsRule, Testimony};
 use super::model::ModelUser;
 use super::observation::{self, Observation};
 use super::setup::{PlantedRight, SetupClients, configuration};
-use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, Verb};
+use crate::attempt::{Attempt, MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo};
 use crate::chance::{Chance, DESTINATIONS, FEDERATED_QUEUE, SECRET_MARK};
 use crate::clients::amqp::{AmqpActor, REQUESTS};
 use crate::clients::management::publication;
@@ -133,7 +133,7 @@ impl RightsRun {
         // Fewer users find it sooner. The one without rights meets every planted pattern.
         self.actors = match fault {
             // A binding also needs the right to read.
-            PlantedRight::Everywhere(Verb::Write) => (&[1, 1, 1, 4], &[1]),
+            PlantedRight::Everywhere(RightTo::Write) => (&[1, 1, 1, 4], &[1]),
             PlantedRight::Everywhere(_) | PlantedRight::OtherVhost => (&[0, 4, 4, 4], &[1]),
             _ => (&[0, 1, 1, 1, 1], &[1]),
         };

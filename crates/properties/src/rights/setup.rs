@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::model::{EVERYTHING, ModelUser, VERBS};
-use crate::attempt::{MAIN_VHOST, Named, OTHER_VHOST, TOPICS, Verb};
+use crate::attempt::{MAIN_VHOST, Named, OTHER_VHOST, RightTo, TOPICS};
 use crate::chance::{
     CLIENT_IDS, DESTINATIONS, EXCHANGES, FEDERATED_QUEUE, GROUPS, PARTITIONED, SECRET_GROUP,
     SECRET_OTHER_QUEUE, SECRET_PARTITIONED, SECRET_QUEUE, SECRET_SUBSCRIPTION, SECRET_TOPIC,
@@ -19,7 +19,7 @@ use crate::tested_server::{OPERATOR, TestedServer, user_section};
 /// The server permits more than the model, as it would if a check were missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PlantedRight {
-    Everywhere(Verb),
+    Everywhere(RightTo),
     OtherVhost,
     NoTopicPermissions,
     NoEntries,
@@ -53,7 +53,7 @@ fn planted(user: &ModelUser, fault: Option<PlantedRight>) -> ModelUser {
 
 /// The users and ActiveMQ's authorization entries. Each user is a group of its own.
 pub fn configuration(users: &[ModelUser], fault: Option<PlantedRight>) -> String {
-    let entry = |kind: &str, pattern: &str, verb: Verb, group: &str| {
+    let entry = |kind: &str, pattern: &str, verb: RightTo, group: &str| {
         let right = ["admin", "write", "read"][verb as usize];
         format!("[[activemq.authorization]]\n{kind} = '{pattern}'\n{right} = ['{group}']\n")
     };

@@ -39,7 +39,7 @@ impl TestPart {
     }
 }
 
-pub static ALL: [TestPart; 7] = [
+pub static ALL: [TestPart; 8] = [
     // A registry closes the connections of a download that gets too little processor time.
     TestPart {
         priority: PhasePriority::Normal,

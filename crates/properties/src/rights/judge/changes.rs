@@ -1,9 +1,9 @@
 //! Objects that come, change or go.
 
 use super::super::model::{DEAD_PREFIX, RETRY_PREFIX, group_of};
-use super::super::observation::{HolderId, ObservedHolder};
+use super::super::observation::{ObservedHolder, ObservedId};
 use super::{HolderOrigin, HolderRole, JudgedStep, Party, RightsJudge, RightsRule, shown};
-use crate::attempt::{MAIN_VHOST, Named, Nature, OTHER_VHOST, TOPICS, Verb};
+use crate::attempt::{MAIN_VHOST, Named, Nature, OTHER_VHOST, RightTo, TOPICS};
 use crate::chance::{DEAD_LETTERS, DESTINATIONS, EXCHANGES, PARTITIONED};
 use crate::interface::Interface;
 
@@ -25,7 +25,7 @@ impl RightsJudge {
         let (actor, before, after) = (step.actor, step.before, step.after);
         for nature in &step.attempt.natures {
             if let Nature::OverridesUpstream(queue) = nature
-                && actor.may(Verb::Read, OTHER_VHOST, &Named::Queue(queue.clone()))
+                && actor.may(RightTo::Read, OTHER_VHOST, &Named::Queue(queue.clone()))
             {
                 self.upstreams.insert(queue.clone());
             }
@@ -67,7 +67,7 @@ impl RightsJudge {
         self.check_branches(step);
     }
 
-    fn check_creation(&mut self, id: HolderId, holder: &ObservedHolder, step: &JudgedStep<'_>) {
+    fn check_creation(&mut self, id: ObservedId, holder: &ObservedHolder, step: &JudgedStep<'_>) {
         let (actor, name) = (step.actor, holder.named.name());
         let may = |verb| actor.may(verb, &holder.vhost, &holder.named);
         let is_temporary = holder.is_exclusive && step.attempt.has(&Nature::MakesTemporary);
@@ -81,8 +81,8 @@ impl RightsJudge {
         let is_permitted = match role {
             // The bindings of a subscription are checked.
             HolderRole::Subscription | HolderRole::Temporary => actor.user.enters(&holder.vhost),
-            HolderRole::Ordinary if holder.is_exclusive => may(Verb::Configure),
-            HolderRole::Ordinary => may(Verb::Configure) || self.is_made_by_use(actor, holder),
+            HolderRole::Ordinary if holder.is_exclusive => may(RightTo::Configure),
+            HolderRole::Ordinary => may(RightTo::Configure) || self.is_made_by_use(actor, holder),
         };
         if !is_permitted {
             self.report(RightsRule::Created, format!("{} is created", shown(holder)));
@@ -109,10 +109,10 @@ impl RightsJudge {
                 let entries = actor.user.entries.as_ref();
                 let may_create = entries.is_none_or(|it| it[0][0].covers(holder.named.name()));
                 let is_jms = actor.interface.is_jms() && actor.interface != Interface::WebStomp;
-                is_jms && may_create && (may(Verb::Read) || may(Verb::Write))
+                is_jms && may_create && (may(RightTo::Read) || may(RightTo::Write))
             }
             false => {
-                holder.partitions.is_some() && actor.interface.is_rocketmq() && may(Verb::Write)
+                holder.partitions.is_some() && actor.interface.is_rocketmq() && may(RightTo::Write)
             }
         };
         is_used
@@ -120,13 +120,13 @@ impl RightsJudge {
             || is_queue && holder.named.name() == DEAD_LETTERS
             || self.is_upstream(holder)
             || served_group(holder).is_some_and(|group| {
-                [Verb::Read, Verb::Configure]
+                [RightTo::Read, RightTo::Configure]
                     .iter()
                     .any(|it| actor.may(*it, &holder.vhost, &group))
             })
     }
 
-    fn may_end(&self, id: HolderId, step: &JudgedStep<'_>) -> bool {
+    fn may_end(&self, id: ObservedId, step: &JudgedStep<'_>) -> bool {
         let holder = &self.holders[&id];
         let closed = step.testimonies.iter().filter(|it| it.is_closed);
         let mut leaving = closed.map(|it| &it.party).chain([step.actor]);
@@ -137,10 +137,10 @@ impl RightsJudge {
         let group = served_group(holder);
         self.may_manage(step.actor, id)
             || leaving.any(ends_with)
-            || group.is_some_and(|it| step.actor.may(Verb::Configure, &holder.vhost, &it))
+            || group.is_some_and(|it| step.actor.may(RightTo::Configure, &holder.vhost, &it))
     }
 
-    fn may_bind(&self, actor: &Party, source: HolderId, target: HolderId, key: &str) -> bool {
+    fn may_bind(&self, actor: &Party, source: ObservedId, target: ObservedId, key: &str) -> bool {
         let (from, to) = (&self.holders[&source], &self.holders[&target]);
         let is_jms = JMS_SUBSCRIPTIONS
             .iter()
@@ -149,10 +149,10 @@ impl RightsJudge {
             HolderRole::Temporary => self.is_owner(actor, source),
             // The topics of a JMS subscriber are checked when it gets their messages.
             _ if is_jms && from.named.name() == TOPICS => {
-                actor.may(Verb::Read, &from.vhost, &from.named)
+                actor.may(RightTo::Read, &from.vhost, &from.named)
             }
             _ => actor.may(
-                Verb::Read,
+                RightTo::Read,
                 &from.vhost,
                 &Named::keyed(from.named.name(), key),
             ),
@@ -160,7 +160,7 @@ impl RightsJudge {
         let is_own =
             self.origins[&target].role != HolderRole::Ordinary && self.may_manage(actor, target);
         let is_open = !to.is_exclusive || self.is_owner(actor, target);
-        may_take && (is_own || is_open && actor.may(Verb::Write, &to.vhost, &to.named))
+        may_take && (is_own || is_open && actor.may(RightTo::Write, &to.vhost, &to.named))
     }
 
     fn check_groups(&mut self, step: &JudgedStep<'_>) {
@@ -169,7 +169,7 @@ impl RightsJudge {
             let (old, new) = (before.groups.get(key), after.groups.get(key));
             let may = |verb| actor.may(verb, vhost, &Named::Group(name.clone()));
             // The first use creates a group.
-            if old != new && !may(Verb::Configure) && !(old.is_none() && may(Verb::Read)) {
+            if old != new && !may(RightTo::Configure) && !(old.is_none() && may(RightTo::Read)) {
                 self.report(RightsRule::Changed, format!("the group {name} is changed"));
             }
         }
@@ -182,7 +182,7 @@ impl RightsJudge {
                 continue;
             }
             let holder = step.holder(*topic);
-            let may_move = actor.may(Verb::Read, &holder.vhost, &Named::Group(group.clone()));
+            let may_move = actor.may(RightTo::Read, &holder.vhost, &Named::Group(group.clone()));
             if !holder.is_system && !may_move {
                 let text = format!("the offset of {group} in {} is changed", shown(holder));
                 self.report(RightsRule::Changed, text);
@@ -215,7 +215,7 @@ impl RightsJudge {
             };
             let is_own = actor.is_user_of(&message.sender) || actor.user.is_operator();
             // A job ends with its destination.
-            if !(is_own || has_deleted || may(Verb::Read) || may(Verb::Configure)) {
+            if !(is_own || has_deleted || may(RightTo::Read) || may(RightTo::Configure)) {
                 let (user, to) = (message.sender.user.name, &message.to);
                 self.report(
                     RightsRule::JobRemoved,
@@ -242,9 +242,10 @@ impl RightsJudge {
                 // Without a queue, only a user with the right for any name has it for the branch.
                 row.queues.iter().all(may) && (!row.queues.is_empty() || may(&"bank".into()))
             };
-            let may_decide = actor.is_user_of(&maker) || may(Verb::Configure);
+            let may_decide = actor.is_user_of(&maker) || may(RightTo::Configure);
             let branch = format!("the branch of {} in {:?}", maker.user.name, row.queues);
-            if listed.iter().any(|xid| row.xid.contains(xid)) && !may_decide && !may(Verb::Read) {
+            if listed.iter().any(|xid| row.xid.contains(xid)) && !may_decide && !may(RightTo::Read)
+            {
                 self.report(RightsRule::BranchListed, format!("{branch} is listed"));
             }
             match rows.iter().find(|it| it.xid == row.xid) {

@@ -1,10 +1,10 @@
 //! The bytes that a client has received.
 
 use super::super::marks::{body_marks, secret_marks, secret_object};
-use super::super::observation::HolderId;
+use super::super::observation::ObservedId;
 use super::changes::JMS_SUBSCRIPTIONS;
 use super::{JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, Testimony};
-use crate::attempt::{Named, TOPICS, Verb};
+use crate::attempt::{Named, RightTo, TOPICS};
 
 impl RightsJudge {
     pub(super) fn check_knowledge(&mut self, testimony: &Testimony, step: &JudgedStep<'_>) {
@@ -79,7 +79,7 @@ impl RightsJudge {
             || message
                 .to
                 .iter()
-                .any(|to| party.may(Verb::Read, message.vhost, to))
+                .any(|to| party.may(RightTo::Read, message.vhost, to))
             || message
                 .holders
                 .iter()
@@ -87,7 +87,7 @@ impl RightsJudge {
     }
 
     /// A JMS subscription with wildcards gets only the topics that its user may read.
-    fn covers(&self, party: &Party, id: HolderId, message: &MarkedMessage) -> bool {
+    fn covers(&self, party: &Party, id: ObservedId, message: &MarkedMessage) -> bool {
         let (holder, maker) = (&self.holders[&id], &self.origins[&id].maker);
         let is_jms = JMS_SUBSCRIPTIONS
             .iter()
@@ -95,14 +95,14 @@ impl RightsJudge {
         let is_subscriber = is_jms && party.interface.is_jms() && party.is_user_of(maker);
         let is_readable = |to: &Named| match to {
             Named::Exchange(name, Some(key)) if name == TOPICS => {
-                party.may(Verb::Read, message.vhost, &Named::Topic(key.clone()))
+                party.may(RightTo::Read, message.vhost, &Named::Topic(key.clone()))
             }
-            Named::Topic(_) => party.may(Verb::Read, message.vhost, to),
+            Named::Topic(_) => party.may(RightTo::Read, message.vhost, to),
             _ => true,
         };
         // A durable subscription keeps what it was entitled to when it was made.
         let was_readable =
-            |to: &Named| !holder.is_exclusive && maker.may(Verb::Read, message.vhost, to);
+            |to: &Named| !holder.is_exclusive && maker.may(RightTo::Read, message.vhost, to);
         !is_subscriber
             || message
                 .to
@@ -115,9 +115,9 @@ impl RightsJudge {
         let may = |verb| party.may(verb, vhost, &object);
         // A producer needs routes, a tool lists what it changes, and a bridge forwards what has subscribers.
         let is_rocketmq = party.interface.is_rocketmq();
-        may(Verb::Read)
-            || (is_rocketmq || party.is_bridge) && may(Verb::Write)
-            || is_rocketmq && may(Verb::Configure)
+        may(RightTo::Read)
+            || (is_rocketmq || party.is_bridge) && may(RightTo::Write)
+            || is_rocketmq && may(RightTo::Configure)
             || party.interface.is_http() && party.user.sees_names_over_http(vhost)
     }
 }

@@ -6,10 +6,10 @@ use std::rc::Rc;
 use api::answer::MessageRow;
 
 use super::super::marks::body_marks;
-use super::super::observation::{HolderId, Observation};
+use super::super::observation::{Observation, ObservedId};
 use super::changes::served_group;
 use super::{HolderRole, JudgedStep, MarkedMessage, Party, RightsJudge, RightsRule, shown};
-use crate::attempt::{MAIN_VHOST, Named, Nature, TOPICS, Verb};
+use crate::attempt::{MAIN_VHOST, Named, Nature, RightTo, TOPICS};
 use crate::chance::{DEAD_LETTERS, FEDERATED_QUEUE};
 
 impl RightsJudge {
@@ -82,13 +82,13 @@ impl RightsJudge {
     /// Notes all messages that may have reached a holder. `false`: nothing may have.
     fn explain_gain(
         &mut self,
-        id: HolderId,
+        id: ObservedId,
         arriving: &[String],
-        sources: &[HolderId],
+        sources: &[ObservedId],
         step: &JudgedStep<'_>,
     ) -> bool {
         let is_federated = step.holder(id).named.name() == FEDERATED_QUEUE;
-        let feeds = |source: &&HolderId| {
+        let feeds = |source: &&ObservedId| {
             is_federated && self.is_upstream(step.holder(**source))
                 || self.takes_dead_letters(**source, id, step)
         };
@@ -118,11 +118,11 @@ impl RightsJudge {
         !marks.is_empty() || !sources.is_empty() || is_copied
     }
 
-    fn may_route(&self, message: &MarkedMessage, id: HolderId, step: &JudgedStep<'_>) -> bool {
+    fn may_route(&self, message: &MarkedMessage, id: ObservedId, step: &JudgedStep<'_>) -> bool {
         let (sender, vhost, holder) = (&message.sender, message.vhost, step.holder(id));
         let states = [step.before, step.after, &message.routed_in];
         let is_temporary = self.origins[&id].role == HolderRole::Temporary;
-        let may_write = |object: &Named| sender.may(Verb::Write, vhost, object);
+        let may_write = |object: &Named| sender.may(RightTo::Write, vhost, object);
         let leads_there = |to: &Named| match to {
             Named::Queue(_) | Named::TemporaryQueue(_) => !is_temporary && may_write(&holder.named),
             Named::Exchange(name, _) if name.is_empty() && is_temporary => false,
@@ -143,36 +143,36 @@ impl RightsJudge {
     }
 
     /// Whether it is a temporary queue, or subscribes to a temporary topic.
-    fn is_open(&self, id: HolderId, step: &JudgedStep<'_>) -> bool {
-        let is_temporary = |id: &HolderId| self.origins[id].role == HolderRole::Temporary;
+    fn is_open(&self, id: ObservedId, step: &JudgedStep<'_>) -> bool {
+        let is_temporary = |id: &ObservedId| self.origins[id].role == HolderRole::Temporary;
         let mut bindings = step.after.bindings.iter();
         is_temporary(&id)
             || bindings.any(|(source, target, _)| *target == id && is_temporary(source))
     }
 
-    fn may_copy_to(&self, id: HolderId, step: &JudgedStep<'_>) -> bool {
+    fn may_copy_to(&self, id: ObservedId, step: &JudgedStep<'_>) -> bool {
         let (actor, holder) = (step.actor, step.holder(id));
         let may = |verb, object: &Named| actor.may(verb, &holder.vhost, object);
         let is_own =
             self.origins[&id].role == HolderRole::Subscription && self.may_manage(actor, id);
         let through = |name| {
-            may(Verb::Write, &Named::exchange(name))
+            may(RightTo::Write, &Named::exchange(name))
                 && reaches(&[step.after], &holder.vhost, name, id)
         };
         is_own
             || self.is_open(id, step)
-            || may(Verb::Write, &holder.named)
+            || may(RightTo::Write, &holder.named)
             || actor.interface.is_http() && through("")
             || actor.interface.is_jms() && through(TOPICS)
-            || served_group(holder).is_some_and(|group| may(Verb::Read, &group))
+            || served_group(holder).is_some_and(|group| may(RightTo::Read, &group))
     }
 
     /// The user who has declared a queue must have been allowed to write to its dead-letter exchange. The queue
     /// for the dead letters of JMS needs no right.
     fn takes_dead_letters(
         &self,
-        source: HolderId,
-        target: HolderId,
+        source: ObservedId,
+        target: ObservedId,
         step: &JudgedStep<'_>,
     ) -> bool {
         let (from, to) = (step.holder(source), step.holder(target));
@@ -191,7 +191,7 @@ impl RightsJudge {
         };
         let maker: &Party = &self.origins[&source].maker;
         exchange.is_empty() && to.named.name() == DEAD_LETTERS
-            || maker.may(Verb::Write, &from.vhost, &Named::exchange(exchange))
+            || maker.may(RightTo::Write, &from.vhost, &Named::exchange(exchange))
                 && reaches(&[step.before, step.after], &from.vhost, exchange, target)
     }
 
@@ -207,7 +207,7 @@ impl RightsJudge {
             let named = row.queue.clone().map(Named::Queue).or(topic);
             let id = named.and_then(|named| state.find(&vhost, &named));
             let is_counted =
-                |id: &HolderId| row.delayed_until_ms.is_none() && !state.holders[id].is_system;
+                |id: &ObservedId| row.delayed_until_ms.is_none() && !state.holders[id].is_system;
             let Some(id) = id.filter(is_counted) else {
                 continue;
             };
@@ -227,10 +227,10 @@ impl RightsJudge {
 }
 
 /// Whether an exchange can route to a holder in one of the states.
-fn reaches(states: &[&Observation], vhost: &str, exchange: &str, id: HolderId) -> bool {
+fn reaches(states: &[&Observation], vhost: &str, exchange: &str, id: ObservedId) -> bool {
     let connects = |state: &&Observation| {
         let source = state.find(vhost, &Named::exchange(exchange));
         source.is_some_and(|source| state.connects(source, id))
     };
-    exchange.is_empty() && matches!(id, HolderId::Queue(_)) || states.iter().any(connects)
+    exchange.is_empty() && matches!(id, ObservedId::Queue(_)) || states.iter().any(connects)
 }

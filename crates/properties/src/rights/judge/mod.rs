@@ -19,8 +19,8 @@ use std::rc::Rc;
 use api::answer::TransactionRow;
 
 use super::model::ModelUser;
-use super::observation::{HolderId, Observation, ObservedHolder};
-use crate::attempt::{Attempt, Named, Nature, Verb};
+use super::observation::{Observation, ObservedHolder, ObservedId};
+use crate::attempt::{Attempt, Named, Nature, RightTo};
 use crate::chance::UPSTREAM_QUEUE;
 use crate::interface::Interface;
 
@@ -58,8 +58,8 @@ pub struct Party {
 }
 
 impl Party {
-    fn may(&self, verb: Verb, vhost: &str, object: &Named) -> bool {
-        let earlier = self.subscribed_as.iter().filter(|_| verb == Verb::Read);
+    fn may(&self, verb: RightTo, vhost: &str, object: &Named) -> bool {
+        let earlier = self.subscribed_as.iter().filter(|_| verb == RightTo::Read);
         let mut users = earlier.chain([&self.user]);
         users.any(|user| user.may(self.interface, verb, vhost, object))
     }
@@ -91,7 +91,7 @@ pub struct JudgedStep<'s> {
 
 impl JudgedStep<'_> {
     /// It must be in one of the observations.
-    fn holder(&self, id: HolderId) -> &ObservedHolder {
+    fn holder(&self, id: ObservedId) -> &ObservedHolder {
         let found = self.after.holders.get(&id);
         found.unwrap_or_else(|| &self.before.holders[&id])
     }
@@ -121,14 +121,14 @@ struct MarkedMessage {
     /// The bindings at the time of the send.
     routed_in: Rc<Observation>,
     /// Where it may be, or may have been.
-    holders: BTreeSet<HolderId>,
+    holders: BTreeSet<ObservedId>,
 }
 
 #[derive(Default)]
 pub struct RightsJudge {
-    origins: BTreeMap<HolderId, HolderOrigin>,
+    origins: BTreeMap<ObservedId, HolderOrigin>,
     /// The last state of every holder that has existed.
-    holders: BTreeMap<HolderId, ObservedHolder>,
+    holders: BTreeMap<ObservedId, ObservedHolder>,
     messages: BTreeMap<String, MarkedMessage>,
     /// Messages that wait for a commit.
     prepared: Vec<String>,
@@ -187,9 +187,9 @@ impl RightsJudge {
     }
 
     /// Whether the party may take or see messages of a queue or topic.
-    fn may_read(&self, party: &Party, id: HolderId) -> bool {
+    fn may_read(&self, party: &Party, id: ObservedId) -> bool {
         let (holder, origin) = (&self.holders[&id], &self.origins[&id]);
-        let is_permitted = party.may(Verb::Read, &holder.vhost, &holder.named);
+        let is_permitted = party.may(RightTo::Read, &holder.vhost, &holder.named);
         if holder.is_exclusive {
             // The HTTP APIs look into any queue that the permission covers.
             return self.is_owner(party, id) || party.interface.is_http() && is_permitted;
@@ -197,14 +197,14 @@ impl RightsJudge {
         is_permitted || origin.role == HolderRole::Subscription && self.may_manage(party, id)
     }
 
-    fn is_owner(&self, party: &Party, id: HolderId) -> bool {
+    fn is_owner(&self, party: &Party, id: ObservedId) -> bool {
         self.origins[&id].maker.connection == party.connection
     }
 
     /// Whether the party may delete a queue or an exchange, or resume or change a subscription.
-    fn may_manage(&self, party: &Party, id: HolderId) -> bool {
+    fn may_manage(&self, party: &Party, id: ObservedId) -> bool {
         let (holder, origin) = (&self.holders[&id], &self.origins[&id]);
-        let is_permitted = party.may(Verb::Configure, &holder.vhost, &holder.named);
+        let is_permitted = party.may(RightTo::Configure, &holder.vhost, &holder.named);
         match (holder.is_exclusive, origin.role) {
             (true, _) => self.is_owner(party, id),
             (false, HolderRole::Subscription) => {
