@@ -36,6 +36,9 @@ const ALLOCATIONS_MAX: [usize; 3] = [0, 200, 5_000];
 const PAIRS_BYTES_MAX: usize = 64 << 20;
 const PAIRED_QUEUES: usize = 150;
 
+/// What the manual allows the copies of one message. Only jobs make copies here.
+const COPIED_BYTES_MAX: usize = 64 << 20;
+
 /// A topic of RocketMQ, and an exchange. All queues are bound to both.
 const TOPIC: &str = "spread";
 const FANOUT: &str = "amq.fanout";
@@ -48,8 +51,10 @@ enum LimitProduct {
     Queues,
     /// The same with topics that have no subscribers.
     Topics,
-    /// The same as a job.
+    /// The same with a delay. Each destination gets a job with a copy, so the copies count as output.
     Jobs,
+    /// The same above the limit of copies. It is refused, and no copy counts.
+    RefusedJobs,
     /// The same in a transaction.
     Transaction,
     /// The same in an XA transaction.
@@ -58,12 +63,28 @@ enum LimitProduct {
     JoinedBranch,
 }
 
+impl LimitProduct {
+    fn is_delayed(self) -> bool {
+        matches!(self, Self::Jobs | Self::RefusedJobs)
+    }
+}
+
 fn products(interface: Interface) -> &'static [LimitProduct] {
-    use LimitProduct::{Bindings, Branch, Jobs, JoinedBranch, Queues, Topics, Transaction};
+    use LimitProduct::{
+        Bindings, Branch, Jobs, JoinedBranch, Queues, RefusedJobs, Topics, Transaction,
+    };
     match interface {
         Interface::Amqp => &[Bindings, Queues, Transaction],
-        Interface::Openwire => &[Queues, Topics, Jobs, Transaction, Branch, JoinedBranch],
-        Interface::Stomp => &[Bindings, Queues, Topics, Jobs, Transaction],
+        Interface::Openwire => &[
+            Queues,
+            Topics,
+            Jobs,
+            RefusedJobs,
+            Transaction,
+            Branch,
+            JoinedBranch,
+        ],
+        Interface::Stomp => &[Bindings, Queues, Topics, Jobs, RefusedJobs, Transaction],
         Interface::ActivemqApi => &[Queues, Topics],
         Interface::WebStomp | Interface::Remoting | Interface::Grpc | Interface::Management => {
             &[Bindings]
@@ -81,6 +102,7 @@ pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViola
         let topic = format!("/troika/topics/%2F/{TOPIC}");
         ManagementActor::open(&server, OPERATOR).must("PUT", &topic, &json!({"queues": 1}));
         declare_queues(&server, &queues, &[TOPIC, FANOUT]);
+        let too_large = "x".repeat(COPIED_BYTES_MAX / (count - 2));
         for (interface, product) in interfaces
             .iter()
             .flat_map(|it| products(*it).iter().map(|of| (*it, *of)))
@@ -89,11 +111,15 @@ pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViola
                 server: &server,
                 product,
                 queues: &queues,
-                body: &body,
+                body: if product == LimitProduct::RefusedJobs {
+                    &too_large
+                } else {
+                    &body
+                },
                 fault,
             };
             let (stored_before, (traffic, cost)) = (stored(&server), load.measure(interface));
-            let expected = if matches!(product, LimitProduct::Topics | LimitProduct::Jobs) {
+            let expected = if product == LimitProduct::Topics || product.is_delayed() {
                 0
             } else {
                 count
@@ -103,7 +129,12 @@ pub fn run(seed: u64, interfaces: &[Interface], fault: PlantedCost) -> CostViola
                 expected,
                 "{interface:?} {product:?}"
             );
-            if let Some(text) = excess(cost, traffic, count) {
+            let copied = if product == LimitProduct::Jobs {
+                count * body.len()
+            } else {
+                0
+            };
+            if let Some(text) = excess(cost, traffic + copied, count) {
                 violations.insert(format!("{interface:?}, {product:?} × {count}"), text);
             }
         }
@@ -261,9 +292,10 @@ impl ProductLoad<'_> {
             is_accepted
         });
         let answer = &clients[0].wire().received;
-        assert!(
+        assert_eq!(
             is_accepted,
-            "{:?} is within the limits: {}",
+            self.product != LimitProduct::RefusedJobs,
+            "whether {:?} is within the limits: {}",
             self.product,
             answer.escape_ascii()
         );
@@ -307,7 +339,7 @@ impl ProductLoad<'_> {
         };
         // The connections share the destinations and the size.
         let (parts, body) = (self.parts(), &self.body[..self.body.len() / clients.len()]);
-        let properties = Vec::from_iter((self.product == LimitProduct::Jobs).then_some(LONG_DELAY));
+        let properties = Vec::from_iter(self.product.is_delayed().then_some(LONG_DELAY));
         let (id, shares) = (
             transaction.as_ref(),
             parts.chunks(parts.len() / clients.len()),
@@ -325,7 +357,7 @@ impl ProductLoad<'_> {
     fn stomp(&self, client: &mut StompActor) -> bool {
         let (destination, transaction) = (path(&self.parts()), [("transaction", "t")]);
         let mut headers = vec![("destination", &*destination), ("persistent", "true")];
-        headers.extend((self.product == LimitProduct::Jobs).then_some(LONG_DELAY));
+        headers.extend(self.product.is_delayed().then_some(LONG_DELAY));
         if self.product != LimitProduct::Transaction {
             return client.ask("SEND", &headers, self.body);
         }
