@@ -27,8 +27,13 @@ pub(crate) fn check(policy: &PolicySpec, rights: &StoredRights<'_>) -> Result<()
     for target in targets.into_iter().flatten() {
         rights.check(Action::Write, Resource::Address(target))?;
     }
-    if let (Some(address), Some(key)) = (&options.dead_letter_address, &options.dead_letter_key) {
-        rights.check_key(Action::Write, address, key)?;
+    match (&options.dead_letter_address, &options.dead_letter_key) {
+        (Some(address), Some(key)) => rights.check_key(Action::Write, address, key)?,
+        (Some(address), None) => rights.check_every_key(address)?,
+        (None, _) => {}
+    }
+    if let Some(alternate) = &options.alternate {
+        rights.check_every_key(alternate)?;
     }
     Ok(())
 }

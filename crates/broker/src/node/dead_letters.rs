@@ -8,7 +8,7 @@ use crate::command_batch::Destination;
 use crate::dispatch::MessageTotals;
 use crate::drops::DropReason;
 use crate::event::Records;
-use crate::id::{Durability, Millis, QueueId};
+use crate::id::{Durability, MessageRef, Millis, QueueId};
 use crate::record::{CopyKeys, Death, DeathReason, Envelope, Record};
 use crate::topology::{
     DeadLetter, QueueOptions, QueueSpec, QueueType, RemovalOptions, TopologyChange,
@@ -16,6 +16,9 @@ use crate::topology::{
 
 /// The maximum number of deaths in an envelope; the oldest are dropped.
 const DEATHS_MAX: usize = 32;
+
+/// The moved messages that an alarm remembers; the oldest are forgotten.
+const MOVES_IN_ALARM_MAX: usize = 100_000;
 /// The maximum number of routing keys in a death.
 const DEATH_KEYS_MAX: usize = 256;
 
@@ -180,6 +183,15 @@ impl Node {
             self.store_republished(from, &envelope, native, targets, None);
         }
         Ok(is_stored)
+    }
+
+    /// A message is stored once for all its queues, but each of them makes a dead letter of its own. During an alarm,
+    /// the first one moves the message, and the others wait.
+    pub(super) fn note_move_in_alarm(&mut self, message: MessageRef) {
+        self.moved_in_alarm.insert(message);
+        if self.moved_in_alarm.len() > MOVES_IN_ALARM_MAX {
+            self.moved_in_alarm.pop_first();
+        }
     }
 
     /// Fails if one of the destinations is full.

@@ -16,6 +16,9 @@ impl Node {
     /// without an alarm.
     pub fn set_alarm(&mut self, is_raised: bool) {
         self.has_alarm = is_raised;
+        if !self.is_short_of_room() {
+            self.moved_in_alarm.clear();
+        }
     }
 
     pub(super) fn is_short_of_room(&self) -> bool {

@@ -86,7 +86,9 @@ use crate::counters::DeadLetterCounters;
 use crate::dispatch::{PendingLoads, Reads, Removal};
 use crate::drops::DropReason;
 use crate::event::{Effects, Event, OrphanedMessages, Records};
-use crate::id::{Durability, Index, Millis, NamespaceId, QueueId, SessionId, ShardId, Token};
+use crate::id::{
+    Durability, Index, MessageRef, Millis, NamespaceId, QueueId, SessionId, ShardId, Token,
+};
 use crate::per_shard::PerShard;
 use crate::schedule::JobGuard;
 pub use crate::shard_state::Retention;
@@ -193,6 +195,8 @@ pub struct Node {
     disk_full: bool,
     /// Jobs that continue wait.
     has_alarm: bool,
+    /// The messages of which this alarm has let a dead letter pass.
+    moved_in_alarm: BTreeSet<MessageRef>,
     /// Messages that full queues refused and dead-letter.
     refused: RefusedMessages,
     paced: PacedSessions,
@@ -264,6 +268,7 @@ impl Node {
             advanced: Millis(0),
             disk_full: false,
             has_alarm: false,
+            moved_in_alarm: BTreeSet::new(),
             refused: RefusedMessages::default(),
             paced: PacedSessions::default(),
             orphaned: Vec::new(),

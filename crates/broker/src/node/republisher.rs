@@ -8,6 +8,7 @@ use super::deduplication::MessageKeys;
 use super::queues::no_queue;
 use super::routing::RepublishTargets;
 use super::shard::EntryDraft;
+use super::undelivered::Obstacle;
 use super::unsynced_records::EntryOrigin;
 use crate::bytes::Undecodable;
 use crate::command_batch::{
@@ -363,8 +364,16 @@ impl Node {
                     cause: cause.clone(),
                 };
                 let body_size = record.envelope.body.end - record.envelope.body.start;
-                match self.dead_letter(origin, &dead_letter, record, now, records) {
+                let is_limited = *reason != DeathReason::Rejected && self.is_short_of_room();
+                let sent = match is_limited && self.moved_in_alarm.contains(&removal.message) {
+                    true => Err(Obstacle::Alarm),
+                    false => self.dead_letter(origin, &dead_letter, record, now, records),
+                };
+                match sent {
                     Ok(is_stored) => {
+                        if is_limited && is_stored {
+                            self.note_move_in_alarm(removal.message);
+                        }
                         self.report_removal(removed(is_stored), effects);
                         self.removal_decided(removal, removal.reason.reason());
                     }

@@ -8,7 +8,7 @@ use broker::topology::{
     AddressSpec, BindingTargetName, QueueSpec, Router, TopologyChange, covers_pattern,
 };
 
-use super::{Exception, Forbidden, JmsObject, PermittedCommand, Rights, Waiver};
+use super::{Exception, Forbidden, JmsObject, PermittedCommand, Rights, StoredRights, Waiver};
 use crate::access::{Action, NamespaceAccess, Resource};
 use crate::frontend::Context;
 use crate::openwire::{SubscriptionQueue, TOPICS};
@@ -163,6 +163,9 @@ impl Rights {
                 ..
             } => {
                 self.check_binding_target(target, cx)?;
+                if let (Change::Bind { .. }, BindingTargetName::Address(name)) = (change, target) {
+                    self.check_every_key(name, cx)?;
+                }
                 self.check_binding_source(source, key, cx)
             }
             Change::SetGroup(spec) => {
@@ -214,8 +217,9 @@ impl Rights {
         if let Some(dead_letter) = &spec.options.dead_letter {
             self.check(Action::Read, resource, cx)?;
             self.check(Action::Write, Resource::Address(&dead_letter.address), cx)?;
-            if let Some(key) = &dead_letter.key {
-                self.check_key(Action::Write, &dead_letter.address, key, cx)?;
+            match &dead_letter.key {
+                Some(key) => self.check_key(Action::Write, &dead_letter.address, key, cx)?,
+                None => self.check_every_key(&dead_letter.address, cx)?,
             }
         }
         Ok(())
@@ -247,8 +251,17 @@ impl Rights {
         if let Some(alternate) = &spec.alternate {
             self.check(Action::Read, resource, cx)?;
             self.check(Action::Write, Resource::Address(alternate), cx)?;
+            self.check_every_key(alternate, cx)?;
         }
         Ok(())
+    }
+
+    /// For an address that gets messages with keys that are not known in advance.
+    fn check_every_key(&self, address: &str, cx: &Context<'_>) -> Result<(), Forbidden> {
+        match self.user().filter(|_| self.has_topic_permissions(cx)) {
+            Some(user) => StoredRights::of_user(cx.names, user.clone()).check_every_key(address),
+            None => Ok(()),
+        }
     }
 
     fn check_binding_target(

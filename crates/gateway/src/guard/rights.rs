@@ -12,7 +12,7 @@ use broker::topology::RuledOperation;
 use remoting::RequestCode;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
-use super::{Forbidden, ForbiddenObject, JmsObject};
+use super::{Forbidden, ForbiddenObject, JmsObject, is_temporary_name};
 use crate::access::{Action, NamespaceAccess, Resource, User, UserKind};
 use crate::frontend::Context;
 use crate::rocketmq::{TRACE_TOPIC, acl};
@@ -277,7 +277,16 @@ impl Rights {
             }
             _ => false,
         };
-        !is_denied && self.pattern_permits(action, resource.name(), cx)
+        !is_denied
+            && (action == Action::Write || !self.is_topic_of_another_connection(resource, cx))
+            && self.pattern_permits(action, resource.name(), cx)
+    }
+
+    /// The name of a temporary topic has its client's host name, which a pattern can match by chance.
+    fn is_topic_of_another_connection(&self, resource: Resource<'_>, cx: &Context<'_>) -> bool {
+        let owner = |name| cx.names.address(name).and_then(|it| it.spec.owner);
+        matches!(resource, Resource::Address(name)
+            if is_temporary_name(name) && owner(name).is_some_and(|it| it != self.session))
     }
 
     fn pattern_permits(&self, action: Action, name: &str, cx: &Context<'_>) -> bool {

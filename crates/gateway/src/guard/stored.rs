@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use broker::topology::{Queue, TopologyScope, covers_pattern};
+use broker::topology::{Pattern, Queue, TopologyScope, covers_pattern};
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
 use super::{Forbidden, ForbiddenObject, JmsObject};
@@ -87,6 +87,15 @@ impl<'t> StoredRights<'t> {
         self.require(is_permitted, action, || ForbiddenObject::Key {
             address: address.into(),
             key: key.into(),
+        })
+    }
+
+    /// Checks that no topic permission excludes a key of messages to this address.
+    pub fn check_every_key(&self, address: &str) -> Result<(), Forbidden> {
+        let limited = self.address_with_forbidden_keys(Action::Write, Some(address));
+        self.require(limited.is_none(), Action::Write, || ForbiddenObject::Key {
+            address: address.into(),
+            key: Pattern::MANY.into(),
         })
     }
 

@@ -153,8 +153,8 @@ impl OpenwireConnection {
             ));
         }
         // The counts must include what this connection has sent before.
-        let key = (i64::MIN, request.base.command_id.into());
-        if self.waiting.must_synchronize(key) {
+        // The key has no command id, because a STOMP frame gets a new one at each attempt.
+        if self.waiting.must_synchronize((i64::MIN, 0)) {
             let token = self.barrier(OpenwireToken::Retry, 0);
             scope
                 .cx

@@ -77,6 +77,7 @@ impl WaitingCommand {
 
     /// The command failed and is not executed again.
     pub fn failed(&mut self) {
+        self.browser = None;
         self.removed_queue = None;
     }
 }
