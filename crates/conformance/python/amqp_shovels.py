@@ -200,11 +200,14 @@ def definitions(s, here, peer):
     value = definition(LOCAL, peer.uri(), src_queue="own", dest_queue="own")
     s.equal(201, here.http("PUT", "parameters/shovel/%2F/made", {"value": value}, "maker:maker")[0], "a remote end")
     here.await_link("made", "running")
-    here.http("DELETE", "users/maker")
+    here.put("users/maker", password="maker", tags="policymaker")
     here.bridge("restart", "made")
     here.await_link("made", "retrying", "bridges.allow")
+    here.http("DELETE", "users/maker")
+    here.bridge("restart", "made")
+    here.await_link("made", "retrying", 'user "maker" may not connect')
     here.bridge("delete", "made")
-    s.ok("without its administrator, a shovel needs the allow-list")
+    s.ok("without its administrator, a shovel needs the allow-list; without its user, it stops")
 
 
 def wrong_ends(s, here, peer):
