@@ -7,7 +7,9 @@ use std::sync::Arc;
 use broker::shared_table::{HolderKind, SharedTable, TableRelease, TableReport, TableUsage};
 use broker::topology::{Namespace, Topology};
 
-const TABLES: &[SharedTable<fn(&Topology) -> TableUsage, Infallible>] = &[
+type CountObjects = fn(&Topology) -> TableUsage;
+
+const TABLES: &[SharedTable<CountObjects, Infallible>] = &[
     SharedTable {
         name: "queues",
         unit: "queues",
