@@ -3,7 +3,7 @@
 
 use amqp::{ChannelNumber, Method, encode};
 use broker::topology::TopologyLimits;
-use gateway::frontend::{Protocol, UNAUTHENTICATED_BYTES_MAX};
+use gateway::frontend::{Frontend, Protocol, UNAUTHENTICATED_BYTES_MAX};
 use openwire::{
     Destination, DestinationInfo, KeepAliveInfo, MessageDispatch, MessagePull, OpenwireCommand,
     ProducerInfo, WireFormatOptions,
@@ -31,6 +31,13 @@ const FEW: TopologyLimits = TopologyLimits {
     name_bytes: 255,
 };
 
+/// Its users have full access, and thus no share: they reach the limits themselves.
+fn with_few_names(frontends: Vec<(Protocol, Box<dyn Frontend>)>) -> GatewayHarness {
+    let mut world = GatewayHarness::limited(frontends, FEW);
+    world.permit_everything();
+    world
+}
+
 /// Calls `send` until an answer reports a limit, and returns that answer.
 fn call_until_refused(most: usize, mut send: impl FnMut(usize) -> Vec<String>) -> String {
     for number in 0..most {
@@ -45,7 +52,7 @@ fn call_until_refused(most: usize, mut send: impl FnMut(usize) -> Vec<String>) -
 
 #[test]
 fn names_are_limited_over_amqp() {
-    let mut world = GatewayHarness::limited(amqp_client::frontends(), FEW);
+    let mut world = with_few_names(amqp_client::frontends());
     let mut client = amqp_client::AmqpTestClient::open(&mut world);
     let names: Vec<_> = (0..100).map(|n| format!("n{n}")).collect();
     client.call(&mut world, 1, &[declare("first")]);
@@ -179,7 +186,7 @@ fn connection_resources_are_limited_over_openwire() {
 
 #[test]
 fn names_are_limited_over_openwire() {
-    let mut world = GatewayHarness::limited(openwire_client::frontends(), FEW);
+    let mut world = with_few_names(openwire_client::frontends());
     let mut client = openwire_client::OpenwireTestClient::open(&mut world, "ID:1");
     let refused = call_until_refused(100, |n| {
         client.send(&mut world, queue(&format!("q{n}")), "x")
@@ -200,7 +207,7 @@ fn names_are_limited_over_openwire() {
 /// They need no permission.
 #[test]
 fn temporary_destinations_leave_room_for_other_users() {
-    let mut world = GatewayHarness::limited(openwire_client::frontends(), FEW);
+    let mut world = with_few_names(openwire_client::frontends());
     let mut fill = |connection: &str, kind| {
         let mut client = openwire_client::OpenwireTestClient::open(&mut world, connection);
         let refused = call_until_refused(100, |n| {
@@ -254,7 +261,7 @@ fn temporary_destinations_are_limited_over_openwire() {
 
 #[test]
 fn topics_groups_and_requests_are_limited_over_rocketmq() {
-    let mut world = GatewayHarness::limited(rocketmq_client::frontends(), FEW);
+    let mut world = with_few_names(rocketmq_client::frontends());
     world.advance_time(1);
     let mut client = rocketmq_client::RocketmqTestClient::new(&mut world);
     let busy = "[REJECTREQUEST]system busy, start flow control for a while: ";
