@@ -142,10 +142,15 @@ fn random_scenarios() {
     );
 }
 
-/// Runs the first scenarios with XA transactions, which must contain these events.
+/// Runs the first scenarios with XA transactions, which must contain these events. Any change of the server
+/// shifts the random choices, so up to three times as many run while an event is missing.
 pub(super) fn run_with_xa(setup: SimSetup, scenarios: usize, expected: &[&'static str]) {
     let mut counts = SimCounters::default();
-    for seed in (FIRST_XA_SEED..).step_by(2).take(scenarios) {
+    let seeds = (FIRST_XA_SEED..).step_by(2).take(3 * scenarios);
+    for (done, seed) in seeds.enumerate() {
+        if done >= scenarios && counts.missing(expected).is_empty() {
+            break;
+        }
         let seen = run_on(setup, seed, InjectedBug::NoBug);
         counts.add(&seen.unwrap_or_else(|failure| panic!("seed {seed}: {failure}")));
     }
