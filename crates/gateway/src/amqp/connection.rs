@@ -85,7 +85,7 @@ pub(super) struct AmqpConnection {
     phase: AmqpConnectionPhase,
     /// Blocked by an alarm after an attempt to publish.
     is_blocked: bool,
-    /// [`Command::End`] was sent.
+    /// `SessionCommand::End` was sent.
     is_ended: bool,
     notices: Vec<CodecNotice>,
 }
