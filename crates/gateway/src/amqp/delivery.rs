@@ -146,6 +146,7 @@ impl AmqpConnection {
 /// # Panics
 /// If the record cannot be read. Records named by an event are readable while it is handled, and
 /// were validated when published.
+#[inline]
 fn stored<'c>(delivery: &Delivery, scope: &AmqpScope<'_, 'c>) -> Record<'c> {
     let records = scope.cx.records;
     let bytes = records

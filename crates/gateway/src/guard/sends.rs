@@ -68,6 +68,19 @@ impl Rights {
         envelope: &Envelope<'_>,
         cx: &Context<'_>,
     ) -> Result<SendPermit, Forbidden> {
+        match self.sends_anywhere(cx) {
+            true => Ok(SendPermit::ANYWHERE),
+            false => self.permit_publish_by_rules(address, envelope, cx),
+        }
+    }
+
+    #[inline(never)]
+    fn permit_publish_by_rules(
+        &self,
+        address: &Address,
+        envelope: &Envelope<'_>,
+        cx: &Context<'_>,
+    ) -> Result<SendPermit, Forbidden> {
         let name = &*address.spec.name;
         if !self.is_unrestricted(cx) {
             self.check(Action::Write, Resource::Address(name), cx)?;
@@ -116,8 +129,13 @@ impl Rights {
 
     /// Tests run without optimization, and mostly with such users: there, every permit is compared.
     #[inline]
+    fn sends_anywhere(&self, cx: &Context<'_>) -> bool {
+        self.is_unrestricted(cx) && !cfg!(debug_assertions)
+    }
+
+    #[inline]
     fn send_permit(&self, address: &str, key: Option<&str>, cx: &Context<'_>) -> SendPermit {
-        match self.is_unrestricted(cx) && !cfg!(debug_assertions) {
+        match self.sends_anywhere(cx) {
             true => SendPermit::ANYWHERE,
             false => SendPermit::to(cx.names.namespace(), address, key),
         }
