@@ -118,8 +118,8 @@ impl SurfaceProbe {
         send(address, request.as_bytes())
     }
 
-    /// Replaces `<amqp>` and other listeners by their ports, `<connection>` and `<channel>` by the
-    /// name of one with a consumer, and `<id>` by the number of a connection.
+    /// Replaces `<amqp>` and other listeners by their ports, and `<connection>`, `<channel>` and `<id>`
+    /// by the names and the number of an AMQP connection with a consumer.
     fn filled(&self, step: &str) -> String {
         let mut step = step.to_owned();
         for (name, address) in self.listeners() {
@@ -141,7 +141,11 @@ impl SurfaceProbe {
         if step.contains("<id>") {
             let rows = self.run("list connections --sort protocol --json").stdout;
             let rows: Value = serde_json::from_slice(&rows).unwrap();
-            step = step.replace("<id>", rows[0]["id"].to_string().trim_matches('"'));
+            let mut rows = rows.as_array().unwrap().iter();
+            // The producer of the same benchmark may have connected first.
+            let row = rows.find(|row| row["consumers"] != 0 && row["channels"] != 0);
+            let id = row.and_then(|row| row["id"].as_str());
+            step = step.replace("<id>", id.unwrap_or("none"));
         }
         step
     }
