@@ -7,7 +7,7 @@ use broker::id::{Durability, NamespaceId};
 use broker::topology::{
     AddressSpec, BindingTargetName, Router, Topology, TopologyChange, TopologyLimits,
 };
-use gateway::amqp::DefinedBinding;
+use declarations::rabbitmq::definition::DefinedBinding;
 
 pub fn run(data: &[u8]) {
     let exchange = AddressSpec::new("x", Router::Selector, Durability::Durable);

@@ -4,7 +4,7 @@
 use amqp::{Method, TableRef};
 
 use super::frontends::converse;
-use crate::amqp_client::{self, AmqpTestClient};
+use testbed::amqp_client::{self, AmqpTestClient};
 
 pub fn run(data: &[u8]) {
     let Some(([plan, pieces], octets)) = data.split_first_chunk::<2>() else {

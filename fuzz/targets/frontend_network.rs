@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
+use front_openwire::{BridgeOptions, ConnectorPeers, NetworkConnector};
 use gateway::dial::Endpoint;
 use gateway::frontend::Protocol;
-use gateway::openwire::{BridgeOptions, ConnectorPeers, NetworkConnector};
 use openwire::{BrokerInfo, OpenwireCommand};
 
 use super::frontends::converse;
-use crate::openwire_client::{self, OpenwireTestClient, queue};
+use testbed::openwire_client::{self, OpenwireTestClient, queue};
 
 /// An accepted peer's properties end at the first zero byte.
 pub fn run(data: &[u8]) {

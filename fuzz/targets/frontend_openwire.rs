@@ -4,7 +4,7 @@
 use openwire::WireFormatOptions;
 
 use super::frontends::converse;
-use crate::openwire_client::{self, OpenwireTestClient};
+use testbed::openwire_client::{self, OpenwireTestClient};
 
 pub fn run(data: &[u8]) {
     let Some(([plan, pieces], bytes)) = data.split_first_chunk::<2>() else {

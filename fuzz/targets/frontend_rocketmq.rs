@@ -3,7 +3,7 @@
 use remoting::RequestCode;
 
 use super::frontends::converse;
-use crate::rocketmq_client::{self, RocketmqTestClient};
+use testbed::rocketmq_client::{self, RocketmqTestClient};
 
 pub fn run(data: &[u8]) {
     let Some((pieces, bytes)) = data.split_first() else {

@@ -4,7 +4,7 @@
 use gateway::frontend::{Protocol, StompDialect};
 
 use super::frontends::converse;
-use crate::openwire_client;
+use testbed::openwire_client;
 
 pub fn run(data: &[u8]) {
     let Some(([plan, pieces], bytes)) = data.split_first_chunk::<2>() else {

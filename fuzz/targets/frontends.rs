@@ -4,7 +4,7 @@
 use broker::id::SessionId;
 use gateway::frontend::CloseMode;
 
-use crate::harness::GatewayHarness;
+use testbed::harness::GatewayHarness;
 
 /// Longer than every timeout of a front end that a single connection can cause.
 const SILENCE_MS: u64 = 130_000;

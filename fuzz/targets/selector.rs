@@ -3,7 +3,7 @@
 
 use broker::filter::{FilterLimits, Predicate};
 use broker::properties::{Properties, Value};
-use gateway::selector::{self, Unparsable};
+use formats::selector::{self, Unparsable};
 
 /// A message with values of every type. The first letter of a property's name selects the type.
 struct FilterMessage;

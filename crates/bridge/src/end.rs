@@ -9,7 +9,7 @@ use std::fmt;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::record::Record;
-use gateway::guard::Forbidden;
+use declarations::forbidden::Forbidden;
 
 use crate::end_context::EndContext;
 

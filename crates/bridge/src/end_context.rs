@@ -6,17 +6,19 @@ use broker::id::{SessionId, Token};
 use broker::map::IdMap;
 use broker::record::{Envelope, Record};
 use broker::topology::RouteCache;
-use gateway::amqp::{bridged, with_native};
+use declarations::forbidden::Forbidden;
+use formats::amqp::rendering::with_native;
+use formats::language::StoredLanguage;
+use formats::partition::PartitionChooser;
 use gateway::bridges::LinkCounters;
 use gateway::dial::{Dialler, Endpoint, local_bridge_session};
 use gateway::frontend::{Alarms, CloseMode, Context};
-use gateway::guard::{Forbidden, LinkRights, SessionCommand};
-use gateway::language::StoredLanguage;
-use gateway::partition::PartitionChooser;
+use gateway::guard::{LinkRights, SessionCommand};
 
 use crate::calls::{CallAnswer, Calls, EndCall};
 use crate::end::{EndResult, MessageNumber, Side, SourceReceipt};
 use crate::ends::LinkOrigin;
+use crate::local::methods;
 use crate::plan::{LinkOptions, LinkPlan, MessageEdit, SourceMessage};
 use crate::window::Window;
 
@@ -241,7 +243,7 @@ impl EndContext<'_, '_> {
             let (exchange, key, body) = (message.exchange, message.key, message.body);
             let start = properties.as_bytes().len() as u32;
             // The target refuses properties that make no envelope.
-            let envelope = bridged::envelope(exchange, key, properties, body.len(), now);
+            let envelope = methods::envelope(exchange, key, properties, body.len(), now);
             let envelope = envelope.unwrap_or_else(|_| Envelope {
                 persistent: properties.delivery_mode() == Some(2),
                 body: start..start + body.len() as u32,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use api::missing::ObjectKind;
 use api::object_request::{NewExchange, TopicDeclaration};
 use broker::topology::{Address, TopologyChange, TopologyScope, UnusedCondition};
-use gateway::amqp::DefinedExchange;
-use gateway::rocketmq;
+use declarations::rabbitmq::definition::DefinedExchange;
+use declarations::rocketmq::topic;
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 
 use super::changes::{change_in, refuse_reserved};
@@ -86,7 +86,7 @@ pub(super) fn declare_topic(
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
     require_rocketmq(handle, vhost, scope)?;
-    let declared = rocketmq::declare_topic(scope, name, *queues, handle.ask(CountBrokerGroups)?);
+    let declared = topic::declare_topic(scope, name, *queues, handle.ask(CountBrokerGroups)?);
     let change = declared.map_err(ControlError::Refused)?;
     let mut hidden = 0;
     if let (Some(topic), Some(queues)) = (scope.address(name), *queues) {

@@ -4,7 +4,7 @@
 //! user, and an administrator can grant itself every right: neither is restricted.
 
 use broker::topology::{Action, Queue, TopologyScope};
-use gateway::access::Resource;
+use declarations::resource::Resource;
 use gateway::guard::StoredRights;
 use server::mailbox::ControlHandle;
 

@@ -3,7 +3,7 @@
 use api::object_request::BindingChange;
 use broker::event::CommandAnswer;
 use broker::topology::{BindingTargetName, TopologyAnswer};
-use gateway::amqp::DefinedBinding;
+use declarations::rabbitmq::definition::DefinedBinding;
 use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::lists::scope;

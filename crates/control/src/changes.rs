@@ -9,9 +9,10 @@ use broker::command_batch::{Command, DeleteCondition};
 use broker::event::{CommandAnswer, QueueStatus};
 use broker::id::{NamespaceId, SessionId};
 use broker::topology::{NamespaceSpec, Queue, QueueType, TopologyChange, TopologyScope};
-use gateway::amqp::{ChangeRequester, DefinedQueue};
+use declarations::predeclared::is_reserved_name;
+use declarations::rabbitmq::definition::DefinedQueue;
+use declarations::rabbitmq::requester::ChangeRequester;
 use gateway::frontend::Protocol;
-use gateway::predeclared::is_reserved_name;
 use serde_json::{Map, Value};
 use server::mailbox::{ControlHandle, TakeTopology};
 

@@ -96,7 +96,7 @@ impl NamedObject<'_> {
         let spec = scope
             .address(self.name)
             .and_then(|it| it.spec.partitions.as_ref());
-        let retention_ms = spec.and_then(gateway::rocketmq::reserved_ms);
+        let retention_ms = spec.and_then(declarations::rocketmq::attributes::reserved_ms);
         Ok(ShownTopic {
             retention_hours: retention_ms.map(|ms| ms / 3_600_000),
             topic,

@@ -4,7 +4,7 @@ use api::client::ControlClientError;
 use api::missing::{MissingObject, ObjectKind};
 use api::request::AnswerLine;
 use broker::refusal::{Refusal, ResourceKind};
-use gateway::guard::Forbidden;
+use declarations::forbidden::Forbidden;
 use serde::{Deserialize, Serialize};
 use server::mailbox::LoopEnded;
 use server::mailbox::session::WORDS;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use api::missing::ObjectKind;
 use broker::topology::{TopologyChange, TopologyScope};
+use declarations::rocketmq::group::declare_group;
 use gateway::frontend::Protocol;
-use gateway::rocketmq;
 use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::changes::change_in;
@@ -23,7 +23,7 @@ pub(super) fn declare(
     let topology = handle.ask(TakeTopology)?;
     let scope = scope(&topology, vhost)?;
     require_rocketmq(handle, vhost, scope)?;
-    let declared = rocketmq::declare_group(scope, name, retries_max, is_ordered);
+    let declared = declare_group(scope, name, retries_max, is_ordered);
     let change = declared.map_err(ControlError::Refused)?;
     change_in(handle, scope.namespace(), change).map(drop)
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use broker::topology::{Address, Queue, QueueType, TopologyScope};
-use gateway::openwire::SubscriptionQueue;
+use declarations::activemq::names::SubscriptionQueue;
 
 /// How the names of RocketMQ's own topics and groups begin.
 const BUILT_IN: [&str; 3] = ["%RETRY%", "%DLQ%", "CID_RMQ_SYS_"];

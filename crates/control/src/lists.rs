@@ -11,9 +11,9 @@ use api::request::{ListRequest, ListedObjects};
 use broker::counters::{CursorReport, PartitionReport};
 use broker::id::{ConsumerGroupId, NamespaceId, PartitionId, QueueId, SessionId};
 use broker::topology::{Address, ConsumerGroup, Topology, TopologyScope};
+use declarations::rocketmq::group::{group_retries, is_internal_group};
 use gateway::frontend::Protocol;
 use gateway::report::{ConsumerReport, GroupReport, TopicReport};
-use gateway::rocketmq;
 use server::connection_table::ConnectionSlot;
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 
@@ -241,7 +241,7 @@ pub(super) fn stored_groups<'t>(
     scope: TopologyScope<'t>,
 ) -> impl Iterator<Item = &'t Arc<ConsumerGroup>> {
     let groups = scope.groups();
-    groups.filter(|group| !rocketmq::is_internal_group(&group.spec.name))
+    groups.filter(|group| !is_internal_group(&group.spec.name))
 }
 
 /// Groups that have a cursor, a configuration or connected members.
@@ -270,9 +270,7 @@ fn groups(
         let rows = slice.iter();
         Ok(rows
             .map(|(name, (lag, group))| {
-                let retries = scope
-                    .group(name)
-                    .map(|stored| rocketmq::group_retries(&stored.spec));
+                let retries = scope.group(name).map(|stored| group_retries(&stored.spec));
                 rows::group(name, *lag, retries, *group)
             })
             .collect())

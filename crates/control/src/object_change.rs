@@ -10,7 +10,8 @@ use api::missing::ObjectKind;
 use broker::command_batch::DeleteCondition;
 use broker::event::CommandAnswer;
 use broker::topology::{BindingTargetName, TopologyChange, TopologyScope, UnusedCondition};
-use gateway::amqp::{ChangeRequester, DefinedBinding, DefinedExchange, DefinedQueue, QueueRefusal};
+use declarations::rabbitmq::definition::{DefinedBinding, DefinedExchange, DefinedQueue};
+use declarations::rabbitmq::requester::{ChangeRequester, QueueRefusal};
 use server::mailbox::ControlHandle;
 
 use crate::amqp_session::{AmqpFailure, AmqpSession, LocalUser};

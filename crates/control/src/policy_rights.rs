@@ -5,7 +5,7 @@
 //! policy can match.
 
 use broker::topology::{Action, PolicySpec};
-use gateway::access::Resource;
+use declarations::resource::Resource;
 use gateway::guard::StoredRights;
 
 use crate::error::ControlError;

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use api::answer::{PermittedKeys, RightsRow, VhostAdmission};
 use api::json::to_json;
 use broker::topology::{Action, Address, NamespaceAccess, TopologyScope};
-use gateway::access::{DEFAULT_EXCHANGE, shown_topic_pattern};
-use gateway::rocketmq::ruled_topic;
+use declarations::resource::DEFAULT_EXCHANGE;
+use declarations::rocketmq::acl_decision::ruled_topic;
+use gateway::access::shown_topic_pattern;
 use server::mailbox::{ControlHandle, TakeTopology};
 
 use super::kinds::{is_built_in, queue_kind};

@@ -88,7 +88,7 @@ pub(super) fn exchange(
         name: spec.name.to_string(),
         r#type: match spec.router {
             Router::Partitioned => "partitioned",
-            _ => gateway::amqp::exchange_type(spec),
+            _ => declarations::rabbitmq::exchange_kind::exchange_type(spec),
         }
         .to_owned(),
         durable: spec.is_declared_durable(),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use api::answer::SubscriberRow;
 use broker::id::{QueueId, SessionId};
 use broker::topology::{BindingTarget, Pattern, TopologyScope};
-use gateway::openwire::SubscriptionQueue;
+use declarations::activemq::names::SubscriptionQueue;
 use server::mailbox::{ControlHandle, LoopEnded};
 
 use crate::lists::{attached_consumers, each_connection};

@@ -8,7 +8,7 @@ use amqp::client::{
     exclusive, qos,
 };
 use amqp::{BasicProperties, ChannelNumber, DeliveryTag, FrameMax, Method, TableRef, encode};
-use gateway::amqp::{AmqpFrontend, AmqpSettings};
+use front_amqp::{AmqpFrontend, AmqpSettings};
 use gateway::frontend::Protocol;
 
 use crate::world::ConversationWorld;

@@ -1,8 +1,8 @@
 //! OpenWire: sends with a response, a consumer with prefetch, and standard acknowledgements of
 //! ranges.
 
+use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use gateway::frontend::Protocol;
-use gateway::openwire::{OpenwireFrontend, OpenwireSettings};
 use openwire::client::OpenwireClient;
 use openwire::{
     AckType, BaseCommand, ConsumerInfo, Destination, Message, MessageAck, MessageId, MessageKind,

@@ -1,7 +1,7 @@
 //! RocketMQ: sends to one queue with short field names, and pulls that also commit the offset.
 
+use front_rocketmq::{RocketmqFrontend, RocketmqSettings};
 use gateway::frontend::Protocol;
-use gateway::rocketmq::{RocketmqFrontend, RocketmqSettings};
 use remoting::client::RemotingClient;
 use remoting::{RequestCode, Version};
 

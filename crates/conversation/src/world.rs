@@ -59,17 +59,18 @@ impl ConversationWorld {
     pub fn new(protocol: Protocol, frontend: Box<dyn Frontend>) -> ConversationWorld {
         let node = Node::new(NodeConfig {
             addresses: [
-                gateway::predeclared::predeclared(),
-                gateway::rocketmq::configured_topics(
-                    &gateway::rocketmq::RocketmqSettings::default(),
+                declarations::predeclared::predeclared(),
+                declarations::rocketmq::reserved_topics::configured_topics(
+                    "DefaultCluster",
+                    ["broker-a"],
                 ),
             ]
             .concat(),
-            implicit_binding: gateway::implicit_binding::implicit_binding,
+            implicit_binding: declarations::implicit_binding::implicit_binding,
             limits: TopologyLimits::default(),
-            tag_hash: gateway::partition::tag_hash,
-            implicit_options: gateway::openwire::implicit_options,
-            partition_age_ms: gateway::rocketmq::reserved_ms,
+            tag_hash: formats::partition::tag_hash,
+            implicit_options: declarations::activemq::names::queue_options,
+            partition_age_ms: declarations::rocketmq::attributes::reserved_ms,
         });
         let engine = ConversationEngine {
             node,
@@ -269,7 +270,7 @@ impl Records for ConversationLog {
     }
 
     fn with_properties(&self, record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
-        gateway::view::with_properties(record, look);
+        formats::view::with_properties(record, look);
     }
 }
 

@@ -140,7 +140,7 @@ impl Records for StoredRecords {
     }
 
     fn with_properties(&self, record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
-        gateway::view::with_properties(record, look);
+        formats::view::with_properties(record, look);
     }
 
     fn copy_of_job(
@@ -149,11 +149,11 @@ impl Records for StoredRecords {
         schedule: &Schedule<'_>,
         copy: JobCopy<'_>,
     ) -> Option<RewrittenMessage> {
-        gateway::openwire::scheduler::copy_of_job(record, schedule, copy)
+        formats::openwire::job_copies::copy_of_job(record, schedule, copy)
     }
 
     fn next_cron_time(&self, rule: CronRule<'_>, after: Millis) -> Option<Millis> {
-        gateway::openwire::scheduler::next_cron_time(rule, after)
+        formats::openwire::cron::next_cron_time(rule, after)
     }
 }
 

@@ -11,9 +11,9 @@ use super::{BrokerEngine, SHARD};
 
 /// How the key index gets the keys of a message.
 pub(super) const KEYS: KeyExtractor = KeyExtractor {
-    version: gateway::keys::VERSION,
-    has_any: gateway::keys::has_any,
-    for_each: gateway::keys::for_each_key,
+    version: formats::keys::VERSION,
+    has_any: formats::keys::has_any,
+    for_each: formats::keys::for_each_key,
 };
 
 /// Whether a message may have keys: only messages in partitions do.

@@ -53,11 +53,11 @@ impl Default for EngineSettings {
 /// The same for every configuration file, so that a log is replayed to the same topology everywhere.
 pub fn node_config() -> NodeConfig {
     NodeConfig {
-        addresses: gateway::predeclared::predeclared(),
-        implicit_binding: gateway::implicit_binding::implicit_binding,
-        tag_hash: gateway::partition::tag_hash,
-        implicit_options: gateway::openwire::implicit_options,
-        partition_age_ms: gateway::rocketmq::reserved_ms,
+        addresses: declarations::predeclared::predeclared(),
+        implicit_binding: declarations::implicit_binding::implicit_binding,
+        tag_hash: formats::partition::tag_hash,
+        implicit_options: declarations::activemq::names::queue_options,
+        partition_age_ms: declarations::rocketmq::attributes::reserved_ms,
         limits: TopologyLimits::default(),
     }
 }

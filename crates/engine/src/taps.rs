@@ -238,7 +238,7 @@ impl TapReading {
 mod tests {
     use broker::id::NamespaceId;
     use broker::record::Envelope;
-    use gateway::language::StoredLanguage;
+    use formats::language::StoredLanguage;
 
     use super::*;
 

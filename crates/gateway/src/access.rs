@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use broker::id::SessionId;
-pub use broker::topology::{Action, NamespaceAccess};
 use broker::topology::{TopologyFact, TopologyScope, UserSpec};
 
 use crate::frontend::Peer;
 
-/// The name under which RabbitMQ's permissions apply to the default exchange.
-pub const DEFAULT_EXCHANGE: &str = "amq.default";
+pub use broker::topology::{Action, NamespaceAccess};
+
 /// The name of clients without credentials. A stored user of this name limits them.
 pub const ANONYMOUS: &str = "anonymous";
 
@@ -80,23 +79,6 @@ pub enum Credentials<'a> {
     },
     /// An unsupported mechanism, or malformed credentials.
     Unreadable,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Resource<'a> {
-    Address(&'a str),
-    Queue(&'a str),
-    Group(&'a str),
-}
-
-impl<'a> Resource<'a> {
-    /// The name that permissions are compared with.
-    pub fn name(self) -> &'a str {
-        match self {
-            Resource::Address("") => DEFAULT_EXCHANGE,
-            Resource::Address(name) | Resource::Queue(name) | Resource::Group(name) => name,
-        }
-    }
 }
 
 /// The variable of topic permissions for the virtual host, in RabbitMQ's word and in the core's.

@@ -35,9 +35,7 @@ use broker::topology::Topology;
 
 use crate::access::Access;
 use crate::dial::DialFailure;
-use crate::frontend::{
-    Alarms, Connections, Context, DiskUsage, Frontend, Peer, ProcessMemory, Protocol,
-};
+use crate::frontend::{Alarms, Connections, Context, DiskUsage, Frontend, Peer, ProcessMemory};
 use crate::frontends::Frontends;
 use crate::guard::GuardedCommands;
 use crate::input_shares::InputShares;
@@ -316,9 +314,8 @@ impl<E: Engine, C: ConnectionBuffers, A: AccessControl> EventLoop<E, C, A> {
         });
         let pace = self.engine.publisher_pace(session, self.now);
         let publishes = self.commands.publishes_after(earlier);
-        let is_amqp = Protocol::of(session) == Some(Protocol::Amqp);
-        // AMQP also has tokens for messages that may be returned.
-        let is_confirmed = move |token| !is_amqp || crate::amqp::is_confirmed(token);
+        let frontend = self.frontends.serving(session);
+        let is_confirmed = move |token| frontend.is_none_or(|it| it.is_confirmed(token));
         let confirmed = publishes.map(move |token| token.is_some_and(is_confirmed));
         if self
             .shares

@@ -2,6 +2,7 @@
 //! takes bytes and events, and produces bytes for connections and commands for the broker. It opens
 //! no socket, reads no clock, and never blocks.
 
+use std::any::Any;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -19,7 +20,6 @@ use crate::dial::{DialFailure, Dialler, DiscoveryRole, Endpoint, MulticastGroup}
 use crate::guard::{Exception, GuardedCommands};
 use crate::operated::OperatedFrontend;
 use crate::refused_change::RefusedChange;
-use crate::rocketmq::registry::{RegistrarOrder, RegistrarReport};
 use crate::serving::ServingNodes;
 
 /// The protocol of a session.
@@ -399,7 +399,7 @@ pub enum CloseMode {
 }
 
 /// One front end, as the event loop drives it. No method blocks.
-pub trait Frontend: OperatedFrontend {
+pub trait Frontend: OperatedFrontend + Any {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>);
 
     /// The end of a [`Connections::dial`] that has not connected. No `closed` follows.
@@ -423,6 +423,11 @@ pub trait Frontend: OperatedFrontend {
     /// bytes, or after [`Connections::resume`]. A front end that waits for an answer (a barrier)
     /// stops before the next frame. An incomplete frame is left over, too.
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize;
+
+    /// Whether the sender of the publish with this token waits for a confirm.
+    fn is_confirmed(&self, _token: Token) -> bool {
+        true
+    }
 
     /// An event for a session of this front end.
     fn event(&mut self, event: Event, cx: &mut Context<'_>);
@@ -468,18 +473,6 @@ pub trait Frontend: OperatedFrontend {
     fn take_wanted_leader(&mut self, _now: Millis) -> Option<String> {
         None
     }
-
-    /// Whether the server must run a registrar, which speaks to foreign name servers.
-    fn has_name_servers(&self) -> bool {
-        false
-    }
-
-    /// What is new for the registrar. Called once per turn while one runs.
-    fn take_registrar_orders(&mut self, _cx: &mut Context<'_>) -> Vec<RegistrarOrder> {
-        Vec::new()
-    }
-
-    fn registrar_reported(&mut self, _report: RegistrarReport, _cx: &mut Context<'_>) {}
 
     /// The latest disk measurement. The disk is measured only while there is work.
     fn disk_measured(&mut self, _disk: DiskUsage) {}

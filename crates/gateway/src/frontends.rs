@@ -111,6 +111,12 @@ impl Frontends {
         self.lend(FrontendKind::of_session(session)?, Some(session))
     }
 
+    /// For a question that cannot panic.
+    #[inline]
+    pub(crate) fn serving(&self, session: SessionId) -> Option<&dyn Frontend> {
+        self.frontends[FrontendKind::of_session(session)? as usize].as_deref()
+    }
+
     pub fn at(&mut self, protocol: Protocol) -> Option<&mut dyn Frontend> {
         self.lend(FrontendKind::of_protocol(protocol), None)
     }

@@ -1,9 +1,10 @@
-//! Front ends: translate between the client protocols and the broker's commands and events.
+//! The contract between the server and its front ends, the order of their work, and the guard.
 //!
 //! One [`frontend::Frontend`] per protocol owns the state of all its connections. It takes bytes
 //! from connections and events from the broker, and produces bytes for connections and commands for
 //! the broker. A front end routes on an immutable snapshot of the topology, encodes messages as the
-//! log stores them, and maps each outcome, refusals included, to its protocol's codes and texts.
+//! log stores them, and maps each outcome, refusals included, to its protocol's codes and texts. Each
+//! is a crate of its own, and reaches the broker only through the [`guard`].
 //!
 //! # What it is not
 //!
@@ -11,21 +12,14 @@
 //! decides what happens to messages in queues and partitions. A front end keeps only protocol
 //! state: delivery tags, ack ranges, group members.
 //!
-//! # Invariants
+//! # Invariants of every front end
 //!
-//! * A client of the sender's protocol receives the message unchanged, except for the broker-owned
-//!   fields listed in `docs/interop.md`. For other protocols the message is converted by one table
-//!   per direction in [`convert`]; conversion never fails.
 //! * Nothing is accepted and silently dropped: an unsupported request is refused with the
 //!   protocol's own error and listed in `docs/protocols/`.
-//! * Broker refusals are mapped without a catch-all arm, so that a new refusal needs a text for
-//!   every protocol.
 //! * Everything a peer can grow has a named limit, checked before memory is allocated.
 
 pub mod access;
-pub mod amqp;
 pub mod bridges;
-pub mod convert;
 pub mod dial;
 pub mod event_loop;
 mod flood_allowance;
@@ -33,20 +27,11 @@ pub mod frontend;
 pub mod frontend_call;
 pub mod frontends;
 pub mod guard;
-pub mod implicit_binding;
 mod input_shares;
 pub mod internal_event;
-pub mod keys;
-pub mod language;
 pub mod limited_counts;
-pub mod openwire;
 pub mod operated;
-pub mod partition;
-pub mod predeclared;
-mod property_index;
 pub mod refused_change;
 pub mod report;
-pub mod rocketmq;
-pub mod selector;
+pub mod sender;
 pub mod serving;
-pub mod view;

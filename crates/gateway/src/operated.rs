@@ -14,10 +14,9 @@ use broker::topology::{ConsumerGroup, Topology};
 use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
 use crate::frontend::{CloseMode, Context};
 use crate::report::{
-    ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport,
+    ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, NameServerFault,
     NetworkDemandReport, TopicReport, TrafficReport,
 };
-use crate::rocketmq::registry::NameServerFault;
 
 /// From where a consumer group reads a topic on.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,7 +28,7 @@ pub struct MovedOffsets {
 
 /// A [shared table](broker::shared_table) of the front end `F`. Freeing returns the commands that the operator's
 /// session must still give. Each must be answered by one event.
-pub(crate) type FrontendTable<F> = SharedTable<
+pub type FrontendTable<F> = SharedTable<
     fn(&F, &Topology) -> TableUsage,
     fn(&mut F, &str, &mut Context<'_>) -> Vec<Command>,
 >;

@@ -171,3 +171,11 @@ pub struct UsedBytes {
     pub used: u64,
     pub limit: u64,
 }
+
+/// Why a name server does not lead clients to this broker as it should.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NameServerFault {
+    /// As in the configuration.
+    pub name_server: String,
+    pub reason: String,
+}

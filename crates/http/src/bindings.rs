@@ -8,7 +8,7 @@ use broker::topology::{BindingTarget, BindingTargetName, Topology, TopologyScope
 use control::object_change::ObjectChange;
 use control::rabbitmq::{binding_key, objects, without_effect};
 use control::rows::ends;
-use gateway::amqp::DefinedBinding;
+use declarations::rabbitmq::definition::DefinedBinding;
 
 use super::client_refusal::check_name;
 use super::declaration::Declaration;

@@ -12,7 +12,7 @@ use broker::event::QueueStatus;
 use broker::topology::{Address, Queue, TopologyScope};
 use control::kinds::{is_built_in, is_exchange, queue_kind};
 use control::queries::ReportQueues;
-use gateway::predeclared::is_reserved_name;
+use declarations::predeclared::is_reserved_name;
 
 use super::list::{self, Listed};
 use super::reply::{ApiError, ApiResult};

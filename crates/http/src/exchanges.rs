@@ -9,9 +9,8 @@ use broker::topology::{Address, UnusedCondition};
 use control::kinds::{find_exchange, is_exchange};
 use control::object_change::ObjectChange;
 use control::queries::CountAddresses;
-use control::rabbitmq::objects;
-use control::rabbitmq::without_effect;
-use gateway::amqp::DefinedExchange;
+use control::rabbitmq::{objects, without_effect};
+use declarations::rabbitmq::definition::DefinedExchange;
 use serde_json::Value;
 
 use super::client_refusal::check_name;

@@ -10,7 +10,7 @@ use api::schema::PlainText;
 use control::kinds::is_exchange;
 use control::rabbitmq::parameters;
 use control::rabbitmq::terms::JsonTerm;
-use gateway::amqp::exchange_type_names;
+use declarations::rabbitmq::exchange_kind::exchange_type_names;
 
 use super::members::{self, NodeFacts, check_node};
 use super::reply::{ApiError, ApiReply, ApiResult};

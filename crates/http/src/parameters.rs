@@ -4,7 +4,7 @@ use api::rabbitmq::{RabbitClusterName, RabbitParameter};
 use api::request::{ChangeRequest, ParameterValue};
 use api::schema::RowList;
 use control::rabbitmq::parameters;
-use gateway::amqp::CLUSTER_NAME;
+use declarations::rabbitmq::parameter::CLUSTER_NAME;
 use serde_json::Value;
 
 use super::list;

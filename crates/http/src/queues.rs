@@ -12,7 +12,7 @@ use control::object_change::ObjectChange;
 use control::queries::{ReportQueues, SLICE_MAX};
 use control::rabbitmq::lists::queue_rows;
 use control::rabbitmq::without_effect;
-use gateway::amqp::DefinedQueue;
+use declarations::rabbitmq::definition::DefinedQueue;
 use serde_json::{Value, json};
 
 use super::client_refusal::check_name;

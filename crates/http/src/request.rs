@@ -148,7 +148,7 @@ impl ApiRequest {
     /// The name of an exchange in the path. The default exchange has a name there only.
     pub fn exchange(&self, name: &str) -> &str {
         match self.path(name) {
-            gateway::access::DEFAULT_EXCHANGE => "",
+            declarations::resource::DEFAULT_EXCHANGE => "",
             other => other,
         }
     }

@@ -10,9 +10,9 @@
 
 mod capacity;
 mod counters;
-pub(super) mod flows;
+pub(crate) mod flows;
 mod history;
-pub(super) mod rates;
+pub(crate) mod rates;
 mod samples;
 mod topics;
 mod totals;

@@ -11,7 +11,7 @@ use api::request::{ChangeRequest, ListRequest};
 use api::schema::RowList;
 use broker::topology::Action;
 use control::error::ControlError;
-use gateway::access::Resource;
+use declarations::resource::Resource;
 
 use super::body::JsonBody;
 use super::list;

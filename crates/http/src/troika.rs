@@ -21,7 +21,7 @@ use api::schema::{AnswerLines, RowList};
 use api::{field, fields};
 use broker::topology::Action;
 use control::service::ErrorDetail;
-use gateway::access::Resource;
+use declarations::resource::Resource;
 use gateway::guard::StoredRights;
 use serde_json::{Map, Value};
 

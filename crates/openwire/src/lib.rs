@@ -58,7 +58,7 @@ mod limits;
 mod loose;
 mod malformed;
 mod map_text;
-mod negotiate;
+pub mod negotiate;
 mod opened_record;
 pub mod outgoing;
 pub mod primitive;

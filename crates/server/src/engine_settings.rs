@@ -59,6 +59,11 @@ pub(crate) fn retention(config: &RetentionConfig) -> Retention {
     }
 }
 
+/// What RocketMQ's tools are told. `None`: no limit.
+pub fn retention_hours(config: &RetentionConfig) -> Option<u64> {
+    (config.hours > 0).then_some(config.hours)
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;

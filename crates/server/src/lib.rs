@@ -24,7 +24,6 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod access;
-mod activemq_settings;
 pub mod affiliation;
 pub mod alarm;
 pub mod apply_changes;
@@ -45,7 +44,6 @@ pub mod fair_queue;
 mod foreign;
 pub mod forwarding;
 pub mod frontend_panics;
-pub mod frontends;
 pub mod grpc_clients;
 mod io_threads;
 mod lead_setup;
@@ -68,6 +66,7 @@ pub mod relay;
 mod reload;
 pub mod remote_logins;
 mod report;
+mod routing_rules;
 mod serve;
 pub mod server_log;
 mod service_manager;
@@ -79,6 +78,7 @@ pub mod stored_policy;
 mod stream_rest;
 mod sync_rest;
 pub mod throttle;
+pub mod time_zone;
 pub mod tls;
 pub mod transport;
 mod turn_pacer;

@@ -3,10 +3,10 @@
 use broker::id::NamespaceId;
 use broker::topology::{Topology, TopologyChange};
 use config::ServerConfig;
+use declarations::rocketmq::reserved_topics::configured_topics;
 
 use crate::apply_changes::ApplyChanges;
 use crate::error::ServerError;
-use crate::frontends::rocketmq_settings;
 use crate::parts::CheckDefinitions;
 use crate::remote_logins::admit_any;
 use crate::startup_lock::check_users;
@@ -38,9 +38,13 @@ pub(crate) fn reservations(
 }
 
 pub(crate) fn reserved_topics(config: &ServerConfig) -> TopologyChange {
-    TopologyChange::Reserve(gateway::rocketmq::configured_topics(&rocketmq_settings(
-        config,
-    )))
+    let broker = &config.broker;
+    let further = broker.further_groups();
+    let names = [&broker.name].into_iter().chain(further.iter());
+    TopologyChange::Reserve(configured_topics(
+        &broker.cluster,
+        names.map(String::as_str),
+    ))
 }
 
 /// For changes of users and virtual hosts, which belong to no namespace.

@@ -13,10 +13,11 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use engine::clock::since_boot;
-use gateway::rocketmq::registry::{
-    BrokerListing, BrokerTables, NameServerFault, NameServerHealth, NameServerPath,
-    NameServerSession, RegistrarOrder, RegistrarReport,
+use front_rocketmq::registry::{
+    BrokerListing, BrokerTables, NameServerHealth, NameServerPath, NameServerSession,
+    RegistrarOrder, RegistrarReport,
 };
+use gateway::report::NameServerFault;
 use mio::{Events, Poll, Token, Waker};
 
 use crate::outgoing::{OutgoingConnection, OutgoingEvent};

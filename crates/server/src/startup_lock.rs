@@ -118,7 +118,7 @@ fn check(config: &ServerConfig) -> Result<(), ServerError> {
     })?;
     ServerTls::open(&config.tls)?;
     crate::tls::client::check_files(&config.bridges.tls)?;
-    crate::activemq_settings::routing_rules(&config.activemq)?;
+    crate::routing_rules::routing_rules(&config.activemq)?;
     Ok(())
 }
 

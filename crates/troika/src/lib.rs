@@ -1,5 +1,8 @@
 //! Puts a whole server together: the three front ends, gRPC, the control socket and the HTTP API.
 
+mod activemq_settings;
+mod frontends;
+
 use std::any::Any;
 use std::rc::Rc;
 
@@ -7,8 +10,9 @@ use control::rabbitmq::definitions::load::{check, load, read};
 use control::service::{ControlService, ControlState};
 use http::service::{HttpService, WebPages};
 use server::error::ServerError;
-use server::frontends::frontends;
 use server::parts::{ServerParts, ServiceContext};
+
+use frontends::frontends;
 
 /// The parts of the server that `troika serve` runs.
 pub fn server_parts() -> ServerParts {

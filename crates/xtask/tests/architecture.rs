@@ -21,40 +21,117 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("stomp", &[]),
     ("broker", &[]),
     ("store", &[]),
+    ("formats", &["amqp", "broker", "openwire", "remoting"]),
+    (
+        "declarations",
+        &["amqp", "broker", "formats", "openwire", "remoting"],
+    ),
     (
         "gateway",
-        &["amqp", "broker", "openwire", "remoting", "stomp"],
+        &["broker", "declarations", "formats", "openwire", "remoting"],
+    ),
+    (
+        "front-amqp",
+        &["amqp", "broker", "declarations", "formats", "gateway"],
+    ),
+    (
+        "front-openwire",
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "openwire",
+            "stomp",
+        ],
+    ),
+    (
+        "front-rocketmq",
+        &["broker", "declarations", "formats", "gateway", "remoting"],
     ),
     (
         "bridge",
-        &["amqp", "broker", "gateway", "openwire", "remoting"],
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "gateway",
+            "openwire",
+            "remoting",
+        ],
     ),
     ("cluster", &["store"]),
     ("links", &["store"]),
     ("joining", &["cluster", "links", "store"]),
-    ("engine", &["broker", "cluster", "gateway", "store"]),
+    (
+        "engine",
+        &[
+            "broker",
+            "cluster",
+            "declarations",
+            "formats",
+            "gateway",
+            "store",
+        ],
+    ),
     ("terminal", &[]),
     ("config", &["amqp"]),
     ("api", &["config"]),
     (
         "server",
         &[
-            "api", "bridge", "broker", "cluster", "config", "engine", "gateway", "joining",
-            "links", "stomp", "store", "terminal",
+            "api",
+            "bridge",
+            "broker",
+            "cluster",
+            "config",
+            "declarations",
+            "engine",
+            "formats",
+            "front-rocketmq",
+            "gateway",
+            "joining",
+            "links",
+            "stomp",
+            "store",
+            "terminal",
         ],
     ),
     (
         "control",
         &[
-            "amqp", "api", "bridge", "broker", "config", "engine", "gateway", "remoting", "server",
-            "store", "terminal",
+            "amqp",
+            "api",
+            "bridge",
+            "broker",
+            "config",
+            "declarations",
+            "engine",
+            "formats",
+            "gateway",
+            "remoting",
+            "server",
+            "store",
+            "terminal",
         ],
     ),
     (
         "http",
         &[
-            "amqp", "api", "broker", "config", "control", "engine", "gateway", "openwire",
-            "server", "terminal",
+            "amqp",
+            "api",
+            "broker",
+            "config",
+            "control",
+            "declarations",
+            "engine",
+            "formats",
+            "gateway",
+            "openwire",
+            "server",
+            "terminal",
         ],
     ),
     ("grpc", &["remoting", "server"]),
@@ -76,7 +153,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "cli",
             "config",
             "control",
+            "declarations",
             "engine",
+            "front-amqp",
+            "front-openwire",
+            "front-rocketmq",
+            "gateway",
             "grpc",
             "http",
             "joining",
@@ -93,7 +175,35 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("forgetful", &["config", "server", "store", "troika"]),
     (
         "conversation",
-        &["amqp", "broker", "gateway", "openwire", "remoting", "store"],
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "front-amqp",
+            "front-openwire",
+            "front-rocketmq",
+            "gateway",
+            "openwire",
+            "remoting",
+            "store",
+        ],
+    ),
+    (
+        "testbed",
+        &[
+            "amqp",
+            "broker",
+            "declarations",
+            "formats",
+            "front-amqp",
+            "front-openwire",
+            "front-rocketmq",
+            "gateway",
+            "openwire",
+            "remoting",
+            "stomp",
+        ],
     ),
     // It has only tests.
     ("properties", &[]),
@@ -122,6 +232,22 @@ const PURE_MAY_USE: &[(&str, &[&str])] = &[
         "broker",
         &["digest", "regex-syntax", "rpds", "sha2", "smallvec"],
     ),
+];
+
+const WITHOUT_IO: &[&str] = &[
+    "amqp",
+    "openwire",
+    "remoting",
+    "stomp",
+    "broker",
+    "formats",
+    "declarations",
+    "gateway",
+    "front-amqp",
+    "front-openwire",
+    "front-rocketmq",
+    "bridge",
+    "cluster",
 ];
 
 /// Forbidden in the pure crates: files, threads, clocks and random numbers.
@@ -269,23 +395,13 @@ fn pure_crates_stay_pure() {
             );
         }
     }
-    check(
-        &[
-            "amqp", "openwire", "remoting", "stomp", "broker", "gateway", "bridge", "cluster",
-        ],
-        CLOCKS_FILES_CHANCE,
-    );
+    check(WITHOUT_IO, CLOCKS_FILES_CHANCE);
 }
 
 #[test]
 fn the_message_path_opens_no_socket() {
-    check(
-        &[
-            "amqp", "openwire", "remoting", "stomp", "broker", "gateway", "bridge", "store",
-            "cluster", "engine",
-        ],
-        SOCKETS,
-    );
+    check(WITHOUT_IO, SOCKETS);
+    check(&["store", "engine"], SOCKETS);
 }
 
 /// The crate, and those of the workspace that are compiled for it.

@@ -6,7 +6,7 @@ use amqp::error::SHORT_STRING_MAX;
 use amqp::{BasicProperties, TableRef};
 use broker::id::{AddressId, NamespaceId};
 use broker::topology::{AddressSpec, BindingTarget, QueueSpec, QueueType, Router, Topology};
-use gateway::amqp::federation::LINK_CONNECTION;
+use declarations::rabbitmq::federation::LINK_CONNECTION;
 use gateway::bridges::{BridgeUri, EndStatus, LinkId, LinkKind};
 use gateway::frontend::Context;
 

@@ -15,10 +15,11 @@ use amqp::error::SHORT_STRING_MAX;
 use amqp::{AmqpValue, BorrowedTable, EncodedTable, Method, ReplyCode, Table, TableRef};
 use broker::id::Millis;
 use broker::topology::{AddressSpec, Topology};
-use gateway::amqp::exchange_type;
-use gateway::amqp::federation::{
-    DOWNSTREAM_NAME, DOWNSTREAM_VHOST, MAX_HOPS, RECEIVED_FROM, UPSTREAM_TYPE, has_visited,
+use declarations::rabbitmq::exchange_kind::exchange_type;
+use declarations::rabbitmq::federation::{
+    DOWNSTREAM_NAME, DOWNSTREAM_VHOST, MAX_HOPS, UPSTREAM_TYPE,
 };
+use formats::amqp::path::{RECEIVED_FROM, has_visited};
 use gateway::bridges::LinkStatus;
 use gateway::frontend::Context;
 

@@ -1,5 +1,5 @@
 //! RabbitMQ's federation, as the downstream: one link for each exchange or queue and each upstream that its
-//! policy selects. `gateway::amqp::federation` has what an upstream needs.
+//! policy selects. `declarations::rabbitmq::federation` has what an upstream needs.
 //!
 //! A change of the topology only marks objects. [`Federation::finish`] compares some of them in each round with
 //! the links that they should have. Nothing is logged but the name of the cluster.
@@ -23,7 +23,7 @@ use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{AddressId, BindingId, Millis, NamespaceId, QueueId, SessionId, Token};
 use broker::topology::{BindingTarget, BindingTargetName, PolicySpec, Topology, TopologyFact};
-use gateway::amqp::{CLUSTER_NAME, given_cluster_name};
+use declarations::rabbitmq::parameter::{CLUSTER_NAME, given_cluster_name};
 use gateway::bridges::{LinkId, UPSTREAM, UPSTREAM_SET};
 use gateway::frontend::Context;
 use gateway::guard::Exception;
@@ -35,9 +35,10 @@ use definition::{LinkDefinition, LocalObject, LocalSpec};
 use exchange::ExchangePlan;
 use naming::ClusterNaming;
 use queue::QueuePlan;
+use selection::{SelectedUpstream, UpstreamChoice, UpstreamChoices, federation_key};
+
 pub use rights::{check_policy_rights, check_set_rights};
 pub use selection::POLICY_KEYS;
-use selection::{SelectedUpstream, UpstreamChoice, UpstreamChoices, federation_key};
 pub use upstream::{check_upstream, check_upstream_set};
 
 /// Of all virtual hosts. Each has a connection.

@@ -4,7 +4,7 @@
 use broker::command_batch::Command;
 use broker::id::{Millis, NamespaceId, SessionId, Token};
 use broker::topology::TopologyChange;
-use gateway::amqp::CLUSTER_NAME;
+use declarations::rabbitmq::parameter::CLUSTER_NAME;
 use gateway::frontend::Context;
 use gateway::guard::Exception;
 

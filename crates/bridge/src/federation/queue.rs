@@ -7,7 +7,7 @@ use amqp::{
 };
 use broker::id::Millis;
 use broker::topology::{QueueSpec, Topology};
-use gateway::amqp::federation::RECEIVED_FROM;
+use formats::amqp::path::RECEIVED_FROM;
 use gateway::bridges::LinkStatus;
 use gateway::frontend::Context;
 

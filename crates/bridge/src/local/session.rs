@@ -4,9 +4,9 @@ use amqp::Method;
 use broker::event::CommandAnswer;
 use broker::id::{NamespaceId, SessionId};
 use broker::refusal::Refusal;
-use gateway::amqp::bridged::{self, BridgedError, LocalAnswer, LocalMethod};
-use gateway::amqp::{DEFAULT_CLUSTER_NAME, given_cluster_name};
+use declarations::rabbitmq::parameter::{DEFAULT_CLUSTER_NAME, given_cluster_name};
 
+use super::methods::{self, BridgedError, LocalAnswer, LocalMethod};
 use crate::calls::{CallError, EndCall};
 use crate::end::{EndResult, LinkFault};
 use crate::end_context::{CALL_TOKEN, EndContext};
@@ -64,7 +64,7 @@ impl LocalSession {
                 }
                 Some(EndCall::Method(payload)) => {
                     let method = Method::decode(payload).expect("encoded by `Calls`");
-                    bridged::local_method(&method, (self.id, CALL_TOKEN), cx.cx)
+                    methods::local_method(&method, (self.id, CALL_TOKEN), cx.cx)
                 }
             };
             match translated {

@@ -5,9 +5,9 @@ use broker::command_batch::{Command, Credit, DeliveryOutcome, Positions};
 use broker::event::{Delivery, Event};
 use broker::id::{ConsumerId, Position, QueueId, Token};
 use broker::topology::QueueType;
-use gateway::amqp::bridged::{self, BridgedError};
-use gateway::language::StoredLanguage;
+use formats::language::StoredLanguage;
 
+use super::methods::{self, BridgedError};
 use super::session::LocalSession;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, Source, SourceOutcome, SourceReceipt};
 use crate::end_context::{CALL_TOKEN, EndContext};
@@ -86,7 +86,7 @@ impl LocalSource {
             cx.take_record(receipt, &record, delivery.redelivered);
             return Ok(());
         }
-        bridged::with_delivered(&record, delivery, queue_type, |properties, body| {
+        methods::with_delivered(&record, delivery, queue_type, |properties, body| {
             let message = SourceMessage {
                 exchange: record.envelope.address,
                 key: record.envelope.key,
@@ -135,9 +135,9 @@ impl LocalSource {
     fn follow_plan(&mut self, cx: &mut EndContext<'_, '_>) -> Result<(), BridgedError> {
         let command = match (&cx.attempt.calls.consumer, self.consumer) {
             (Some(wanted), None) => {
-                let queue = bridged::queue(cx.cx.names, &wanted.queue, self.session().id)?;
+                let queue = methods::queue(cx.cx.names, &wanted.queue, self.session().id)?;
                 let arguments = TableRef::parse(&wanted.arguments).unwrap_or_default();
-                let mut options = bridged::consumer_options(queue, arguments, cx.cx.now)?;
+                let mut options = methods::consumer_options(queue, arguments, cx.cx.now)?;
                 if let Some(identity) = self
                     .identity
                     .take_if(|_| queue.spec.queue_type == QueueType::Stream)

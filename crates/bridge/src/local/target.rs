@@ -7,12 +7,12 @@ use broker::id::Token;
 use broker::record::{Envelope, Record};
 use broker::refusal::Refusal;
 use broker::topology::{Address, OtherTargets};
-use gateway::amqp::bridged::{self, BridgedError};
-use gateway::convert::portable;
-use gateway::language::StoredLanguage;
-use gateway::partition::{Order, tag_hash};
-use gateway::view::with_properties;
+use formats::convert::portable;
+use formats::language::StoredLanguage;
+use formats::partition::{Order, tag_hash};
+use formats::view::with_properties;
 
+use super::methods::{self, BridgedError};
 use super::session::LocalSession;
 use crate::end::{EndResult, EndState, LinkEnd, LinkFault, MessageNumber, Target};
 use crate::end_context::{CALL_TOKEN, EndContext};
@@ -84,7 +84,7 @@ impl LocalTarget {
     ) -> Result<bool, BridgedError> {
         let session = self.session().id;
         let (exchange, key) = self.route.of(record);
-        let address = bridged::exchange(cx.cx.names, exchange)?;
+        let address = methods::exchange(cx.cx.names, exchange)?;
         let mut envelope = new_envelope(exchange, key, record, cx)?;
         envelope.namespace = cx.cx.names.namespace();
         let moved = (address.spec.partitions.as_ref()).and_then(|_| with_topic(record, exchange));
@@ -166,7 +166,7 @@ fn new_envelope<'a>(
     let (old, now) = (&record.envelope, cx.cx.now);
     if StoredLanguage::of(record) == StoredLanguage::Amqp {
         let properties = PropertiesRef::trusted(&record.native[..old.body.start as usize]);
-        return bridged::envelope(exchange, key, properties, old.body.len(), now);
+        return methods::envelope(exchange, key, properties, old.body.len(), now);
     }
     Ok(Envelope {
         persistent: old.persistent,

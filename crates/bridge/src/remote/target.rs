@@ -10,7 +10,7 @@ use amqp::{DeliveryTag, Method, encode};
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::record::Record;
-use gateway::amqp::with_native;
+use formats::amqp::rendering::with_native;
 
 use super::client::{PeerEvent, unexpected};
 use super::connection::{ChannelOutput, MessageChannel, PeerConnection};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use broker::bookmark::BookmarkOwner;
 use broker::id::NamespaceId;
+use declarations::rocketmq::topic::declare_topic;
 use gateway::bridges::BridgeUri;
 use gateway::dial::Endpoint;
 use gateway::frontend::Context;
-use gateway::rocketmq::declare_topic;
 
 use super::definition::{EndDefinition, EndProtocol, vhost_of};
 use super::plan::ShovelPlan;

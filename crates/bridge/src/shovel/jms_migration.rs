@@ -6,7 +6,8 @@
 
 use broker::id::NamespaceId;
 use broker::topology::Topology;
-use gateway::openwire::{SubscriptionQueue, TOPICS, queue_declaration};
+use declarations::activemq::names::{SubscriptionQueue, TOPICS};
+use declarations::activemq::takeover::queue_declaration;
 
 use super::definition::{EndProtocol, ShovelDefinition};
 use crate::calls::Calls;

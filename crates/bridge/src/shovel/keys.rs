@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use amqp::error::SHORT_STRING_MAX;
-use gateway::amqp::bridged::table_of_json;
 use serde_json::{Map, Value};
+
+use crate::local::methods::table_of_json;
 
 pub(crate) struct Keys<'a> {
     /// `None` for the empty list, which is how RabbitMQ exports an empty object.

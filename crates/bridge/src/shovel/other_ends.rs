@@ -1,7 +1,7 @@
 //! The keys of ends that are no queue or exchange of AMQP: ActiveMQ, RocketMQ, and this broker's topics.
 
+use declarations::rocketmq::topic::is_legal as is_legal_name;
 use gateway::bridges::{BridgeUri, UriScheme};
-use gateway::rocketmq::is_legal_name;
 use serde_json::Value;
 
 use super::definition::{DeleteAfter, EndDefinition, EndProtocol, ShovelDefinition};

@@ -6,7 +6,7 @@ use amqp::client::{bind, declare_with, exclusive, passive};
 use amqp::{AmqpValueRef, Method, ReplyCode, Table, TableRef};
 use broker::id::Millis;
 use broker::topology::{ComponentParameter, Topology};
-use gateway::amqp::{DEFAULT_CLUSTER_NAME, given_cluster_name};
+use declarations::rabbitmq::parameter::{DEFAULT_CLUSTER_NAME, given_cluster_name};
 use gateway::bridges::{EndStatus, LinkStatus};
 use gateway::frontend::Context;
 

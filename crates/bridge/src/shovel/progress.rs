@@ -2,8 +2,8 @@
 
 use broker::id::Millis;
 use broker::topology::{ComponentParameter, TopologyScope, progress_component};
+use formats::partition::tag_hash;
 use gateway::bridges::SHOVEL;
-use gateway::partition::tag_hash;
 use serde_json::{Value, json};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -2,10 +2,10 @@
 
 use amqp::{BasicProperties, PropertiesRef};
 use broker::id::Millis;
-use gateway::amqp::bridged;
 use serde_json::Value;
 
 use super::keys::Keys;
+use crate::local::methods;
 
 /// Encoded as in a content header.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl PublishProperties {
         };
         keys.finish().map_err(|error| format!("{error} in {key}"))?;
         let encoded = properties.to_bytes().expect("all are short strings");
-        match bridged::envelope("", "", PropertiesRef::trusted(&encoded), 0, Millis(0)) {
+        match methods::envelope("", "", PropertiesRef::trusted(&encoded), 0, Millis(0)) {
             Ok(_) => Ok(PublishProperties(encoded)),
             Err(_) => Err("expiration should be a string with a number of milliseconds".into()),
         }

@@ -44,7 +44,7 @@ impl WindowModel {
         let body = body(number);
         let envelope = Envelope {
             body: 0..body.len() as u32,
-            ..Envelope::new(gateway::language::StoredLanguage::Amqp.id(), "", "key", now)
+            ..Envelope::new(formats::language::StoredLanguage::Amqp.id(), "", "key", now)
         };
         self.window.push(receipt, &envelope, &[&body], now);
         self.fates.push(ModelFate::Open);

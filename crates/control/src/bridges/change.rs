@@ -11,7 +11,7 @@ use gateway::access::User;
 use gateway::bridges::{
     BridgeNeeds, LinkId, LinkOrder, OrderOutcome, PAUSED_NETWORKS, is_network_paused,
 };
-use gateway::convert::vouched::MessageSender;
+use gateway::sender::MessageSender;
 use serde_json::Value;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 

@@ -2,7 +2,7 @@
 
 use api::answer::{Finding, FindingCode};
 use gateway::frontend::Protocol;
-use gateway::rocketmq::registry::NameServerFault;
+use gateway::report::NameServerFault;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView};
 
 use super::{Harm, RankedFinding};

@@ -164,7 +164,7 @@ impl<'a> DeadLetterPath<'a> {
         let address = scope.address(&to.address)?;
         let key = to.key.as_deref().unwrap_or(key);
         let mut visits = Vec::new();
-        gateway::view::with_properties(self.record, &mut |properties| {
+        formats::view::with_properties(self.record, &mut |properties| {
             visits = self.topology.explain(address, &[key], properties);
         });
         let mut topics = visits.iter().map(|visit| &visit.address.spec.partitions);
@@ -181,7 +181,7 @@ mod tests {
     use broker::id::{Durability, Millis};
     use broker::record::Envelope;
     use broker::topology::{AddressSpec, QueueSpec, Router, TopologyChange, TopologyLimits};
-    use gateway::language::StoredLanguage;
+    use formats::language::StoredLanguage;
 
     use super::*;
 

@@ -11,9 +11,9 @@ use api::json::to_json;
 use broker::id::QueueId;
 use broker::record::{DeathReason, Record};
 use broker::topology::{Action, Queue, QueueType, TopologyScope};
-use gateway::access::Resource;
-use gateway::amqp::death_reason;
-use gateway::rocketmq::dead_letter_group;
+use declarations::resource::Resource;
+use declarations::rocketmq::topic::dead_letter_group;
+use formats::amqp::rendering::death_reason;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded, TakeTopology};
 

@@ -6,7 +6,7 @@ use amqp::{BasicProperties, TableRef};
 use broker::id::Millis;
 use broker::record::{Envelope, Record};
 use broker::topology::{Address, TopologyScope};
-use gateway::language::StoredLanguage;
+use formats::language::StoredLanguage;
 use serde_json::{Map, Value};
 
 use crate::error::ControlError;

@@ -23,10 +23,10 @@ use broker::topology::{
     Action, Address, AddressArrival, AddressVisit, Binding, BindingTarget, BindingVerdict,
     NamespaceAccess, Queue, Router, Topology, TopologyScope,
 };
-use gateway::access::{DEFAULT_EXCHANGE, Resource};
+use declarations::resource::{DEFAULT_EXCHANGE, Resource};
+use declarations::rocketmq::acl_decision::denies_topic;
+use formats::selector;
 use gateway::report::SubscriptionReport;
-use gateway::rocketmq::denies_topic;
-use gateway::selector;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
 use super::dead_letter_path::DeadLetterPath;
@@ -60,7 +60,7 @@ pub(crate) fn explain(
     let mut visits = Vec::new();
     let mut selected = Ok(None);
     let mut topics = Ok(Vec::new());
-    gateway::view::with_properties(&record, &mut |properties| {
+    formats::view::with_properties(&record, &mut |properties| {
         visits = topology.explain(address, &[key], properties);
         selected = selects(request, properties);
         topics = reached_topics(handle, scope, &visits, key, properties);
@@ -227,7 +227,7 @@ impl LoopQuery for FindDuplicates {
     fn answer(mut self, view: &mut LoopView<'_>) -> BTreeSet<QueueId> {
         let (node, now) = (view.event_loop.engine.node(), view.event_loop.now);
         let record = Record::decode(&self.record).expect("just encoded");
-        gateway::view::with_properties(&record, &mut |properties| {
+        formats::view::with_properties(&record, &mut |properties| {
             self.queues
                 .retain(|queue| node.has_received(*queue, properties, now));
         });
@@ -256,7 +256,7 @@ fn exchange(topology: &Topology, visit: &AddressVisit, known: &KnownMessage) -> 
         name: spec.name.to_string(),
         r#type: match spec.router {
             Router::Partitioned => "topic of RocketMQ",
-            _ => gateway::amqp::exchange_type(spec),
+            _ => declarations::rabbitmq::exchange_kind::exchange_type(spec),
         }
         .to_owned(),
         reached_by,

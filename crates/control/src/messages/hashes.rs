@@ -4,7 +4,7 @@ use api::message_hash::{HashRequest, MessageHash, MessageHashes};
 use api::missing::ObjectKind;
 use broker::id::Position;
 use broker::record::Record;
-use gateway::language::StoredLanguage;
+use formats::language::StoredLanguage;
 use remoting::message::RemotingRecord;
 use server::mailbox::{ControlHandle, TakeTopology};
 

@@ -2,9 +2,9 @@
 
 use api::answer::{JmsField, JmsView};
 use broker::record::Record;
-use gateway::convert::from_openwire::{self, JmsHeading};
-use gateway::convert::{JMS_PRIORITY_DEFAULT, PortableBody, PortableValue};
-use gateway::language::StoredLanguage;
+use formats::convert::from_openwire::{self, JmsHeading};
+use formats::convert::{JMS_PRIORITY_DEFAULT, PortableBody, PortableValue};
+use formats::language::StoredLanguage;
 
 /// What an entry of a body counts beside its name and its value.
 const ENTRY_BYTES: usize = 32;

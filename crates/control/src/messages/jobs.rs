@@ -7,7 +7,7 @@ use std::time::Instant;
 use broker::id::{Millis, NamespaceId};
 use broker::record::{Envelope, Record};
 use broker::schedule::{DelayedSelection, Schedule};
-use gateway::openwire::scheduler::has_delay;
+use formats::openwire::job_properties::has_delay;
 use server::audit::AuditedAction;
 use server::mailbox::{ControlHandle, TakeTopology};
 

@@ -17,7 +17,7 @@
 mod browse;
 pub(super) mod dead_letter_path;
 pub(super) mod dead_letters;
-pub(super) mod delayed;
+pub(crate) mod delayed;
 mod described_message;
 pub(crate) mod explain;
 mod explained_queue;

@@ -22,7 +22,7 @@ pub(super) fn network_notes(
     if !bridged.is_empty() {
         read_first_messages(handle, &bridged, |queue, message| {
             let record = Record::decode(&message.record).ok();
-            paths.extend(record.map(|it| (queue, gateway::openwire::view::broker_path(&it))));
+            paths.extend(record.map(|it| (queue, formats::openwire::view::broker_path(&it))));
         })?;
     }
     for demand in demands {

@@ -9,8 +9,9 @@ use broker::event::Event;
 use broker::id::{Millis, PartitionId, SessionId, Token};
 use broker::record::Record;
 use broker::topology::{Action, Address, TopologyScope};
-use gateway::access::Resource;
-use gateway::rocketmq::{ResentMessage, dead_letter_group, retry_topic};
+use declarations::resource::Resource;
+use declarations::rocketmq::resend::ResentMessage;
+use declarations::rocketmq::topic::{dead_letter_group, retry_topic};
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
 

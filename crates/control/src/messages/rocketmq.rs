@@ -3,8 +3,8 @@
 use api::answer::RocketmqFields;
 use broker::id::PartitionId;
 use broker::record::Record;
-use gateway::convert::{PortableValue, from_rocketmq};
-use gateway::language::StoredLanguage;
+use formats::convert::{PortableValue, from_rocketmq};
+use formats::language::StoredLanguage;
 
 use super::selection::MessagePlace;
 

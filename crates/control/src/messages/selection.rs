@@ -7,7 +7,7 @@ use broker::filter::{FilterLimits, Predicate};
 use broker::id::Position;
 use broker::properties::{Properties, Value};
 use broker::record::{DeathReason, Record};
-use gateway::selector;
+use formats::selector;
 
 use crate::error::ControlError;
 
@@ -183,7 +183,7 @@ fn has_text(record: &Record<'_>, property: &str, text: &str) -> bool {
 }
 
 fn with_properties(record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
-    gateway::view::with_properties(record, look);
+    formats::view::with_properties(record, look);
 }
 
 fn contains(body: &[u8], text: &[u8]) -> bool {

@@ -9,7 +9,7 @@ use broker::event::Event;
 use broker::id::{SessionId, Token};
 use broker::record::Record;
 use broker::topology::{Hold, RouteCache, Topology};
-use gateway::partition::{Order, PartitionChooser, tag_hash};
+use formats::partition::{Order, PartitionChooser, tag_hash};
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
@@ -40,7 +40,7 @@ pub(crate) fn send(
     }
     let record = message.record(scope, handle.ask(TakeTime)?);
     let (mut destinations, mut holds) = (Vec::new(), Vec::new());
-    gateway::view::with_properties(&record, &mut |properties| {
+    formats::view::with_properties(&record, &mut |properties| {
         let mut cache = RouteCache::new();
         let route = cache.route(&topology, address, message.key, properties);
         PartitionChooser::new().add_destinations(

@@ -16,9 +16,9 @@ use broker::counters::MessageState;
 use broker::id::{Position, QueueId};
 use broker::record::{Death, Record};
 use broker::topology::{Action, Topology, TopologyScope};
-use gateway::access::Resource;
+use declarations::resource::Resource;
+use formats::language::StoredLanguage;
 use gateway::frontend::Protocol;
-use gateway::language::StoredLanguage;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView, TakeTopology};
 
@@ -328,7 +328,7 @@ pub(super) fn row(
         rocketmq: super::rocketmq::fields(place, record),
         ..MessageRow::default()
     };
-    gateway::amqp::with_native(record, |raw, body| {
+    formats::amqp::rendering::with_native(record, |raw, body| {
         row.properties = properties(&PropertiesRef::trusted(raw).to_properties());
         row.payload_bytes = body.len() as u64;
         let shown = cut(body, body_bytes_max);
@@ -352,7 +352,7 @@ fn protocol(record: &Record<'_>) -> Option<Protocol> {
 fn death(death: &Death<'_>) -> DeathRow {
     DeathRow {
         queue: death.queue.to_owned(),
-        reason: gateway::amqp::death_reason(death.reason).to_owned(),
+        reason: formats::amqp::rendering::death_reason(death.reason).to_owned(),
         cause: death.cause.map(str::to_owned),
         count: death.count,
         first_ms: death.time.0,

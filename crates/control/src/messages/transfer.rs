@@ -17,7 +17,7 @@ use broker::event::Event;
 use broker::id::{Millis, Position, QueueId, SessionId, Token};
 use broker::record::Record;
 use broker::topology::{Action, Topology, TopologyScope};
-use gateway::access::Resource;
+use declarations::resource::Resource;
 use server::mailbox::session::ControlSession;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView, TakeTopology};
 

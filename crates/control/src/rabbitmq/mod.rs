@@ -62,6 +62,6 @@ mod tests {
     #[test]
     fn the_command_lines_know_the_names_of_the_broker() {
         assert_eq!(DEFAULT_VHOST, Topology::DEFAULT_NAMESPACE);
-        assert!(gateway::amqp::exchange_type_names().eq(EXCHANGE_TYPES));
+        assert!(declarations::rabbitmq::exchange_kind::exchange_type_names().eq(EXCHANGE_TYPES));
     }
 }

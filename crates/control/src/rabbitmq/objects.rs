@@ -17,7 +17,7 @@ use broker::topology::{
     Address, AppliedPolicies, Binding, BindingTarget, Namespace, NamespaceSpec, PolicyLayer,
     PolicySpec, Queue, QueueSpec, QueueType, Topology,
 };
-use gateway::amqp::exchange_type;
+use declarations::rabbitmq::exchange_kind::exchange_type;
 use gateway::frontend::Peer;
 use serde_json::Value;
 

@@ -9,7 +9,7 @@ use api::rabbitmq::{ComponentValue, RabbitParameter, RabbitVhostParameter};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use broker::topology::{Namespace, PolicyLayer, Topology, TopologyChange};
-use gateway::amqp::{CLUSTER_NAME, given_cluster_name};
+use declarations::rabbitmq::parameter::{CLUSTER_NAME, given_cluster_name};
 use serde_json::Value;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
 use sha2::{Digest, Sha256};
@@ -49,7 +49,8 @@ pub fn set(name: &str, value: &Value) -> Result<TopologyChange, String> {
 
 /// The name that an operator gave the cluster, or else the default.
 pub fn cluster_name(topology: &Topology) -> String {
-    given_cluster_name(topology).unwrap_or_else(|| gateway::amqp::DEFAULT_CLUSTER_NAME.to_owned())
+    given_cluster_name(topology)
+        .unwrap_or_else(|| declarations::rabbitmq::parameter::DEFAULT_CLUSTER_NAME.to_owned())
 }
 
 /// Identifies the cluster, so definitions do not contain it.

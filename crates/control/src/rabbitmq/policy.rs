@@ -9,7 +9,9 @@ use broker::topology::{
     Overflow, PolicyLayer, PolicyOptions, PolicySpec, PolicyTargets, QueueType, RetryDelay,
     compile_pattern,
 };
-use gateway::amqp::{age_ms, dead_letter_strategy, delayed_returns, sharded_queues};
+use declarations::rabbitmq::arguments::{dead_letter_strategy, delayed_returns};
+use declarations::rabbitmq::sharding::sharded_queues;
+use declarations::rabbitmq::stream::age_ms;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use server::stored_policy::StoredPolicy;
@@ -184,7 +186,7 @@ impl PolicyDefinition {
                 _ => Overflow::DropHead,
             }),
             deduplication: (self.definition.get(DEDUPLICATION) == Some(&Value::Bool(true)))
-                .then(gateway::amqp::queued_deduplication),
+                .then(declarations::rabbitmq::deduplication::queued_deduplication),
             dead_letter_address: text("dead-letter-exchange").map(Arc::from),
             dead_letter_key: text("dead-letter-routing-key").map(Arc::from),
             dead_letter_strategy: text("dead-letter-strategy").map(dead_letter_strategy),
@@ -306,7 +308,7 @@ mod tests {
         let expected = PolicyOptions {
             messages_max: Some(5),
             overflow: Some(Overflow::Refuse),
-            deduplication: Some(gateway::amqp::queued_deduplication()),
+            deduplication: Some(declarations::rabbitmq::deduplication::queued_deduplication()),
             dead_letter_address: Some("".into()),
             ..PolicyOptions::default()
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use broker::topology::QueueType;
-use gateway::amqp::age_ms;
+use declarations::rabbitmq::stream::age_ms;
 use serde_json::{Map, Value};
 
 /// A key of a definition.

@@ -7,8 +7,8 @@ use broker::topology::{
     NamespaceAccess, TopicPermissionSpec, Topology, TopologyScope, UserOrigin, UserSpec,
 };
 use config::password;
+use declarations::rocketmq::acl_entry::entry_line;
 use gateway::access::shown_topic_pattern;
-use gateway::rocketmq::entry_line;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use server::users::{origin_after_change, secret_after_change};

@@ -5,7 +5,7 @@
 
 use api::ignored::quoted_key;
 use config::spelling::closest;
-use gateway::amqp::queue_argument_names;
+use declarations::rabbitmq::arguments::queue_argument_names;
 use serde_json::{Map, Value};
 
 use super::policy_keys::ONE_COPY_PER_NODE;

@@ -20,9 +20,9 @@ use broker::refusal::Refusal;
 use broker::topology::{
     AddressSpec, ConsumerGroupSpec, PartitionsSpec, QueueSpec, Router, TopologyChange,
 };
+use formats::language::StoredLanguage;
 use gateway::frontend::Alarms;
 use gateway::frontends::Frontends;
-use gateway::language::StoredLanguage;
 use store::{CheckedStore, Completion, CrashLoss, NodeId, RecordId, SimDisk, StoreOptions};
 
 use super::super::BrokerEngine;

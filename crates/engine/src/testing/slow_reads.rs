@@ -7,9 +7,9 @@ use broker::event::Event;
 use broker::id::{ConsumerId, Durability, Millis, NamespaceId, QueueId, SessionId, Token};
 use broker::record::Envelope;
 use broker::topology::{QueueSpec, TopologyChange};
+use formats::language::StoredLanguage;
 use gateway::frontend::Alarms;
 use gateway::frontends::Frontends;
-use gateway::language::StoredLanguage;
 use store::{CheckedStore, NodeId, SimDisk, StoreOptions};
 
 use super::simulation::event_loop::{SimEventLoop, event_loop};

@@ -13,7 +13,7 @@ use broker::id::{MessageRef, Millis, PartitionId, QueueId};
 use broker::index_entry::EntryFlags;
 use broker::message_group::{MessageGroup, MessageGroupKey, MessageGroupStep};
 use broker::record::{CopyKeys, Death, DeathReason, Envelope, Language, Record};
-use gateway::language::StoredLanguage;
+use formats::language::StoredLanguage;
 
 use super::topology::AddressIds;
 

@@ -12,7 +12,7 @@ use broker::topology::{
     AddressSpec, BindingSpec, BindingTarget, ConsumerGroupSpec, DeadLetter, PartitionsSpec,
     QueueSpec, Router, TopologyFact, UserOrigin, UserSpec,
 };
-use gateway::rocketmq::{RocketmqSettings, configured_topics};
+use declarations::rocketmq::reserved_topics::configured_topics;
 
 use crate::EngineSettings;
 
@@ -38,12 +38,8 @@ pub(super) struct AddressIds {
 impl AddressIds {
     pub fn new(settings: &EngineSettings) -> AddressIds {
         let (cluster, broker) = (&*settings.cluster_name, &*settings.broker_name);
-        let current = gateway::predeclared::predeclared();
-        let mut topics = configured_topics(&RocketmqSettings {
-            broker: broker.into(),
-            cluster: cluster.into(),
-            ..RocketmqSettings::default()
-        });
+        let current = declarations::predeclared::predeclared();
+        let mut topics = configured_topics(cluster, [broker]);
         topics.retain(|topic| current.iter().all(|known| known.name != topic.name));
         let numbered = (1..).zip(&current).chain((FIRST_DECLARED..).zip(&topics));
         let id_of = |name: &str| {
@@ -262,7 +258,8 @@ fn queue(reader: &mut ByteReader<'_>) -> Result<QueueSpec, Undecodable> {
     })?;
     spec.arguments = reader.bytes()?.into();
     // f290469 looked this up in the arguments for each consumer.
-    spec.options.single_active_consumer = gateway::amqp::is_single_active(&spec.arguments);
+    spec.options.single_active_consumer =
+        declarations::rabbitmq::arguments::is_single_active(&spec.arguments);
     Ok(spec)
 }
 

@@ -8,11 +8,11 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use broker::topology::Pattern;
+use declarations::activemq::names::SubscriptionQueue;
+use declarations::activemq::object::JmsObject;
+use declarations::predeclared::is_reserved_name;
 
-use super::JmsObject;
 use crate::access::{Action, User};
-use crate::openwire::SubscriptionQueue;
-use crate::predeclared::is_reserved_name;
 
 /// The group of all clients.
 const EVERYBODY: &str = "*";

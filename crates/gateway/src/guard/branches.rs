@@ -8,8 +8,10 @@ use broker::event::BranchReport;
 use broker::id::Token;
 use broker::map::IdMap;
 use broker::shard_state::TransactionDecision;
+use declarations::activemq::object::JmsObject;
+use declarations::forbidden::{Forbidden, ForbiddenObject};
 
-use super::{Forbidden, ForbiddenObject, JmsObject, PermittedCommand, Rights};
+use super::{PermittedCommand, Rights};
 use crate::access::{Action, NamespaceAccess};
 use crate::frontend::Context;
 

@@ -7,12 +7,15 @@ use broker::id::{NamespaceId, Token};
 use broker::topology::{
     AddressSpec, BindingTargetName, QueueSpec, Router, TopologyChange, covers_pattern,
 };
+use declarations::activemq::names::{SubscriptionQueue, TOPICS};
+use declarations::activemq::object::JmsObject;
+use declarations::forbidden::Forbidden;
+use declarations::resource::Resource;
+use declarations::rocketmq::acl_decision::by_patterns;
 
-use super::{Exception, Forbidden, JmsObject, PermittedCommand, Rights, StoredRights, Waiver};
-use crate::access::{Action, NamespaceAccess, Resource};
+use super::{Exception, PermittedCommand, Rights, StoredRights, Waiver};
+use crate::access::{Action, NamespaceAccess};
 use crate::frontend::Context;
-use crate::openwire::{SubscriptionQueue, TOPICS};
-use crate::rocketmq::acl;
 
 /// The proof for a change that waits for its turn, and is worked out only then.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -104,7 +107,7 @@ impl Rights {
         resource: Resource<'_>,
         cx: &Context<'_>,
     ) -> Result<ChangePermit, Forbidden> {
-        let (_, owner) = acl::by_patterns(Action::Write, resource);
+        let (_, owner) = by_patterns(Action::Write, resource);
         self.check_any(resource, cx)
             .or_else(|_| self.check_any(owner, cx))?;
         Ok(ChangePermit::of(resource, self.creator(cx)))

@@ -2,8 +2,9 @@
 
 use broker::command_batch::{AckMode, BranchCommand, Command};
 use broker::topology::TopologyChange;
+use declarations::forbidden::Forbidden;
 
-use super::{ChangePermit, Forbidden, PermittedCommand, Rights, SendPermit};
+use super::{ChangePermit, PermittedCommand, Rights, SendPermit};
 use crate::frontend::Context;
 
 /// Why a front end gives a command for which it shows no right.

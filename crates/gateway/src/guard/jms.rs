@@ -2,42 +2,18 @@
 //!
 //! A queue is a queue, and a topic is a key of `amq.topic`. ActiveMQ's authorization applies in addition.
 
-use std::borrow::Cow;
-
 use broker::id::SessionId;
+use declarations::activemq::destination::pattern as topic_pattern;
+use declarations::activemq::names::TOPICS;
+use declarations::activemq::object::JmsObject;
+use declarations::forbidden::{Forbidden, ForbiddenObject};
+use declarations::resource::Resource;
+use formats::openwire::temporary::is_temporary_name;
 
 use super::rights::ProtocolRules;
-use super::{Forbidden, ForbiddenObject, Rights, Waiver, is_temporary_name};
-use crate::access::{Action, Resource};
+use super::{Rights, Waiver};
+use crate::access::Action;
 use crate::frontend::{Context, Protocol, ProtocolFamily};
-use crate::openwire::{TOPICS, topic_pattern};
-
-/// A destination. Temporary ones have their stored names.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum JmsObject<'a> {
-    Queue(&'a str),
-    /// It may have wildcards, those of JMS or of a binding key.
-    Topic(&'a str),
-    TemporaryQueue(&'a str),
-    TemporaryTopic(&'a str),
-    Exchange {
-        name: Cow<'a, str>,
-        key: Cow<'a, str>,
-    },
-}
-
-impl JmsObject<'_> {
-    /// The address and the key of a message to it.
-    #[inline]
-    pub fn route(&self) -> (&str, &str) {
-        match self {
-            JmsObject::Queue(name) | JmsObject::TemporaryQueue(name) => ("", name),
-            JmsObject::Topic(name) => (TOPICS, name),
-            JmsObject::TemporaryTopic(name) => (name, ""),
-            JmsObject::Exchange { name, key } => (name, key),
-        }
-    }
-}
 
 impl Rights {
     /// Whether the user has a right for a destination.

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use broker::record::Envelope;
 use broker::schedule::{JobGuard, JobUser, Schedule};
 use broker::topology::{Topology, TopologyScope};
+use declarations::activemq::names::TOPICS;
+use declarations::activemq::object::JmsObject;
 
-use super::{AuthorizationEntry, JmsObject, Rights, StoredRights};
+use super::{AuthorizationEntry, Rights, StoredRights};
 use crate::access::{Action, User, UserKind};
-use crate::openwire::TOPICS;
 
 /// The logins of a [`JobUser`]. They are stored, so they must not change.
 const STORED: &str = "";

@@ -9,12 +9,14 @@ use broker::command_batch::Command;
 use broker::id::{NamespaceId, SessionId};
 use broker::record::Envelope;
 use broker::topology::{Address, BindingTargetName, Topology, TopologyChange};
+use declarations::forbidden::Forbidden;
+use declarations::predeclared::GENERATED_PREFIX;
+use declarations::resource::Resource;
 
-use super::{Exception, Forbidden, PermittedCommand, Rights, SendPermit, StoredRights};
-use crate::access::{Action, Resource, User, UserKind};
+use super::{Exception, PermittedCommand, Rights, SendPermit, StoredRights};
+use crate::access::{Action, User, UserKind};
 use crate::bridges::LocalAccess;
 use crate::frontend::Context;
-use crate::predeclared::GENERATED_PREFIX;
 
 impl LocalAccess {
     /// The error is a text for the user and for operators.

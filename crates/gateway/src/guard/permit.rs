@@ -4,13 +4,16 @@ use broker::command_batch::{Command, LeaseCommand};
 use broker::event::FoundMessage;
 use broker::id::{AddressId, ConsumerGroupId, MessageRef, Millis, NamespaceId, PartitionId, Token};
 use broker::shard_state::RecallMark;
+use declarations::activemq::names::MANAGEMENT;
+use declarations::activemq::object::JmsObject;
+use declarations::forbidden::{Forbidden, ForbiddenObject};
+use declarations::resource::Resource;
+use declarations::rocketmq::acl_decision::operations_of;
 use remoting::RequestCode;
 
-use super::{Forbidden, ForbiddenObject, JmsObject, PermittedCommand, Rights};
-use crate::access::{Action, Resource};
+use super::{PermittedCommand, Rights};
+use crate::access::Action;
 use crate::frontend::Context;
-use crate::openwire::scheduler::MANAGEMENT;
-use crate::rocketmq::acl;
 
 impl Rights {
     /// Checks the rights for the objects that a command names.
@@ -54,7 +57,7 @@ impl Rights {
         cx: &Context<'_>,
     ) -> Result<(), Forbidden> {
         let may_read = |namespace, topic: &str| {
-            let operations = acl::operations_of(Some(RequestCode::ViewMessageById), Action::Read);
+            let operations = operations_of(Some(RequestCode::ViewMessageById), Action::Read);
             // Nobody can bind to the exchange without a name.
             namespace == cx.names.namespace()
                 && !topic.is_empty()

@@ -3,11 +3,14 @@
 use broker::command_batch::{Command, ConsumerOptions};
 use broker::id::{ConsumerId, QueueId, Token};
 use broker::topology::{BindingTarget, Queue, QueueSpec};
+use declarations::activemq::names::{SubscriptionQueue, TOPICS};
+use declarations::activemq::object::JmsObject;
+use declarations::forbidden::{Forbidden, ForbiddenObject};
+use declarations::resource::Resource;
 
-use super::{Forbidden, ForbiddenObject, JmsObject, PermittedCommand, Rights, Waiver};
-use crate::access::{Action, Resource};
+use super::{PermittedCommand, Rights, Waiver};
+use crate::access::Action;
 use crate::frontend::Context;
-use crate::openwire::{SubscriptionQueue, TOPICS};
 
 /// The proof that a user may consume a queue, for a front end that must know before it registers the consumer.
 pub struct ConsumerPermit(QueueId);

@@ -9,13 +9,19 @@ use std::sync::Arc;
 
 use broker::id::{NamespaceId, SessionId};
 use broker::topology::RuledOperation;
+use declarations::activemq::object::JmsObject;
+use declarations::forbidden::{Forbidden, ForbiddenObject};
+use declarations::resource::Resource;
+use declarations::rocketmq::acl_decision::{
+    by_patterns, decide, denies_topic, is_administrator, operations_of,
+};
+use declarations::rocketmq::topic::TRACE as TRACE_TOPIC;
+use formats::openwire::temporary::is_temporary_name;
 use remoting::RequestCode;
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
-use super::{Forbidden, ForbiddenObject, JmsObject, is_temporary_name};
-use crate::access::{Action, NamespaceAccess, Resource, User, UserKind};
+use crate::access::{Action, NamespaceAccess, User, UserKind};
 use crate::frontend::Context;
-use crate::rocketmq::{TRACE_TOPIC, acl};
 
 /// Decisions that are kept for a connection.
 const DECISIONS_MAX: usize = 16;
@@ -140,9 +146,7 @@ impl Rights {
         self.user()
             .is_some_and(|user| match (user.kind, cx.topology.user(&user.name)) {
                 (UserKind::Connector, _) | (UserKind::Stored, None) => false,
-                (UserKind::Stored | UserKind::Anonymous, Some(known)) => {
-                    acl::is_administrator(known)
-                }
+                (UserKind::Stored | UserKind::Anonymous, Some(known)) => is_administrator(known),
                 (UserKind::Anonymous, None) => true,
             })
     }
@@ -229,7 +233,7 @@ impl Rights {
                 Resource::Address(_) | Resource::Group(_),
             ) => false,
             (ProtocolRules::Rocketmq { request, .. }, _) => {
-                let operations = acl::operations_of(RequestCode::from_wire(*request), action);
+                let operations = operations_of(RequestCode::from_wire(*request), action);
                 self.acl_permits(operations, action, resource, cx)
             }
         }
@@ -250,14 +254,14 @@ impl Rights {
         let rule = self.summary(cx).has_rules.then(|| {
             let rules = cx.names.access(&user.name).rules();
             let source = Some(*source);
-            acl::decide(rules, &user.name, operations, resource, source, cx.names)
+            decide(rules, &user.name, operations, resource, source, cx.names)
         });
         // As in Apache 4, every client may send traces, unless an entry names their topic.
         if (action, resource) == (Action::Write, Resource::Address(TRACE_TOPIC)) {
             let rule = rule.flatten();
             return rule.is_none_or(|rule| rule.allows || rule.is_prefix);
         }
-        let (action, resource) = acl::by_patterns(action, resource);
+        let (action, resource) = by_patterns(action, resource);
         match rule.flatten() {
             Some(rule) => rule.allows,
             None => self.pattern_permits(action, resource.name(), cx),
@@ -273,7 +277,7 @@ impl Rights {
     ) -> bool {
         let is_denied = match (self.user(), resource) {
             (Some(user), Resource::Address(name)) if self.summary(cx).has_rules => {
-                acl::denies_topic(cx.names, &user.name, action, name)
+                denies_topic(cx.names, &user.name, action, name)
             }
             _ => false,
         };
@@ -353,7 +357,7 @@ impl Rights {
     #[cold]
     pub(super) fn lacks(&self, action: Action, resource: Resource<'_>) -> Forbidden {
         let (action, resource) = match self.rules {
-            ProtocolRules::Rocketmq { .. } => acl::by_patterns(action, resource),
+            ProtocolRules::Rocketmq { .. } => by_patterns(action, resource),
             ProtocolRules::Amqp | ProtocolRules::Jms(_) | ProtocolRules::Connector(_) => {
                 (action, resource)
             }

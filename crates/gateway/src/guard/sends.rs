@@ -3,11 +3,14 @@
 use broker::id::NamespaceId;
 use broker::record::Envelope;
 use broker::topology::{Address, Router};
+use declarations::activemq::object::JmsObject;
+use declarations::forbidden::Forbidden;
+use declarations::resource::Resource;
+use declarations::rocketmq::acl_decision::by_patterns;
 
-use super::{Forbidden, JmsObject, Rights};
-use crate::access::{Action, Resource};
+use super::Rights;
+use crate::access::Action;
 use crate::frontend::Context;
-use crate::rocketmq::acl;
 
 /// The proof that a user may send to one address, or with one key of it. It is small and has no lifetime, because a
 /// transaction keeps one with each message. So it has hashes of the names: they catch the mistake of a front end,
@@ -122,7 +125,7 @@ impl Rights {
 
     /// For a message that a consumer gives up. It goes to the topic for the retries or the dead letters of its group.
     pub fn permit_return(&self, topic: &str, cx: &Context<'_>) -> Result<SendPermit, Forbidden> {
-        let (action, resource) = acl::by_patterns(Action::Write, Resource::Address(topic));
+        let (action, resource) = by_patterns(Action::Write, Resource::Address(topic));
         self.check(action, resource, cx)?;
         Ok(self.send_permit(topic, None, cx))
     }

@@ -6,12 +6,14 @@
 use std::sync::Arc;
 
 use broker::topology::{Pattern, Queue, TopologyScope, covers_pattern};
+use declarations::activemq::names::TOPICS;
+use declarations::activemq::object::JmsObject;
+use declarations::forbidden::{Forbidden, ForbiddenObject};
+use declarations::resource::Resource;
+use declarations::rocketmq::acl_decision::{denies, is_administrator};
 
 use super::activemq::{ActivemqRights, AuthorizationEntry};
-use super::{Forbidden, ForbiddenObject, JmsObject};
-use crate::access::{Action, NamespaceAccess, Resource, User, UserKind};
-use crate::openwire::TOPICS;
-use crate::rocketmq::acl;
+use crate::access::{Action, NamespaceAccess, User, UserKind};
 
 /// What a user may do in one namespace.
 pub struct StoredRights<'t> {
@@ -48,7 +50,7 @@ impl<'t> StoredRights<'t> {
     /// Such a user can grant itself every right.
     pub fn is_administrator(&self) -> bool {
         let known = self.names.topology().user(&self.user.name);
-        known.is_some_and(|it| !it.is_disabled && acl::is_administrator(it))
+        known.is_some_and(|it| !it.is_disabled && is_administrator(it))
     }
 
     pub fn is_admitted(&self) -> bool {
@@ -68,7 +70,7 @@ impl<'t> StoredRights<'t> {
             }
             Resource::Queue(_) | Resource::Group(_) => false,
         };
-        let is_denied = !is_exchange && acl::denies(self.names, &self.user.name, action, resource);
+        let is_denied = !is_exchange && denies(self.names, &self.user.name, action, resource);
         let is_permitted = !is_denied && self.access.permits(action, resource.name());
         self.require(is_permitted, action, || resource.into())
     }

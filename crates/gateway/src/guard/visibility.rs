@@ -1,13 +1,17 @@
 //! What a user may learn from lists, advisories and deliveries that no command of its own has named.
 
 use broker::topology::{Pattern, RuledOperation};
+use declarations::activemq::names::TOPICS;
+use declarations::activemq::object::JmsObject;
+use declarations::activemq::wildcard;
+use declarations::forbidden::Forbidden;
+use declarations::resource::Resource;
+use declarations::rocketmq::acl_decision::by_patterns;
 
+use super::Rights;
 use super::rights::ProtocolRules;
-use super::{Forbidden, JmsObject, Rights};
-use crate::access::{Action, Resource};
+use crate::access::Action;
 use crate::frontend::Context;
-use crate::openwire::{TOPICS, wildcard};
-use crate::rocketmq::acl;
 
 /// The tags whose users see the connections of all users, as in RabbitMQ.
 const OBSERVER_TAGS: [&str; 2] = ["administrator", "monitoring"];
@@ -16,7 +20,7 @@ impl Rights {
     /// Whether RocketMQ's lists show a topic or group: any right for it is enough.
     pub fn may_list(&self, resource: Resource<'_>, cx: &Context<'_>) -> bool {
         use RuledOperation::{Consume, Create, Delete, Inspect, List, Publish, Update};
-        let (_, owner) = acl::by_patterns(Action::Read, resource);
+        let (_, owner) = by_patterns(Action::Read, resource);
         let needs = [
             (Action::Read, &[Consume][..]),
             (Action::Read, &[Inspect, List]),

@@ -10,7 +10,7 @@ use broker::counters::{QueueCounters, QueueReport};
 use broker::topology::Address;
 use control::queries::{ConnectionDetails, CountGone};
 use control::rabbitmq::pid;
-use gateway::amqp::exchange_type;
+use declarations::rabbitmq::exchange_kind::exchange_type;
 use gateway::frontend::Protocol;
 use server::connection_table::TransferredBytes;
 

@@ -12,8 +12,8 @@ use broker::id::{AddressId, ConsumerGroupId, PartitionId};
 use broker::topology::Topology;
 use control::lists::{connected_groups, cursors, is_topic, partition_reports, partitions};
 use control::queries::FindNamespace;
+use declarations::rocketmq::topic::{DEAD_PREFIX, RETRY_PREFIX};
 use gateway::frontend::Protocol;
-use gateway::rocketmq::{DEAD_PREFIX, RETRY_PREFIX};
 use server::mailbox::LoopEnded;
 use server::shared_settings::SharedValues;
 

@@ -2,10 +2,10 @@
 
 use broker::event::{ReportedAction, ReportedChange};
 use broker::topology::{BindingTargetName, ComponentChange, Topology, TopologyChange, UserSpec};
+use declarations::predeclared::GENERATED_PREFIX;
+use declarations::rocketmq::acl_entry::entry_line;
 use gateway::bridges::PAUSED_NETWORKS;
-use gateway::predeclared::GENERATED_PREFIX;
 use gateway::refused_change::{ChangeKind, binding_name};
-use gateway::rocketmq::entry_line;
 use serde_json::{Map, Value, json};
 
 use super::AuditedAction;

@@ -5,7 +5,7 @@ use broker::id::ShardId;
 use broker::node::Node;
 use broker::topology::{Topology, TopologyChange, UserOrigin, UserSpec};
 use config::ServerConfig;
-use gateway::rocketmq::is_internal_group;
+use declarations::rocketmq::group::is_internal_group;
 use joining::JoinConsent;
 
 use crate::node_config::try_out;

@@ -14,12 +14,12 @@ use gateway::frontend::{Frontend, Protocol};
 use gateway::frontends::Frontends;
 
 use super::Reactor;
-use crate::activemq_settings::routing_rules;
 use crate::background_job::BackgroundJob;
 use crate::dialling::Dials;
 use crate::error::ServerError;
 use crate::lead_setup::{self, LoadDefinitions, PreparedLead};
 use crate::mailbox::{ControlHandle, NodeRole};
+use crate::routing_rules::routing_rules;
 use crate::shared_settings::SharedValues;
 use crate::vhosts;
 

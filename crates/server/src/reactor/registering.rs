@@ -1,9 +1,11 @@
 //! Passes orders and reports between the RocketMQ front end and the [`Registrar`].
 
+use std::any::Any;
 use std::net::IpAddr;
 
 use config::ListenerName;
-use gateway::frontend::Protocol;
+use front_rocketmq::RocketmqFrontend;
+use gateway::frontend::{Frontend, Protocol};
 
 use super::Reactor;
 use super::lead::LeadPhase;
@@ -40,7 +42,9 @@ impl Reactor {
     pub(super) fn keep_registered(&mut self) {
         let has_name_servers = self.event_loop.lend_frontends(|event_loop| {
             let frontend = event_loop.frontends.at(Protocol::Rocketmq);
-            frontend.is_some_and(|frontend| frontend.has_name_servers())
+            frontend
+                .and_then(as_rocketmq)
+                .is_some_and(|it| it.has_name_servers())
         });
         let is_needed = has_name_servers || self.registering.registrar.is_some();
         if !is_needed || !matches!(self.phase, LeadPhase::Serving) || !self.may_serve() {
@@ -68,6 +72,9 @@ impl Reactor {
         }
         let session = Protocol::Rocketmq.session(0);
         let has_reports = self.event_loop.with_frontend(session, |frontend, cx| {
+            let Some(frontend) = as_rocketmq(frontend) else {
+                return false;
+            };
             let mut has_reports = false;
             while let Some(report) = registrar.take_report() {
                 frontend.registrar_reported(report, cx);
@@ -81,4 +88,8 @@ impl Reactor {
         // Answers to clients must be sent.
         self.event_loop.must_advance |= has_reports;
     }
+}
+
+fn as_rocketmq(frontend: &mut dyn Frontend) -> Option<&mut RocketmqFrontend> {
+    (frontend as &mut dyn Any).downcast_mut()
 }

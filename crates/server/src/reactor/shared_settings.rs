@@ -4,9 +4,8 @@ use engine::clock::since_boot;
 
 use super::Reactor;
 use super::lead::LeadPhase;
-use crate::engine_settings::retention;
+use crate::engine_settings::{retention, retention_hours};
 use crate::error::ServerError;
-use crate::frontends::retention_hours;
 use crate::report;
 
 impl Reactor {

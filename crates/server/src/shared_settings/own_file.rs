@@ -214,7 +214,7 @@ impl OwnFile {
         handle: &ControlHandle,
         begun: &SettingsRecord,
     ) -> Result<(), ServerError> {
-        crate::activemq_settings::routing_rules(&self.config.activemq)?;
+        crate::routing_rules::routing_rules(&self.config.activemq)?;
         let _alone = handle.lock_rewriting();
         let mut lead = LeadChanges(handle);
         let mut topology = lead.take_topology()?;

@@ -30,9 +30,10 @@ use broker::event::{self, Delivery, Event};
 use broker::id::{Durability, Millis, NamespaceId, QueueId, SessionId, Token};
 use broker::record::{Envelope, Record};
 use broker::topology::{QueueSpec, TopologyChange, TopologyFact};
+use declarations::activemq::object::JmsObject;
+use formats::language::StoredLanguage;
 use gateway::frontend::{Alarms, CloseMode, Context, Frontend, Peer};
-use gateway::guard::{JmsObject, Rights, SessionCommand};
-use gateway::language::StoredLanguage;
+use gateway::guard::{Rights, SessionCommand};
 use gateway::operated::OperatedFrontend;
 
 /// With more unsent bytes, commands are not executed.

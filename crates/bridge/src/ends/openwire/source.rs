@@ -9,8 +9,9 @@ use broker::deduplication_key::DeduplicationKey;
 use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::record::{Envelope, Record};
-use gateway::language::StoredLanguage;
-use gateway::openwire::{TOPICS, message_group};
+use declarations::activemq::names::TOPICS;
+use formats::language::StoredLanguage;
+use formats::openwire::message_group::message_group;
 use openwire::outgoing::{Incoming, NOTHING_DELIVERED};
 use openwire::{
     AckType, ConsumerId, ConsumerInfo, Destination, ExceptionClass, Message, MessageAck,

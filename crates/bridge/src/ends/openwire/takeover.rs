@@ -9,7 +9,7 @@
 use broker::command_batch::Command;
 use broker::event::Event;
 use broker::id::{Millis, NamespaceId, SessionId, Token};
-use gateway::openwire::subscription_changes;
+use declarations::activemq::takeover::subscription_changes;
 use openwire::outgoing::Incoming;
 use openwire::{BrokerInfo, ConsumerInfo, JavaString};
 

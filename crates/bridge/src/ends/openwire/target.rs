@@ -8,16 +8,15 @@ use std::collections::BTreeMap;
 
 use broker::id::{Index, MessageRef, Millis, SessionId, ShardId};
 use broker::record::Record;
-use gateway::convert::portable;
-use gateway::convert::to_openwire::{self, FOREIGN_PRODUCER};
-use gateway::language::StoredLanguage;
-use gateway::openwire::add_dead_letter_properties;
+use declarations::activemq::dead_letter::add_dead_letter_properties;
+use formats::convert::portable;
+use formats::convert::to_openwire::{self, FOREIGN_PRODUCER};
+use formats::language::StoredLanguage;
 use openwire::outgoing::Incoming;
 use openwire::{
     CanonicalReader, Destination, Message, OpenwireCommand, OpenwireMalformed, ProducerId,
     ProducerInfo,
 };
-
 use sha2::{Digest, Sha256};
 
 use super::JmsDestination;

@@ -4,10 +4,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use broker::id::{Index, MessageRef, ShardId};
 use broker::record::Record;
-use gateway::convert::from_rocketmq::is_reserved;
-use gateway::convert::portable;
-use gateway::convert::to_rocketmq::{self, BODY_BYTES_MAX, RocketmqLocation};
-use gateway::language::StoredLanguage;
+use formats::convert::from_rocketmq::is_reserved;
+use formats::convert::portable;
+use formats::convert::to_rocketmq::{self, BODY_BYTES_MAX, RocketmqLocation};
+use formats::language::StoredLanguage;
 use remoting::message::properties::{self, name};
 use remoting::message::{PROPERTIES_BYTES_MAX, RemotingRecord, UniqueKey, sys_flag};
 

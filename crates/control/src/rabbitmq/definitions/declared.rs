@@ -1,8 +1,8 @@
 //! The change that creates an exchange, a queue or a binding of a document.
 
 use broker::topology::{BindingTargetName, QueueType, TopologyChange};
-use gateway::amqp::{DefinedBinding, DefinedExchange, DefinedQueue};
-use gateway::predeclared::is_reserved_name;
+use declarations::predeclared::is_reserved_name;
+use declarations::rabbitmq::definition::{DefinedBinding, DefinedExchange, DefinedQueue};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

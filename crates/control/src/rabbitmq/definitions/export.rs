@@ -8,8 +8,8 @@ use api::rabbitmq::{
 use broker::topology::{
     Address, Binding, BindingTarget, Namespace, PolicyLayer, Queue, Topology, TopologyScope,
 };
-use gateway::amqp::exchange_type;
-use gateway::predeclared::is_reserved_name;
+use declarations::predeclared::is_reserved_name;
+use declarations::rabbitmq::exchange_kind::exchange_type;
 
 use crate::kinds::is_exchange;
 use crate::rabbitmq::policy::PolicyDefinition;

@@ -8,8 +8,8 @@ use broker::topology::{
     ComponentChange, NamespaceSpec, PermissionSpec, PolicyLayer, QueueType, TopicPermissionSpec,
     Topology, TopologyChange, TopologyScope, UserOrigin, UserSpec, compile_pattern,
 };
+use declarations::rocketmq::acl_entry::entry_of_line;
 use gateway::access::stored_topic_pattern;
-use gateway::rocketmq::entry_of_line;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};

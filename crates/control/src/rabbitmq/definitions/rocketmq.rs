@@ -8,7 +8,7 @@ use api::ignored::{quoted_key, unknown_keys};
 use api::rabbitmq::{ExportedGroup, ExportedTopic, RabbitDefinitions};
 use broker::topology::{TopologyChange, TopologyScope};
 use config::ServerConfig;
-use gateway::rocketmq::definition;
+use declarations::rocketmq::definition;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 

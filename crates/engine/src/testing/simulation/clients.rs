@@ -5,7 +5,7 @@ use broker::command_batch::{
     ForwardOptions, PartitionRead, Positions, StreamStart,
 };
 use broker::id::{ConsumerId, Position, QueueId, SessionId};
-use gateway::partition::tag_hash;
+use formats::partition::tag_hash;
 
 use super::judge::{ExpectedState, HolderId};
 use super::message::parity_filter;

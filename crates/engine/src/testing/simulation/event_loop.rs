@@ -7,12 +7,12 @@ use broker::event::{Event, Records};
 use broker::id::{Index, Millis, SessionId};
 use broker::node::{Node, PublisherPace};
 use broker::topology::Topology;
-use gateway::amqp::{AmqpFrontend, AmqpSettings};
+use front_amqp::{AmqpFrontend, AmqpSettings};
+use front_openwire::{OpenwireFrontend, OpenwireSettings};
+use front_rocketmq::{RocketmqFrontend, RocketmqSettings};
 use gateway::event_loop::{Engine, EventLoop};
 use gateway::frontend::Frontend;
 use gateway::frontends::Frontends;
-use gateway::openwire::{OpenwireFrontend, OpenwireSettings};
-use gateway::rocketmq::{RocketmqFrontend, RocketmqSettings};
 use store::{LogIndex, Rng};
 
 use super::super::{BrokerEngine, SHARD};

@@ -8,8 +8,8 @@ use broker::command_batch::{
 use broker::id::{Durability, NamespaceId, SessionId, Token};
 use broker::record::Envelope;
 use broker::topology::{AddressSpec, BindingTargetName, Router, TopologyChange};
-use gateway::language::StoredLanguage;
-use gateway::partition::tag_hash;
+use formats::language::StoredLanguage;
+use formats::partition::tag_hash;
 
 use super::failure::{SimResult, ensure};
 use super::judge::{ExpectedState, HolderId, SenderId, priority_of};

@@ -17,9 +17,9 @@ use axum::body::Body;
 use axum::extract::{RawPathParams, Request, State};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, ORIGIN, REFERER};
 use axum::http::{Method, Response, StatusCode};
+use declarations::activemq::names::ACTIVEMQ_VERSION;
 use engine::clock::since_1970;
 use serde_json::{Value, json};
-use server::frontends::ACTIVEMQ_VERSION;
 use tokio::task::spawn_blocking;
 
 use super::mbeans::{JmxBudget, JmxFailure, MbeanServer};

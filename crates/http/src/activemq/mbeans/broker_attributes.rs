@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use broker::counters::QueueReport;
 use config::ListenerName;
+use declarations::activemq::names::ACTIVEMQ_VERSION;
 use gateway::frontend::{Alarms, DiskUsage};
 use gateway::report::UsedBytes;
 use serde_json::{Value, json};
-use server::frontends::ACTIVEMQ_VERSION;
 
 use super::attribute::{Attribute, JavaType, attribute, machine_attribute};
 use super::failure::JmxFailure;

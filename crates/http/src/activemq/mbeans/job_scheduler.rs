@@ -11,9 +11,9 @@ use std::time::Instant;
 use broker::id::Millis;
 use broker::topology::Action;
 use control::messages::jobs::{self, JobSummary};
-use gateway::openwire::scheduler::{local_time, parse_local_time};
+use formats::openwire::cron::{local_time, parse_local_time};
 use serde_json::{Value, json};
-use server::frontends::system_time_zone;
+use server::time_zone::system_time_zone;
 
 use super::attribute::JavaType::{Int, Table, Text, Void};
 use super::attribute::{Attribute, attribute};

@@ -32,9 +32,9 @@ use control::lists::jms_topics;
 use control::queries::{
     FindNamespace, Overview, ReportActivemq, ReportQueues, SLICE_MAX, TakeOverview,
 };
+use declarations::activemq::names::SubscriptionQueue;
 use gateway::frontend::Protocol;
 use gateway::guard::{AuthorizationEntry, StoredRights};
-use gateway::openwire::SubscriptionQueue;
 use gateway::report::ActivemqReport;
 use openwire::{Destination, DestinationKind};
 use serde_json::Value;

@@ -7,7 +7,7 @@ use api::request::{ListRequest, ListedObjects};
 use broker::id::QueueId;
 use broker::topology::Queue;
 use control::lists::{attached_consumers, connections};
-use gateway::openwire::SubscriptionQueue;
+use declarations::activemq::names::SubscriptionQueue;
 use gateway::report::ConsumerReport;
 
 use super::failure::JmxFailure;

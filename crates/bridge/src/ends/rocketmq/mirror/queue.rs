@@ -2,7 +2,7 @@
 
 use broker::id::PartitionId;
 use broker::record::Record;
-use gateway::language::StoredLanguage;
+use formats::language::StoredLanguage;
 use remoting::header::pull::PullMessageResponse;
 use remoting::message::RemotingRecord;
 

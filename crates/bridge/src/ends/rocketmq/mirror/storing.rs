@@ -4,9 +4,9 @@ use broker::command_batch::{Command, Destination, IfDeleted, PartitionRead, Publ
 use broker::event::{CommandAnswer, Event, PartitionBounds};
 use broker::id::{PartitionId, Position, Token};
 use broker::record::Envelope;
-use gateway::language::StoredLanguage;
-use gateway::partition::tag_hash;
-use gateway::rocketmq::body_range;
+use formats::language::StoredLanguage;
+use formats::partition::tag_hash;
+use formats::rocketmq::body::body_range;
 use remoting::message::{RemotingRecord, sys_flag};
 
 use super::MirrorSource;

@@ -11,9 +11,9 @@ use broker::record::{Envelope, Record};
 use broker::topology::{
     AddressSpec, Overflow, PartitionsSpec, QueueSpec, QueueType, Router, TopologyChange,
 };
+use formats::language::StoredLanguage;
 use gateway::bridges::LinkStatus;
 use gateway::internal_event::InternalEvent;
-use gateway::language::StoredLanguage;
 use store::Rng;
 
 use super::super::counters::SimCounters;

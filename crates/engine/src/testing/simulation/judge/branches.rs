@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use super::queues::QueueJudge;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in super::super) enum BranchHold {
+pub(in crate::testing::simulation) enum BranchHold {
     /// The branch may be prepared or not.
     Possible,
     /// No consumer may get the message, whatever happens to the server.

@@ -9,7 +9,7 @@ use super::HolderId;
 use super::queues::{ExpectedState, QueueJudge};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in super::super) enum AtomicGroupState {
+pub(in crate::testing::simulation) enum AtomicGroupState {
     /// Not committed yet, so it can only be discarded.
     Open,
     /// The commit was sent.
@@ -22,7 +22,7 @@ pub(in super::super) enum AtomicGroupState {
 }
 
 #[derive(Clone, Debug)]
-pub(in super::super) struct AtomicGroup<Q> {
+pub(in crate::testing::simulation) struct AtomicGroup<Q> {
     pub state: AtomicGroupState,
     pub adds: Vec<(Q, u64)>,
     pub removes: Vec<(Q, u64)>,

@@ -50,13 +50,13 @@ impl ExpectedOffset {
 }
 
 /// A commit of a group's offset: the group, the partition and its place among all their commits.
-pub(in super::super) type OffsetCommit = (u64, u32, usize);
+pub(in crate::testing::simulation) type OffsetCommit = (u64, u32, usize);
 
 /// The number of the message at each offset of a partition.
-pub(in super::super) type PartitionListing = BTreeMap<u64, u64>;
+pub(in crate::testing::simulation) type PartitionListing = BTreeMap<u64, u64>;
 
 #[derive(Default)]
-pub(in super::super) struct PartitionJudge {
+pub(in crate::testing::simulation) struct PartitionJudge {
     sent: BTreeMap<u64, ExpectedMessage>,
     contents: BTreeMap<u32, PositionTable>,
     offsets: BTreeMap<(u64, u32), ExpectedOffset>,

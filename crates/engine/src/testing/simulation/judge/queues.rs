@@ -10,7 +10,7 @@ use super::positions::PositionTable;
 use super::{HolderId, ReceiverId, SenderId, priority_of};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in super::super) enum ExpectedState {
+pub(in crate::testing::simulation) enum ExpectedState {
     Live,
     /// A settlement was sent. The broker may or may not receive it before this holder closes.
     Settling(HolderId),
@@ -26,7 +26,7 @@ pub(in super::super) enum ExpectedState {
 
 /// The known state of a message in a queue.
 #[derive(Clone, Debug)]
-pub(in super::super) struct ExpectedCopy {
+pub(in crate::testing::simulation) struct ExpectedCopy {
     pub sender: SenderId,
     pub state: ExpectedState,
     /// It is durable before it is confirmed or delivered.
@@ -60,7 +60,7 @@ impl ExpectedCopy {
 }
 
 /// A message as a client received it.
-pub(in super::super) struct JudgedDelivery<Q> {
+pub(in crate::testing::simulation) struct JudgedDelivery<Q> {
     pub key: (Q, u64),
     pub redelivered: bool,
     pub receiver: ReceiverId,
@@ -72,12 +72,12 @@ pub(in super::super) struct JudgedDelivery<Q> {
 
 /// A received message, and whether a client had received it before.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in super::super) struct ReceivedMessage<Q> {
+pub(in crate::testing::simulation) struct ReceivedMessage<Q> {
     pub key: (Q, u64),
     pub was_delivered: bool,
 }
 
-pub(in super::super) struct QueueJudge<Q> {
+pub(in crate::testing::simulation) struct QueueJudge<Q> {
     pub copies: BTreeMap<(Q, u64), ExpectedCopy>,
     pub groups: Vec<AtomicGroup<Q>>,
     /// The messages that prepared branches acknowledge.

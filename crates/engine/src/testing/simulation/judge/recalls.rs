@@ -15,7 +15,7 @@ struct ExpectedTimed {
 }
 
 #[derive(Default)]
-pub(in super::super) struct RecallJudge(BTreeMap<u64, ExpectedTimed>);
+pub(in crate::testing::simulation) struct RecallJudge(BTreeMap<u64, ExpectedTimed>);
 
 impl RecallJudge {
     pub fn is_empty(&self) -> bool {

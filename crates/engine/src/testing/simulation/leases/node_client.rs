@@ -9,7 +9,7 @@ use broker::event::{CommandAnswer, Event};
 use broker::id::{NamespaceId, PartitionId, Position, SessionId};
 use broker::record::{Envelope, Language, Record};
 use broker::refusal::Refusal;
-use gateway::partition::tag_hash;
+use formats::partition::tag_hash;
 
 use super::super::failure::SimResult;
 use super::super::judge::LeasedPlace;

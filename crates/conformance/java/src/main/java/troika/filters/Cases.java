@@ -6,7 +6,7 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Filters, messages and what Apache says of them, as lines for {@code cargo run -p gateway --example filters},
+ * Filters, messages and what Apache says of them, as lines for {@code cargo run -p formats --example filters},
  * which compares millions of them without a broker.
  */
 final class Cases implements AutoCloseable {

@@ -1,0 +1,10 @@
+//! ActiveMQ's destinations and subscriptions, with their names and errors.
+
+pub mod dead_letter;
+pub mod destination;
+pub mod error;
+pub mod exchange_name;
+pub mod names;
+pub mod object;
+pub mod takeover;
+pub mod wildcard;

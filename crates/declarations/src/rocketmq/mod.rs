@@ -1,0 +1,11 @@
+//! RocketMQ's topics, groups and ACL entries, with their errors.
+
+pub mod acl_decision;
+pub mod acl_entry;
+pub mod attributes;
+pub mod definition;
+pub mod error;
+pub mod group;
+pub mod resend;
+pub mod reserved_topics;
+pub mod topic;

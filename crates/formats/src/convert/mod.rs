@@ -1,0 +1,116 @@
+//! Converts messages between protocols. One module per direction reads a [`PortableMessage`] from a
+//! stored record or writes one for delivery. The tables are documented in `docs/interop.md`.
+//! Conversion never fails. `vouched` keeps senders from forging the fields that the broker vouches for.
+//!
+//! Each `from_<protocol>` module offers `pub fn portable<'a>(record: &Record<'a>) ->
+//! PortableMessage<'a>`; each `to_<protocol>` module writes one for delivery.
+
+pub mod from_amqp;
+pub mod from_openwire;
+pub mod from_rocketmq;
+pub mod json;
+pub mod to_amqp;
+pub mod to_openwire;
+pub mod to_rocketmq;
+pub mod vouched;
+
+use std::borrow::Cow;
+
+use broker::id::Millis;
+use broker::record::Record;
+
+use crate::language::StoredLanguage;
+
+/// A protocol-independent message. Writers drop what their protocol cannot represent, in a fixed
+/// order, and add a marker.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct PortableMessage<'a> {
+    pub body: PortableBody<'a>,
+    pub persistent: bool,
+    pub priority: Option<u8>,
+    pub message_id: Option<Cow<'a, str>>,
+    pub correlation_id: Option<Cow<'a, str>>,
+    pub reply_to: Option<ReplyDestination<'a>>,
+    /// The application's message type, such as JMSType.
+    pub kind: Option<Cow<'a, str>>,
+    pub timestamp: Option<Millis>,
+    pub expires: Option<Millis>,
+    pub user: Option<Cow<'a, str>>,
+    /// Ordering key: a JMS group or a RocketMQ sharding key.
+    pub group: Option<Cow<'a, str>>,
+    pub group_sequence: Option<i32>,
+    /// RocketMQ's search keys, separated by spaces.
+    pub keys: Option<Cow<'a, str>>,
+    pub content_type: Option<Cow<'a, str>>,
+    pub content_encoding: Option<Cow<'a, str>>,
+    /// In the order of the original.
+    pub properties: Vec<(Cow<'a, str>, PortableValue<'a>)>,
+}
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub enum PortableBody<'a> {
+    #[default]
+    None,
+    Text(Cow<'a, str>),
+    Bytes(Cow<'a, [u8]>),
+    Map(Vec<(Cow<'a, str>, PortableValue<'a>)>),
+    List(Vec<PortableValue<'a>>),
+    /// A serialized object of some runtime, such as Java; passed on as bytes.
+    Object(Cow<'a, [u8]>),
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub enum PortableValue<'a> {
+    Null,
+    Bool(bool),
+    Byte(i8),
+    Short(i16),
+    Int(i32),
+    Long(i64),
+    Float(f32),
+    Double(f64),
+    Char(u16),
+    Text(Cow<'a, str>),
+    Bytes(Cow<'a, [u8]>),
+    Map(Vec<(Cow<'a, str>, PortableValue<'a>)>),
+    List(Vec<PortableValue<'a>>),
+    Timestamp(Millis),
+}
+
+/// The address for replies.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ReplyDestination<'a> {
+    Queue(Cow<'a, str>),
+    /// A key on the topic address.
+    Topic(Cow<'a, str>),
+    /// An address and a key.
+    Address {
+        address: Cow<'a, str>,
+        key: Cow<'a, str>,
+    },
+}
+
+/// The priority of a message for JMS clients if its sender gave none. AMQP clients see none.
+pub const JMS_PRIORITY_DEFAULT: u8 = 4;
+
+/// Converts a record of any protocol.
+pub fn portable<'a>(record: &Record<'a>) -> PortableMessage<'a> {
+    match StoredLanguage::of(record) {
+        StoredLanguage::Amqp => from_amqp::portable(record),
+        StoredLanguage::Openwire => from_openwire::portable(record),
+        StoredLanguage::Rocketmq => from_rocketmq::portable(record),
+        StoredLanguage::Note => PortableMessage {
+            body: PortableBody::Bytes(Cow::Borrowed(record.body())),
+            persistent: record.envelope.persistent,
+            timestamp: Some(record.envelope.received),
+            ..PortableMessage::default()
+        },
+    }
+}
+
+/// A UTF-16 unit as text; half of a surrogate pair becomes the replacement character.
+pub fn character(unit: u16) -> String {
+    char::from_u32(unit.into())
+        .unwrap_or(char::REPLACEMENT_CHARACTER)
+        .to_string()
+}

@@ -1,0 +1,21 @@
+//! The formats in which messages are stored, and what all protocols need to read them.
+//!
+//! A message is stored as its sender's protocol encodes it, and [`language`] names that format. Each format has a
+//! reader and a writer in [`convert`], and a [`view`] that shows its properties to a [`selector`].
+//!
+//! # Invariants
+//!
+//! - A client of the sender's protocol receives the message unchanged, except for the broker-owned fields listed in
+//!   `docs/interop.md`. For other protocols it is converted by one table per direction; conversion never fails.
+//! - Nothing here knows a connection or a user.
+
+pub mod amqp;
+pub mod convert;
+pub mod keys;
+pub mod language;
+pub mod openwire;
+pub mod partition;
+mod property_index;
+pub mod rocketmq;
+pub mod selector;
+pub mod view;

@@ -1,0 +1,4 @@
+//! Stored RocketMQ messages.
+
+pub mod body;
+pub mod view;

@@ -1,0 +1,44 @@
+//! Presents stored records of any protocol as named properties, for filters.
+
+use broker::properties::{Properties, Value};
+use broker::record::Record;
+
+use crate::language::StoredLanguage;
+
+/// The time that the sender set, if it set one. `JMSTimestamp` is else the time of arrival. Selectors
+/// cannot contain this identifier.
+pub const TIMESTAMP: &str = "@timestamp";
+
+/// A dead letter has the headers that AMQP clients see, so that bindings can match them.
+struct DeadLetterView<'a> {
+    headers: [(&'static str, &'a str); 6],
+    own: &'a dyn Properties,
+}
+
+impl Properties for DeadLetterView<'_> {
+    fn property(&self, name: &str) -> Option<Value<'_>> {
+        let header = self.headers.iter().find(|(key, _)| *key == name);
+        header
+            .map(|(_, value)| Value::Text(value))
+            .or_else(|| self.own.property(name))
+    }
+}
+
+/// Calls `look` with the properties of a record.
+pub fn with_properties(record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
+    match crate::amqp::rendering::death_headers(&record.envelope.deaths) {
+        None => with_own_properties(record, look),
+        Some(headers) => {
+            with_own_properties(record, &mut |own| look(&DeadLetterView { headers, own }))
+        }
+    }
+}
+
+fn with_own_properties(record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
+    match StoredLanguage::of(record) {
+        StoredLanguage::Amqp => crate::amqp::view::with_properties(record, look),
+        StoredLanguage::Openwire => crate::openwire::view::with_properties(record, look),
+        StoredLanguage::Rocketmq => crate::rocketmq::view::with_properties(record, look),
+        StoredLanguage::Note => look(&()),
+    }
+}

@@ -1,0 +1,178 @@
+//! The client of a connection: its address, its user, and what it supports.
+
+use std::net::IpAddr;
+
+use amqp::{SaslMechanism, Table, TableRef};
+use broker::id::SessionId;
+use declarations::rabbitmq::error::AmqpError;
+use gateway::access::User;
+use gateway::frontend::Peer;
+use gateway::guard::Rights;
+use gateway::sender::MessageSender;
+
+pub(crate) struct AmqpClientInfo {
+    peer: Peer,
+    rights: Rights,
+    /// The name that the client gave the connection.
+    provided_name: String,
+    /// How the client has logged in; empty before.
+    mechanism: &'static str,
+    /// The encoded properties of start-ok.
+    properties: Box<[u8]>,
+    capabilities: ClientCapabilities,
+    /// Set while the server waits for the answer to its challenge.
+    pub challenged: Option<ChallengedClient>,
+    /// Set while the password is checked.
+    pub awaited_login: Option<AwaitedLogin>,
+}
+
+/// A client that was asked for its password.
+pub(crate) struct ChallengedClient {
+    pub user: Box<str>,
+    /// See [`client_name`].
+    pub name: String,
+}
+
+/// What the answer to a login needs.
+pub(crate) struct AwaitedLogin {
+    pub mechanism: SaslMechanism,
+    /// See [`client_name`].
+    pub name: String,
+}
+
+/// Capabilities announced by the client.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct ClientCapabilities {
+    pub consumer_cancel_notify: bool,
+    pub connection_blocked: bool,
+    pub authentication_failure_close: bool,
+}
+
+impl AmqpClientInfo {
+    pub fn new(session: SessionId, peer: Peer) -> AmqpClientInfo {
+        AmqpClientInfo {
+            peer,
+            rights: Rights::none(session),
+            provided_name: String::new(),
+            mechanism: "",
+            properties: Box::default(),
+            capabilities: ClientCapabilities::default(),
+            challenged: None,
+            awaited_login: None,
+        }
+    }
+
+    pub fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
+    pub fn mechanism(&self) -> &'static str {
+        self.mechanism
+    }
+
+    /// The client has logged in.
+    pub fn set_user(&mut self, user: User, session: SessionId, mechanism: SaslMechanism) {
+        self.rights = Rights::amqp(user, session);
+        self.mechanism = mechanism.name();
+    }
+
+    pub fn capabilities(&self) -> ClientCapabilities {
+        self.capabilities
+    }
+
+    /// RabbitMQ's name of the connection: both addresses.
+    pub fn connection_name(&self) -> String {
+        let Peer { remote, local, .. } = &self.peer;
+        format!("{remote} -> {local}")
+    }
+
+    pub fn provided_name(&self) -> &str {
+        &self.provided_name
+    }
+
+    /// The addresses, as in RabbitMQ's events.
+    pub fn address_headers(&self) -> Table {
+        let Peer { remote, local, .. } = &self.peer;
+        Table::new()
+            .with("host", address_term(local.ip()))
+            .with("port", i64::from(local.port()))
+            .with("peer_host", address_term(remote.ip()))
+            .with("peer_port", i64::from(remote.port()))
+            .with("protocol", "{0,9,1}")
+    }
+
+    pub fn properties(&self) -> &[u8] {
+        &self.properties
+    }
+
+    /// Reads the properties of start-ok.
+    pub fn set_properties(&mut self, client_properties: TableRef<'_>) {
+        self.properties = client_properties.as_bytes().into();
+        let name = client_properties.find("connection_name");
+        let name = name.and_then(|name| name.as_long_string());
+        self.provided_name = String::from_utf8_lossy(name.unwrap_or_default()).into_owned();
+        let table = client_properties
+            .find("capabilities")
+            .and_then(|value| value.as_table());
+        let has = |name: &str| {
+            table
+                .and_then(|table| table.find(name))
+                .and_then(|value| value.as_bool())
+                == Some(true)
+        };
+        self.capabilities = ClientCapabilities {
+            consumer_cancel_notify: has("consumer_cancel_notify"),
+            connection_blocked: has("connection.blocked"),
+            authentication_failure_close: has("authentication_failure_close"),
+        };
+    }
+
+    /// `None` before the login.
+    pub fn user(&self) -> Option<&User> {
+        self.rights.user()
+    }
+
+    /// Empty before the login.
+    pub fn user_name(&self) -> &str {
+        self.user().map_or("", |user| &user.name)
+    }
+
+    pub fn rights(&self) -> &Rights {
+        &self.rights
+    }
+
+    /// Checks the user id that a message claims.
+    pub fn check_user_id(&self, claimed: &[u8]) -> Result<(), AmqpError> {
+        let Some(user) = self.user() else {
+            return Ok(());
+        };
+        if MessageSender(user).may_claim(claimed) {
+            return Ok(());
+        }
+        Err(AmqpError::precondition(format!(
+            "user_id property set to '{}' but authenticated user was '{}'",
+            String::from_utf8_lossy(claimed),
+            user.name
+        )))
+    }
+}
+
+/// An address as an Erlang term, such as `{127,0,0,1}`.
+fn address_term(address: IpAddr) -> String {
+    let parts: Vec<_> = match address.to_canonical() {
+        IpAddr::V4(address) => address.octets().map(|part| part.to_string()).into(),
+        IpAddr::V6(address) => address.segments().map(|part| part.to_string()).into(),
+    };
+    format!("{{{}}}", parts.join(","))
+}
+
+/// The client's name for the log: product, version and connection name.
+pub(crate) fn client_name(client_properties: TableRef<'_>) -> String {
+    let text = |name: &str| {
+        let value = client_properties.find(name)?.as_long_string()?;
+        Some(String::from_utf8_lossy(value))
+    };
+    let words = [text("product"), text("version"), text("connection_name")];
+    let words: Vec<_> = words.into_iter().flatten().collect();
+    words.join(" ")
+}

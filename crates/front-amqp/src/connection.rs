@@ -1,0 +1,460 @@
+//! The state machine of one connection: phase, helpers that all method classes share, and the
+//! dispatch of methods. Each class of methods has its own file, and so has each part of the state.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use amqp::tune::Tuning;
+use amqp::{AmqpEvent, ChannelNumber, FrameMax, Method, encode};
+use broker::id::{Millis, NamespaceId, SessionId, Token};
+use declarations::rabbitmq::error::AmqpError;
+use declarations::resource::Resource;
+use gateway::access::Action;
+use gateway::frontend::{Context, Peer};
+use gateway::guard::{PermittedCommand, SessionCommand};
+
+use crate::channel::AmqpChannels;
+use crate::client::AmqpClientInfo;
+use crate::collecting::CollectedWork;
+use crate::coordinator::AmqpCoordinator;
+use crate::heartbeats::AmqpHeartbeats;
+use crate::pending::{PendingMethods, UnstoredPublishes};
+use crate::settings::AmqpSettings;
+
+/// What a connection may use during a call.
+pub(crate) struct AmqpScope<'a, 'c> {
+    pub cx: &'a mut Context<'c>,
+    pub shared: &'a mut AmqpCoordinator,
+}
+
+/// The phase of a connection, from the handshake to the close.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum AmqpConnectionPhase {
+    Greeting,
+    /// connection.start was sent.
+    Starting,
+    /// connection.secure was sent.
+    Securing,
+    /// The client's password is being checked.
+    Authenticating,
+    /// connection.tune was sent.
+    Tuning,
+    /// tune-ok was received.
+    Opening,
+    Running,
+    /// connection.close was sent.
+    Closing,
+    /// Nothing more is read or written.
+    Closed,
+}
+
+/// A state change that the connection's input must apply after the current frame.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum CodecNotice {
+    Tuned(Tuning),
+    Opened,
+    ChannelClosed(ChannelNumber),
+    /// A method of the channel waits for an answer.
+    ChannelWaits(ChannelNumber),
+    ChannelAnswered(ChannelNumber),
+    CloseSent,
+}
+
+/// The method that an answer or error refers to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct MethodRef {
+    pub channel: u16,
+    /// Class and method.
+    pub ids: (u16, u16),
+}
+
+pub(crate) struct AmqpConnection {
+    pub session: SessionId,
+    /// The namespace of the virtual host; the default one before connection.open.
+    pub namespace: NamespaceId,
+    /// The name of the virtual host; empty before connection.open.
+    pub vhost: Arc<str>,
+    pub tuning: Tuning,
+    pub client: AmqpClientInfo,
+    pub heartbeats: AmqpHeartbeats,
+    pub channels: AmqpChannels,
+    pub pending: PendingMethods,
+    pub publishes: UnstoredPublishes,
+    pub collected: CollectedWork,
+    /// The server has closed them and waits for close-ok.
+    pub closing_channels: BTreeSet<u16>,
+    phase: AmqpConnectionPhase,
+    /// Blocked by an alarm after an attempt to publish.
+    is_blocked: bool,
+    /// `SessionCommand::End` was sent.
+    is_ended: bool,
+    notices: Vec<CodecNotice>,
+}
+
+impl AmqpConnection {
+    pub fn new(session: SessionId, peer: Peer, settings: &AmqpSettings, now: Millis) -> Self {
+        AmqpConnection {
+            session,
+            namespace: NamespaceId::DEFAULT,
+            vhost: Arc::default(),
+            tuning: Tuning {
+                channel_max: 1,
+                frame_max: FrameMax::BEFORE_TUNE,
+                heartbeat_s: 0,
+            },
+            client: AmqpClientInfo::new(session, peer),
+            heartbeats: AmqpHeartbeats::new(now, settings.handshake_limit_ms),
+            channels: AmqpChannels::default(),
+            pending: PendingMethods::default(),
+            publishes: UnstoredPublishes::default(),
+            collected: CollectedWork::default(),
+            closing_channels: BTreeSet::new(),
+            phase: AmqpConnectionPhase::Greeting,
+            is_blocked: false,
+            is_ended: false,
+            notices: Vec::new(),
+        }
+    }
+
+    pub fn phase(&self) -> AmqpConnectionPhase {
+        self.phase
+    }
+
+    pub fn enter(&mut self, phase: AmqpConnectionPhase) {
+        self.phase = phase;
+        // Only a running connection is blocked.
+        self.is_blocked = false;
+    }
+
+    /// Whether no channel may handle input.
+    pub fn is_paused(&self) -> bool {
+        let is_closing = self.pending.contains(ChannelNumber::CONNECTION.0);
+        let waits = matches!(
+            self.phase,
+            AmqpConnectionPhase::Authenticating | AmqpConnectionPhase::Closed
+        );
+        is_closing || self.is_blocked || waits
+    }
+
+    pub fn is_blocked(&self) -> bool {
+        self.is_blocked
+    }
+
+    pub fn notify(&mut self, notice: CodecNotice) {
+        self.notices.push(notice);
+    }
+
+    pub fn has_notices(&self) -> bool {
+        !self.notices.is_empty()
+    }
+
+    pub fn take_notices(&mut self) -> Vec<CodecNotice> {
+        std::mem::take(&mut self.notices)
+    }
+
+    /// Handles one event of the codec.
+    pub fn handle(&mut self, event: AmqpEvent<'_>, scope: &mut AmqpScope<'_, '_>) {
+        match event {
+            AmqpEvent::ProtocolHeader(header) => self.handle_protocol_header(header, scope),
+            AmqpEvent::Heartbeat => {}
+            AmqpEvent::Method { channel, method } => self.method(channel, &method, scope),
+            AmqpEvent::Content(content) => {
+                let ids = content.method.ids();
+                if let Err(error) = self.publish(&content, scope) {
+                    self.fail(content.channel.0, ids, error, scope);
+                }
+            }
+            AmqpEvent::MessageTooLarge(refused) => {
+                let error = match self.channels.contains(refused.channel.0) {
+                    true => AmqpError::precondition(refused.explanation()),
+                    false => AmqpError::channel_error("expected 'channel.open'"),
+                };
+                let ids = (refused.class_id, refused.method_id);
+                self.fail(refused.channel.0, ids, error, scope);
+            }
+            AmqpEvent::Suspended(_) => unreachable!("the input parks the frame"),
+            AmqpEvent::Malformed(violation) => self.handle_violation(&violation, scope),
+        }
+    }
+
+    fn method(
+        &mut self,
+        channel: ChannelNumber,
+        method: &Method<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        let done = if channel == ChannelNumber::CONNECTION {
+            self.connection_method(method, scope)
+        } else {
+            self.channel_method(channel.0, method, scope)
+        };
+        if let Err(error) = done {
+            self.report_refused(method, &error, scope);
+            self.fail(channel.0, method.ids(), error, scope);
+        }
+    }
+
+    fn channel_method(
+        &mut self,
+        number: u16,
+        method: &Method<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        match method {
+            Method::ChannelOpen => return self.open_channel(number, scope),
+            Method::ChannelCloseOk if self.closing_channels.remove(&number) => return Ok(()),
+            // Both sides closed the channel at once.
+            Method::ChannelClose { .. } if self.closing_channels.contains(&number) => {
+                self.send(number, &Method::ChannelCloseOk, scope);
+                return Ok(());
+            }
+            _ if !self.channels.contains(number) => {
+                return Err(AmqpError::channel_error("expected 'channel.open'"));
+            }
+            _ => {}
+        }
+        let at = MethodRef {
+            channel: number,
+            ids: method.ids(),
+        };
+        match method {
+            Method::ChannelClose { .. } => {
+                self.handle_channel_close(at, scope);
+                Ok(())
+            }
+            Method::ChannelFlow { active: true } => {
+                self.send(number, &Method::ChannelFlowOk { active: true }, scope);
+                Ok(())
+            }
+            Method::ChannelFlow { active: false } => {
+                Err(AmqpError::not_implemented("active=false"))
+            }
+            Method::ChannelFlowOk { .. } => Ok(()),
+            Method::AccessRequest { .. } => {
+                self.send(number, &Method::AccessRequestOk { ticket: 1 }, scope);
+                Ok(())
+            }
+            Method::ExchangeDeclare { .. }
+            | Method::ExchangeDelete { .. }
+            | Method::ExchangeBind { .. }
+            | Method::ExchangeUnbind { .. } => self.exchange_method(at, method, scope),
+            Method::QueueDeclare { .. }
+            | Method::QueueBind { .. }
+            | Method::QueueUnbind { .. }
+            | Method::QueuePurge { .. }
+            | Method::QueueDelete { .. } => self.queue_method(at, method, scope),
+            Method::BasicQos { .. }
+            | Method::BasicConsume { .. }
+            | Method::BasicCancel { .. }
+            | Method::BasicGet { .. } => self.consuming_method(at, method, scope),
+            Method::BasicCancelOk { .. } => Ok(()),
+            Method::BasicAck { .. } | Method::BasicReject { .. } | Method::BasicNack { .. }
+                if self.channels.get(number)?.transaction.is_some() =>
+            {
+                self.hold_settlement(number, method)
+            }
+            Method::BasicAck { .. }
+            | Method::BasicReject { .. }
+            | Method::BasicNack { .. }
+            | Method::BasicRecover { .. }
+            | Method::BasicRecoverAsync { .. } => self.settling_method(number, method, scope),
+            Method::ConfirmSelect { nowait } => {
+                let channel = self.channels.get(number)?;
+                if channel.transaction.is_some() {
+                    let text = "cannot switch from tx to confirm mode";
+                    return Err(AmqpError::precondition(text));
+                }
+                channel.confirms.get_or_insert_default();
+                self.send_unless(*nowait, number, &Method::ConfirmSelectOk, scope);
+                Ok(())
+            }
+            Method::TxSelect | Method::TxCommit | Method::TxRollback => {
+                self.transaction_method(at, method, scope)
+            }
+            Method::ConnectionStart { .. }
+            | Method::ConnectionStartOk { .. }
+            | Method::ConnectionSecure { .. }
+            | Method::ConnectionSecureOk { .. }
+            | Method::ConnectionTune { .. }
+            | Method::ConnectionTuneOk { .. }
+            | Method::ConnectionOpen { .. }
+            | Method::ConnectionOpenOk
+            | Method::ConnectionClose { .. }
+            | Method::ConnectionCloseOk
+            | Method::ConnectionBlocked { .. }
+            | Method::ConnectionUnblocked
+            | Method::ConnectionUpdateSecret { .. }
+            | Method::ConnectionUpdateSecretOk
+            | Method::ChannelOpen
+            | Method::ChannelOpenOk
+            | Method::ChannelCloseOk
+            | Method::AccessRequestOk { .. }
+            | Method::ExchangeDeclareOk
+            | Method::ExchangeDeleteOk
+            | Method::ExchangeBindOk
+            | Method::ExchangeUnbindOk
+            | Method::QueueDeclareOk { .. }
+            | Method::QueueBindOk
+            | Method::QueueUnbindOk
+            | Method::QueuePurgeOk { .. }
+            | Method::QueueDeleteOk { .. }
+            | Method::BasicQosOk
+            | Method::BasicConsumeOk { .. }
+            | Method::BasicPublish { .. }
+            | Method::BasicReturn { .. }
+            | Method::BasicDeliver { .. }
+            | Method::BasicGetOk { .. }
+            | Method::BasicGetEmpty
+            | Method::BasicRecoverOk
+            | Method::ConfirmSelectOk
+            | Method::TxSelectOk
+            | Method::TxCommitOk
+            | Method::TxRollbackOk => Err(AmqpError::new(
+                amqp::ReplyCode::CommandInvalid,
+                "unimplemented method",
+            )),
+        }
+    }
+
+    fn open_channel(
+        &mut self,
+        number: u16,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        if self.channels.contains(number) {
+            return Err(AmqpError::channel_error("second 'channel.open' seen"));
+        }
+        let (open, most) = (self.channels.len(), self.tuning.channel_max);
+        if open >= usize::from(most) {
+            return Err(AmqpError::not_allowed(format!(
+                "number of channels opened ({open}) has reached the negotiated channel_max ({most})"
+            )));
+        }
+        let node_max = scope.shared.settings.channels_max;
+        if scope.shared.open_channels >= node_max {
+            let node = &scope.shared.settings.node_name;
+            return Err(AmqpError::not_allowed(format!(
+                "number of channels opened on node '{node}' has reached the maximum allowed limit \
+                 of {node_max}"
+            )));
+        }
+        self.count_channel(scope)?;
+        scope.shared.open_channels += 1;
+        scope.shared.opened.channels_opened += 1;
+        self.channels.open(number);
+        self.send(number, &Method::ChannelOpenOk, scope);
+        let headers = |connection: &AmqpConnection| connection.channel_headers(number);
+        self.announce("channel.created", headers, scope);
+        Ok(())
+    }
+
+    /// Counts a new channel for the user, who may have a limit.
+    fn count_channel(&self, scope: &mut AmqpScope<'_, '_>) -> Result<(), AmqpError> {
+        let Some(user) = self.client.user() else {
+            return Ok(());
+        };
+        let known = scope.cx.topology.user(&user.name);
+        let max = known.and_then(|known| known.channels_max);
+        if scope
+            .shared
+            .user_channels
+            .enter(&user.name, max.unwrap_or(u64::MAX))
+        {
+            return Ok(());
+        }
+        Err(AmqpError::not_allowed(format!(
+            "number of channels opened for user '{}' has reached the maximum allowed user limit of \
+             {}",
+            user.name,
+            max.unwrap_or(u64::MAX)
+        )))
+    }
+
+    /// `count` channels were closed.
+    pub fn uncount_channels(&self, count: usize, scope: &mut AmqpScope<'_, '_>) {
+        if let Some(user) = self.client.user() {
+            (0..count).for_each(|_| scope.shared.user_channels.leave(&user.name));
+        }
+    }
+
+    /// The output buffer; the caller appends whole frames.
+    pub fn out<'s>(&mut self, scope: &'s mut AmqpScope<'_, '_>) -> &'s mut Vec<u8> {
+        self.heartbeats.count_output();
+        scope.cx.connections.out(self.session)
+    }
+
+    pub fn send(&mut self, channel: u16, method: &Method<'_>, scope: &mut AmqpScope<'_, '_>) {
+        encode::method(self.out(scope), ChannelNumber(channel), method);
+    }
+
+    /// Sends a reply unless the client set `nowait`.
+    pub fn send_unless(
+        &mut self,
+        nowait: bool,
+        channel: u16,
+        method: &Method<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        if !nowait {
+            self.send(channel, method, scope);
+        }
+    }
+
+    /// # Errors
+    /// 403 with RabbitMQ's text.
+    pub fn authorize(
+        &self,
+        action: Action,
+        resource: Resource<'_>,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        Ok(self.client.rights().check(action, resource, scope.cx)?)
+    }
+
+    /// Sends a command, after the settlements collected before it.
+    pub fn command(&mut self, command: impl Into<PermittedCommand>, scope: &mut AmqpScope<'_, '_>) {
+        self.flush_accepted(scope);
+        scope.cx.commands.push(self.session, command);
+    }
+
+    /// Blocks a connection that tries to publish during an alarm; the message stays unread.
+    pub fn block_publisher(&mut self, scope: &mut AmqpScope<'_, '_>) {
+        let Some(reason) = scope.shared.alarm() else {
+            return;
+        };
+        if self.is_blocked || self.phase != AmqpConnectionPhase::Running {
+            return;
+        }
+        self.is_blocked = true;
+        if self.client.capabilities().connection_blocked {
+            self.send(0, &Method::ConnectionBlocked { reason }, scope);
+        }
+    }
+
+    /// The alarm has ended.
+    pub fn unblock(&mut self, scope: &mut AmqpScope<'_, '_>) {
+        if std::mem::take(&mut self.is_blocked) && self.client.capabilities().connection_blocked {
+            self.send(0, &Method::ConnectionUnblocked, scope);
+        }
+    }
+
+    pub fn is_ended(&self) -> bool {
+        self.is_ended
+    }
+
+    /// Ends the session at the broker, which releases its deliveries and deletes its exclusive
+    /// resources. Only the first call has an effect.
+    pub fn end(&mut self, token: Option<Token>, scope: &mut AmqpScope<'_, '_>) {
+        if std::mem::replace(&mut self.is_ended, true) {
+            return;
+        }
+        scope.shared.open_connections -= usize::from(!self.vhost.is_empty());
+        scope.shared.open_channels -= self.channels.len();
+        self.announce_end(scope);
+        self.uncount_channels(self.channels.len(), scope);
+        for mut channel in self.channels.close_all() {
+            self.release_all(&mut channel, scope);
+        }
+        self.command(SessionCommand::End { token }, scope);
+    }
+}

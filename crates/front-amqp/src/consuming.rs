@@ -1,0 +1,400 @@
+//! Implements basic.qos, basic.consume, basic.cancel and basic.get.
+
+use std::sync::Arc;
+
+use amqp::{ChannelNumber, Method, TableRef, encode};
+use broker::command_batch::{AckMode, Command, ConsumerOptions, Exclusivity};
+use broker::event::CommandAnswer;
+use broker::id::{ConsumerId, QueueId};
+use broker::map::IdMap;
+use broker::refusal::Refusal;
+use broker::topology::{BindingTarget, QueueType};
+use declarations::predeclared::DIRECT_REPLY_TO;
+use declarations::rabbitmq::consumer_arguments::ConsumerArguments;
+use declarations::rabbitmq::error::AmqpError;
+use declarations::rabbitmq::sharding::PREFIX;
+use declarations::rabbitmq::{names, stream};
+use declarations::resource::Resource;
+use gateway::access::Action;
+use gateway::frontend::Context;
+use gateway::guard::SessionCommand;
+
+use crate::connection::{AmqpConnection, AmqpScope, MethodRef};
+use crate::consumer::AmqpConsumer;
+use crate::events::CONSUMER_CREATED;
+use crate::pending::AmqpContinuation;
+use crate::queue::ResolvedQueue;
+use crate::settings::{CONSUMERS_MAX, UNSETTLED_PER_CHANNEL_MAX};
+
+/// The fields of a basic.consume.
+pub(crate) struct ConsumeRequest<'a> {
+    pub queue: &'a str,
+    /// Empty if the server generates it.
+    pub tag: &'a str,
+    pub mode: AckMode,
+    pub exclusive: bool,
+    pub nowait: bool,
+    pub arguments: TableRef<'a>,
+}
+
+/// A basic.consume that was checked.
+pub(crate) struct NewConsumer<'a> {
+    /// Empty if the server generates it.
+    pub tag: &'a str,
+    pub queue: QueueId,
+    pub mode: AckMode,
+    pub exclusive: bool,
+    pub ack_timeout_ms: Option<u64>,
+    pub nowait: bool,
+    pub options: ConsumerArguments,
+    pub queue_type: QueueType,
+    pub arguments: TableRef<'a>,
+}
+
+impl AmqpConnection {
+    pub fn consuming_method(
+        &mut self,
+        at: MethodRef,
+        method: &Method<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        match *method {
+            Method::BasicQos {
+                prefetch_size,
+                prefetch_count,
+                global,
+            } => {
+                if prefetch_size != 0 {
+                    let text = format!("prefetch_size!=0 ({prefetch_size})");
+                    return Err(AmqpError::not_implemented(text));
+                }
+                if global {
+                    self.set_window(at.channel, prefetch_count, scope)?;
+                } else {
+                    self.set_window(at.channel, 0, scope)?;
+                    self.channels.get(at.channel)?.prefetch = prefetch_count;
+                }
+                self.send(at.channel, &Method::BasicQosOk, scope);
+                Ok(())
+            }
+            Method::BasicConsume {
+                queue,
+                consumer_tag: tag,
+                no_local: _,
+                no_ack,
+                exclusive,
+                nowait,
+                arguments,
+            } => {
+                let mode = if no_ack {
+                    AckMode::Auto
+                } else {
+                    AckMode::Manual
+                };
+                let asked = ConsumeRequest {
+                    queue,
+                    tag,
+                    mode,
+                    exclusive,
+                    nowait,
+                    arguments,
+                };
+                self.consume(at, &asked, scope)
+            }
+            Method::BasicCancel {
+                consumer_tag: tag,
+                nowait,
+            } => {
+                let Some(consumer) = self.channels.get(at.channel)?.consumer(tag) else {
+                    let answer = Method::BasicCancelOk { consumer_tag: tag };
+                    self.send_unless(nowait, at.channel, &answer, scope);
+                    return Ok(());
+                };
+                let what = AmqpContinuation::Cancel {
+                    consumer,
+                    tag: tag.into(),
+                    nowait,
+                };
+                self.request(at, what, scope, |token| Command::Detach { token, consumer })
+            }
+            Method::BasicGet { queue, no_ack } => {
+                let name = self.expanded(at.channel, queue)?;
+                let name = consumed(name, &scope.shared.attaching, scope.cx)?;
+                self.check_get(&name, scope)?;
+                self.authorize(Action::Read, Resource::Queue(&name), scope)?;
+                let queue = self.resolve_gettable(&name, scope)?;
+                if self.channels.get(at.channel)?.unsettled.len() >= UNSETTLED_PER_CHANNEL_MAX {
+                    return Err(AmqpError::precondition(format!(
+                        "the channel holds {UNSETTLED_PER_CHANNEL_MAX} unsettled deliveries"
+                    )));
+                }
+                let holder = self.channels.getter(|| scope.cx.new_consumer());
+                let mode = if no_ack {
+                    AckMode::Auto
+                } else {
+                    AckMode::Manual
+                };
+                let (queue, queue_type) = (queue.id, queue.queue_type);
+                let what = AmqpContinuation::Get { mode, queue_type };
+                let ack_timeout_ms = scope.ack_timeout_ms(queue, None);
+                self.request_after_publishes(at, what, scope, move |token| Command::Get {
+                    token,
+                    queue,
+                    holder,
+                    ack_mode: mode,
+                    ack_timeout_ms,
+                })
+            }
+            _ => unreachable!("the caller gives methods of this kind only"),
+        }
+    }
+
+    /// Finds a queue for basic.get. Streams refuse it, and so does a quorum queue with a single active
+    /// consumer.
+    fn resolve_gettable(
+        &self,
+        name: &str,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<ResolvedQueue, AmqpError> {
+        let queue = self.resolve_queue(name, scope)?;
+        let known = scope.cx.topology.queue_by_id(queue.id);
+        let options = known.map(|known| known.spec.effective_options());
+        match queue.queue_type {
+            QueueType::Quorum if options.is_some_and(|options| options.single_active_consumer) => {
+                Err(AmqpError::get_from_single_active(name))
+            }
+            QueueType::Classic | QueueType::Quorum => Ok(queue),
+            QueueType::Stream => Err(stream::unsupported("basic.get", name)),
+        }
+    }
+
+    fn consume(
+        &mut self,
+        at: MethodRef,
+        asked: &ConsumeRequest<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let consumers = self.channels.consumer_count();
+        let channel = self.channels.get(at.channel)?;
+        if channel.consumer(asked.tag).is_some() {
+            let text = format!("attempt to reuse consumer tag '{}'", asked.tag);
+            return Err(AmqpError::not_allowed(text));
+        }
+        let per_channel = scope.shared.settings.consumers_per_channel_max;
+        if channel.consumers().len() >= per_channel {
+            return Err(AmqpError::not_allowed(format!(
+                "reached maximum ({per_channel}) of consumers per channel"
+            )));
+        }
+        if consumers >= CONSUMERS_MAX {
+            return Err(AmqpError::not_allowed(format!(
+                "reached maximum ({CONSUMERS_MAX}) of consumers per connection"
+            )));
+        }
+        if asked.queue == DIRECT_REPLY_TO {
+            return self.consume_replies(at, asked, scope);
+        }
+        let asked_name = self.expanded(at.channel, asked.queue)?;
+        let name = consumed(asked_name.clone(), &scope.shared.attaching, scope.cx)?;
+        self.check_consume(&name, scope)?;
+        self.authorize(Action::Read, Resource::Queue(&name), scope)?;
+        let queue = self.resolve_queue(&name, scope)?;
+        let now = scope.cx.now;
+        let options = ConsumerArguments::read(&name, queue.queue_type, asked.arguments, now)?;
+        if queue.queue_type == QueueType::Stream {
+            let prefetch = self.channels.get(at.channel)?.stream_prefetch();
+            stream::check_consumer(&name, asked.mode, prefetch)?;
+        }
+        if name != asked_name {
+            *scope.shared.attaching.entry(queue.id).or_default() += 1;
+        }
+        let consumer = NewConsumer {
+            tag: asked.tag,
+            queue: queue.id,
+            mode: asked.mode,
+            // Quorum queues accept the flag, without effect.
+            exclusive: asked.exclusive && queue.queue_type != QueueType::Quorum,
+            ack_timeout_ms: scope.ack_timeout_ms(queue.id, options.timeout_ms),
+            nowait: asked.nowait,
+            options,
+            queue_type: queue.queue_type,
+            arguments: asked.arguments,
+        };
+        self.attach(at, &consumer, scope)
+    }
+
+    /// Creates a consumer and attaches it to its queue.
+    pub fn attach(
+        &mut self,
+        at: MethodRef,
+        new: &NewConsumer<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let user = self
+            .client
+            .user()
+            .map(|user| user.name.clone())
+            .unwrap_or_default();
+        let claim = scope.shared.consumers.claim(&user).ok_or_else(|| {
+            let held = scope.shared.consumers.held_by(&user);
+            AmqpError::not_allowed(format!("reached maximum ({held}) of consumers per user"))
+        })?;
+        let channel = self.channels.get(at.channel)?;
+        let (prefetch, has_window) = match new.queue_type {
+            QueueType::Stream => (channel.stream_prefetch(), false),
+            QueueType::Classic | QueueType::Quorum => (channel.prefetch, channel.window.is_some()),
+        };
+        let tag: Box<str> = match new.tag {
+            "" => names::generated("amq.ctag-", &mut *scope.cx.entropy).into(),
+            given => given.into(),
+        };
+        let (id, queue) = (scope.cx.new_consumer(), new.queue);
+        let mut consumer = AmqpConsumer::new(at.channel, tag, queue, new.mode, prefetch, claim);
+        consumer.arguments = new.arguments.as_bytes().into();
+        consumer.queue_type = new.queue_type;
+        consumer.is_exclusive = new.exclusive;
+        consumer.ack_timeout_ms = new.ack_timeout_ms;
+        let credit = consumer.reset_credit(has_window);
+        let options = ConsumerOptions {
+            ack_mode: new.mode,
+            exclusivity: match new.exclusive {
+                true => Exclusivity::Exclusive,
+                false => Exclusivity::Shared,
+            },
+            priority: new.options.priority,
+            filter: new.options.filter.clone(),
+            credit,
+            start: new.options.start,
+            ack_timeout_ms: new.ack_timeout_ms,
+        };
+        let what = AmqpContinuation::Consume {
+            consumer: id,
+            nowait: new.nowait,
+        };
+        self.request(at, what, scope, |token| Command::Attach {
+            token,
+            consumer: id,
+            queue,
+            options,
+        })?;
+        self.channels.add_consumer(id, consumer);
+        Ok(())
+    }
+
+    /// Handles the answer to an attachment. No delivery arrives before it.
+    pub fn attached(
+        &mut self,
+        channel: u16,
+        id: ConsumerId,
+        nowait: bool,
+        result: Result<CommandAnswer, Refusal>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        if let Err(refusal) = result {
+            self.remove_consumer(id);
+            return Err(refusal.into());
+        }
+        if let Some(consumer) = self.channels.consumer(id)
+            && !nowait
+        {
+            self.heartbeats.count_output();
+            let answer = Method::BasicConsumeOk {
+                consumer_tag: &consumer.tag,
+            };
+            let out = scope.cx.connections.out(self.session);
+            encode::method(out, ChannelNumber(channel), &answer);
+        }
+        if let Some(consumer) = self.channels.consumer_by_id(id) {
+            self.announce_consumer(CONSUMER_CREATED, consumer, scope);
+        }
+        Ok(())
+    }
+
+    /// Removes a consumer. Its unsettled deliveries stay on the channel.
+    pub fn remove_consumer(&mut self, id: ConsumerId) -> Option<AmqpConsumer> {
+        let consumer = self.channels.remove_consumer(id)?;
+        if let Some(window) = self.channels.window(consumer.channel) {
+            window.forget(id);
+            self.collected.window(consumer.channel);
+        }
+        Some(consumer)
+    }
+
+    /// Cancels the consumers whose queue the user may no longer read. Their unsettled deliveries stay
+    /// on the channel.
+    pub fn cancel_unauthorized(&mut self, scope: &mut AmqpScope<'_, '_>) {
+        let rights = self.client.rights();
+        let is_refused = |consumer: &AmqpConsumer| !rights.may_read_queue(consumer.queue, scope.cx);
+        let refused = self.channels.consumers().filter(|(_, one)| is_refused(one));
+        let refused: Vec<_> = refused.map(|(id, _)| id).collect();
+        for id in refused {
+            // The answer is ignored: it names no channel that waits.
+            let token = self.pending.new_token(0);
+            self.command(
+                SessionCommand::Detach {
+                    token,
+                    consumer: id,
+                },
+                scope,
+            );
+            self.cancelled(id, scope);
+        }
+    }
+
+    /// The consumer's queue was deleted.
+    pub fn cancelled(&mut self, id: ConsumerId, scope: &mut AmqpScope<'_, '_>) {
+        let Some(consumer) = self.remove_consumer(id) else {
+            return;
+        };
+        self.announce_consumer("consumer.deleted", &consumer, scope);
+        let AmqpConsumer { channel, tag, .. } = consumer;
+        // If this channel deletes the queue itself, delete-ok comes first, as in RabbitMQ: py-amqp
+        // treats an earlier cancel as a failure of the call.
+        match self.pending.cancelled_by_deletion(channel) {
+            Some(cancelled) => cancelled.push(tag),
+            None => self.notify_cancelled(channel, &tag, scope),
+        }
+    }
+
+    /// Notifies the client, if it supports it.
+    pub fn notify_cancelled(&mut self, number: u16, tag: &str, scope: &mut AmqpScope<'_, '_>) {
+        if self.client.capabilities().consumer_cancel_notify {
+            let notice = Method::BasicCancel {
+                consumer_tag: tag,
+                nowait: true,
+            };
+            self.send(number, &notice, scope);
+        }
+    }
+}
+
+/// The queue that a consumer of this name gets: of a sharded exchange, the first with the fewest consumers.
+/// Those of other nodes count, too, because imported definitions have bound them.
+///
+/// `attaching` counts the consumers that the broker does not know yet.
+pub(crate) fn consumed(
+    name: Arc<str>,
+    attaching: &IdMap<QueueId, u32>,
+    cx: &Context<'_>,
+) -> Result<Arc<str>, AmqpError> {
+    let address = cx.names.address(&name);
+    let Some(address) = address.filter(|address| address.spec.subqueues.is_some()) else {
+        return Ok(name);
+    };
+    let prefix = format!("{PREFIX}{name} - ");
+    let bound = cx.topology.bindings_from(address);
+    let queues = bound.filter_map(|binding| match binding.spec.target {
+        BindingTarget::Queue(id) => cx.topology.queue_by_id(id),
+        BindingTarget::Address(_) => None,
+    });
+    let shards = queues.filter(|queue| queue.spec.name.starts_with(&prefix));
+    let least_used = shards.min_by_key(|queue| {
+        let attached = (cx.queue_report)(queue.id).map_or(0, |report| report.status.consumers);
+        let attaching = attaching.get(&queue.id).copied().unwrap_or(0);
+        (attached + attaching, queue.id)
+    });
+    let missing =
+        || AmqpError::precondition(format!("Error finding sharded queue for: <<\"{name}\">>"));
+    let queue = least_used.ok_or_else(missing)?;
+    Ok(Arc::clone(&queue.spec.name))
+}

@@ -1,0 +1,136 @@
+//! State that all AMQP connections of a node share. Names of exclusive queues and single active
+//! consumers are shared through the broker.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use broker::command_batch::Destination;
+use broker::counters::{ClientCounters, ProducerCounters};
+use broker::id::{NamespaceId, QueueId};
+use broker::map::IdMap;
+use broker::record::Envelope;
+use broker::topology::{Address, QueueType, RouteCache, Topology};
+use broker::user_shares::ClaimedShares;
+use formats::amqp::view::AmqpView;
+use formats::partition::PartitionChooser;
+use gateway::frontend::Alarms;
+use gateway::limited_counts::LimitedCounts;
+use gateway::report::ChurnCounters;
+
+use crate::events::KnownTopology;
+use crate::settings::{AmqpSettings, USER_CONSUMERS_MAX};
+
+pub(crate) struct AmqpCoordinator {
+    pub settings: AmqpSettings,
+    pub routing: Routing,
+    /// Connections that have entered a virtual host.
+    pub open_connections: usize,
+    /// Of all connections.
+    pub open_channels: usize,
+    pub alarms: Alarms,
+    /// Messages from clients of all connections, including closed ones.
+    pub counters: ClientCounters,
+    /// Messages to them, by type of the queue.
+    delivered: [ClientCounters; QueueType::ALL.len()],
+    pub producer_counters: ProducerCounters,
+    /// Without closed channels: see [`AmqpCoordinator::churn`].
+    pub opened: ChurnCounters,
+    /// The namespaces whose messages are copied to the firehose.
+    pub traced: BTreeSet<NamespaceId>,
+    pub known: KnownTopology,
+    /// The consumers of sharded exchanges in this batch, by queue.
+    pub attaching: IdMap<QueueId, u32>,
+    /// The open channels of each user.
+    pub user_channels: LimitedCounts<Arc<str>>,
+    pub consumers: ClaimedShares,
+}
+
+/// Routing state. Caches are keyed by the topology version, so nothing must be invalidated.
+#[derive(Default)]
+pub(crate) struct Routing {
+    pub cache: RouteCache,
+    pub chooser: PartitionChooser,
+    /// The destinations of the current message; kept to reuse its memory.
+    pub destinations: Vec<Destination>,
+}
+
+impl Routing {
+    /// Whether earlier settlements decide if the current message is a duplicate.
+    pub fn depends_on_settlements(&self, topology: &Topology) -> bool {
+        self.destinations.iter().any(|to| match to {
+            Destination::Queue(id) => topology
+                .queue_by_id(*id)
+                .is_some_and(|queue| queue.forgets_settled()),
+            Destination::Partition(_) | Destination::Timer(_) => false,
+        })
+    }
+
+    /// Whether a message that addresses hold would have a destination now.
+    pub fn has_destination(
+        &mut self,
+        topology: &Topology,
+        address: &Address,
+        envelope: &Envelope<'_>,
+        view: &AmqpView<'_>,
+    ) -> bool {
+        let keys = envelope.keys();
+        self.cache.has_destination(topology, address, &keys, view)
+    }
+}
+
+impl AmqpCoordinator {
+    pub fn new(settings: AmqpSettings) -> AmqpCoordinator {
+        AmqpCoordinator {
+            settings,
+            routing: Routing::default(),
+            open_connections: 0,
+            open_channels: 0,
+            alarms: Alarms::NONE,
+            counters: ClientCounters::default(),
+            delivered: Default::default(),
+            producer_counters: ProducerCounters::default(),
+            opened: ChurnCounters::default(),
+            traced: BTreeSet::new(),
+            known: KnownTopology::default(),
+            attaching: IdMap::default(),
+            user_channels: LimitedCounts::default(),
+            consumers: ClaimedShares::new(USER_CONSUMERS_MAX),
+        }
+    }
+
+    /// The counters of messages from queues of this type.
+    pub fn delivered(&mut self, queue_type: QueueType) -> &mut ClientCounters {
+        &mut self.delivered[queue_type as usize]
+    }
+
+    pub fn deliveries(&self) -> impl Iterator<Item = (QueueType, ClientCounters)> {
+        let types = QueueType::ALL.into_iter();
+        types.map(|queue_type| (queue_type, self.delivered[queue_type as usize]))
+    }
+
+    /// The messages of all connections, in both directions.
+    pub fn total(&self) -> ClientCounters {
+        let mut total = self.counters;
+        self.delivered
+            .iter()
+            .for_each(|counters| total.add(counters));
+        total
+    }
+
+    pub fn churn(&self) -> ChurnCounters {
+        ChurnCounters {
+            channels_closed: self.opened.channels_opened - self.open_channels as u64,
+            ..self.opened
+        }
+    }
+
+    /// Why publishers are blocked, in RabbitMQ's words; `None` without an alarm.
+    pub fn alarm(&self) -> Option<&'static str> {
+        match (self.alarms.memory, self.alarms.disk) {
+            (false, false) => None,
+            (true, false) => Some("low on memory"),
+            (false, true) => Some("low on disk"),
+            (true, true) => Some("low on memory & disk"),
+        }
+    }
+}

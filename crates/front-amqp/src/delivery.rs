@@ -1,0 +1,156 @@
+//! Sends deliveries to the client.
+
+use amqp::{ChannelNumber, DeliveryTag, Method, encode};
+use broker::command_batch::{AckMode, DeliveryOutcome, Positions};
+use broker::event::Delivery;
+use broker::record::Record;
+use formats::amqp::rendering::{self, AddedHeaders};
+
+use crate::connection::{AmqpConnection, AmqpScope};
+use crate::pending::{AmqpContinuation, PendingMethod};
+use crate::unsettled::UnsettledDelivery;
+
+impl AmqpConnection {
+    pub fn deliver(&mut self, delivery: &Delivery, scope: &mut AmqpScope<'_, '_>) {
+        let Some((consumer, channel)) = self.channels.consumer_and_channel(delivery.consumer)
+        else {
+            // The channel was closed while the delivery was in flight.
+            return self.release_unseen(delivery, scope);
+        };
+        let is_held = consumer.count_delivery();
+        let delivered = scope.shared.delivered(consumer.queue_type);
+        for counters in [
+            &mut consumer.counters,
+            &mut channel.counters.deliveries,
+            &mut delivered.deliveries,
+        ] {
+            match is_held {
+                true => counters.count(delivery),
+                false => counters.count_settled(delivery),
+            }
+        }
+        if !is_held {
+            channel.counters.methods.settled += 1;
+            delivered.methods.settled += 1;
+        }
+        let tag = if is_held {
+            if let Some(window) = &mut channel.window {
+                window.count_delivery();
+            }
+            channel.unsettled.push(UnsettledDelivery {
+                queue: delivery.queue,
+                position: delivery.position,
+                consumer: Some(delivery.consumer),
+            })
+        } else {
+            channel.unsettled.next_tag()
+        };
+        let number = consumer.channel;
+        self.heartbeats.count_output();
+        let record = stored(delivery, scope);
+        let out = scope.cx.connections.out(self.session);
+        let added = AddedHeaders::of(delivery, consumer.queue_type);
+        rendering::with_added(&record, added, |properties, body| {
+            encode::encode_deliver(
+                out,
+                ChannelNumber(consumer.channel),
+                consumer.tag.as_bytes(),
+                DeliveryTag(tag),
+                delivery.redelivered,
+                record.envelope.address.as_bytes(),
+                record.envelope.key.as_bytes(),
+                properties,
+                body,
+                self.tuning.frame_max,
+            );
+        });
+        if scope.shared.traced.contains(&self.namespace) {
+            self.trace_delivery(number, delivery, &record, scope);
+        }
+    }
+
+    /// Answers basic.get.
+    pub fn send_get_answer(
+        &mut self,
+        pending: &PendingMethod,
+        delivery: &Delivery,
+        ready: u64,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        let number = pending.method.channel;
+        let Some(channel) = self.channels.find(number) else {
+            return self.release_unseen(delivery, scope);
+        };
+        let queue_type = scope.queue_type(delivery.queue);
+        let delivered = scope.shared.delivered(queue_type);
+        let counters = [&mut channel.counters, delivered];
+        let tag = match pending.continuation {
+            AmqpContinuation::Get {
+                mode: AckMode::Auto | AckMode::Browse | AckMode::Inspect,
+                ..
+            } => {
+                for counters in counters {
+                    counters.deliveries.count_settled(delivery);
+                    counters.methods.fetched_settled += 1;
+                }
+                channel.unsettled.next_tag()
+            }
+            _ => {
+                for counters in counters {
+                    counters.deliveries.count(delivery);
+                    counters.methods.fetched += 1;
+                }
+                channel.unsettled.push(UnsettledDelivery {
+                    queue: delivery.queue,
+                    position: delivery.position,
+                    consumer: None,
+                })
+            }
+        };
+        let record = stored(delivery, scope);
+        let get_ok = Method::BasicGetOk {
+            delivery_tag: DeliveryTag(tag),
+            redelivered: delivery.redelivered,
+            exchange: record.envelope.address,
+            routing_key: record.envelope.key,
+            message_count: u32::try_from(ready).unwrap_or(u32::MAX),
+        };
+        let frame_max = self.tuning.frame_max;
+        let added = AddedHeaders::of_returns(delivery, scope.cx.topology);
+        let out = self.out(scope);
+        rendering::with_added(&record, added, |properties, body| {
+            encode::content(
+                out,
+                ChannelNumber(number),
+                &get_ok,
+                properties,
+                body,
+                frame_max,
+            );
+        });
+        if scope.shared.traced.contains(&self.namespace) {
+            self.trace_delivery(number, delivery, &record, scope);
+        }
+    }
+
+    /// Releases a message that was never sent to the client.
+    pub fn release_unseen(&mut self, delivery: &Delivery, scope: &mut AmqpScope<'_, '_>) {
+        if self.is_ended() {
+            return;
+        }
+        let (queue, positions) = (delivery.queue, Positions::One(delivery.position));
+        self.settle(queue, positions, DeliveryOutcome::ReleaseUntouched, scope);
+    }
+}
+
+/// # Panics
+/// If the record cannot be read. Records named by an event are readable while it is handled, and
+/// were validated when published.
+#[inline]
+fn stored<'c>(delivery: &Delivery, scope: &AmqpScope<'_, 'c>) -> Record<'c> {
+    let records = scope.cx.records;
+    let bytes = records
+        .record(delivery.message)
+        .expect("a delivered record can be read");
+    Record::decode_in(bytes, delivery.queue).expect("a stored record can be decoded")
+}

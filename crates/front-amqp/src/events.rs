@@ -1,0 +1,200 @@
+//! Events for `amq.rabbitmq.event`, with the keys and headers of RabbitMQ's event exchange. An event
+//! costs nothing while the exchange has no bindings. [`topology_events`] has those about the topology.
+//!
+//! Caveat: connections and consumers of other protocols cause no events.
+
+use amqp::{BasicProperties, Table, TableRef};
+use broker::id::{QueueId, SessionId};
+use broker::topology::{Topology, TopologyFact};
+use declarations::predeclared::EVENTS;
+use gateway::frontend::Alarms;
+
+use crate::connection::{AmqpConnection, AmqpScope};
+use crate::consumer::AmqpConsumer;
+use crate::own_message::OwnMessage;
+use crate::topology_events;
+
+pub(crate) const CONSUMER_CREATED: &str = "consumer.created";
+/// The session of events that no client causes.
+const NO_SESSION: SessionId = SessionId(0);
+
+/// The topology of the last round, for the names of deleted objects; only while the exchange has
+/// bindings.
+#[derive(Default)]
+pub(crate) struct KnownTopology {
+    version: u64,
+    topology: Option<Topology>,
+}
+
+impl AmqpScope<'_, '_> {
+    /// Called in each round, after the changes of the last one were announced.
+    pub fn remember_topology(&mut self) {
+        let version = self.cx.topology.version();
+        if self.shared.known.version != version {
+            let topology = self.is_observed(EVENTS).then(|| self.cx.topology.clone());
+            self.shared.known = KnownTopology { version, topology };
+        }
+    }
+
+    /// Publishes the events of a topology change.
+    pub fn announce_change(&mut self, fact: &TopologyFact) {
+        if !self.is_observed(EVENTS) {
+            return;
+        }
+        let before = self.shared.known.topology.as_ref();
+        let node = &self.shared.settings.node_name;
+        for (key, headers) in topology_events::of(fact, self.cx.topology, before, node) {
+            self.publish_event(NO_SESSION, key, headers);
+        }
+    }
+
+    /// Publishes the events of alarms that were raised or cleared.
+    pub fn announce_alarms(&mut self, before: Alarms, now: Alarms) {
+        if !self.is_observed(EVENTS) {
+            return;
+        }
+        for (source, was_raised, is_raised) in [
+            ("memory", before.memory, now.memory),
+            ("disk", before.disk, now.disk),
+        ] {
+            let key = match (was_raised, is_raised) {
+                (false, true) => "alarm.set",
+                (true, false) => "alarm.cleared",
+                (false, false) | (true, true) => continue,
+            };
+            let node = self.shared.settings.node_name.as_str();
+            let headers = Table::new().with("source", source).with("node", node);
+            self.publish_event(NO_SESSION, key, headers);
+        }
+    }
+
+    /// The name of a queue that may have been deleted in this round.
+    fn queue_name(&self, id: QueueId) -> String {
+        let known = self.shared.known.topology.as_ref();
+        let queue = self.cx.topology.queue_by_id(id);
+        let queue = queue.or_else(|| known?.queue_by_id(id));
+        queue.map_or_else(String::new, |queue| queue.spec.name.to_string())
+    }
+
+    fn publish_event(&mut self, session: SessionId, key: &str, headers: Table) {
+        let now = self.cx.now.0;
+        let mut headers = headers.with("timestamp_in_ms", now as i64);
+        headers.0.sort_by(|(a, _), (b, _)| a.cmp(b));
+        let headers = headers.to_bytes();
+        let message = OwnMessage {
+            exchange: EVENTS,
+            key,
+            properties: BasicProperties {
+                headers: TableRef::parse(&headers).ok(),
+                delivery_mode: Some(2),
+                timestamp: Some(now / 1000),
+                ..BasicProperties::default()
+            },
+            body: &[],
+        };
+        self.publish_own(session, &message);
+    }
+}
+
+impl AmqpConnection {
+    /// Publishes an event about this connection. `headers` is called only if somebody gets it.
+    pub fn announce(
+        &self,
+        key: &str,
+        headers: impl FnOnce(&AmqpConnection) -> Table,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        if scope.is_observed(EVENTS) {
+            scope.publish_event(self.session, key, headers(self));
+        }
+    }
+
+    /// The headers of events about a login.
+    pub fn login_headers(&self, mechanism: &str) -> Table {
+        self.client
+            .address_headers()
+            .with("auth_mechanism", mechanism)
+            .with("connection_name", self.client.connection_name())
+            .with("connection_type", "network")
+            .with("name", self.client.user_name())
+    }
+
+    pub fn connection_headers(&self) -> Table {
+        self.client
+            .address_headers()
+            .with("channel_max", i64::from(self.tuning.channel_max))
+            .with("frame_max", i64::from(self.tuning.frame_max.octets()))
+            .with("timeout", i64::from(self.tuning.heartbeat_s))
+            .with("name", self.client.connection_name())
+            .with("type", "network")
+            .with("user", self.client.user_name())
+            .with("user_provided_name", self.client.provided_name())
+            .with("user_who_performed_action", self.client.user_name())
+            .with("vhost", &*self.vhost)
+    }
+
+    /// The session ends, with all its channels.
+    pub fn announce_end(&self, scope: &mut AmqpScope<'_, '_>) {
+        if !scope.is_observed(EVENTS) {
+            return;
+        }
+        let channels: Vec<u16> = self.channels.iter().map(|(number, _)| number).collect();
+        for number in channels {
+            self.announce_channel_closed(number, scope);
+        }
+        let headers = Table::new()
+            .with("name", self.client.connection_name())
+            .with("user_provided_name", self.client.provided_name());
+        scope.publish_event(self.session, "connection.closed", headers);
+    }
+
+    /// A channel is closed, with its consumers.
+    pub fn announce_channel_closed(&self, number: u16, scope: &mut AmqpScope<'_, '_>) {
+        if !scope.is_observed(EVENTS) {
+            return;
+        }
+        let mut consumer_count = 0_i64;
+        for (_, consumer) in self.channels.consumers() {
+            if consumer.channel == number {
+                consumer_count += 1;
+                self.announce_consumer("consumer.deleted", consumer, scope);
+            }
+        }
+        let headers = self.channel_headers(number);
+        let headers = headers.with("consumer_count", consumer_count);
+        scope.publish_event(self.session, "channel.closed", headers);
+    }
+
+    pub fn channel_headers(&self, number: u16) -> Table {
+        let name = format!("{} ({number})", self.client.connection_name());
+        Table::new()
+            .with("name", name)
+            .with("number", i64::from(number))
+            .with("user", self.client.user_name())
+            .with("user_who_performed_action", self.client.user_name())
+            .with("vhost", &*self.vhost)
+    }
+
+    pub fn announce_consumer(
+        &self,
+        key: &str,
+        consumer: &AmqpConsumer,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        if !scope.is_observed(EVENTS) {
+            return;
+        }
+        let mut headers = Table::new()
+            .with("consumer_tag", &*consumer.tag)
+            .with("queue", scope.queue_name(consumer.queue))
+            .with("user_who_performed_action", self.client.user_name())
+            .with("vhost", &*self.vhost);
+        if key == CONSUMER_CREATED {
+            let (prefetch, _) = consumer.prefetch_and_unsettled();
+            headers = headers
+                .with("ack_required", consumer.is_manual())
+                .with("prefetch_count", i64::from(prefetch));
+        }
+        scope.publish_event(self.session, key, headers);
+    }
+}

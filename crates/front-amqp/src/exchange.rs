@@ -1,0 +1,229 @@
+//! Implements the exchange class.
+
+use amqp::{Method, TableRef};
+use broker::topology::{BindingTargetName, Router, TopologyChange, UnusedCondition};
+use declarations::predeclared::is_reserved_name;
+use declarations::rabbitmq::arguments::{self};
+use declarations::rabbitmq::error::{self, AmqpError};
+use declarations::rabbitmq::exchange::{BindingEnds, ExchangeDeclaration, stripped, visible};
+use declarations::rabbitmq::exchange_kind::{self, PARTITIONED_TYPE};
+use declarations::resource::Resource;
+use gateway::access::Action;
+
+use crate::connection::{AmqpConnection, AmqpScope, MethodRef};
+use crate::pending::AmqpContinuation;
+
+impl AmqpConnection {
+    pub fn exchange_method(
+        &mut self,
+        at: MethodRef,
+        method: &Method<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        match *method {
+            Method::ExchangeDeclare {
+                exchange,
+                passive: true,
+                nowait,
+                ..
+            } => {
+                let name = stripped(exchange);
+                if name.is_empty() {
+                    return Err(AmqpError::default_exchange());
+                }
+                self.authorize_any(Resource::Address(&name), scope)?;
+                visible(scope.cx.names, &name).ok_or_else(|| AmqpError::no_exchange(&name))?;
+                self.send_unless(nowait, at.channel, &Method::ExchangeDeclareOk, scope);
+                Ok(())
+            }
+            Method::ExchangeDeclare {
+                exchange,
+                kind,
+                passive: false,
+                durable,
+                auto_delete,
+                internal,
+                nowait,
+                arguments,
+            } => {
+                let declaration = ExchangeDeclaration {
+                    kind: exchange_kind::known(kind)?,
+                    name: stripped(exchange),
+                    durable,
+                    auto_delete,
+                    internal,
+                    arguments: arguments.as_bytes().to_vec(),
+                };
+                self.declare_exchange(at, declaration, nowait, scope)
+            }
+            Method::ExchangeDelete {
+                exchange,
+                if_unused,
+                nowait,
+            } => self.delete_exchange(at, stripped(exchange), if_unused, nowait, scope),
+            Method::ExchangeBind {
+                destination,
+                source,
+                routing_key,
+                nowait,
+                arguments,
+            } => {
+                let edge = self.binding_ends(destination, source, scope)?;
+                let answer = Method::ExchangeBindOk;
+                let what = AmqpContinuation::Bind { answer, nowait };
+                self.bind(at, edge, routing_key, arguments, what, scope)
+            }
+            Method::ExchangeUnbind {
+                destination,
+                source,
+                routing_key,
+                nowait,
+                arguments,
+            } => {
+                let edge = self.binding_ends(destination, source, scope)?;
+                let answer = Method::ExchangeUnbindOk;
+                let what = AmqpContinuation::Bind { answer, nowait };
+                self.unbind(at, edge, routing_key, arguments, what, scope)
+            }
+            _ => unreachable!("the caller gives methods of this class only"),
+        }
+    }
+
+    fn declare_exchange(
+        &mut self,
+        at: MethodRef,
+        declaration: ExchangeDeclaration,
+        nowait: bool,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let name = declaration.name.as_str();
+        if name.is_empty() {
+            return Err(AmqpError::default_exchange());
+        }
+        self.authorize(Action::Configure, Resource::Address(name), scope)?;
+        if let Some(equivalent) = declaration.compare(scope.cx.names) {
+            equivalent?;
+            self.send_unless(nowait, at.channel, &Method::ExchangeDeclareOk, scope);
+            return Ok(());
+        }
+        if is_reserved_name(name) {
+            return Err(AmqpError::reserved_prefix("exchange", name));
+        }
+        if declaration.kind == PARTITIONED_TYPE {
+            return Err(AmqpError::precondition(format!(
+                "{} of type '{PARTITIONED_TYPE}' is created by a RocketMQ client only",
+                error::exchange(name)
+            )));
+        }
+        let table = TableRef::parse(&declaration.arguments).unwrap_or_default();
+        // RabbitMQ checks these before the other arguments.
+        if let Some(alternate) = arguments::alternate(name, table)? {
+            self.authorize(Action::Read, Resource::Address(name), scope)?;
+            self.authorize(Action::Write, Resource::Address(&alternate), scope)?;
+        }
+        let change = TopologyChange::DeclareAddress(declaration.spec()?);
+        let what = AmqpContinuation::DeclareExchange {
+            declaration,
+            nowait,
+        };
+        let command = scope.cx.change(change);
+        self.request(at, what, scope, command)
+    }
+
+    fn delete_exchange(
+        &mut self,
+        at: MethodRef,
+        name: String,
+        if_unused: bool,
+        nowait: bool,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        if name.is_empty() {
+            return Err(AmqpError::default_exchange());
+        }
+        if is_reserved_name(&name) {
+            let thing = error::exchange(&name);
+            return Err(AmqpError::refused(format!(
+                "deletion of system {thing} not allowed"
+            )));
+        }
+        self.authorize(Action::Configure, Resource::Address(&name), scope)?;
+        match visible(scope.cx.names, &name) {
+            None => {
+                self.send_unless(nowait, at.channel, &Method::ExchangeDeleteOk, scope);
+                return Ok(());
+            }
+            Some(address) if address.spec.router == Router::Partitioned => {
+                let thing = error::exchange(&name);
+                return Err(AmqpError::refused(format!(
+                    "{thing} is a RocketMQ topic and deleted there only"
+                )));
+            }
+            Some(_) => {}
+        }
+        let change = TopologyChange::DeleteAddress {
+            name: name.into(),
+            condition: UnusedCondition::from_flag(if_unused),
+        };
+        let what = AmqpContinuation::DeleteExchange { nowait };
+        let command = scope.cx.change(change);
+        self.request(at, what, scope, command)
+    }
+
+    /// Checks both ends of a binding between exchanges.
+    fn binding_ends(
+        &self,
+        destination: &str,
+        source: &str,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<BindingEnds, AmqpError> {
+        let (destination, source) = (stripped(destination), stripped(source));
+        self.authorize(Action::Write, Resource::Address(&destination), scope)?;
+        if destination.is_empty() || source.is_empty() {
+            return Err(AmqpError::default_exchange());
+        }
+        self.authorize(Action::Read, Resource::Address(&source), scope)?;
+        Ok(BindingEnds {
+            source,
+            target: BindingTargetName::Address(destination.into()),
+        })
+    }
+
+    /// Creates a binding.
+    pub fn bind(
+        &mut self,
+        at: MethodRef,
+        edge: BindingEnds,
+        key: &str,
+        table: TableRef<'_>,
+        what: AmqpContinuation,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let change = edge.bind(key, table, scope.cx.names)?;
+        let command = scope.cx.change(change);
+        self.request(at, what, scope, command)
+    }
+
+    /// Removes a binding. A missing one is not an error.
+    pub fn unbind(
+        &mut self,
+        at: MethodRef,
+        edge: BindingEnds,
+        key: &str,
+        table: TableRef<'_>,
+        what: AmqpContinuation,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let command = scope.cx.change(edge.unbind(key, table));
+        self.request(at, what, scope, command)
+    }
+
+    /// A passive declaration needs any one of the three permissions.
+    pub fn authorize_any(
+        &self,
+        resource: Resource<'_>,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        Ok(self.client.rights().check_any(resource, scope.cx)?)
+    }
+}

@@ -1,0 +1,334 @@
+//! Implements the connection class and the login.
+
+use std::sync::Arc;
+
+use amqp::{Method, ProtocolHeader, SaslMechanism, TableRef};
+use broker::topology::NamespaceAccess;
+use declarations::rabbitmq::error::AmqpError;
+use gateway::access::{Credentials, Denied, Login, User};
+use gateway::frontend::{CloseMode, EntryRefusal};
+
+use crate::client::{AwaitedLogin, ChallengedClient, client_name};
+use crate::connection::{AmqpConnection, AmqpConnectionPhase, AmqpScope, CodecNotice};
+use crate::sasl::{self, SaslResponse};
+
+const LOCALES: &[u8] = b"en_US";
+
+impl AmqpConnection {
+    pub fn handle_protocol_header(
+        &mut self,
+        header: ProtocolHeader,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        if let Some(answer) = header.refusal() {
+            self.out(scope).extend_from_slice(&answer);
+            self.enter(AmqpConnectionPhase::Closed);
+            scope
+                .cx
+                .connections
+                .close(self.session, CloseMode::AfterFlush);
+            return;
+        }
+        let properties = scope.shared.settings.server_properties(scope.cx.topology);
+        let identity = scope.cx.connections.tls_identity(self.session);
+        let mechanisms = scope.shared.settings.mechanism_names(&identity);
+        let start = Method::ConnectionStart {
+            version_major: 0,
+            version_minor: 9,
+            server_properties: TableRef::parse(&properties).unwrap_or_default(),
+            mechanisms: mechanisms.as_bytes(),
+            locales: LOCALES,
+        };
+        self.enter(AmqpConnectionPhase::Starting);
+        self.send(0, &start, scope);
+    }
+
+    pub fn connection_method(
+        &mut self,
+        method: &Method<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        match (self.phase(), method) {
+            (
+                AmqpConnectionPhase::Starting,
+                Method::ConnectionStartOk {
+                    client_properties,
+                    mechanism,
+                    response,
+                    locale: _,
+                },
+            ) => {
+                self.client.set_properties(*client_properties);
+                self.start_login(mechanism, response, client_name(*client_properties), scope);
+                Ok(())
+            }
+            (AmqpConnectionPhase::Securing, Method::ConnectionSecureOk { response }) => {
+                self.answer_challenge(response, scope);
+                Ok(())
+            }
+            (
+                AmqpConnectionPhase::Tuning,
+                Method::ConnectionTuneOk {
+                    channel_max,
+                    frame_max,
+                    heartbeat,
+                },
+            ) => {
+                let settled =
+                    scope
+                        .shared
+                        .settings
+                        .offer()
+                        .settle(*channel_max, *frame_max, *heartbeat);
+                let tuning =
+                    settled.map_err(|refusal| AmqpError::not_allowed(refusal.to_string()))?;
+                self.tuning = tuning;
+                self.notify(CodecNotice::Tuned(tuning));
+                self.enter(AmqpConnectionPhase::Opening);
+                Ok(())
+            }
+            (AmqpConnectionPhase::Opening, Method::ConnectionOpen { vhost }) => {
+                self.enter_vhost(vhost, scope)?;
+                self.notify(CodecNotice::Opened);
+                self.enter(AmqpConnectionPhase::Running);
+                self.heartbeats.start(scope.cx.now, self.tuning.heartbeat_s);
+                self.send(0, &Method::ConnectionOpenOk, scope);
+                self.announce("connection.created", Self::connection_headers, scope);
+                Ok(())
+            }
+            (AmqpConnectionPhase::Running, Method::ConnectionUpdateSecret { .. }) => {
+                // For its own users, RabbitMQ ignores the secret, too, but checks their rights again.
+                self.check_vhost(scope)?;
+                self.send(0, &Method::ConnectionUpdateSecretOk, scope);
+                self.cancel_unauthorized(scope);
+                Ok(())
+            }
+            (
+                AmqpConnectionPhase::Running
+                | AmqpConnectionPhase::Opening
+                | AmqpConnectionPhase::Tuning,
+                Method::ConnectionClose { .. },
+            ) => {
+                self.begin_close(method.ids(), scope);
+                Ok(())
+            }
+            // Both sides closed at once: answer the peer's close. It answers ours, or closes the socket.
+            (AmqpConnectionPhase::Closing, Method::ConnectionClose { .. }) => {
+                self.send(0, &Method::ConnectionCloseOk, scope);
+                Ok(())
+            }
+            // The side that has sent connection.close closes the socket. The Java client waits for that.
+            (AmqpConnectionPhase::Closing, Method::ConnectionCloseOk) => {
+                self.enter(AmqpConnectionPhase::Closed);
+                scope
+                    .cx
+                    .connections
+                    .close(self.session, CloseMode::AfterFlush);
+                Ok(())
+            }
+            (AmqpConnectionPhase::Closing | AmqpConnectionPhase::Closed, _) => Ok(()),
+            (stage, _) => Err(AmqpError::channel_error(format!(
+                "unexpected method in connection state {}",
+                name_of(stage)
+            ))),
+        }
+    }
+
+    /// From here on, all names are those of the virtual host.
+    fn enter_vhost(&mut self, vhost: &str, scope: &mut AmqpScope<'_, '_>) -> Result<(), AmqpError> {
+        let connections_max = scope.shared.settings.connections_max;
+        if scope.shared.open_connections >= connections_max {
+            return Err(AmqpError::not_allowed(format!(
+                "connection refused: node connection limit ({connections_max}) is reached"
+            )));
+        }
+        let Some(namespace) = scope.cx.topology.namespace(vhost) else {
+            return Err(AmqpError::not_allowed(format!("vhost {vhost} not found")));
+        };
+        let Some(user) = self.client.user() else {
+            return Err(AmqpError::channel_error("the client is not logged in"));
+        };
+        let entered = scope.cx.enter_namespace(self.session, user, namespace);
+        entered.map_err(|refusal| {
+            // RabbitMQ checks the limits first. A refused connection must not count towards them.
+            let limit = match refusal {
+                EntryRefusal::NoPermission => scope.cx.reached_limit(user, namespace),
+                EntryRefusal::NamespaceLimit(_) | EntryRefusal::UserLimit(_) => None,
+            };
+            entry_error(limit.unwrap_or(refusal), vhost, &user.name)
+        })?;
+        self.namespace = namespace.id;
+        self.vhost = Arc::clone(&namespace.spec.name);
+        scope.shared.open_connections += 1;
+        scope.cx.names = scope.cx.topology.scope(namespace.id);
+        Ok(())
+    }
+
+    /// Whether the user may still enter the virtual host.
+    fn check_vhost(&self, scope: &AmqpScope<'_, '_>) -> Result<(), AmqpError> {
+        let user = self.client.user();
+        let access = user.map(|user| scope.cx.access.namespace_access(user, scope.cx.names));
+        match access {
+            Some(NamespaceAccess::Refused) | None => Err(entry_error(
+                EntryRefusal::NoPermission,
+                &self.vhost,
+                self.client.user_name(),
+            )),
+            Some(NamespaceAccess::Limited(_) | NamespaceAccess::Full) => Ok(()),
+        }
+    }
+
+    /// Handles the response of start-ok.
+    fn start_login(
+        &mut self,
+        mechanism: &str,
+        response: &[u8],
+        client: String,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        if let Some(name) = scope.cx.connections.local_user(self.session) {
+            let credentials = Credentials::Verified { name: &name };
+            return self.log_in(SaslMechanism::Plain, credentials, client, scope);
+        }
+        let settings = &scope.shared.settings;
+        let identity = scope.cx.connections.tls_identity(self.session);
+        let mut offered = settings.mechanisms.iter().copied();
+        let known =
+            offered.find(|offered| offered.name() == mechanism && sasl::suits(*offered, &identity));
+        let anonymous_user = settings.anonymous_user.clone();
+        let read = known
+            .and_then(|known| sasl::first_response(known, response, &anonymous_user, &identity));
+        match (known, read) {
+            (Some(mechanism), Some(SaslResponse::Credentials(credentials))) => {
+                self.log_in(mechanism, credentials, client, scope);
+            }
+            (Some(_), Some(SaslResponse::User(user))) => {
+                self.client.challenged = Some(ChallengedClient {
+                    user: user.into(),
+                    name: client,
+                });
+                self.enter(AmqpConnectionPhase::Securing);
+                let challenge = sasl::CHALLENGE;
+                self.send(0, &Method::ConnectionSecure { challenge }, scope);
+            }
+            (None, _) | (_, None) => self.refuse_unreadable(scope),
+        }
+    }
+
+    /// Handles secure-ok.
+    fn answer_challenge(&mut self, response: &[u8], scope: &mut AmqpScope<'_, '_>) {
+        let Some(ChallengedClient { user, name }) = self.client.challenged.take() else {
+            return;
+        };
+        match sasl::challenge_response(&user, response) {
+            Some(credentials) => {
+                self.log_in(SaslMechanism::ChallengeDemo, credentials, name, scope);
+            }
+            None => self.refuse_unreadable(scope),
+        }
+    }
+
+    fn refuse_unreadable(&mut self, scope: &mut AmqpScope<'_, '_>) {
+        // Always denied; called so that the denial is logged.
+        let (access, peer) = (scope.cx.access, self.client.peer());
+        let _ = access.authenticate(peer, Credentials::Unreadable);
+        self.drop_silently(scope);
+    }
+
+    fn log_in(
+        &mut self,
+        mechanism: SaslMechanism,
+        credentials: Credentials<'_>,
+        client: String,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        let (access, peer) = (scope.cx.access, self.client.peer());
+        match access.log_in(self.session, peer, credentials) {
+            Login::Finished(result) => self.answer_login(mechanism, &client, result, scope),
+            Login::Pending => {
+                self.client.awaited_login = Some(AwaitedLogin {
+                    mechanism,
+                    name: client,
+                });
+                self.enter(AmqpConnectionPhase::Authenticating);
+            }
+        }
+    }
+
+    /// The password was checked.
+    pub fn login_finished(&mut self, result: Result<User, Denied>, scope: &mut AmqpScope<'_, '_>) {
+        let login = self.client.awaited_login.take();
+        // The server may have closed the connection meanwhile.
+        if let Some(AwaitedLogin { mechanism, name }) = login
+            && self.phase() == AmqpConnectionPhase::Authenticating
+        {
+            self.answer_login(mechanism, &name, result, scope);
+            scope.cx.connections.resume(self.session);
+        }
+    }
+
+    fn answer_login(
+        &mut self,
+        mechanism: SaslMechanism,
+        client: &str,
+        result: Result<User, Denied>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        let login = result.map(|user| self.client.set_user(user, self.session, mechanism));
+        let key = match login {
+            Ok(()) => "user.authentication.success",
+            Err(Denied) => "user.authentication.failure",
+        };
+        self.announce(
+            key,
+            |connection| connection.login_headers(mechanism.name()),
+            scope,
+        );
+        match login {
+            Ok(()) => {
+                let connections = &mut scope.cx.connections;
+                connections.set_authenticated(self.session);
+                connections.set_client(self.session, self.client.user_name(), client);
+                self.enter(AmqpConnectionPhase::Tuning);
+                self.send(0, &scope.shared.settings.offer().tune(), scope);
+            }
+            Err(Denied) if self.client.capabilities().authentication_failure_close => {
+                let text = format!(
+                    "Login was refused using authentication mechanism {}. For details see the \
+                     broker logfile.",
+                    mechanism.name()
+                );
+                self.close(AmqpError::refused(text), (0, 0), scope);
+            }
+            Err(Denied) => self.drop_silently(scope),
+        }
+    }
+}
+
+fn entry_error(refusal: EntryRefusal, vhost: &str, user: &str) -> AmqpError {
+    AmqpError::not_allowed(match refusal {
+        EntryRefusal::NoPermission => {
+            format!("access to vhost '{vhost}' refused for user '{user}'")
+        }
+        EntryRefusal::NamespaceLimit(max) => format!(
+            "access to vhost '{vhost}' refused for user '{user}': connection limit ({max}) is \
+             reached"
+        ),
+        EntryRefusal::UserLimit(max) => format!(
+            "connection refused for user '{user}': user connection limit ({max}) is reached"
+        ),
+    })
+}
+
+fn name_of(stage: AmqpConnectionPhase) -> &'static str {
+    match stage {
+        AmqpConnectionPhase::Greeting => "pre_init",
+        AmqpConnectionPhase::Starting => "starting",
+        AmqpConnectionPhase::Securing | AmqpConnectionPhase::Authenticating => "securing",
+        AmqpConnectionPhase::Tuning => "tuning",
+        AmqpConnectionPhase::Opening => "opening",
+        AmqpConnectionPhase::Running => "running",
+        AmqpConnectionPhase::Closing => "closing",
+        AmqpConnectionPhase::Closed => "closed",
+    }
+}

@@ -1,0 +1,382 @@
+//! The AMQP 0-9-1 front end: translates between RabbitMQ's clients and the broker, and answers as
+//! RabbitMQ does.
+//!
+//! A connection is one session, shared by its channels. [`AmqpInput`] reads its frames,
+//! [`AmqpConnection`] handles them, and [`AmqpCoordinator`] has what all connections share.
+//!
+//! A method that needs an answer from the broker (declare, get, consume) suspends its channel until
+//! the answer arrives, because clients rely on the order of answers. Other channels continue.
+//! Publishes, acks and confirms never wait: they are collected during a batch and sent when it
+//! ends.
+//!
+//! Invariants:
+//!
+//! - Every refusal is an `AmqpError`; `error.rs` has RabbitMQ's codes and texts. A refused method
+//!   changes nothing.
+//! - A channel keeps a delivery tag until it has sent the delivery's settlement to the broker.
+//! - channel.close-ok and connection.close-ok follow a barrier: the acks before them are durable.
+//! - Everything a peer can grow is limited by `settings.rs` or by the protocol crate.
+//!
+//! Caveat: without a prefetch limit a consumer gets at most a million unsettled deliveries.
+//! `docs/protocols/amqp.md` lists everything that is missing.
+
+mod answers;
+mod channel;
+mod client;
+mod closing;
+mod collecting;
+mod confirms;
+mod connection;
+mod consumer;
+mod consumer_timeout;
+mod consuming;
+mod coordinator;
+mod delivery;
+mod direct_reply;
+mod events;
+mod exchange;
+mod firehose;
+mod handshake;
+mod heartbeats;
+mod input;
+mod operated;
+mod own_message;
+mod parked;
+mod pending;
+mod publish;
+mod queue;
+mod refused_change;
+mod report;
+mod sasl;
+mod settings;
+mod settling;
+mod tables;
+mod token;
+mod topology_events;
+mod transaction;
+mod unsettled;
+mod window;
+
+use std::collections::BTreeSet;
+
+use amqp::AmqpLimits;
+use broker::event::Event;
+use broker::id::{Millis, SessionId, Token};
+use broker::map::IdMap;
+use broker::topology::TopologyFact;
+use declarations::rabbitmq::federation;
+use declarations::rabbitmq::parameter::CLUSTER_NAME;
+use gateway::access::{Denied, User};
+use gateway::frontend::{Alarms, Context, Frontend, Peer};
+use gateway::operated::OperatedFrontend;
+
+use connection::{AmqpConnection, AmqpScope};
+use consumer_timeout::OverdueDeliveries;
+use coordinator::AmqpCoordinator;
+use input::AmqpInput;
+
+pub use settings::AmqpSettings;
+
+/// RabbitMQ's text when it stops.
+const SHUTDOWN_REASON: &str = "broker forced connection closure with reason 'shutdown'";
+
+/// The state of all AMQP connections.
+pub struct AmqpFrontend {
+    shared: AmqpCoordinator,
+    connections: IdMap<SessionId, AmqpConnectionSlot>,
+    timers: BTreeSet<(Millis, SessionId)>,
+    /// Connections with something to send when the batch ends.
+    collected: Vec<SessionId>,
+}
+
+struct AmqpConnectionSlot {
+    input: AmqpInput,
+    connection: AmqpConnection,
+    /// The entry of this connection in `timers`.
+    timer: Option<Millis>,
+    /// Whether `collected` contains this connection.
+    is_collected: bool,
+}
+
+impl AmqpFrontend {
+    pub fn new(settings: AmqpSettings) -> AmqpFrontend {
+        AmqpFrontend {
+            shared: AmqpCoordinator::new(settings),
+            connections: IdMap::default(),
+            timers: BTreeSet::new(),
+            collected: Vec::new(),
+        }
+    }
+
+    pub fn connection_count(&self) -> usize {
+        self.connections.len()
+    }
+
+    /// Sorted, because the order of their effects is visible.
+    fn sessions(&self) -> Vec<SessionId> {
+        let mut sessions: Vec<_> = self.connections.keys().copied().collect();
+        sessions.sort_unstable();
+        sessions
+    }
+
+    /// Closes the connections for which there is a reason.
+    fn disconnect_all(
+        &mut self,
+        cx: &mut Context<'_>,
+        reason: impl Fn(&AmqpConnection) -> Option<String>,
+    ) {
+        for session in self.sessions() {
+            self.with(session, cx, |slot, scope| {
+                if let Some(reason) = reason(&slot.connection) {
+                    slot.connection.disconnect(&reason, scope);
+                }
+            });
+        }
+    }
+
+    /// Runs `work` on one connection and updates `timers` and `collected`.
+    fn with<T>(
+        &mut self,
+        session: SessionId,
+        cx: &mut Context<'_>,
+        work: impl FnOnce(&mut AmqpConnectionSlot, &mut AmqpScope<'_, '_>) -> T,
+    ) -> Option<T> {
+        let slot = self.connections.get_mut(&session)?;
+        cx.names = cx.topology.scope(slot.connection.namespace);
+        let mut scope = AmqpScope {
+            cx,
+            shared: &mut self.shared,
+        };
+        let done = work(slot, &mut scope);
+        slot.input.update(&mut slot.connection, &mut scope);
+        let timer = slot.connection.heartbeats.timer();
+        if slot.timer != timer {
+            if let Some(at) = slot.timer {
+                self.timers.remove(&(at, session));
+            }
+            slot.timer = timer;
+            if let Some(at) = timer {
+                self.timers.insert((at, session));
+            }
+        }
+        if slot.connection.collected.has_work() && !slot.is_collected {
+            slot.is_collected = true;
+            self.collected.push(session);
+        }
+        Some(done)
+    }
+}
+
+impl Frontend for AmqpFrontend {
+    fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
+        let settings = &self.shared.settings;
+        let limits = AmqpLimits {
+            message_size_max: settings.message_size_max,
+            ..AmqpLimits::default()
+        };
+        let slot = AmqpConnectionSlot {
+            input: AmqpInput::new(limits),
+            connection: AmqpConnection::new(session, peer, settings, cx.now),
+            timer: None,
+            is_collected: false,
+        };
+        self.connections.insert(session, slot);
+        self.with(session, cx, |_, _| ());
+    }
+
+    fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
+        let consumed = self.with(session, cx, |slot, scope| {
+            slot.connection.heartbeats.count_input(scope.cx.now);
+            slot.input.read(bytes, &mut slot.connection, scope)
+        });
+        consumed.unwrap_or(bytes.len())
+    }
+
+    fn login_finished(
+        &mut self,
+        session: SessionId,
+        result: Result<User, Denied>,
+        cx: &mut Context<'_>,
+    ) {
+        self.with(session, cx, |slot, scope| {
+            slot.connection.login_finished(result, scope);
+        });
+    }
+
+    /// A message that may be returned has a token, too.
+    fn is_confirmed(&self, token: Token) -> bool {
+        token::is_confirmed(token)
+    }
+
+    fn event(&mut self, event: Event, cx: &mut Context<'_>) {
+        match event {
+            Event::Deliver(delivery) => {
+                self.with(delivery.session, cx, |slot, scope| {
+                    slot.connection.deliver(&delivery, scope);
+                });
+            }
+            Event::Stored { session, token, .. } => {
+                self.with(session, cx, |slot, _| slot.connection.stored(token));
+            }
+            Event::Unroutable {
+                session,
+                token,
+                message,
+            } => {
+                self.with(session, cx, |slot, scope| {
+                    slot.connection.lost_route(token, message, scope);
+                });
+            }
+            Event::Done {
+                session,
+                token,
+                result,
+            } => {
+                self.with(session, cx, |slot, scope| {
+                    slot.connection.answered(token, result, scope);
+                });
+            }
+            Event::Got {
+                session,
+                token,
+                delivery,
+                ready,
+            } => {
+                self.with(session, cx, |slot, scope| {
+                    slot.connection.get_answered(token, delivery, ready, scope);
+                });
+            }
+            Event::Ready { session, consumer } => {
+                self.with(session, cx, |slot, _| slot.connection.ready(consumer));
+            }
+            Event::Cancelled { session, consumer } => {
+                self.with(session, cx, |slot, scope| {
+                    slot.connection.cancelled(consumer, scope);
+                });
+            }
+            Event::TimedOut {
+                session,
+                consumer,
+                queue,
+                positions,
+                timeout_ms,
+            } => {
+                let overdue = OverdueDeliveries {
+                    queue,
+                    positions,
+                    timeout_ms,
+                };
+                self.with(session, cx, |slot, scope| {
+                    slot.connection.timed_out(consumer, overdue, scope);
+                });
+            }
+            // This front end neither browses nor reads partitions; changes arrive through
+            // `topology_changed`.
+            Event::BrowseEnded { .. }
+            | Event::Read { .. }
+            | Event::Removed { .. }
+            | Event::Changed(_) => {}
+        }
+    }
+
+    /// Closes the connections of a deleted virtual host or user. Caches are keyed by versions of the
+    /// topology, so nothing must be invalidated.
+    fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+        let (shared, events) = (&mut self.shared, &mut *cx);
+        AmqpScope { cx: events, shared }.announce_change(fact);
+        if let TopologyFact::QueueRemoved { .. } = fact {
+            self.shared.opened.queues_deleted += 1;
+        }
+        if let TopologyFact::NamespaceClosed { id } = fact {
+            self.disconnect_all(cx, |connection| {
+                let vhost = &connection.vhost;
+                (connection.namespace == *id).then(|| format!("vhost '{vhost}' is deleted"))
+            });
+        }
+        // A downstream reads the name when it connects, and needs it to recognise loops.
+        if let TopologyFact::ParameterSet { name, .. } | TopologyFact::ParameterRemoved { name } =
+            fact
+            && &**name == CLUSTER_NAME
+        {
+            self.disconnect_all(cx, |connection| {
+                let name = connection.client.provided_name();
+                let is_link = name.starts_with(federation::LINK_CONNECTION);
+                is_link.then(|| "the cluster has a new name".to_owned())
+            });
+        }
+        if let Some((name, state)) = gateway::access::locked_out(fact) {
+            self.disconnect_all(cx, |connection| {
+                let user = connection.client.user_name();
+                (user == name).then(|| format!("user '{user}' is {state}"))
+            });
+        }
+    }
+
+    fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, |slot, scope| {
+            slot.connection.heartbeats.stop();
+            slot.connection.end(None, scope);
+        });
+        self.connections.remove(&session);
+    }
+
+    fn tick(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
+        while let Some((at, session)) = self.timers.first().copied()
+            && at <= now
+        {
+            self.with(session, cx, |slot, scope| {
+                // While the server does not read the socket, heartbeats are missing.
+                if slot.input.is_read_paused() || slot.connection.is_paused() {
+                    slot.connection.heartbeats.count_input(scope.cx.now);
+                }
+                slot.connection.on_timer(scope);
+            });
+        }
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        self.timers.first().map(|(at, _)| *at)
+    }
+
+    fn time_skipped(&mut self, ms: u64, cx: &mut Context<'_>) {
+        for session in self.sessions() {
+            self.with(session, cx, |slot, _| {
+                slot.connection.heartbeats.time_skipped(ms)
+            });
+        }
+    }
+
+    fn finish(&mut self, cx: &mut Context<'_>) {
+        let shared = &mut self.shared;
+        shared.attaching.clear();
+        AmqpScope { cx, shared }.remember_topology();
+        for session in std::mem::take(&mut self.collected) {
+            self.with(session, cx, |slot, scope| {
+                slot.is_collected = false;
+                slot.connection.finish(scope);
+            });
+        }
+    }
+
+    /// During an alarm, a connection is blocked at its next publish, which stays in its socket;
+    /// connections that only consume continue. A blocked client is not notified again if the reason
+    /// changes.
+    fn alarms_changed(&mut self, alarms: Alarms, cx: &mut Context<'_>) {
+        let before = std::mem::replace(&mut self.shared.alarms, alarms);
+        let shared = &mut self.shared;
+        AmqpScope { cx, shared }.announce_alarms(before, alarms);
+        if alarms.any() {
+            return;
+        }
+        for session in self.sessions() {
+            self.with(session, cx, |slot, scope| slot.connection.unblock(scope));
+        }
+    }
+
+    fn stopping(&mut self, cx: &mut Context<'_>) {
+        for session in self.sessions() {
+            self.disconnect(session, SHUTDOWN_REASON, cx);
+        }
+    }
+}

@@ -1,0 +1,353 @@
+//! Implements the queue class.
+
+use std::sync::Arc;
+
+use amqp::{Method, TableRef};
+use broker::command_batch::{Command, DeleteCondition};
+use broker::event::{CommandAnswer, QueueStatus};
+use broker::id::{Durability, QueueId};
+use broker::refusal::{Refusal, ResourceKind};
+use broker::topology::{BindingTargetName, Queue, QueueType, TopologyAnswer, TopologyChange};
+use declarations::predeclared::{GENERATED_PREFIX, is_reserved_name};
+use declarations::rabbitmq::error::{self, AmqpError};
+use declarations::rabbitmq::exchange::{BindingEnds, stripped};
+use declarations::rabbitmq::queue::QueueDeclaration;
+use declarations::rabbitmq::requester::{ChangeRequester, QueueRefusal};
+use declarations::rabbitmq::{equivalence, names, queue_type, sharding};
+use declarations::resource::Resource;
+use gateway::access::Action;
+
+use crate::connection::{AmqpConnection, AmqpScope, MethodRef};
+use crate::pending::AmqpContinuation;
+
+/// Marks an implicitly created durable queue that was later declared with durable=false. The same
+/// declaration then matches again at every start of the application, and so does a durable one.
+const GRANTED_DURABLE: &str = "x-granted-durable";
+
+/// An existing queue that the connection may use.
+pub(crate) struct ResolvedQueue {
+    pub id: QueueId,
+    pub name: Arc<str>,
+    pub queue_type: QueueType,
+}
+
+/// The stored arguments of a declaration that asked for a volatile queue and got a durable one.
+fn granted_durable(declaration: &QueueDeclaration) -> Arc<[u8]> {
+    let table = declaration.table().to_table().with(GRANTED_DURABLE, true);
+    table.to_bytes().into()
+}
+
+impl AmqpConnection {
+    pub fn queue_method(
+        &mut self,
+        at: MethodRef,
+        method: &Method<'_>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        if self.reply_queue_method(at, method, scope)? {
+            return Ok(());
+        }
+        match *method {
+            Method::QueueDeclare {
+                queue,
+                passive: true,
+                nowait,
+                ..
+            } => {
+                let name = sharding::declared(scope.cx.names, stripped(queue));
+                self.authorize_any(Resource::Queue(&name), scope)?;
+                let queue = self.resolve_queue(&name, scope)?;
+                self.count_queue(at, queue, nowait, scope)
+            }
+            Method::QueueDeclare {
+                queue,
+                passive: false,
+                durable,
+                exclusive,
+                auto_delete,
+                nowait,
+                arguments,
+            } => {
+                let mut name = sharding::declared(scope.cx.names, stripped(queue));
+                let is_ours = name.is_empty();
+                if is_ours {
+                    name = names::generated(GENERATED_PREFIX, scope.cx.entropy);
+                }
+                let arguments = arguments.as_bytes().into();
+                let is_shared = durable && !exclusive && !auto_delete;
+                let name = name.into();
+                let declaration = QueueDeclaration {
+                    name,
+                    durable,
+                    exclusive,
+                    auto_delete,
+                    arguments,
+                    default_type: queue_type::default_of(scope.cx.names, is_shared),
+                };
+                self.declare_queue(at, declaration, is_ours, nowait, scope)
+            }
+            Method::QueueBind {
+                queue,
+                exchange,
+                routing_key,
+                nowait,
+                arguments,
+            } => {
+                sharding::refuse(scope.cx.names, "bind", queue)?;
+                let (edge, key) =
+                    self.queue_binding_ends(at, queue, exchange, routing_key, scope)?;
+                let answer = Method::QueueBindOk;
+                let what = AmqpContinuation::Bind { answer, nowait };
+                self.bind(at, edge, &key, arguments, what, scope)
+            }
+            Method::QueueUnbind {
+                queue,
+                exchange,
+                routing_key,
+                arguments,
+            } => {
+                sharding::refuse(scope.cx.names, "unbind", queue)?;
+                let (edge, key) =
+                    self.queue_binding_ends(at, queue, exchange, routing_key, scope)?;
+                let what = AmqpContinuation::Bind {
+                    answer: Method::QueueUnbindOk,
+                    nowait: false,
+                };
+                self.unbind(at, edge, &key, arguments, what, scope)
+            }
+            Method::QueuePurge { queue, nowait } => {
+                sharding::refuse(scope.cx.names, "purge", queue)?;
+                let name = self.expanded(at.channel, &stripped(queue))?;
+                self.authorize(Action::Read, Resource::Queue(&name), scope)?;
+                let command = self.requester().purge(scope.cx.names, &name);
+                let command = command.map_err(|refusal| refusal.to_error(&name))?;
+                let what = AmqpContinuation::Purge { name, nowait };
+                self.request_after_publishes(at, what, scope, command)
+            }
+            Method::QueueDelete {
+                queue,
+                if_unused,
+                if_empty,
+                nowait,
+            } => {
+                sharding::refuse(scope.cx.names, "delete", queue)?;
+                let name = self.expanded(at.channel, &stripped(queue))?;
+                self.authorize(Action::Configure, Resource::Queue(&name), scope)?;
+                let asked = DeleteCondition {
+                    if_unused,
+                    if_empty,
+                };
+                let command = match self.requester().deletion(scope.cx.names, &name, asked) {
+                    Err(QueueRefusal::Missing) => {
+                        let answer = Method::QueueDeleteOk { message_count: 0 };
+                        self.send_unless(nowait, at.channel, &answer, scope);
+                        return Ok(());
+                    }
+                    other => other.map_err(|refusal| refusal.to_error(&name))?,
+                };
+                let what = AmqpContinuation::DeleteQueue {
+                    nowait,
+                    cancelled: Vec::new(),
+                };
+                self.request_after_publishes(at, what, scope, command)
+            }
+            _ => unreachable!("the caller gives methods of this class only"),
+        }
+    }
+
+    /// Replaces an empty name by the queue declared last on the channel.
+    pub fn expanded(&mut self, channel: u16, name: &str) -> Result<Arc<str>, AmqpError> {
+        if !name.is_empty() {
+            return Ok(name.into());
+        }
+        let last = self.channels.get(channel)?.last_queue.clone();
+        last.ok_or_else(AmqpError::no_previous_queue)
+    }
+
+    fn requester(&self) -> ChangeRequester {
+        ChangeRequester::Client(self.session)
+    }
+
+    /// Finds an existing queue that is not exclusive to another connection.
+    pub fn resolve_queue(
+        &self,
+        name: &str,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<ResolvedQueue, AmqpError> {
+        let queue = self.requester().queue(scope.cx.names, name);
+        let queue = queue.map_err(|refusal| refusal.to_error(name))?;
+        Ok(ResolvedQueue {
+            id: queue.id,
+            name: queue.spec.name.clone(),
+            queue_type: queue.spec.queue_type,
+        })
+    }
+
+    fn queue_binding_ends(
+        &mut self,
+        at: MethodRef,
+        queue: &str,
+        exchange: &str,
+        key: &str,
+        scope: &AmqpScope<'_, '_>,
+    ) -> Result<(BindingEnds, Arc<str>), AmqpError> {
+        let (queue, source) = (stripped(queue), stripped(exchange));
+        let name = self.expanded(at.channel, &queue)?;
+        let key = match (queue.is_empty(), key) {
+            (true, "") => name.clone(),
+            (_, key) => key.into(),
+        };
+        self.authorize(Action::Write, Resource::Queue(&name), scope)?;
+        if source.is_empty() {
+            return Err(AmqpError::default_exchange());
+        }
+        self.authorize(Action::Read, Resource::Address(&source), scope)?;
+        if let Err(QueueRefusal::Locked) = self.requester().queue(scope.cx.names, &name) {
+            return Err(AmqpError::locked(&name));
+        }
+        Ok((
+            BindingEnds {
+                source,
+                target: BindingTargetName::Queue(name),
+            },
+            key,
+        ))
+    }
+
+    fn declare_queue(
+        &mut self,
+        at: MethodRef,
+        declaration: QueueDeclaration,
+        is_ours: bool,
+        nowait: bool,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let name = Arc::clone(&declaration.name);
+        if is_ours {
+            let queue_type = declaration.queue_type()?;
+            if !queue_type::can_be_temporary(queue_type) {
+                return Err(AmqpError::server_named(queue_type::module_name(queue_type)));
+            }
+        }
+        self.authorize(Action::Configure, Resource::Queue(&name), scope)?;
+        scope.shared.opened.queues_declared += 1;
+        let known = scope.cx.names.queue(&name);
+        if let Some(queue) = known
+            && !queue.spec.implicit
+        {
+            self.compare(&declaration, queue)?;
+            let queue = self.resolve_queue(&name, scope)?;
+            return self.count_queue(at, queue, nowait, scope);
+        }
+        if known.is_none() && !is_ours && is_reserved_name(&name) {
+            return Err(AmqpError::reserved_prefix("queue", &name));
+        }
+        let mut spec = declaration.spec()?;
+        spec.owner = declaration.exclusive.then_some(self.session);
+        spec.declared_by = self.client.user().map(|user| Arc::clone(&user.name));
+        let adopts = known.is_some();
+        if adopts && spec.durability == Durability::Volatile {
+            spec.arguments = granted_durable(&declaration);
+        }
+        let change = TopologyChange::DeclareQueue(spec);
+        let what = AmqpContinuation::DeclareQueue {
+            declaration: Box::new(declaration),
+            nowait,
+        };
+        let command = scope.cx.change(change);
+        self.request(at, what, scope, command)
+    }
+
+    /// Checks in RabbitMQ's order: owner, durability, auto-delete, arguments.
+    fn compare(&self, declaration: &QueueDeclaration, known: &Queue) -> Result<(), AmqpError> {
+        let (name, spec) = (&*declaration.name, &known.spec);
+        if spec.owner != declaration.exclusive.then_some(self.session) {
+            return Err(AmqpError::locked(name));
+        }
+        let thing = error::queue(name);
+        let current = TableRef::parse(&spec.arguments).unwrap_or_default();
+        let received = declaration.durable && !declaration.exclusive;
+        let durable = match current.find(GRANTED_DURABLE) {
+            Some(_) => received,
+            None => spec.is_declared_durable(),
+        };
+        for (field, received, current) in [
+            ("durable", received, durable),
+            ("auto_delete", declaration.auto_delete, spec.auto_delete),
+        ] {
+            if received != current {
+                let (received, current) = (format!("'{received}'"), format!("'{current}'"));
+                return Err(AmqpError::inequivalent(field, &thing, &received, &current));
+            }
+        }
+        let asked = (declaration.table(), declaration.default_type);
+        equivalence::compare_queue(name, asked, spec)
+    }
+
+    /// Handles the answer to a declaration.
+    pub fn queue_declared(
+        &mut self,
+        at: MethodRef,
+        declaration: QueueDeclaration,
+        nowait: bool,
+        result: Result<CommandAnswer, Refusal>,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let name = Arc::clone(&declaration.name);
+        let created = match result {
+            Ok(CommandAnswer::Topology(TopologyAnswer::QueueDeclared { created, .. })) => created,
+            Ok(_) => false,
+            Err(refusal) => {
+                // Another client created it first: compare with the existing one.
+                let Some(known) = scope.cx.names.queue(&name) else {
+                    return Err(AmqpError::not_declared(ResourceKind::Queue, &name, refusal));
+                };
+                self.compare(&declaration, known)?;
+                false
+            }
+        };
+        if created {
+            self.declare_ok(at.channel, name, QueueStatus::default(), nowait, scope);
+            return Ok(());
+        }
+        let queue = self.resolve_queue(&name, scope)?;
+        self.count_queue(at, queue, nowait, scope)
+    }
+
+    /// Requests the counts for declare-ok. This also renews the queue's lease.
+    fn count_queue(
+        &mut self,
+        at: MethodRef,
+        queue: ResolvedQueue,
+        nowait: bool,
+        scope: &mut AmqpScope<'_, '_>,
+    ) -> Result<(), AmqpError> {
+        let ResolvedQueue {
+            id: queue, name, ..
+        } = queue;
+        let what = AmqpContinuation::CountQueue { name, nowait };
+        self.request_after_publishes(at, what, scope, move |token| Command::Status {
+            token,
+            queue,
+        })
+    }
+
+    pub fn declare_ok(
+        &mut self,
+        channel: u16,
+        name: Arc<str>,
+        status: QueueStatus,
+        nowait: bool,
+        scope: &mut AmqpScope<'_, '_>,
+    ) {
+        let answer = Method::QueueDeclareOk {
+            queue: &name,
+            message_count: u32::try_from(status.ready).unwrap_or(u32::MAX),
+            consumer_count: status.consumers,
+        };
+        self.send_unless(nowait, channel, &answer, scope);
+        if let Some(channel) = self.channels.find(channel) {
+            channel.last_queue = Some(name);
+        }
+    }
+}

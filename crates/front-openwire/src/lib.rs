@@ -1,0 +1,521 @@
+//! The OpenWire front end: translates between ActiveMQ's clients and the broker.
+//!
+//! # How it works
+//!
+//! [`OpenwireConnection`] handles the commands of one client, and [`OpenwireCoordinator`] has what all
+//! connections share. A connection reaches another one only through [`OpenwireScope::with_other`]:
+//! to send it an advisory, or to close it when its client has reconnected.
+//!
+//! One connection is one broker session; the client's own sessions inside it are only bookkeeping.
+//! Commands are executed in order. If a command needs a resource that does not exist yet, it
+//! requests the resource and is *retried* after the answer. Its bytes stay in the server's buffer
+//! until then, so each command is written as if everything existed.
+//!
+//! | in the client's words | inside |
+//! |---|---|
+//! | queue | queue, created on first use |
+//! | topic | key on `amq.topic` |
+//! | consumer of topics | own volatile queue, bound by pattern and filter, settled at once |
+//! | durable subscription | durable queue `amq.sub.<client>.<name>`, bound likewise |
+//! | temporary queue, topic | volatile queue, volatile address of the session |
+//! | prefetch, DELIVERED, pull | credit |
+//! | local transaction | buffered here, one batch at commit |
+//! | destination policy | queue options, and more: see [`policy`] |
+//! | scheduled message | job of the broker, routed when it is due |
+//! | XA transaction | buffered here until it is prepared, then a branch of the broker |
+//! | advisory | created when an event occurs, never stored |
+//!
+//! STOMP clients are served by the same connections: see the module `stomp`. So are other brokers: see `network`.
+//!
+//! # Invariants
+//!
+//! - Every command that requests a response gets one, and only after its effects are durable.
+//! - Watchers get a temporary destination's advisory before its creator gets the response.
+//! - A delivery is settled at most once, however its connection ends.
+//! - Everything a peer can grow is limited in `limits.rs`.
+//!
+//! # Caveats
+//!
+//! Advisories ignore windows: a client that does not read them gets
+//! only those of temporary destinations, and is finally closed. A bridge gets all until it is closed.
+
+mod abandoned;
+mod ack_range;
+mod acknowledge;
+mod activemq_settings;
+mod advising;
+mod advisory;
+mod attachments;
+mod blocked_sends;
+mod claims;
+mod client;
+mod cluster_clients;
+mod codec;
+mod commands;
+mod committing;
+mod composite;
+mod composite_routes;
+mod connect;
+mod connection;
+mod connections;
+mod consumer;
+mod consumer_shares;
+mod consumers;
+mod consuming;
+mod coordinator;
+mod deliver;
+mod dispatched;
+mod earlier_copies;
+mod enqueue_times;
+mod first_use;
+mod flow_control;
+mod hidden_topics;
+mod housekeeping;
+mod input;
+mod keep_alive;
+mod lifecycle;
+mod limits;
+mod manage_destination;
+mod memory_usage;
+mod message_advisories;
+mod network;
+mod open_consumer;
+mod open_producer;
+mod operated;
+mod plugins;
+pub mod policy;
+mod policy_options;
+mod produce;
+mod pull;
+mod recovery_buffers;
+mod redelivery;
+mod refused_change;
+mod registrations;
+mod removal;
+mod report;
+mod requeue;
+mod retained_messages;
+pub mod scheduler;
+mod selection;
+mod sessions;
+mod settings;
+mod statistics;
+mod stomp;
+mod subscription;
+mod subscription_recovery;
+mod system_usage;
+mod tables;
+mod temporaries;
+mod token;
+mod topics;
+mod transactions;
+mod virtual_destinations;
+mod waiting;
+mod watchers;
+mod window;
+mod xa;
+mod xa_acks;
+mod xa_branches;
+mod xa_replay;
+mod xid;
+
+pub use activemq_settings::ActivemqSettings;
+pub use cluster_clients::ClusterClientOptions;
+pub use network::{BridgeOptions, ConnectorPeers, NetworkConnector, NetworkSettings};
+pub use plugins::{ActivemqPlugins, TimeStampingPlugin};
+pub use redelivery::{RedeliveryPlugin, RedeliveryPolicy};
+pub use settings::OpenwireSettings;
+pub use system_usage::SystemLimits;
+
+use std::collections::BTreeSet;
+
+use broker::command_batch::Command as Ask;
+use broker::counters::{ClientCounters, ProducerCounters};
+use broker::event::{CommandAnswer, Event};
+use broker::id::{Millis, SessionId};
+use broker::topology::TopologyFact;
+use gateway::access::{Denied, User};
+use gateway::dial::{DialFailure, DiscoveryRole, Endpoint, MulticastGroup};
+use gateway::frontend::{Alarms, Context, Frontend, Peer};
+use gateway::guard::Exception;
+use gateway::operated::OperatedFrontend;
+use gateway::serving::ServingNodes;
+
+use connection::{OpenwireConnection, OpenwireScope};
+use connections::OpenwireConnections;
+use coordinator::OpenwireCoordinator;
+use housekeeping::HOUSEKEEPING_SESSION;
+
+/// The state of all OpenWire connections.
+pub struct OpenwireFrontend {
+    shared: OpenwireCoordinator,
+    connections: OpenwireConnections,
+    timers: BTreeSet<(Millis, SessionId)>,
+    /// Connections with windows that changed during this batch.
+    touched: Vec<SessionId>,
+    /// The messages of STOMP clients. They take the place of the coordinator's counters while such a
+    /// client is served.
+    stomp_counters: (ClientCounters, ProducerCounters),
+}
+
+impl OpenwireFrontend {
+    pub fn new(settings: OpenwireSettings) -> OpenwireFrontend {
+        OpenwireFrontend {
+            shared: OpenwireCoordinator::new(settings),
+            connections: OpenwireConnections::default(),
+            timers: BTreeSet::new(),
+            touched: Vec::new(),
+            stomp_counters: Default::default(),
+        }
+    }
+
+    /// Runs `work` with the coordinator and all connections.
+    fn scoped<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        work: impl FnOnce(&mut OpenwireScope<'_, '_>) -> T,
+    ) -> T {
+        work(&mut OpenwireScope {
+            cx,
+            shared: &mut self.shared,
+            others: &mut self.connections,
+        })
+    }
+
+    /// Does nothing unless the session belongs to a bridge.
+    fn link_ended(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        if let Some(line) = self.shared.networks.ended(session, cx) {
+            self.shared.housekeeping.log(line);
+        }
+    }
+
+    fn swap_counters(&mut self) {
+        let (clients, producers) = &mut self.stomp_counters;
+        std::mem::swap(clients, &mut self.shared.counters);
+        std::mem::swap(producers, &mut self.shared.producer_counters);
+    }
+
+    /// Runs `work` on one connection and updates `timers` and `touched`.
+    fn with<T>(
+        &mut self,
+        session: SessionId,
+        cx: &mut Context<'_>,
+        work: impl FnOnce(&mut OpenwireConnection, &mut OpenwireScope<'_, '_>) -> T,
+    ) -> Option<T> {
+        let mut connection = self.connections.remove(session)?;
+        let timer = connection.keep_alive.timer();
+        let was_touched = connection.consumers.is_touched();
+        let is_stomp = connection.stomp.is_some();
+        if is_stomp {
+            self.swap_counters();
+        }
+        let done = self.scoped(cx, |scope| work(&mut connection, scope));
+        if is_stomp {
+            self.swap_counters();
+        }
+        if connection.keep_alive.timer() != timer {
+            if let Some(at) = timer {
+                self.timers.remove(&(at, session));
+            }
+            if let Some(at) = connection.keep_alive.timer() {
+                self.timers.insert((at, session));
+            }
+        }
+        if connection.consumers.is_touched() && !was_touched {
+            self.touched.push(session);
+        }
+        self.connections.insert(connection);
+        Some(done)
+    }
+}
+
+impl Frontend for OpenwireFrontend {
+    fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
+        let mut connection = OpenwireConnection::new(session, peer, cx.now);
+        connection.network = self.shared.networks.dialled_peer(session);
+        self.connections.insert(Box::new(connection));
+        self.with(session, cx, |connection, scope| connection.open(scope));
+    }
+
+    fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
+        let consumed = self.with(session, cx, |connection, scope| {
+            connection.read(bytes, scope)
+        });
+        consumed.unwrap_or(bytes.len())
+    }
+
+    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
+        self.shared.networks.note_failure(session, &failure.reason);
+        self.link_ended(session, cx);
+    }
+
+    fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
+        self.shared.networks.multicast_groups()
+    }
+
+    fn peers_discovered(
+        &mut self,
+        group: &MulticastGroup,
+        peers: &[Endpoint],
+        cx: &mut Context<'_>,
+    ) {
+        self.shared.networks.peers_discovered(group, peers, cx);
+    }
+
+    fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
+        if self.shared.cluster_clients.set_nodes(nodes) {
+            for session in self.connections.sessions() {
+                self.with(session, cx, OpenwireConnection::send_changed_nodes);
+            }
+        }
+    }
+
+    fn login_finished(
+        &mut self,
+        session: SessionId,
+        result: Result<User, Denied>,
+        cx: &mut Context<'_>,
+    ) {
+        self.with(session, cx, |connection, scope| {
+            connection.login_finished(result, scope);
+        });
+    }
+
+    fn event(&mut self, event: Event, cx: &mut Context<'_>) {
+        match event {
+            Event::Deliver(delivery) => {
+                self.with(delivery.session, cx, |connection, scope| {
+                    connection.deliver(&delivery, scope);
+                });
+            }
+            Event::Stored { session, token, .. } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.stored(token, scope);
+                });
+            }
+            Event::Unroutable {
+                session,
+                token,
+                message,
+            } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.lost_route(token, message, scope);
+                });
+            }
+            Event::Done {
+                session: HOUSEKEEPING_SESSION,
+                token,
+                result,
+            } => {
+                for session in self.scoped(cx, |scope| scope.housekeeping_answered(token, result)) {
+                    self.with(session, cx, OpenwireConnection::wake_blocked);
+                }
+            }
+            Event::Removed { removed, .. } => {
+                self.scoped(cx, |scope| scope.advise_removed(&removed))
+            }
+            Event::Done {
+                session,
+                token,
+                result: Ok(CommandAnswer::Branches(branches)),
+            } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.branches_listed(token, &branches, scope);
+                });
+            }
+            Event::Done {
+                session,
+                token,
+                result: Ok(CommandAnswer::Bookmark(bookmark)),
+            } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.logged_keys_read(*bookmark);
+                    connection.answered(token, Ok(()), scope);
+                });
+            }
+            Event::Done {
+                session,
+                token,
+                result,
+            } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.answered(token, result.map(drop), scope);
+                });
+            }
+            Event::Got {
+                session,
+                token,
+                delivery,
+                ..
+            } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.pull_answered(token, delivery.as_ref(), scope);
+                });
+            }
+            Event::Ready { session, consumer } => {
+                self.with(session, cx, |connection, _| connection.ready(consumer));
+            }
+            Event::BrowseEnded { session, consumer } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.browse_ended(consumer, scope);
+                });
+            }
+            Event::Cancelled { session, consumer } => {
+                self.with(session, cx, |connection, scope| {
+                    connection.cancelled(consumer, scope);
+                });
+            }
+            // This front end reads no partitions and sets no timeouts; changes arrive through
+            // `topology_changed`.
+            Event::Read { .. } | Event::TimedOut { .. } | Event::Changed(_) => {}
+        }
+    }
+
+    fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+        self.scoped(cx, |scope| scope.follow_topology(fact));
+        if matches!(
+            fact,
+            TopologyFact::ComponentParameterSet { .. }
+                | TopologyFact::ComponentParameterRemoved { .. }
+        ) {
+            self.shared.networks.parameters_changed();
+        }
+        match fact {
+            TopologyFact::QueueSet { id, spec } => {
+                let is_ours = spec.namespace == cx.names.namespace();
+                if !is_ours || !selection::is_followed(spec) {
+                    return;
+                }
+                self.scoped(cx, |scope| scope.advise_queue_set(*id, &spec.name));
+                self.scoped(cx, |scope| scope.bridges_follow(*id, &spec.name));
+                for (session, key) in self.shared.followers.clone() {
+                    self.with(session, cx, |connection, scope| {
+                        connection.follow(key, *id, &spec.name, scope);
+                    });
+                }
+            }
+            TopologyFact::QueueRemoved { id } => {
+                self.shared.enqueue_times.forget(*id);
+                self.shared.networks.forget_queue(*id);
+                self.scoped(cx, |scope| scope.advise_queue_removed(*id));
+            }
+            TopologyFact::UserSet(_) | TopologyFact::UserRemoved { .. } => {
+                if let Some((name, state)) = gateway::access::locked_out(fact) {
+                    for session in self.connections.of_user(name) {
+                        self.disconnect(session, &format!("user '{name}' is {state}"), cx);
+                    }
+                }
+            }
+            TopologyFact::AddressSet { .. }
+            | TopologyFact::AddressRemoved { .. }
+            | TopologyFact::Bound { .. }
+            | TopologyFact::Unbound { .. }
+            | TopologyFact::GroupSet { .. }
+            | TopologyFact::GroupRemoved { .. }
+            | TopologyFact::NamespaceSet { .. }
+            | TopologyFact::NamespaceClosed { .. }
+            | TopologyFact::NamespaceRemoved { .. }
+            | TopologyFact::PolicySet(_)
+            | TopologyFact::PolicyRemoved { .. }
+            | TopologyFact::PermissionSet(_)
+            | TopologyFact::PermissionRemoved { .. }
+            | TopologyFact::TopicPermissionSet(_)
+            | TopologyFact::TopicPermissionRemoved { .. }
+            | TopologyFact::SharedSettingsSet(_)
+            | TopologyFact::ComponentParameterSet { .. }
+            | TopologyFact::ComponentParameterRemoved { .. }
+            | TopologyFact::ParameterSet { .. }
+            | TopologyFact::ParameterRemoved { .. } => {}
+        }
+    }
+
+    fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.with(session, cx, |connection, scope| connection.closed(scope));
+        self.connections.remove(session);
+        if let Some(reason) = cx.connections.loss_reason(session) {
+            self.shared.networks.note_failure(session, reason);
+        }
+        self.link_ended(session, cx);
+    }
+
+    fn tick(&mut self, cx: &mut Context<'_>) {
+        self.shared.networks.tick(cx);
+        self.scoped(cx, |scope| scope.sweep_networks());
+        self.scoped(cx, |scope| scope.keep_house());
+        self.shared.system_usage.tick(cx);
+        while let Some((at, session)) = self.timers.first().copied()
+            && at <= cx.now
+        {
+            self.with(session, cx, |connection, scope| connection.on_timer(scope));
+        }
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        let timer = self.timers.first().map(|(at, _)| *at);
+        timer
+            .into_iter()
+            .chain(self.shared.housekeeping.deadline())
+            .chain(self.shared.system_usage.deadline())
+            .chain(self.shared.networks.deadline())
+            .min()
+    }
+
+    fn take_log_lines(&mut self) -> Vec<String> {
+        self.shared.housekeeping.take_log_lines()
+    }
+
+    fn time_skipped(&mut self, ms: u64, cx: &mut Context<'_>) {
+        for session in self.connections.sessions() {
+            self.with(session, cx, |connection, _| {
+                connection.keep_alive.time_skipped(ms);
+                for (_, consumer) in connection.consumers.iter_mut() {
+                    consumer.window.postpone_pulls(ms);
+                }
+            });
+        }
+    }
+
+    fn finish(&mut self, cx: &mut Context<'_>) {
+        let mut touched = std::mem::take(&mut self.touched);
+        for session in touched.drain(..) {
+            self.with(session, cx, |connection, scope| {
+                connection.grant_credit(scope);
+            });
+        }
+        // Kept to reuse its memory.
+        self.touched = touched;
+        if let Some(is_watched) = self.shared.watchers.take_removals_change() {
+            let namespace = is_watched.then(|| cx.names.namespace());
+            cx.commands.push(
+                HOUSEKEEPING_SESSION,
+                Exception::Housekeeping.permit(Ask::WatchRemovals(namespace)),
+            );
+        }
+    }
+
+    fn alarms_changed(&mut self, alarms: Alarms, cx: &mut Context<'_>) {
+        self.shared.alarms = alarms;
+        if alarms.any() {
+            return;
+        }
+        for session in self.connections.blocked() {
+            self.with(session, cx, |connection, scope| {
+                connection.resume_blocked(scope);
+            });
+        }
+    }
+
+    fn disk_measured(&mut self, disk: gateway::frontend::DiskUsage) {
+        self.shared.disk = Some(disk);
+    }
+
+    fn memory_measured(&mut self, memory: gateway::frontend::ProcessMemory) {
+        self.shared.memory = memory;
+    }
+
+    fn stopping(&mut self, cx: &mut Context<'_>) {
+        for session in self.connections.sessions() {
+            self.with(session, cx, |connection, scope| connection.shut_down(scope));
+        }
+    }
+}

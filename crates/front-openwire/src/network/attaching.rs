@@ -1,0 +1,226 @@
+//! Attaches the consumers of a demand to its queues.
+
+use std::sync::Arc;
+
+use broker::command_batch::{AckMode, ConsumerOptions, Credit, Exclusivity, StreamStart};
+use broker::filter::Predicate;
+use broker::id::{ConsumerId as Attached, QueueId, SessionId};
+use broker::refusal::Refusal;
+use declarations::activemq::destination::DestinationName;
+use declarations::activemq::wildcard;
+use gateway::guard::{ConsumerPermit, SessionCommand};
+use openwire::DestinationKind;
+
+use super::demand::{DEMAND_MAX, Demand, DemandAttachment};
+use super::{Forwarder, quoted};
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::selection::matching;
+use crate::token::OpenwireToken;
+
+impl Forwarder {
+    /// The changes for a demand are answered.
+    pub fn provided(
+        &mut self,
+        number: u64,
+        result: Result<(), Refusal>,
+        conn: &OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        match (result, self.demands.all.get(&number)) {
+            (Ok(()), _) => self.attach_all(number, conn, scope),
+            (Err(refusal), Some(demand)) if !demand.key.place().kind.is_temporary() => {
+                Err(quoted(&format!(
+                    "cannot consume {} for the peer: {refusal}",
+                    demand.key.place().qualified()
+                )))
+            }
+            (Err(_), _) => Ok(()),
+        }
+    }
+
+    pub(super) fn attach_all(
+        &mut self,
+        number: u64,
+        conn: &OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let Some(demand) = self.demands.all.get(&number) else {
+            return Ok(());
+        };
+        let (place, session) = (demand.key.place(), conn.session);
+        scope
+            .shared
+            .networks
+            .routes
+            .add(demand, session, number, scope.cx.now);
+        let queues = match place.kind.is_topic() {
+            true => Vec::from_iter(
+                scope
+                    .cx
+                    .names
+                    .queue(&self.subscription(number, demand, session))
+                    .map(|it| (it.id, place.clone())),
+            ),
+            false => matching(place, conn.client.rights(), scope.cx).collect(),
+        };
+        queues
+            .into_iter()
+            .try_for_each(|(queue, place)| self.attach(number, queue, place, conn, scope))
+    }
+
+    fn attach(
+        &mut self,
+        number: u64,
+        queue: QueueId,
+        place: DestinationName,
+        conn: &OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let Some(demand) = self
+            .demands
+            .all
+            .get(&number)
+            .filter(|it| !it.attachments.contains_key(&queue))
+        else {
+            return Ok(());
+        };
+        let owner = scope
+            .cx
+            .topology
+            .queue_by_id(queue)
+            .and_then(|it| it.spec.owner);
+        if !self.options.permits(&place) || owner.is_some_and(|owner| owner != conn.session) {
+            return Ok(());
+        }
+        let permit = match conn.client.rights().permit_consumer(queue, scope.cx) {
+            Ok(permit) => permit,
+            // A wildcard stands for the queues that the peer may read.
+            Err(_) if demand.key.place().is_wildcard() && !place.kind.is_topic() => return Ok(()),
+            Err(forbidden) => return Err(quoted(&forbidden.to_string())),
+        };
+        if self.demands.sources.len() >= DEMAND_MAX {
+            return Err(format!("the peer asks for more than {DEMAND_MAX} queues"));
+        }
+        // A demand has no window to share, so it may have any number of queues.
+        let claim = match demand.key.place().is_wildcard() && !place.kind.is_topic() {
+            true => conn.claim_wildcard_queue(0, scope),
+            false => conn.claim_consumer(scope),
+        };
+        let claim = claim.map_err(|failure| failure.message)?;
+        let filter = (!place.kind.is_topic()).then(|| self.filter(demand));
+        let consumer = self.push_attach(demand, (permit, filter), conn.session, scope);
+        self.demands.sources.insert(consumer, (number, place));
+        if let Some(demand) = self.demands.all.get_mut(&number) {
+            demand.attachments.insert(
+                queue,
+                DemandAttachment {
+                    consumer,
+                    replay: None,
+                    unused_since: None,
+                    _claim: claim,
+                },
+            );
+        }
+        Ok(())
+    }
+
+    pub(super) fn push_attach(
+        &self,
+        demand: &Demand,
+        (permit, filter): (ConsumerPermit, Option<Arc<Predicate>>),
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Attached {
+        let consumer = scope.cx.new_consumer();
+        let options = ConsumerOptions {
+            ack_mode: AckMode::Manual,
+            exclusivity: if demand.is_durable() {
+                Exclusivity::Exclusive
+            } else {
+                Exclusivity::Shared
+            },
+            priority: demand.info.priority.into(),
+            filter,
+            credit: Credit::Set(self.prefetch()),
+            start: StreamStart::Next,
+            ack_timeout_ms: None,
+        };
+        let token = OpenwireToken::DemandAttached.token(consumer.0);
+        let attach = permit.attach(token, consumer, options);
+        scope.cx.commands.push(session, attach);
+        consumer
+    }
+
+    /// A queue was created.
+    pub fn follow(
+        &mut self,
+        queue: QueueId,
+        name: &Arc<str>,
+        conn: &OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let named = |name: Arc<str>| {
+            self.demands
+                .followers
+                .range((Arc::clone(&name), 0)..=(name, u64::MAX))
+        };
+        let numbers = named(Arc::default())
+            .chain(named(Arc::clone(name)))
+            .map(|(_, number)| *number);
+        let covers = |number: &u64| {
+            self.demands
+                .all
+                .get(number)
+                .is_some_and(|it| wildcard::matches(&it.key.place().name, name))
+        };
+        let place = DestinationName::new(DestinationKind::Queue, name);
+        Vec::from_iter(numbers.filter(covers))
+            .into_iter()
+            .try_for_each(|number| self.attach(number, queue, place.clone(), conn, scope))
+    }
+
+    /// A consumer was refused, or its queue was deleted. A queue is attached again when it is created; a
+    /// subscription when the bridge starts again.
+    pub fn lost(
+        &mut self,
+        consumer: Attached,
+        refusal: Option<&Refusal>,
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let Some((number, place)) = self.demands.sources.remove(&consumer) else {
+            return Ok(());
+        };
+        if let Some(demand) = self.demands.all.get_mut(&number) {
+            demand.attachments.retain(|_, it| it.consumer != consumer);
+        }
+        let why = refusal.map_or("its subscription was deleted".into(), ToString::to_string);
+        let reason = quoted(&format!(
+            "cannot consume {} for the peer: {why}",
+            place.qualified()
+        ));
+        if place.kind == DestinationKind::Topic {
+            return Err(reason);
+        }
+        if let (Some(_), Some(link)) = (refusal, scope.shared.networks.link(session)) {
+            link.status.reason = Some(reason);
+        }
+        Ok(())
+    }
+
+    pub(super) fn detach(
+        &mut self,
+        consumer: Attached,
+        session: SessionId,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        self.demands.sources.remove(&consumer);
+        scope.cx.commands.push(
+            session,
+            SessionCommand::Detach {
+                token: OpenwireToken::Nothing.token(0),
+                consumer,
+            },
+        );
+    }
+}

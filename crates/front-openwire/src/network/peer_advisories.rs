@@ -1,0 +1,262 @@
+//! Reads what the peer says about its consumers, durable subscriptions and temporary destinations.
+
+use std::sync::Arc;
+
+use broker::command_batch::{Command as Ask, DeleteCondition};
+use broker::topology::{TopologyChange, UnusedCondition};
+use declarations::activemq::destination::{ADVISORY, single};
+use declarations::activemq::names::{SubscriptionQueue, subscription_queue};
+use openwire::{
+    AckType, AnyStructure, BrokerId, BrokerSubscriptionInfo, ConsumerInfo, DestinationInfo,
+    DestinationKind, Message, MessageAck, OpenwireCommand, OpenwireIdentity,
+};
+
+use super::Forwarder;
+use super::demand::{DemandHolder, DemandKey};
+use super::options::lists;
+use crate::advisory::announced;
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::manage_destination::{creation, owner};
+use crate::token::OpenwireToken;
+
+/// Brokers in the path of a consumer, whatever `consumerTTL` says.
+const PATH_MAX: usize = 64;
+
+impl Forwarder {
+    pub(super) fn is_advisory(message: &Message<'_>) -> bool {
+        message.data_structure.is_some()
+            && message.destination.as_ref().is_some_and(|it| {
+                it.kind == DestinationKind::Topic
+                    && it.physical_name.as_bytes().starts_with(ADVISORY.as_bytes())
+            })
+    }
+
+    pub(super) fn advised(
+        &mut self,
+        advisory: &Message<'_>,
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        self.acknowledge(advisory, conn, scope);
+        let Some(AnyStructure::Command(subject)) = advisory.data_structure.as_deref() else {
+            return Ok(());
+        };
+        match subject {
+            _ if self.options.static_bridge => {}
+            OpenwireCommand::ConsumerInfo(info) => return self.consumer_added(info, conn, scope),
+            OpenwireCommand::RemoveInfo(info) => {
+                if let Some(OpenwireIdentity::Consumer(id)) = &info.object_id {
+                    self.relayed.consumer_removed(id);
+                    self.remove_holder(&DemandHolder::Consumer(id.clone()), conn, scope);
+                }
+            }
+            OpenwireCommand::RemoveSubscriptionInfo(info) => {
+                let [client, name] = [&info.client_id, &info.subscription_name]
+                    .map(|it| it.clone().unwrap_or_default());
+                if let Some(holder) = self.relayed.subscription_removed(&name) {
+                    self.remove_holder(&holder, conn, scope);
+                }
+                self.remove_holder(&DemandHolder::Subscription(client, name), conn, scope);
+            }
+            OpenwireCommand::DestinationInfo(info) => self.temporary_changed(info, conn, scope),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// ActiveMQ sends no more advisories than the prefetch allows.
+    fn acknowledge(
+        &mut self,
+        advisory: &Message<'_>,
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        self.unacknowledged_advisories += 1;
+        let percent = self.options.advisory_ack_percentage.clamp(1, 100);
+        if self.unacknowledged_advisories * 100 >= self.advisory_prefetch() * percent {
+            let ack = MessageAck {
+                destination: advisory.destination.clone(),
+                consumer_id: Some(self.advisory_consumer()),
+                ack_type: AckType::Standard.to_wire(),
+                last_message_id: advisory.message_id.clone(),
+                message_count: std::mem::take(&mut self.unacknowledged_advisories),
+                ..MessageAck::default()
+            };
+            self.notify(OpenwireCommand::MessageAck(ack), conn, scope);
+        }
+    }
+
+    /// The path with the peer at its end. `None` if it is too long, or has passed this broker.
+    fn extended(&self, path: Option<&Vec<BrokerId>>) -> Option<Vec<BrokerId>> {
+        let path = path.map_or(&[][..], Vec::as_slice);
+        let hops_max =
+            usize::try_from(self.options.consumer_ttl).map_or(PATH_MAX, |ttl| ttl.min(PATH_MAX));
+        (path.len() < hops_max && !path.contains(&self.own))
+            .then(|| [path, std::slice::from_ref(&self.peer)].concat())
+    }
+
+    fn consumer_added(
+        &mut self,
+        info: &ConsumerInfo,
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let (Some(path), Some(id), false) = (
+            self.extended(info.broker_path.as_ref()),
+            &info.consumer_id,
+            info.browser,
+        ) else {
+            return Ok(());
+        };
+        for place in announced(info.destination.as_ref()) {
+            let (key, holder) = match &info.subscription_name {
+                Some(name) if place.kind == DestinationKind::Topic => {
+                    let holder = self.relayed.holder(info, name, &self.peer_name);
+                    (DemandKey::Durable(place), holder)
+                }
+                _ => {
+                    let is_own = !self.options.conduit_subscriptions
+                        || (info.network_subscription && !place.kind.is_topic());
+                    let key = match is_own {
+                        true => DemandKey::Single(place, id.clone()),
+                        false if self.options.is_static(&place) => continue,
+                        false => DemandKey::Conduit(place, path.clone()),
+                    };
+                    (key, DemandHolder::Consumer(id.clone()))
+                }
+            };
+            let origin = ConsumerInfo {
+                broker_path: Some(path.clone()),
+                ..info.clone()
+            };
+            self.add_demand(key, Some(holder), origin, conn, scope)?;
+        }
+        Ok(())
+    }
+
+    /// Static destinations, and the durable subscriptions of earlier connections.
+    pub(super) fn add_standing_demand(
+        &mut self,
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        let listed = self
+            .options
+            .statically_included
+            .iter()
+            .flat_map(|it| announced(Some(it)));
+        let mut keys = Vec::from_iter(listed.map(DemandKey::Static));
+        if !self.options.dynamic_only {
+            let prefix = subscription_queue(&self.client_id, &self.subscription_name(""));
+            for queue in scope
+                .cx
+                .names
+                .queues()
+                .filter(|it| it.spec.name.starts_with(&prefix))
+            {
+                if let Some(SubscriptionQueue::Durable { name, .. }) =
+                    SubscriptionQueue::of(&queue.spec.name)
+                {
+                    keys.extend(self.durable_key(&name));
+                }
+            }
+        }
+        for key in keys {
+            let origin = ConsumerInfo {
+                broker_path: Some(vec![self.peer.clone()]),
+                ..ConsumerInfo::default()
+            };
+            self.add_demand(key, None, origin, conn, scope)?;
+        }
+        Ok(())
+    }
+
+    /// The peer has listed its durable subscriptions, also those without a subscriber.
+    pub(super) fn synchronize(
+        &mut self,
+        list: &BrokerSubscriptionInfo,
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(), String> {
+        if !self.options.sync_durable_subs || self.options.dynamic_only {
+            return Ok(());
+        }
+        for info in list
+            .subscription_infos
+            .iter()
+            .flatten()
+            .filter(|it| it.subscription_name.is_some())
+        {
+            self.consumer_added(info, conn, scope)?;
+        }
+        // ActiveMQ lists only the topics of the dynamic list.
+        let is_complete = self.peer.value.as_bytes().starts_with(b"ID:troika-");
+        for key in self.demands.unheld_subscriptions() {
+            if is_complete || lists(&self.options.dynamically_included, key.place()) {
+                self.remove_demand(&key, conn, scope);
+            }
+        }
+        Ok(())
+    }
+
+    /// The peer's temporary destinations exist here, too, and belong to the bridge.
+    fn temporary_changed(
+        &mut self,
+        info: &DestinationInfo,
+        conn: &mut OpenwireConnection,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let place = info.destination.as_ref().and_then(|it| single(it).ok());
+        let place = place.filter(|it| it.kind.is_temporary() && self.options.permits(it));
+        let (Some(place), Some(path)) = (place, self.extended(info.broker_path.as_ref())) else {
+            return;
+        };
+        let info = DestinationInfo {
+            broker_path: Some(path),
+            ..info.clone()
+        };
+        let (session, nothing) = (conn.session, OpenwireToken::Nothing.token(0));
+        if info.operation_type == DestinationInfo::ADD {
+            let user = conn.client.user_name().cloned().unwrap_or_default();
+            let temporaries = &mut scope.shared.temporaries;
+            let create = scope.cx.change(creation(&place, session));
+            let rights = conn.client.rights();
+            let permitted = rights.permit(create(OpenwireToken::Continue.token(0)), scope.cx);
+            let may_create = owner(&place, scope.cx).is_none()
+                && !scope.cx.topology.subscribes_by_name(&place.name)
+                && temporaries.check_room(session).is_ok()
+                && temporaries
+                    .check_share(&user, &place, scope.cx.topology)
+                    .is_ok();
+            if let Ok(command) = permitted
+                && may_create
+                && temporaries.add(session, user, place.clone(), &info)
+            {
+                conn.waiting.add_barrier();
+                scope.cx.commands.push(session, command);
+                conn.advise_temporary(&info, scope);
+            }
+        } else if scope.shared.temporaries.remove(session, &place) {
+            if owner(&place, scope.cx) == Some(Some(session)) {
+                let (name, namespace) = (Arc::clone(&place.name), scope.cx.names.namespace());
+                let command = match place.kind.is_topic() {
+                    true => scope.cx.change(TopologyChange::DeleteAddress {
+                        name,
+                        condition: UnusedCondition::NotRequired,
+                    })(nothing),
+                    false => Ask::DeleteQueue {
+                        token: nothing,
+                        namespace,
+                        name,
+                        condition: DeleteCondition::default(),
+                    },
+                };
+                // Otherwise it ends with the connection.
+                if let Ok(command) = conn.client.rights().permit(command, scope.cx) {
+                    scope.cx.commands.push(session, command);
+                }
+            }
+            conn.advise_temporary(&info, scope);
+        }
+    }
+}

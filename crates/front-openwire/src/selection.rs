@@ -1,0 +1,138 @@
+//! Resolves the sources and the filter of a consumer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use broker::filter::{Literal, Predicate};
+use broker::id::QueueId;
+use broker::topology::Pattern;
+use declarations::activemq::destination::{DestinationName, DestinationOptions, pattern};
+use declarations::activemq::error::OpenwireError;
+use declarations::activemq::names::SUBSCRIPTION;
+use formats::openwire::view::SENDER;
+use formats::selector;
+use gateway::frontend::Context;
+use gateway::guard::Rights;
+use openwire::{ConsumerInfo, DestinationKind, ExceptionClass};
+
+use crate::connection::OpenwireConnection;
+use crate::limits::ATTACHMENTS_MAX;
+
+/// The sources of a consumer, by kind.
+pub(crate) struct ConsumerSources {
+    pub queues: Vec<DestinationName>,
+    pub topics: Vec<DestinationName>,
+    pub advisories: Vec<DestinationName>,
+}
+
+impl ConsumerSources {
+    pub fn by_kind(places: Vec<DestinationName>) -> ConsumerSources {
+        let (advisories, others): (Vec<_>, Vec<_>) =
+            places.into_iter().partition(DestinationName::is_advisory);
+        let (topics, queues) = others.into_iter().partition(|place| place.kind.is_topic());
+        ConsumerSources {
+            queues,
+            topics,
+            advisories,
+        }
+    }
+
+    /// Whether several queues may share the window of the consumer.
+    pub fn shares_window(&self) -> bool {
+        let sources = self.queues.len() + usize::from(!self.topics.is_empty());
+        sources > 1 || self.queues.iter().any(DestinationName::is_wildcard)
+    }
+
+    /// The queues that match, each once. It stops at one more than a consumer may have.
+    pub fn matching_queues(
+        &self,
+        rights: &Rights,
+        cx: &Context<'_>,
+    ) -> Vec<(QueueId, DestinationName)> {
+        let mut seen = BTreeSet::new();
+        let queues = self
+            .queues
+            .iter()
+            .flat_map(|place| matching(place, rights, cx));
+        let queues = queues.filter(|(queue, _)| seen.insert(*queue));
+        queues.take(ATTACHMENTS_MAX + 1).collect()
+    }
+}
+
+pub(crate) fn foreign(kind: &str) -> OpenwireError {
+    let message =
+        format!("Subscribing to a temporary {kind} created by another connection is not permitted");
+    OpenwireError::new(ExceptionClass::InvalidDestination, message)
+}
+
+/// The queues that match a destination. Wildcards match only those that the user may read, and none of a
+/// subscription.
+pub(crate) fn matching(
+    place: &DestinationName,
+    rights: &Rights,
+    cx: &Context<'_>,
+) -> impl Iterator<Item = (QueueId, DestinationName)> {
+    let pattern = place
+        .is_wildcard()
+        .then(|| Pattern::new(pattern(&place.name)));
+    let named = cx.names.queue(&place.name).filter(|_| pattern.is_none());
+    let matched = pattern.map(|pattern| {
+        cx.names
+            .queues()
+            .filter(move |queue| is_followed(&queue.spec) && pattern.matches(&queue.spec.name))
+            .filter(|queue| rights.may_read_queue(queue.id, cx))
+            .map(|queue| {
+                (
+                    queue.id,
+                    DestinationName::new(DestinationKind::Queue, &queue.spec.name),
+                )
+            })
+    });
+    let named = named.map(|queue| (queue.id, place.clone()));
+    named.into_iter().chain(matched.into_iter().flatten())
+}
+
+/// Whether wildcards match a queue.
+pub(crate) fn is_followed(spec: &broker::topology::QueueSpec) -> bool {
+    spec.owner.is_none() && !spec.name.is_empty() && !spec.name.starts_with(SUBSCRIPTION)
+}
+
+/// Applies options from the destination name. Java clients do this themselves; others may not.
+pub(crate) fn apply_options(options: &DestinationOptions, info: &mut ConsumerInfo) {
+    let number = |name: &str| options.consumer(name).and_then(|text| text.parse().ok());
+    let flag = |name: &str| options.consumer(name).map(|text| text == "true");
+    info.prefetch_size = number("prefetchSize").unwrap_or(info.prefetch_size);
+    info.priority = number("priority")
+        .and_then(|priority| i8::try_from(priority).ok())
+        .unwrap_or(info.priority);
+    info.maximum_pending_message_limit =
+        number("maximumPendingMessageLimit").unwrap_or(info.maximum_pending_message_limit);
+    info.exclusive = flag("exclusive").unwrap_or(info.exclusive);
+    info.retroactive = flag("retroactive").unwrap_or(info.retroactive);
+    info.no_local = flag("noLocal").unwrap_or(info.no_local);
+    if let Some(selector) = options.consumer("selector") {
+        info.selector = Some(selector.into());
+    }
+}
+
+/// Combines selector and noLocal.
+pub(crate) fn filter(
+    conn: &OpenwireConnection,
+    info: &ConsumerInfo,
+) -> Result<Option<Arc<Predicate>>, OpenwireError> {
+    let mut found = None;
+    if let Some(text) = &info.selector {
+        let text = text.to_str();
+        found = selector::parse(&text)
+            .map_err(|_| OpenwireError::new(ExceptionClass::InvalidSelector, text.as_ref()))?;
+    }
+    if info.no_local {
+        let own = Literal::Text((&*conn.client.connection_id().value.to_str()).into());
+        let foreign = Predicate::differs(SENDER, own);
+        found = Some(match found {
+            Some(selected) => selected.and(foreign),
+            None => foreign,
+        });
+    }
+    Ok(found.map(Arc::new))
+}

@@ -1,0 +1,99 @@
+//! Logs a client in, and agrees on the version and the heart-beats.
+
+use declarations::activemq::error::OpenwireError;
+use declarations::rabbitmq::parameter::RABBITMQ_VERSION;
+use formats::convert::from_openwire::STOMP_CONNECTION;
+use gateway::frontend::{Context, StompDialect};
+use openwire::{ConnectionId, ConnectionInfo, JavaString, OpenwireCommand};
+use stomp::{StompCommand, StompFrame, StompHeartBeats, StompVersion};
+
+use super::headers::kept;
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::input::CommandProgress;
+
+/// Each heart-beat costs a timer and a packet.
+const HEART_BEAT_MS_MIN: u64 = 100;
+
+impl OpenwireConnection {
+    pub(super) fn connect_frame(
+        &mut self,
+        frame: &StompFrame<'_>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<CommandProgress, OpenwireError> {
+        if self.client.is_authenticated() {
+            return Err(OpenwireError::jms("Already connected."));
+        }
+        let accepted = frame.header("accept-version");
+        let version = StompVersion::highest(accepted).ok_or_else(|| {
+            let accepted = accepted.unwrap_or_default();
+            OpenwireError::jms(format!(
+                "Invalid Protocol version[{accepted}], supported versions are: [1.2, 1.1, 1.0]"
+            ))
+        })?;
+        let asked = frame.header("heart-beat").unwrap_or("0,0");
+        let beats = StompHeartBeats::parse(asked)
+            .ok_or_else(|| OpenwireError::jms(format!("Invalid heart-beat header:{asked}")))?
+            .answer(HEART_BEAT_MS_MIN);
+        let dialect = scope.cx.connections.stomp_dialect(self.session);
+        check_host(frame.header("host"), dialect, scope.cx)?;
+        let stomp = self.stomp();
+        if stomp.id.is_empty() {
+            stomp.id = format!("{STOMP_CONNECTION}{:016x}", (scope.cx.entropy)()).into();
+        }
+        stomp.dialect = dialect;
+        let client_id = kept(frame, "client-id")?.filter(|id| !id.is_empty());
+        let client_id = client_id.map_or_else(|| stomp.id.clone(), JavaString::from);
+        let value = stomp.id.clone();
+        let info = ConnectionInfo {
+            connection_id: Some(ConnectionId { value }),
+            client_id: Some(client_id.clone()),
+            user_name: frame.header("login").map(JavaString::from),
+            password: frame.header("passcode").map(JavaString::from),
+            ..ConnectionInfo::default()
+        };
+        if self.execute(OpenwireCommand::ConnectionInfo(info), scope)? == CommandProgress::Retry {
+            return Ok(CommandProgress::Retry);
+        }
+        let settings = &scope.shared.settings;
+        let decoder = &mut self.stomp().decoder;
+        decoder.version = version;
+        decoder.limits.frame_bytes_max = settings.frame_bytes_max;
+        // Both sides get as much time again for the network.
+        let (interval_ms, silence_ms) = (beats.sends_ms / 2, beats.wants_ms.saturating_mul(2));
+        self.keep_alive
+            .start_heart_beats(interval_ms, silence_ms, scope.cx.now);
+        // Clients choose their own dialect by this header.
+        let server = match dialect {
+            StompDialect::Activemq => format!("ActiveMQ/{}", settings.provider_version),
+            StompDialect::Rabbitmq => format!("RabbitMQ/{RABBITMQ_VERSION}"),
+        };
+        let request = frame.header("request-id").or(frame.header("receipt"));
+        let mut connected = self.start_frame(StompCommand::Connected, scope);
+        connected.header("version", version.name());
+        connected.header("heart-beat", beats);
+        connected.header("server", server);
+        connected.header("session", client_id);
+        connected.optional("response-id", request);
+        connected.optional("receipt-id", request);
+        connected.body(b"");
+        Ok(CommandProgress::Done)
+    }
+}
+
+/// For RabbitMQ the header names the virtual host. ActiveMQ's clients send the name of the machine.
+fn check_host(
+    host: Option<&str>,
+    dialect: StompDialect,
+    cx: &Context<'_>,
+) -> Result<(), OpenwireError> {
+    let served = cx.topology.namespace_name(cx.names.namespace());
+    let Some(host) = host.filter(|host| !host.is_empty() && *host != served) else {
+        return Ok(());
+    };
+    match dialect {
+        StompDialect::Activemq if host == "/" || cx.topology.namespace(host).is_none() => Ok(()),
+        StompDialect::Activemq | StompDialect::Rabbitmq => Err(OpenwireError::jms(format!(
+            "Virtual host '{host}' is not served over STOMP: see listeners.openwire_vhost"
+        ))),
+    }
+}

@@ -1,0 +1,242 @@
+//! The queues behind RabbitMQ's destinations. They are declared and bound by the code of the AMQP
+//! front end, with the headers of the frame as arguments.
+
+use amqp::Table;
+use broker::topology::{BindingTargetName, QueueSpec, TopologyChange};
+use declarations::activemq::destination::DestinationName;
+use declarations::activemq::error::{OpenwireError, RefusedOperation};
+use declarations::activemq::exchange_name::no_exchange;
+use declarations::predeclared::is_reserved_name;
+use declarations::rabbitmq::definition::{DefinedBinding, DefinedQueue};
+use gateway::access::Action;
+use gateway::frontend::Context;
+use openwire::DestinationKind;
+use stomp::StompFrame;
+
+use super::headers::{flag, number};
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::input::CommandProgress;
+
+const SUBSCRIPTION: &str = "stomp-subscription-";
+
+/// The headers that are arguments of a queue.
+const NUMBER_ARGUMENTS: [&str; 7] = [
+    "x-expires",
+    "x-max-length",
+    "x-max-length-bytes",
+    "x-max-priority",
+    "x-message-ttl",
+    "x-stream-max-segment-size-bytes",
+    "x-stream-filter-size-bytes",
+];
+const TEXT_ARGUMENTS: [&str; 5] = [
+    "x-dead-letter-exchange",
+    "x-dead-letter-routing-key",
+    "x-max-age",
+    "x-overflow",
+    "x-queue-type",
+];
+
+/// A queue as a frame describes it.
+pub(super) struct StompQueue<'a> {
+    name: &'a str,
+    durable: bool,
+    auto_delete: bool,
+    exclusive: bool,
+}
+
+/// `persistent` is the older name of the header.
+pub(super) fn durable(frame: &StompFrame<'_>) -> Option<bool> {
+    flag(frame, "durable").or_else(|| flag(frame, "persistent"))
+}
+
+/// The name of a durable subscription's queue: the same for the same destination and id.
+pub(super) fn subscription_queue_of(destination: &str, id: &str) -> String {
+    // FNV-1a. Stored names depend on it.
+    let bytes = destination.bytes().chain([0]).chain(id.bytes());
+    let hash = bytes.fold(
+        0x6c62_272e_07bb_0142_62b8_2175_6295_c58d_u128,
+        |hash, byte| (hash ^ u128::from(byte)).wrapping_mul((1 << 88) + 0x13b),
+    );
+    format!("{SUBSCRIPTION}{hash:032x}")
+}
+
+impl<'a> StompQueue<'a> {
+    /// The queue of `/queue/NAME`.
+    pub fn named(name: &'a str, frame: &StompFrame<'_>) -> StompQueue<'a> {
+        StompQueue {
+            name,
+            durable: flag(frame, "durable").unwrap_or(true),
+            auto_delete: flag(frame, "auto-delete").unwrap_or(false),
+            exclusive: flag(frame, "exclusive").unwrap_or(false),
+        }
+    }
+
+    /// The queue of a subscription to an exchange. Without a name that the client knows, it ends with
+    /// the connection.
+    pub fn bound(name: &'a str, frame: &StompFrame<'_>) -> StompQueue<'a> {
+        let durable = durable(frame).unwrap_or(false);
+        let is_known = durable || frame.header("x-queue-name").is_some();
+        StompQueue {
+            name,
+            durable,
+            auto_delete: flag(frame, "auto-delete").unwrap_or(true),
+            exclusive: flag(frame, "exclusive").unwrap_or(false) || !is_known,
+        }
+    }
+
+    fn spec(&self, arguments: &Table, cx: &Context<'_>) -> Result<QueueSpec, OpenwireError> {
+        let defined = DefinedQueue {
+            name: self.name,
+            durable: self.durable && !self.exclusive,
+            auto_delete: self.auto_delete,
+            arguments: &arguments.to_bytes(),
+        };
+        match defined
+            .to_change(cx.names, vhost(cx))
+            .map_err(OpenwireError::jms)?
+        {
+            TopologyChange::DeclareQueue(spec) => Ok(spec),
+            _ => unreachable!("a queue is declared"),
+        }
+    }
+}
+
+fn vhost<'c>(cx: &Context<'c>) -> &'c str {
+    cx.topology.namespace_name(cx.names.namespace())
+}
+
+fn arguments(frame: &StompFrame<'_>) -> Result<Table, OpenwireError> {
+    let mut table = Table::new();
+    for name in NUMBER_ARGUMENTS {
+        if let Some(value) = number::<i64>(frame, name)? {
+            table = table.with(name, value);
+        }
+    }
+    for name in TEXT_ARGUMENTS {
+        if let Some(value) = frame.header(name) {
+            table = table.with(name, value.trim());
+        }
+    }
+    Ok(table)
+}
+
+impl OpenwireConnection {
+    /// Returns `Retry` until the queue exists. One that exists must have the frame's arguments, if
+    /// that has any.
+    pub(super) fn declare_for(
+        &mut self,
+        frame: &StompFrame<'_>,
+        queue: &StompQueue<'_>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<CommandProgress, OpenwireError> {
+        if self.stomp().changes > 0 {
+            return self.check_change();
+        }
+        let (arguments, name) = (arguments(frame)?, queue.name);
+        let known = scope.cx.names.queue(name);
+        if known.is_some() && arguments.0.is_empty() {
+            return Ok(CommandProgress::Done);
+        }
+        let mut spec = queue.spec(&arguments, scope.cx)?;
+        if let Some(known) = known.filter(|known| !known.spec.implicit) {
+            if (known.spec.queue_type, &known.spec.options) == (spec.queue_type, &spec.options) {
+                return Ok(CommandProgress::Done);
+            }
+            let message = format!("The queue '{name}' exists with other arguments");
+            return Err(OpenwireError::jms(message));
+        }
+        if is_reserved_name(name) {
+            return Err(OpenwireError::jms(format!(
+                "The queue name '{name}' is reserved"
+            )));
+        }
+        let place = DestinationName::new(DestinationKind::Queue, name);
+        self.client
+            .authorize(Action::Configure, &place, "create", scope.cx)?;
+        if let Some(dead_letters) = &spec.options.dead_letter {
+            let exchange = DestinationName::of_exchange(&dead_letters.address, "");
+            self.client
+                .authorize(Action::Read, &place, "read from", scope.cx)?;
+            self.client
+                .authorize(Action::Write, &exchange, "write to", scope.cx)?;
+        }
+        spec.owner = queue.exclusive.then_some(self.session);
+        self.stomp().changes = 1;
+        self.change_topology(TopologyChange::DeclareQueue(spec), scope)?;
+        Ok(CommandProgress::Retry)
+    }
+
+    /// Returns `Retry` until the queue exists and is bound.
+    pub(super) fn bind_for(
+        &mut self,
+        frame: &StompFrame<'_>,
+        queue: &StompQueue<'_>,
+        (exchange, key): (&str, &str),
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<CommandProgress, OpenwireError> {
+        if self.stomp().changes > 1 {
+            return self.check_change();
+        }
+        // Checked first, so that a refused subscription leaves no queue.
+        let source = DestinationName::of_exchange(exchange, key);
+        let target = DestinationName::new(DestinationKind::Queue, queue.name);
+        for (action, place, what) in [
+            (Action::Read, &source, "read from"),
+            (Action::Write, &target, "write to"),
+            (Action::Read, &target, "read from"),
+        ] {
+            self.client.authorize(action, place, what, scope.cx)?;
+        }
+        if scope.cx.names.address(exchange).is_none() {
+            return Err(no_exchange(exchange));
+        }
+        if self.declare_for(frame, queue, scope)? == CommandProgress::Retry {
+            return Ok(CommandProgress::Retry);
+        }
+        let known = scope.cx.names.queue(queue.name);
+        if known.is_some_and(|known| known.spec.owner.is_some_and(|owner| owner != self.session)) {
+            let message = format!("The queue '{}' belongs to another connection", queue.name);
+            return Err(OpenwireError::jms(message));
+        }
+        let binding = DefinedBinding {
+            source: exchange,
+            target: BindingTargetName::Queue(queue.name.into()),
+            key,
+            arguments: &[],
+        };
+        let change = binding.to_change(scope.cx.names, vhost(scope.cx));
+        self.change_topology(change.map_err(OpenwireError::jms)?, scope)?;
+        self.stomp().changes = 2;
+        Ok(CommandProgress::Retry)
+    }
+
+    /// The name of the queue for a subscription to an exchange. `number` is that of the subscription.
+    pub(super) fn bound_queue_name(&mut self, frame: &StompFrame<'_>, number: i64) -> String {
+        let header = |name| frame.header(name).unwrap_or_default();
+        match (frame.header("x-queue-name"), durable(frame)) {
+            (Some(name), _) => name.to_owned(),
+            (None, Some(true)) => subscription_queue_of(header("destination"), header("id")),
+            (None, _) => subscription_queue_of(&self.stomp().id.to_str(), &number.to_string()),
+        }
+    }
+
+    /// The result of the change for which the frame has waited.
+    pub(super) fn check_change(&mut self) -> Result<CommandProgress, OpenwireError> {
+        match self.waiting.take_refusal() {
+            Some(refusal) => Err(OpenwireError::of(&refusal, RefusedOperation::Other)),
+            None => Ok(CommandProgress::Done),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_queue_of_a_durable_subscription_keeps_its_name() {
+        let name = subscription_queue_of("/topic/a", "1");
+        assert_eq!(name, "stomp-subscription-af2afbc80334560fc462b74bc917822e");
+    }
+}

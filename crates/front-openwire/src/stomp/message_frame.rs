@@ -1,0 +1,354 @@
+//! Makes a MESSAGE frame of a message.
+
+use std::borrow::Cow;
+
+use broker::id::{MessageRef, Millis};
+use broker::record::{Envelope, Record};
+use declarations::activemq::dead_letter::add_dead_letter_properties;
+use declarations::activemq::exchange_name::PercentEscaped;
+use formats::convert::from_openwire::{
+    COMPRESSED, INFLATED_BYTES_MAX, STOMP_CONNECTION, plain_body, scalar,
+};
+use formats::convert::vouched::VouchedName;
+use formats::convert::{self, PortableBody, json, to_openwire};
+use formats::language::StoredLanguage;
+use formats::openwire::part_label::address_to_part;
+use formats::openwire::temporary::stored_name;
+use openwire::primitive::{OpenwireValueRef, PrimitiveLimits, PrimitiveMap};
+use openwire::{Destination, Message, MessageDispatch, MessageKind, Stamp, Unencodable};
+use stomp::{StompCommand, StompVersion, StompWriter};
+
+use super::acknowledge::ACK_SEPARATOR;
+use super::destination::{REPLY_QUEUE, ShownJmsDestination, ShownRoute, has_rabbitmq_prefix};
+use super::map_forms::{self, StompForm};
+use super::subscriptions::{StompAckMode, StompDelivery};
+use super::{StompConnection, advisory_forms};
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::consumer::ConsumerKey;
+use crate::deliver::readdress;
+use crate::dispatched::DispatchedId;
+
+/// The server writes these headers. A property of such a name is left out.
+const OWN_HEADERS: [&str; 11] = [
+    "ack",
+    "browser",
+    "content-length",
+    "destination",
+    "message-id",
+    "persistent",
+    "priority",
+    "receipt-id",
+    "redelivered",
+    "subscription",
+    "timestamp",
+];
+
+impl OpenwireConnection {
+    /// Writes a stored message. `queue` is set if it comes from one. Returns its id and expiration.
+    pub fn write_stomp(
+        &mut self,
+        key: ConsumerKey,
+        (record, name): (&Record<'_>, MessageRef),
+        queue: Option<Destination>,
+        stamp: &Stamp,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<(DispatchedId, Option<Millis>), Unencodable> {
+        let (stomp, envelope) = (self.stomp(), &record.envelope);
+        let mut message = match StoredLanguage::of(record) {
+            StoredLanguage::Openwire => stomp
+                .records
+                .decode(record.native)
+                .map_err(Unencodable::Record)?,
+            _ => to_openwire::message(&convert::portable(record), envelope, name),
+        };
+        address_to_part(&mut message, envelope);
+        let topic = || message.destination.clone().filter(|to| to.kind.is_topic());
+        let destination = queue.or_else(topic);
+        readdress(
+            &mut message,
+            &destination.unwrap_or_else(|| Destination::topic(envelope.key)),
+        );
+        add_dead_letter_properties(&mut message, envelope);
+        stamp.apply(&mut message);
+        let (sequence, out) = (
+            stamp.broker_sequence_id,
+            scope.cx.connections.out(self.session),
+        );
+        self.stomp()
+            .write_message(key.1, sequence.unwrap_or(0), &message, Some(envelope), out);
+        if self.stomp().subscriptions.automatic.contains(&key.1) {
+            self.consumers.touch(key);
+        }
+        let id = message.message_id.as_ref().map(DispatchedId::from_wire);
+        Ok((id.unwrap_or_default(), envelope.expires))
+    }
+
+    /// Writes the record of a retained message.
+    pub fn send_stomp_record(
+        &mut self,
+        key: ConsumerKey,
+        record: &[u8],
+        stamp: &Stamp,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        // Cannot fail: the record was encoded by this process.
+        if let Ok(mut message) = self.stomp().records.decode(record) {
+            stamp.apply(&mut message);
+            let dispatch = MessageDispatch {
+                consumer_id: Some(self.stomp().consumer_id(key.1)),
+                message: Some(message),
+                ..MessageDispatch::default()
+            };
+            self.send_dispatch(&dispatch, scope);
+        }
+    }
+
+    /// Writes a message that comes from no queue, or the end of a browse.
+    pub(super) fn send_dispatch(
+        &mut self,
+        dispatch: &MessageDispatch<'_>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) {
+        let Some(id) = &dispatch.consumer_id else {
+            return;
+        };
+        self.keep_alive.count_output(scope.cx.now);
+        let (out, stomp) = (scope.cx.connections.out(self.session), self.stomp());
+        let Some(message) = &dispatch.message else {
+            return stomp.write_browse_end(id.value, out);
+        };
+        let sequence = message
+            .message_id
+            .as_ref()
+            .map_or(0, |id| id.broker_sequence_id);
+        stomp.write_message(id.value, sequence, message, None, out);
+        // Another connection may be the current one, so nothing can be left to the end of the batch.
+        if stomp.subscriptions.automatic.contains(&id.value)
+            && let Some(consumer) = self.consumers.get_mut((id.session_id, id.value))
+        {
+            consumer.dispatched.remove_settled(sequence);
+        }
+    }
+}
+
+impl StompConnection {
+    fn write_browse_end(&self, number: i64, out: &mut Vec<u8>) {
+        if let Some(subscription) = self.subscriptions.get(number) {
+            let mut frame = StompWriter::new(StompCommand::Message, self.decoder.version, out);
+            frame.header("destination", &subscription.destination);
+            frame.header("message-id", 0);
+            frame.optional("subscription", subscription.id.as_ref());
+            frame.header("browser", "end");
+            frame.body(b"");
+        }
+    }
+
+    /// Writes the frame, and notes what the client can acknowledge.
+    fn write_message(
+        &mut self,
+        number: i64,
+        sequence: i64,
+        message: &Message<'_>,
+        envelope: Option<&Envelope<'_>>,
+        out: &mut Vec<u8>,
+    ) {
+        let Some(subscription) = self.subscriptions.get(number) else {
+            return;
+        };
+        let (version, is_automatic) = (
+            self.decoder.version,
+            subscription.ack_mode == StompAckMode::Auto,
+        );
+        let mut frame = StompWriter::new(StompCommand::Message, version, out);
+        let shown = |to| ShownJmsDestination(to, &self.temporaries);
+        match envelope.filter(|_| subscription.shows_exchange) {
+            Some(sent) => frame.header("destination", ShownRoute(sent.address, sent.key)),
+            None => {
+                frame.optional("destination", message.destination.as_ref().map(shown));
+                let original = message.original_destination.as_ref();
+                frame.optional("original-destination", original.map(shown));
+            }
+        }
+        frame.optional("subscription", subscription.id.as_ref());
+        let ack_id = format_args!("{number}{ACK_SEPARATOR}{sequence}");
+        if version == StompVersion::V1_2 && !is_automatic {
+            frame.header("ack", ack_id);
+        }
+        let mut hash = None;
+        if self.is_rabbitmq() {
+            frame.header("message-id", ack_id);
+            rabbitmq_headers(message, envelope, &mut frame);
+        } else {
+            let id = message
+                .message_id
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            if version < StompVersion::V1_2 && !is_automatic {
+                let named = subscription
+                    .id
+                    .as_deref()
+                    .filter(|_| version == StompVersion::V1_1);
+                hash = Some(self.subscriptions.hash(named, &id));
+            }
+            frame.header("message-id", id);
+            activemq_headers(message, &mut frame);
+        }
+        if let Some(to) = &message.reply_to {
+            match (to.physical_name.to_str(), to.kind.is_topic()) {
+                (text, false) if has_rabbitmq_prefix(&text) => frame.header("reply-to", text),
+                (text, false) if self.is_rabbitmq() => {
+                    let text = stored_name(to.kind, text);
+                    frame.header(
+                        "reply-to",
+                        format_args!("{REPLY_QUEUE}{}", PercentEscaped(&text)),
+                    );
+                }
+                _ => frame.header("reply-to", shown(to)),
+            }
+        }
+        frame.optional("persistent", message.persistent.then_some(true));
+        frame.optional("correlation-id", message.correlation_id.as_ref());
+        frame.optional("type", message.message_type.as_ref());
+        if let Some(group) = &message.group_id {
+            frame.header("JMSXGroupID", group);
+            frame.header("JMSXGroupSeq", message.group_sequence);
+        }
+        self.write_content(message, subscription.form, frame);
+        if is_automatic {
+            self.subscriptions.automatic.insert(number);
+            return;
+        }
+        let delivery = StompDelivery {
+            sequence,
+            hash,
+            was_acknowledged: false,
+        };
+        self.subscriptions.add_delivery(number, delivery);
+    }
+
+    /// Writes the properties and the body. `form` is the one that the subscription asks for.
+    fn write_content(
+        &self,
+        message: &Message<'_>,
+        form: Option<StompForm>,
+        mut frame: StompWriter<'_>,
+    ) {
+        let limits = PrimitiveLimits::default();
+        let properties = message.marshalled_properties.as_deref();
+        let properties = properties.and_then(|bytes| PrimitiveMap::parse(bytes, limits).ok());
+        let own_form = || match properties?.lookup("transformation").ok()?? {
+            OpenwireValueRef::String(name) => StompForm::of_subscription(&name.to_str()).ok()?,
+            _ => None,
+        };
+        let plain = message.plain_content(INFLATED_BYTES_MAX);
+        let body = match &plain {
+            Ok(Some(plain)) => plain_body(message.kind, plain),
+            Ok(None) if message.kind == MessageKind::Map => PortableBody::Map(Vec::new()),
+            Ok(None) if message.kind == MessageKind::Bytes => {
+                PortableBody::Bytes(Cow::Borrowed(&[]))
+            }
+            Ok(None) => PortableBody::None,
+            Err(_) => {
+                frame.header(COMPRESSED, true);
+                PortableBody::Bytes(message.content.as_deref().unwrap_or_default().into())
+            }
+        };
+        // A header that describes the body, in place of a property of its name.
+        let (text, described) = match (&body, &message.data_structure) {
+            (_, Some(subject)) => {
+                let form = form.unwrap_or(StompForm::Json);
+                let described = ("transformation", form.advisory_name());
+                (advisory_forms::write(subject, form), Some(described))
+            }
+            (PortableBody::Map(entries), _) => match form.or_else(own_form) {
+                Some(form) => (
+                    map_forms::write(entries, form),
+                    Some(("transformation", form.map_name())),
+                ),
+                None => (
+                    json::of_map(entries),
+                    Some(("content-type", "application/json")),
+                ),
+            },
+            (PortableBody::List(items), _) => (
+                json::of_list(items),
+                Some(("content-type", "application/json")),
+            ),
+            (PortableBody::Object(_), _) if form.is_some() => (
+                String::new(),
+                Some(("transformation-error", "Java objects are not transformed")),
+            ),
+            _ => (String::new(), None),
+        };
+        if let Some((name, value)) = described {
+            frame.header(name, value);
+        }
+        for (name, value) in properties.into_iter().flatten().map_while(Result::ok) {
+            let name = name.to_str();
+            let name = match &*name {
+                to_openwire::CONTENT_TYPE => "content-type",
+                to_openwire::CONTENT_ENCODING => "content-encoding",
+                "JMSXAppID" if self.is_rabbitmq() => "app-id",
+                other if self.is_rabbitmq() && other.trim() == "user-id" => continue,
+                other if VouchedName::of(other.trim()).is_some() => continue,
+                other => other,
+            };
+            if !OWN_HEADERS.contains(&name.trim()) && described.is_none_or(|(own, _)| own != name) {
+                frame.header(name, map_forms::text_of(&scalar(value)));
+            }
+        }
+        let (bytes, is_text) = match &body {
+            PortableBody::Text(own) => (own.as_bytes(), true),
+            PortableBody::Bytes(bytes) | PortableBody::Object(bytes) => (&**bytes, false),
+            PortableBody::None | PortableBody::Map(_) | PortableBody::List(_) => {
+                (text.as_bytes(), true)
+            }
+        };
+        // ActiveMQ's clients recognise text by the absence of a length.
+        match is_text && !self.is_rabbitmq() {
+            true => frame.body(bytes),
+            false => frame.sized_body(bytes),
+        }
+    }
+}
+
+fn activemq_headers(message: &Message<'_>, frame: &mut StompWriter<'_>) {
+    frame.header("expires", message.expiration);
+    frame.header("priority", message.priority);
+    frame.header("timestamp", message.timestamp);
+    frame.optional(
+        "redelivered",
+        (message.redelivery_counter > 0).then_some(true),
+    );
+    frame.optional("JMSXUserID", message.user_id.as_ref());
+}
+
+fn rabbitmq_headers(
+    message: &Message<'_>,
+    envelope: Option<&Envelope<'_>>,
+    frame: &mut StompWriter<'_>,
+) {
+    frame.header("redelivered", message.redelivery_counter > 0);
+    let priority = envelope.and_then(|envelope| envelope.priority);
+    frame.optional("priority", priority.filter(|priority| *priority > 0));
+    frame.header("timestamp", message.timestamp / 1000);
+    let lifetime = envelope.and_then(|sent| Some(sent.expires?.since(sent.received)));
+    frame.optional("expiration", lifetime);
+    frame.optional("user-id", message.user_id.as_ref());
+    // A STOMP client gives its own id as a property.
+    let Some(id) = &message.message_id else {
+        return;
+    };
+    let sender = id
+        .producer_id
+        .as_ref()
+        .map(|producer| producer.connection_id.to_str());
+    match (&id.text_view, sender) {
+        (Some(text), _) => frame.header("amqp-message-id", text),
+        (None, Some(name))
+            if name.starts_with(STOMP_CONNECTION)
+                || name.starts_with(to_openwire::FOREIGN_PRODUCER) => {}
+        (None, _) => frame.header("amqp-message-id", id),
+    }
+}

@@ -1,0 +1,352 @@
+//! Opens and closes subscriptions.
+
+use std::collections::BTreeMap;
+
+use declarations::activemq::destination::{DestinationName, single};
+use declarations::activemq::error::OpenwireError;
+use declarations::activemq::wildcard::is_wildcard;
+use formats::selector::{self, CONVERTING};
+use gateway::access::Action;
+use openwire::{
+    ConsumerInfo, Destination, DestinationKind, JavaString, OpenwireCommand, RemoveSubscriptionInfo,
+};
+use stomp::{StompFrame, StompVersion};
+
+use super::answers::StompEffect;
+use super::declare::{StompQueue, durable, subscription_queue_of};
+use super::destination::{StompDestination, TEMP_QUEUE};
+use super::headers::{flag, invalid, kept, number, short};
+use super::map_forms::StompForm;
+use super::subscriptions::{StompAckMode, StompSubscription};
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::input::CommandProgress;
+use crate::limits::PREFETCH_MAX;
+use crate::requeue::LastDelivered;
+use crate::sessions::DEFAULT_SESSION;
+
+/// ActiveMQ's windows. Other subscriptions have the largest one.
+const QUEUE_PREFETCH: i32 = 1_000;
+const DURABLE_PREFETCH: i32 = 100;
+const BROWSER_PREFETCH: i32 = 500;
+
+/// RabbitMQ's headers for streams.
+const UNSUPPORTED: [&str; 3] = [
+    "x-stream-offset",
+    "x-stream-filter",
+    "x-stream-match-unfiltered",
+];
+
+/// Old clients have a spelling mistake.
+fn subscription_name(frame: &StompFrame<'_>) -> Option<JavaString> {
+    let name = frame.header("activemq.subscriptionName");
+    name.or(frame.header("activemq.subcriptionName"))
+        .map(JavaString::from)
+}
+
+/// Whether a client asks for a durable subscription to a topic only in RabbitMQ's words. It would lose
+/// messages if they were ignored.
+fn is_durable_for_rabbitmq(frame: &StompFrame<'_>) -> bool {
+    frame
+        .header("destination")
+        .is_some_and(|text| text.starts_with("/topic/"))
+        && (durable(frame), flag(frame, "auto-delete")) == (Some(true), Some(false))
+        && subscription_name(frame).is_none()
+}
+
+/// A queue as the destination of a consumer, for which some characters have a meaning.
+fn exact_queue(name: &str) -> Result<Destination, OpenwireError> {
+    let destination = Destination::queue(name);
+    let is_exact = single(&destination).is_ok_and(|place| *place.name == *name);
+    if !is_exact || is_wildcard(name) {
+        let message = format!("A queue with a name like '{name}' cannot be consumed over STOMP");
+        return Err(OpenwireError::jms(message));
+    }
+    Ok(destination)
+}
+
+/// The options of a consumer, without its id, destination and default window.
+fn options(frame: &StompFrame<'_>) -> Result<ConsumerInfo, OpenwireError> {
+    if let Some(name) = UNSUPPORTED.iter().find(|name| frame.header(name).is_some()) {
+        return Err(OpenwireError::jms(format!(
+            "The header {name} is not supported"
+        )));
+    }
+    let text = frame
+        .header("selector")
+        .or(frame.header("activemq.selector"));
+    // All properties of STOMP messages are texts.
+    let selector = text.filter(|text| !text.trim().is_empty());
+    let selector = selector.map(|text| format!("{CONVERTING}{text}"));
+    if selector
+        .as_ref()
+        .is_some_and(|text| selector::parse(text).is_err())
+    {
+        return Err(invalid("selector", text.unwrap_or_default()));
+    }
+    let prefetch = number::<i32>(frame, "activemq.prefetchSize")?;
+    if let Some(none @ ..=0) = prefetch {
+        return Err(invalid("activemq.prefetchSize", &none.to_string()));
+    }
+    let count = number::<u16>(frame, "prefetch-count")?;
+    let count = count.map(|count| if count == 0 { i32::MAX } else { count.into() });
+    let priority = number(frame, "activemq.priority")?.or(number(frame, "x-priority")?);
+    let pending_max = number(frame, "activemq.maximumPendingMessageLimit")?;
+    let is_set = |name| flag(frame, name).unwrap_or(false);
+    Ok(ConsumerInfo {
+        browser: is_set("browser"),
+        prefetch_size: prefetch.or(count).unwrap_or(0),
+        maximum_pending_message_limit: pending_max.unwrap_or(0),
+        dispatch_async: true,
+        selector: selector.map(JavaString::from),
+        subscription_name: subscription_name(frame),
+        no_local: is_set("activemq.noLocal"),
+        exclusive: is_set("activemq.exclusive"),
+        retroactive: is_set("activemq.retroactive"),
+        priority: priority.unwrap_or(0),
+        ..ConsumerInfo::default()
+    })
+}
+
+impl OpenwireConnection {
+    /// The header `id`, which is optional in 1.0 and for RabbitMQ.
+    fn subscription_id<'f>(
+        &mut self,
+        frame: &'f StompFrame<'_>,
+    ) -> Result<Option<&'f str>, OpenwireError> {
+        let (id, stomp) = (kept(frame, "id")?, self.stomp());
+        if id.is_none() && stomp.decoder.version > StompVersion::V1_0 && !stomp.is_rabbitmq() {
+            let name = frame.command.name();
+            return Err(OpenwireError::jms(format!(
+                "{name} received without a subscription id!"
+            )));
+        }
+        Ok(id)
+    }
+
+    /// The subscription of a frame, without its queue.
+    fn new_subscription(
+        &mut self,
+        frame: &StompFrame<'_>,
+    ) -> Result<StompSubscription, OpenwireError> {
+        let id = self.subscription_id(frame)?;
+        let destination = frame.header("destination").filter(|text| !text.is_empty());
+        let destination = destination
+            .ok_or_else(|| OpenwireError::jms("Invalid empty or 'null' Destination header"))?;
+        let (stomp, name) = (self.stomp(), id.unwrap_or(destination));
+        let is_taken = name.starts_with(TEMP_QUEUE) || stomp.subscriptions.named(name).is_some();
+        if stomp.is_rabbitmq() && is_taken {
+            return Err(OpenwireError::jms(format!(
+                "Duplicated subscription identifier: {name}"
+            )));
+        }
+        let ack_mode = match frame.header("ack") {
+            Some("client") => StompAckMode::Client,
+            Some("client-individual") => StompAckMode::ClientIndividual,
+            Some("auto") | None => StompAckMode::Auto,
+            Some(other) => return Err(invalid("ack", other)),
+        };
+        let form = frame
+            .header("transformation")
+            .map(StompForm::of_subscription);
+        Ok(StompSubscription {
+            id: id.map(Box::from),
+            destination: destination.into(),
+            ack_mode,
+            form: form.transpose()?.flatten(),
+            shows_exchange: false,
+            bound_queue: None,
+            unacknowledged: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn subscribe_frame(
+        &mut self,
+        frame: &StompFrame<'_>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<CommandProgress, OpenwireError> {
+        let (mut subscription, mut info) = (self.new_subscription(frame)?, options(frame)?);
+        self.consumers.check_room()?;
+        if info.browser && self.stomp().decoder.version == StompVersion::V1_0 {
+            let message = "Queue Browser feature only valid for Stomp v1.1+ clients!";
+            return Err(OpenwireError::jms(message));
+        }
+        let Some(destination) = self.source(frame, &info, &mut subscription, scope)? else {
+            return Ok(CommandProgress::Retry);
+        };
+        if info.prefetch_size == 0 {
+            info.prefetch_size = match destination.kind.is_topic() {
+                _ if info.browser => BROWSER_PREFETCH,
+                true if info.subscription_name.is_some() => DURABLE_PREFETCH,
+                false if !subscription.shows_exchange => QUEUE_PREFETCH,
+                _ => PREFETCH_MAX.cast_signed(),
+            };
+        }
+        let stomp = self.stomp();
+        let number = stomp.subscriptions.next_number();
+        info.consumer_id = Some(stomp.consumer_id(number));
+        info.destination = Some(destination);
+        // Advisories and retained messages are dispatched while the command is executed.
+        stomp.subscriptions.add(subscription);
+        let (effect, info) = (
+            StompEffect::Subscribe(number),
+            OpenwireCommand::ConsumerInfo(info),
+        );
+        let progress = self.execute_for(frame, effect, info, scope);
+        if progress != Ok(CommandProgress::Done) {
+            self.stomp().subscriptions.take_back();
+        }
+        progress
+    }
+
+    /// The destination of the consumer. `None`: the frame must wait until that exists.
+    fn source(
+        &mut self,
+        frame: &StompFrame<'_>,
+        info: &ConsumerInfo,
+        subscription: &mut StompSubscription,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<Option<Destination>, OpenwireError> {
+        let text = frame.header("destination").unwrap_or_default();
+        let parsed = StompDestination::parse(text, self.stomp().dialect)?;
+        let name = match &parsed {
+            StompDestination::Jms(_) if is_durable_for_rabbitmq(frame) => {
+                let message = "The headers durable and auto-delete need RabbitMQ's dialect; \
+                               use activemq.subscriptionName or /exchange/amq.topic/";
+                return Err(OpenwireError::jms(message));
+            }
+            StompDestination::Jms(text) => return self.jms_destination(text, scope),
+            StompDestination::Queue(name) | StompDestination::ExistingQueue(name) => {
+                name.to_string()
+            }
+            StompDestination::Exchange { .. } => {
+                let number = self.stomp().subscriptions.next_number();
+                self.bound_queue_name(frame, number)
+            }
+        };
+        let queue = exact_queue(&name)?;
+        let progress = match &parsed {
+            StompDestination::Jms(_) | StompDestination::ExistingQueue(_) => CommandProgress::Done,
+            StompDestination::Queue(_) => {
+                self.declare_for(frame, &StompQueue::named(&name, frame), scope)?
+            }
+            // The other messages would stay in its queue.
+            StompDestination::Exchange { .. } if info.selector.is_some() || info.no_local => {
+                let message = format!("A subscription to '{text}' cannot select messages");
+                return Err(OpenwireError::jms(message));
+            }
+            StompDestination::Exchange {
+                name: exchange,
+                key,
+            } => {
+                subscription.bound_queue = Some(short("name of the queue", &name)?.into());
+                self.bind_for(
+                    frame,
+                    &StompQueue::bound(&name, frame),
+                    (exchange, key),
+                    scope,
+                )?
+            }
+        };
+        if progress == CommandProgress::Retry {
+            return Ok(None);
+        }
+        subscription.shows_exchange = true;
+        let place = DestinationName::new(DestinationKind::Queue, &name);
+        self.client
+            .authorize(Action::Read, &place, "read from", scope.cx)?;
+        match scope.cx.names.queue(&name) {
+            None => Err(OpenwireError::jms(format!(
+                "The queue '{name}' does not exist"
+            ))),
+            Some(_) => Ok(Some(queue)),
+        }
+    }
+
+    /// In RabbitMQ's dialect, a client gets the messages of the temporary queue in its `reply-to`
+    /// without SUBSCRIBE. Returns whether the subscription is open; otherwise the frame must wait.
+    pub(super) fn subscribe_to_replies(
+        &mut self,
+        name: &str,
+        queue: &Destination,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<bool, OpenwireError> {
+        let stomp = self.stomp();
+        if stomp.subscriptions.named(name).is_some() {
+            return Ok(true);
+        }
+        let info = ConsumerInfo {
+            consumer_id: Some(stomp.consumer_id(stomp.subscriptions.next_number())),
+            destination: Some(queue.clone()),
+            prefetch_size: PREFETCH_MAX.cast_signed(),
+            ..ConsumerInfo::default()
+        };
+        if self.execute(OpenwireCommand::ConsumerInfo(info), scope)? == CommandProgress::Done {
+            self.stomp().subscriptions.add(StompSubscription {
+                id: Some(name.into()),
+                destination: name.into(),
+                ack_mode: StompAckMode::Auto,
+                form: None,
+                shows_exchange: true,
+                bound_queue: None,
+                unacknowledged: BTreeMap::new(),
+            });
+        }
+        Ok(false)
+    }
+
+    pub(super) fn unsubscribe_frame(
+        &mut self,
+        frame: &StompFrame<'_>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<CommandProgress, OpenwireError> {
+        let (id, destination) = (self.subscription_id(frame)?, frame.header("destination"));
+        if let Some(name) = subscription_name(frame) {
+            let removal = OpenwireCommand::RemoveSubscriptionInfo(RemoveSubscriptionInfo {
+                subscription_name: Some(name),
+                ..RemoveSubscriptionInfo::default()
+            });
+            return self.execute_for(frame, StompEffect::Nothing, removal, scope);
+        }
+        if self.stomp().changes > 0 {
+            self.check_change()?;
+            self.confirm_later(frame, scope);
+            return Ok(CommandProgress::Done);
+        }
+        let subscriptions = &mut self.stomp().subscriptions;
+        let number = match (id, destination) {
+            (Some(id), _) => subscriptions.named(id),
+            (None, Some(destination)) => subscriptions.of_destination(destination),
+            (None, None) => {
+                return Err(OpenwireError::jms(
+                    "Must specify the subscriptionId or the destination you are unsubscribing from",
+                ));
+            }
+        };
+        let bound_queue = number.and_then(|number| subscriptions.remove(number)?.bound_queue);
+        if let Some(number) = number {
+            self.close_consumer((DEFAULT_SESSION, number), LastDelivered::Unknown, scope);
+        }
+        // RabbitMQ's clients end a durable subscription with the headers that began it.
+        let named = frame.header("x-queue-name").map(String::from);
+        let derived = destination
+            .zip(id)
+            .map(|(to, id)| subscription_queue_of(to, id));
+        let deleted = bound_queue.map(String::from).or(named).or(derived);
+        let deleted = deleted.filter(|name| scope.cx.names.queue(name).is_some());
+        match (deleted.filter(|_| durable(frame) == Some(true)), number) {
+            (Some(name), _) => {
+                let place = DestinationName::new(DestinationKind::Queue, &name);
+                self.client
+                    .authorize(Action::Configure, &place, "remove", scope.cx)?;
+                self.stomp().changes = 1;
+                self.delete_queue(place.name, scope)?;
+                Ok(CommandProgress::Retry)
+            }
+            (None, Some(_)) => {
+                self.confirm_later(frame, scope);
+                Ok(CommandProgress::Done)
+            }
+            (None, None) => Err(OpenwireError::jms("No subscription matched.")),
+        }
+    }
+}

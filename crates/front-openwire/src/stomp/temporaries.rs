@@ -1,0 +1,104 @@
+//! Resolves JMS destinations. A client names its temporary destinations itself, and creates them by
+//! using them.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use declarations::activemq::destination::COMPOSITE_MAX;
+use declarations::activemq::error::OpenwireError;
+use openwire::{Destination, DestinationInfo, DestinationKind, OpenwireCommand};
+
+use super::destination::JmsPart;
+use super::headers::short;
+use crate::connection::{OpenwireConnection, OpenwireScope};
+use crate::input::CommandProgress;
+
+/// The temporary destinations of a connection, and the client's names for them.
+#[derive(Default)]
+pub(super) struct StompTemporaries {
+    destinations: HashMap<Arc<str>, Destination>,
+    names: HashMap<Destination, Arc<str>>,
+}
+
+impl StompTemporaries {
+    pub fn name_of(&self, destination: &Destination) -> Option<&str> {
+        let is_temporary = destination.kind.is_temporary();
+        let name = is_temporary.then(|| self.names.get(destination)).flatten();
+        name.map(|name| &**name)
+    }
+}
+
+impl OpenwireConnection {
+    /// `None`: the frame must wait until a temporary destination exists.
+    pub(super) fn jms_destination(
+        &mut self,
+        text: &str,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<Option<Destination>, OpenwireError> {
+        if !text.contains(',') {
+            return self.jms_part(JmsPart::parse(text), scope);
+        }
+        if text.split(',').count() > COMPOSITE_MAX {
+            let what = "the number of parts of a destination";
+            return Err(OpenwireError::limit(what, COMPOSITE_MAX));
+        }
+        let mut parts = Vec::new();
+        for part in text.split(',') {
+            let Some(part) = self.jms_part(JmsPart::parse(part), scope)? else {
+                return Ok(None);
+            };
+            parts.push(part);
+        }
+        let kind = parts.first().map(|part| part.kind).unwrap_or_default();
+        let names = Vec::from_iter(parts.iter().map(ToString::to_string));
+        Ok(Some(Destination::new(kind, names.join(","))))
+    }
+
+    pub(super) fn jms_part(
+        &mut self,
+        part: JmsPart<'_>,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<Option<Destination>, OpenwireError> {
+        match part {
+            JmsPart::Named(kind, name) => Ok(Some(Destination::new(kind, name))),
+            JmsPart::Own(kind, name) => self.own_temporary(kind, name, scope),
+            JmsPart::WithoutPrefix(name) => {
+                let mut kinds = [DestinationKind::Topic, DestinationKind::Queue].into_iter();
+                let named = kinds.find_map(|kind| Some((kind, name.strip_prefix(kind.prefix())?)));
+                let (kind, name) = named.unwrap_or((DestinationKind::Queue, name));
+                Ok(Some(Destination::new(kind, name)))
+            }
+        }
+    }
+
+    fn own_temporary(
+        &mut self,
+        kind: DestinationKind,
+        name: &str,
+        scope: &mut OpenwireScope<'_, '_>,
+    ) -> Result<Option<Destination>, OpenwireError> {
+        let stomp = self.stomp();
+        if let Some(known) = stomp.temporaries.destinations.get(name) {
+            return Ok(Some(known.clone()));
+        }
+        short("name of a temporary destination", name)?;
+        // Java clients read the connection and the number from this name.
+        let number = stomp.temporaries.names.len() + 1;
+        let destination = Destination::new(kind, format!("{}:{number}", stomp.id));
+        let info = DestinationInfo {
+            connection_id: Some(self.client.connection_id()),
+            destination: Some(destination.clone()),
+            operation_type: DestinationInfo::ADD,
+            ..DestinationInfo::default()
+        };
+        if self.execute(OpenwireCommand::DestinationInfo(info), scope)? == CommandProgress::Retry {
+            return Ok(None);
+        }
+        let (temporaries, name) = (&mut self.stomp().temporaries, Arc::<str>::from(name));
+        temporaries
+            .names
+            .insert(destination.clone(), Arc::clone(&name));
+        temporaries.destinations.insert(name, destination.clone());
+        Ok(Some(destination))
+    }
+}

@@ -1,0 +1,131 @@
+//! The [shared tables](broker::shared_table) of the OpenWire front end.
+
+use broker::command_batch::Command;
+use broker::shared_table::{SharedTable, TableRelease};
+use gateway::frontend::Context;
+use gateway::operated::{FrontendTable, OperatedFrontend, TABLE_FREED};
+use openwire::DestinationKind;
+
+use crate::OpenwireFrontend;
+use crate::consumer::OpenwireConsumer;
+
+pub(crate) const TABLES: &[FrontendTable<OpenwireFrontend>] = &[
+    SharedTable {
+        name: "jms-consumers",
+        unit: "consumers",
+        usage: |frontend, _| frontend.shared.consumer_shares.consumers.usage(),
+        release: TableRelease::Free {
+            effect: "closes the user's OpenWire and STOMP connections that have consumers, and its bridges; their \
+                     temporary queues are lost",
+            free: |frontend, user, cx| frontend.close_consuming(|_| true, user, cx),
+        },
+    },
+    SharedTable {
+        name: "wildcard-queues",
+        unit: "pairs of consumer and queue",
+        usage: |frontend, _| frontend.shared.consumer_shares.wildcard_queues.usage(),
+        release: TableRelease::Free {
+            effect: "closes the user's connections that have wildcard or composite consumers, and its bridges; \
+                     their temporary queues are lost",
+            free: |frontend, user, cx| {
+                frontend.close_consuming(|it| it.attachments.is_shared(), user, cx)
+            },
+        },
+    },
+    SharedTable {
+        name: "temporary-queues",
+        unit: "temporary queues",
+        usage: |frontend, topology| {
+            frontend
+                .shared
+                .temporaries
+                .usage(DestinationKind::TempQueue, topology)
+        },
+        release: TableRelease::Free {
+            effect: "closes the user's connections that have temporary queues; their messages are lost",
+            free: |frontend, user, cx| frontend.close_owners(DestinationKind::TempQueue, user, cx),
+        },
+    },
+    SharedTable {
+        name: "temporary-topics",
+        unit: "temporary topics",
+        usage: |frontend, topology| {
+            frontend
+                .shared
+                .temporaries
+                .usage(DestinationKind::TempTopic, topology)
+        },
+        release: TableRelease::Free {
+            effect: "closes the user's connections that have temporary topics; their temporary queues are lost",
+            free: |frontend, user, cx| frontend.close_owners(DestinationKind::TempTopic, user, cx),
+        },
+    },
+    SharedTable {
+        name: "topic-names",
+        unit: "announced topics",
+        usage: |frontend, _| frontend.shared.topics.usage(),
+        release: TableRelease::Free {
+            effect: "forgets the names and counters of the JMS topics that the user has used first; their \
+                     subscriptions and messages stay",
+            free: |frontend, user, _| {
+                frontend.shared.topics.forget_user(user);
+                Vec::new()
+            },
+        },
+    },
+    SharedTable {
+        name: "retained-messages",
+        unit: "bytes",
+        usage: |frontend, _| frontend.shared.retained.usage(),
+        release: TableRelease::Free {
+            effect: "drops the retained messages that the user has sent",
+            free: |frontend, user, _| {
+                frontend.shared.retained.drop_sent_by(user);
+                Vec::new()
+            },
+        },
+    },
+    SharedTable {
+        name: "recovery-buffers",
+        unit: "bytes",
+        usage: |frontend, _| frontend.shared.recovery_buffers.usage(),
+        release: TableRelease::Free {
+            effect: "drops the messages that recovery policies keep for the topics to which the user has sent",
+            free: |frontend, user, _| {
+                frontend.shared.recovery_buffers.drop_sent_by(user);
+                Vec::new()
+            },
+        },
+    },
+];
+
+impl OpenwireFrontend {
+    fn close_consuming(
+        &mut self,
+        counts: fn(&OpenwireConsumer) -> bool,
+        user: &str,
+        cx: &mut Context<'_>,
+    ) -> Vec<Command> {
+        for session in self.connections.of_user(user) {
+            let connection = self.connections.get(session);
+            if connection
+                .is_some_and(|it| it.forwarder.is_some() || it.consumers.iter().any(counts))
+            {
+                self.disconnect(session, TABLE_FREED, cx);
+            }
+        }
+        Vec::new()
+    }
+
+    fn close_owners(
+        &mut self,
+        kind: DestinationKind,
+        user: &str,
+        cx: &mut Context<'_>,
+    ) -> Vec<Command> {
+        for session in self.shared.temporaries.owners(kind, user) {
+            self.disconnect(session, TABLE_FREED, cx);
+        }
+        Vec::new()
+    }
+}

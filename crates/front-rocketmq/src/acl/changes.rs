@@ -1,0 +1,216 @@
+//! Changes of users and permissions. They are made one request after the other, and each is worked out
+//! when it is its turn: a tool's next request builds on the last one.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use broker::id::{SessionId, Token};
+use broker::node::MACHINE_VERSION_THIRD;
+use broker::refusal::Refusal;
+use broker::shared_table::TableUsage;
+use broker::topology::{
+    ACCESS_RULES_MAX, NamespaceAccess, PermissionSpec, TopologyChange, TopologyScope, UserOrigin,
+    UserSpec,
+};
+use declarations::rocketmq::acl_entry::quoted;
+use declarations::rocketmq::error::RocketmqError;
+use gateway::frontend::Context;
+use gateway::guard::ChangePermit;
+use gateway::refused_change::{ChangeKind, RefusedChange};
+use remoting::ResponseCode;
+
+use super::account::AccountEdit;
+use super::policy::PolicyEdit;
+use super::user::UserEdit;
+use crate::responder::Responder;
+use crate::user_turns::UserTurns;
+
+/// The internal session for these changes.
+pub const ACL_SESSION: SessionId = crate::own_session(17);
+
+/// A user's share of the requests that wait for their turn.
+const WAITING_MAX: usize = 256;
+
+#[derive(Debug)]
+pub enum AclEdit {
+    User(UserEdit),
+    Policy(PolicyEdit),
+    Account(AccountEdit),
+}
+
+#[derive(Debug)]
+pub struct AclRequest {
+    pub responder: Responder,
+    pub permit: ChangePermit,
+    pub user: String,
+    pub edit: AclEdit,
+    /// Tools send it to each broker of a cluster, which are all one here. So it succeeds if its effect is
+    /// there already.
+    pub may_be_repeated: bool,
+    /// For a refusal.
+    pub kind: ChangeKind,
+    pub code: ResponseCode,
+}
+
+/// A user with its permission in one namespace.
+#[derive(Clone, PartialEq, Debug)]
+pub struct AclSubject {
+    /// `None` if it does not exist.
+    pub user: Option<UserSpec>,
+    /// Empty if the user may not enter.
+    pub permission: PermissionSpec,
+}
+
+impl AclSubject {
+    pub fn find(names: TopologyScope<'_>, name: &str) -> AclSubject {
+        let empty = PermissionSpec::new(name);
+        AclSubject {
+            user: names.topology().user(name).map(|user| (**user).clone()),
+            permission: match names.access(name) {
+                NamespaceAccess::Refused => empty,
+                NamespaceAccess::Limited(permission) => permission.spec.clone(),
+                NamespaceAccess::Full => PermissionSpec {
+                    configure: ".*".into(),
+                    write: ".*".into(),
+                    read: ".*".into(),
+                    ..empty
+                },
+            },
+        }
+    }
+
+    /// Configure, write and read.
+    pub fn patterns(&self) -> [&str; 3] {
+        let spec = &self.permission;
+        [&spec.configure, &spec.write, &spec.read]
+    }
+
+    fn has_permission(&self) -> bool {
+        !self.permission.rules.is_empty() || self.patterns() != [""; 3]
+    }
+}
+
+impl AclRequest {
+    /// Refuses what it can before the first change, so that no request is applied in part.
+    fn plan(&self, names: TopologyScope<'_>) -> Result<VecDeque<TopologyChange>, String> {
+        let before = AclSubject::find(names, &self.user);
+        let mut after = before.clone();
+        match &self.edit {
+            AclEdit::User(edit) => edit.apply(&mut after, self.may_be_repeated),
+            AclEdit::Policy(edit) => edit.apply(&mut after, self.may_be_repeated),
+            AclEdit::Account(edit) => edit.apply(&mut after),
+        }?;
+        let (mut changes, name) = (VecDeque::new(), self.user.as_str().into());
+        if after.user != before.user {
+            let origin = before.user.as_ref().map(|user| user.origin);
+            if origin == Some(UserOrigin::Configuration) {
+                return Err(format!(
+                    "user {} is built in or in the configuration: change it there, or with `troika user`",
+                    quoted(&self.user)
+                ));
+            }
+            match after.user.clone() {
+                Some(user) => changes.push_back(TopologyChange::SetUser(user)),
+                None => return Ok([TopologyChange::DeleteUser { name }].into()),
+            }
+        }
+        if after.permission == before.permission {
+            return Ok(changes);
+        }
+        if after.permission.rules.len() > ACCESS_RULES_MAX {
+            return Err(format!("a user has at most {ACCESS_RULES_MAX} entries"));
+        }
+        let topology = names.topology();
+        let version = topology.require_version(MACHINE_VERSION_THIRD, "an access rule");
+        version.map_err(|refusal| refusal.to_string())?;
+        changes.push_back(match after.has_permission() {
+            true => TopologyChange::SetPermission(after.permission),
+            false => TopologyChange::DeletePermission { user: name },
+        });
+        Ok(changes)
+    }
+
+    fn refuse(&self, reason: String, cx: &mut Context<'_>) {
+        let error = RocketmqError::new(self.code, reason);
+        self.responder.refuse(&error, cx);
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct AclChanges {
+    /// A change of the first one is in flight.
+    requests: UserTurns<AclRequest>,
+    /// The further changes of the first request.
+    steps: VecDeque<TopologyChange>,
+}
+
+impl AclChanges {
+    pub fn usage(&self) -> TableUsage {
+        self.requests.usage(WAITING_MAX)
+    }
+
+    pub fn add(
+        &mut self,
+        request: AclRequest,
+        by: Arc<str>,
+        cx: &mut Context<'_>,
+    ) -> Result<(), RocketmqError> {
+        if !self.requests.has_room(&by, WAITING_MAX) {
+            return Err(RocketmqError::busy("pending changes of users"));
+        }
+        if self.requests.push(by, request) {
+            self.begin(cx);
+        }
+        Ok(())
+    }
+
+    /// Continues when the change in flight is applied or refused.
+    pub fn answered(&mut self, refusal: Option<Refusal>, cx: &mut Context<'_>) {
+        if refusal.is_none() && self.send_step(cx) {
+            return;
+        }
+        match (self.requests.pop_front(), refusal) {
+            (Some(request), None) => request.responder.done(cx),
+            (Some(request), Some(refusal)) => request.refuse(refusal.to_string(), cx),
+            (None, _) => {}
+        }
+        self.begin(cx);
+    }
+
+    /// Answers requests until one needs a change.
+    fn begin(&mut self, cx: &mut Context<'_>) {
+        while let Some(request) = self.requests.front() {
+            match request.plan(cx.names) {
+                Ok(steps) if steps.is_empty() => request.responder.done(cx),
+                Ok(steps) => {
+                    self.steps = steps;
+                    self.send_step(cx);
+                    return;
+                }
+                Err(reason) => {
+                    let refused = RefusedChange {
+                        kind: request.kind,
+                        name: request.user.clone(),
+                        reason: reason.clone(),
+                    };
+                    let session = request.responder.session;
+                    cx.connections.change_refused(session, refused);
+                    request.refuse(reason, cx);
+                }
+            }
+            self.requests.pop_front();
+        }
+    }
+
+    /// Returns whether there was one.
+    fn send_step(&mut self, cx: &mut Context<'_>) -> bool {
+        let (Some(first), Some(change)) = (self.requests.front(), self.steps.pop_front()) else {
+            return false;
+        };
+        let requester = Some(first.responder.session);
+        let command = first.permit.command(Token(0), cx.names.namespace(), change);
+        cx.commands
+            .push(ACL_SESSION, command.requested_by(requester));
+        true
+    }
+}

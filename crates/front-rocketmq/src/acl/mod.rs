@@ -1,0 +1,20 @@
+//! Apache's access control, mapped to users and permissions: ACL 1.0 ([`account`]) and ACL 2.0
+//! ([`user`], [`policy`]).
+//!
+//! - A user's password is its secret key. It is never returned.
+//! - The entries of both versions are the access rules of the user's permission in the front end's
+//!   namespace ([`entry`]). The patterns of the permission decide where no rule matches ([`decision`]).
+//! - A super user has the tag `administrator`, and a rule that allows everything while it has the tag.
+//! - Requests ([`requests`]) wait for their turn ([`changes`]), because each reads what it changes.
+//!
+//! Caveats: white lists of addresses and entries for `Cluster:` are refused. A request that changes
+//! both a user and its permission is two log entries, the user first.
+
+mod account;
+mod changes;
+mod policy;
+mod requests;
+mod user;
+
+pub(super) use changes::{ACL_SESSION, AclChanges};
+pub(super) use requests::refused_change;

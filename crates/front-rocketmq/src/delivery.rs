@@ -1,0 +1,55 @@
+//! Encodes a stored record for a RocketMQ client: copied with the broker's fields filled in, or
+//! converted if it is from another protocol.
+
+use broker::record::Record;
+use formats::convert::portable;
+use formats::convert::to_rocketmq::{self, RocketmqLocation};
+use formats::language::StoredLanguage;
+use remoting::message::{Patch, RemotingRecord as Stored, copy_patched};
+
+pub fn append(bytes: &[u8], location: &RocketmqLocation<'_>, out: &mut Vec<u8>) {
+    // Cannot fail for checked records, except those of a newer version; they are skipped.
+    let Ok(record) = Record::decode(bytes) else {
+        return;
+    };
+    if StoredLanguage::of(&record) == StoredLanguage::Rocketmq && append_own(&record, location, out)
+    {
+        return;
+    }
+    to_rocketmq::write(&portable(&record), &record.envelope, location, out);
+}
+
+/// Copies a RocketMQ record and sets only the broker's own fields.
+fn append_own(record: &Record<'_>, location: &RocketmqLocation<'_>, out: &mut Vec<u8>) -> bool {
+    let physical_offset = location.message.as_u64() as i64;
+    let store_timestamp = record.envelope.received.0 as i64;
+    // A record that was routed from another topic contains that topic's name and must be encoded
+    // again.
+    if *record.envelope.address == *location.topic {
+        let patch = Patch {
+            queue_id: Some(location.queue_id),
+            queue_offset: Some(location.queue_offset),
+            physical_offset: Some(physical_offset),
+            store_timestamp: Some(store_timestamp),
+            store_host: Some(location.host),
+            ..Patch::default()
+        };
+        if copy_patched(record.native, &patch, out).is_ok() {
+            return true;
+        }
+        // Producer and consumer use different IP versions, which changes the record's layout.
+    }
+    let Ok((stored, _)) = Stored::decode(record.native) else {
+        return false;
+    };
+    let moved = Stored {
+        topic: location.topic,
+        queue_id: location.queue_id,
+        queue_offset: location.queue_offset,
+        physical_offset,
+        store_timestamp,
+        store_host: location.host,
+        ..stored
+    };
+    moved.encode(out).is_ok()
+}

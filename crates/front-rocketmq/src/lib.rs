@@ -1,0 +1,438 @@
+//! The RocketMQ front end: NameServer and broker with one dispatch table.
+//!
+//! A connection may send requests for a NameServer and for a broker on any port, since their codes
+//! do not overlap. Requests are executed as they arrive and answered as results arrive, matched by
+//! opaque number: no request blocks another one on the same connection.
+//!
+//! [`RocketmqConnection`] handles the requests of one client, and [`RocketmqCoordinator`] has what
+//! all connections share. A connection reaches another client only through [`open_connections`].
+//!
+//! - [`dispatch`] maps request codes to methods of the connection; unsupported codes are refused
+//!   with code 3. [`pending`] has the requests that wait for the broker, [`answers`] continues them.
+//! - A **topic** is an address with partitions ([`topic`], [`admin`], [`route`]); its queues are
+//!   the partitions. A **group** is a consumer group in the topology ([`group`]). Both are created
+//!   on first use ([`creation`], [`deferred`]).
+//! - A connection belongs to the **broker group** of its port ([`broker_groups`]), and sees only that group's
+//!   queues of a topic ([`topic_change`]). Clients and consumer groups are common to all. Administrators see
+//!   and move the leader of a cluster ([`controller`]).
+//! - Foreign brokers register here, and this broker registers with foreign name servers ([`registry`]).
+//! - A sent message ([`send`], [`batch`]) is stored ([`storing`]) in the format that a pull returns
+//!   ([`message`]), with the broker's own fields empty; [`delivery`] fills them while copying. The
+//!   physical offset in the protocol is the internal message reference.
+//! - A pull ([`pull`]) is a partition read; offsets ([`offset`]) are a group's cursors. Tools find
+//!   messages by id ([`lookup`]) and by key ([`query`]). Readers of a backlog yield to the others ([`catch_up`]).
+//! - A pop ([`pop`]) leases messages to its group.
+//! - Messages sent back for a retry ([`retry`]) and delayed messages are new messages, invisible
+//!   until due. A sender can [`recall`] a timed one.
+//! - Transactions ([`transaction`]) work as in Apache: half messages in one internal partition,
+//!   decisions in another; both are read at startup. They continue without the connection of the
+//!   producer.
+//! - Clients, their subscriptions and locks ([`clients`], [`locks`]) are in memory; clients
+//!   register again. Clients that cannot balance get their queues assigned ([`assignment`]).
+//! - The broker also sends requests to clients ([`client_calls`]): for tools ([`consumer_info`])
+//!   and for replies to a producer ([`reply`]). Tools can also move a group's offsets ([`reset`]).
+//! - The calls of gRPC clients arrive as remoting requests, with a few additions ([`grpc`]).
+//! - Administrators manage users and their permissions with Apache's tools ([`acl`]).
+//! - Traffic is counted ([`traffic`], [`topic_traffic`]) for admin tools ([`runtime`],
+//!   [`broker_stats`]) and reports ([`report`]). Tools can also read settings ([`broker_settings`]).
+//! - [`tools`] has the other requests of `mqadmin`, and what they store. Expensive ones take turns
+//!   ([`surveys`]).
+//!
+//! Caveats: static, lite and compaction topics are refused; see `docs/protocols/rocketmq.md`.
+
+pub(crate) mod acl;
+mod admin;
+mod answers;
+mod assignment;
+mod batch;
+mod broker_groups;
+mod broker_settings;
+mod broker_stats;
+mod catch_up;
+mod client_calls;
+mod clients;
+mod connection;
+mod consumer_info;
+mod controller;
+mod coordinator;
+pub mod creation;
+mod deferred;
+mod delivery;
+mod dispatch;
+mod grpc;
+mod half_messages;
+mod half_record;
+mod heartbeat;
+mod identity;
+mod input;
+mod locks;
+mod lookup;
+mod memberships;
+mod message;
+mod mirrored;
+mod offset;
+mod open_connections;
+mod operated;
+mod pending;
+mod pop;
+mod pull;
+mod query;
+mod queue_readers;
+mod recall;
+mod recent_totals;
+mod refused_change;
+pub mod registry;
+mod reply;
+mod report;
+mod request_shares;
+mod reset;
+mod responder;
+mod retry;
+mod retry_limit;
+mod route;
+mod runtime;
+mod selection;
+mod send;
+mod send_target;
+mod settings;
+mod stats;
+mod storing;
+mod surveys;
+mod tables;
+mod token_map;
+mod tools;
+mod topic_change;
+mod topic_traffic;
+mod traffic;
+mod transaction;
+mod transaction_checks;
+mod transaction_recovery;
+mod unique;
+mod user_turns;
+
+use broker::event::{CommandAnswer, Event};
+use broker::id::{Millis, SessionId, Token};
+use broker::map::IdMap;
+use broker::refusal::{Refusal, ResourceKind};
+use broker::topology::TopologyFact;
+use gateway::frontend::{Alarms, Context, DiskUsage, Frontend, Peer, Protocol};
+use gateway::guard::SessionCommand;
+use gateway::serving::ServingNodes;
+
+use connection::{RocketmqConnection, RocketmqScope};
+use coordinator::RocketmqCoordinator;
+use creation::{ChangeWaiter, SETUP_SESSION};
+use pending::RocketmqContinuation;
+use transaction::TRANSACTION_SESSION;
+
+pub use settings::{RocketmqSettings, TransactionSettings};
+
+/// Interval between checks for silent clients.
+const SWEEP_MS: u64 = 10_000;
+
+/// An internal session; its number is never used for a connection.
+const fn own_session(number: u64) -> SessionId {
+    Protocol::Rocketmq.session(SessionId::NUMBER_MAX - number)
+}
+
+/// The front end for all RocketMQ ports.
+pub struct RocketmqFrontend {
+    shared: RocketmqCoordinator,
+    connections: IdMap<SessionId, RocketmqConnection>,
+    next_sweep: Millis,
+    has_nodes: bool,
+}
+
+impl RocketmqFrontend {
+    pub fn new(settings: RocketmqSettings) -> RocketmqFrontend {
+        RocketmqFrontend {
+            shared: RocketmqCoordinator::new(settings),
+            connections: IdMap::default(),
+            next_sweep: Millis(0),
+            has_nodes: false,
+        }
+    }
+
+    /// Runs `work` on one connection, unless it is closed.
+    fn with<T>(
+        &mut self,
+        session: SessionId,
+        cx: &mut Context<'_>,
+        work: impl FnOnce(&mut RocketmqConnection, &mut RocketmqScope<'_, '_>) -> T,
+    ) -> Option<T> {
+        let connection = self.connections.get_mut(&session)?;
+        let mut scope = RocketmqScope {
+            cx,
+            shared: &mut self.shared,
+        };
+        Some(work(connection, &mut scope))
+    }
+
+    /// Continues the request that waits for this result.
+    fn command_done(
+        &mut self,
+        token: Token,
+        result: Result<CommandAnswer, Refusal>,
+        cx: &mut Context<'_>,
+    ) {
+        self.shared.lookups.release(token);
+        self.shared.held_pulls.release(token);
+        let Some(request) = self.shared.pending.done(token, &result) else {
+            return;
+        };
+        let responder = request.responder;
+        match request.continuation {
+            RocketmqContinuation::Request(continuation) => {
+                self.with(responder.session, cx, |connection, scope| {
+                    connection.continue_request(responder);
+                    connection.done(responder, continuation, result, scope);
+                });
+            }
+            RocketmqContinuation::Shared(continuation) => {
+                self.shared.done(responder, continuation, result, cx)
+            }
+        }
+    }
+
+    /// Continues what waits for the oldest topology change.
+    fn change_answered(&mut self, result: Result<CommandAnswer, Refusal>, cx: &mut Context<'_>) {
+        let Some(change) = self.shared.changes.take_answered(cx) else {
+            return;
+        };
+        let refused = result
+            .err()
+            .map(|refusal| self.shared.change_refused(&refusal));
+        for waiter in change.waiters {
+            match waiter {
+                ChangeWaiter::Retry(deferred) => {
+                    let refused = refused.clone();
+                    self.with(deferred.responder.session, cx, |connection, scope| {
+                        connection.continue_request(deferred.responder);
+                        connection.resume(deferred, &change.key, refused, scope);
+                    });
+                }
+                ChangeWaiter::Respond(responder) => match &refused {
+                    None => responder.done(cx),
+                    Some(refused) => responder.refuse(refused, cx),
+                },
+                ChangeWaiter::Listed(part) => part.answered(refused.as_ref(), cx),
+                ChangeWaiter::Nobody => {}
+                ChangeWaiter::Transactions => match &refused {
+                    None => self.shared.recover_transactions(cx),
+                    Some(_) => self.shared.retry_later(cx.now),
+                },
+            }
+        }
+    }
+}
+
+impl Frontend for RocketmqFrontend {
+    fn take_log_lines(&mut self) -> Vec<String> {
+        self.shared.take_log_lines()
+    }
+
+    fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
+        self.shared.traffic.begin(cx.now);
+        self.shared.load_tool_state(cx);
+        let (groups, settings) = (&self.shared.groups, &self.shared.settings);
+        let group = groups.dialled(&peer);
+        let host = groups
+            .host_for(group, &peer, settings)
+            .unwrap_or(peer.local);
+        let mut connection = RocketmqConnection::new(session, peer, group, host, cx);
+        connection.admit_to_name_server(settings, cx.now);
+        if connection.identity.is_authenticated() {
+            cx.connections.set_authenticated(session);
+        }
+        self.shared.connections.open(session, host);
+        self.connections.insert(session, connection);
+    }
+
+    fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
+        let consumed = self.with(session, cx, |connection, scope| {
+            connection.receive(bytes, scope)
+        });
+        consumed.unwrap_or(bytes.len())
+    }
+
+    fn event(&mut self, event: Event, cx: &mut Context<'_>) {
+        match event {
+            Event::Done {
+                session, result, ..
+            } if session == SETUP_SESSION => {
+                self.change_answered(result, cx);
+            }
+            Event::Done {
+                session, result, ..
+            } if session == acl::ACL_SESSION => self.shared.acl.answered(result.err(), cx),
+            Event::Done { token, result, .. } => self.command_done(token, result, cx),
+            Event::Stored {
+                token, message, at, ..
+            } => {
+                let Some(request) = self.shared.record_stored(token, message, at) else {
+                    return;
+                };
+                let responder = request.responder;
+                match request.continuation {
+                    RocketmqContinuation::Request(continuation) => {
+                        self.with(responder.session, cx, |connection, scope| {
+                            connection.select_broker_group(responder);
+                            connection.stored(responder, continuation, message, at, scope);
+                        });
+                    }
+                    RocketmqContinuation::Shared(continuation) => {
+                        self.shared.stored(responder, continuation, cx)
+                    }
+                }
+            }
+            Event::Unroutable { token, message, .. } => {
+                let record = cx.record(message);
+                let name = record.map_or("", |record| record.envelope.address);
+                let refusal = Refusal::NotFound {
+                    kind: ResourceKind::Address,
+                    name: name.into(),
+                };
+                self.command_done(token, Err(refusal), cx);
+            }
+            Event::Read { token, result, .. } => {
+                self.shared.held_pulls.release(token);
+                let time = || {
+                    let (_, message) = result.messages.first()?;
+                    Some(cx.record(*message)?.envelope.received)
+                };
+                let Some(request) = self.shared.pending.read(token, time) else {
+                    return;
+                };
+                let responder = request.responder;
+                match request.continuation {
+                    RocketmqContinuation::Request(continuation) => {
+                        self.with(responder.session, cx, |connection, scope| {
+                            connection.continue_request(responder);
+                            connection.read(responder, continuation, &result, scope);
+                        });
+                    }
+                    RocketmqContinuation::Shared(continuation) => {
+                        self.shared.read(continuation, &result, cx)
+                    }
+                }
+            }
+            // This front end attaches no consumers to queues.
+            Event::Deliver(_)
+            | Event::Got { .. }
+            | Event::Ready { .. }
+            | Event::BrowseEnded { .. }
+            | Event::Cancelled { .. }
+            | Event::TimedOut { .. }
+            | Event::Removed { .. }
+            | Event::Changed(_) => {}
+        }
+    }
+
+    fn topology_changed(&mut self, fact: &TopologyFact, cx: &mut Context<'_>) {
+        self.shared.update_tool_state(fact, cx);
+        match fact {
+            TopologyFact::GroupSet { id, .. } | TopologyFact::GroupRemoved { id } => {
+                self.shared.configs.forget(*id);
+            }
+            TopologyFact::AddressSet { .. }
+            | TopologyFact::AddressRemoved { .. }
+            | TopologyFact::QueueSet { .. }
+            | TopologyFact::QueueRemoved { .. }
+            | TopologyFact::Bound { .. }
+            | TopologyFact::Unbound { .. }
+            | TopologyFact::UserSet(_)
+            | TopologyFact::UserRemoved { .. }
+            | TopologyFact::NamespaceSet { .. }
+            | TopologyFact::NamespaceClosed { .. }
+            | TopologyFact::NamespaceRemoved { .. }
+            | TopologyFact::PolicySet(_)
+            | TopologyFact::PolicyRemoved { .. }
+            | TopologyFact::PermissionSet(_)
+            | TopologyFact::PermissionRemoved { .. }
+            | TopologyFact::TopicPermissionSet(_)
+            | TopologyFact::TopicPermissionRemoved { .. }
+            | TopologyFact::SharedSettingsSet(_)
+            | TopologyFact::ComponentParameterSet { .. }
+            | TopologyFact::ComponentParameterRemoved { .. }
+            | TopologyFact::ParameterSet { .. }
+            | TopologyFact::ParameterRemoved { .. } => {}
+        }
+    }
+
+    fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        if self.connections.remove(&session).is_some() {
+            self.shared.close(session, cx);
+            cx.commands
+                .push(session, SessionCommand::End { token: None });
+        }
+    }
+
+    fn tick(&mut self, cx: &mut Context<'_>) {
+        self.shared.traffic.begin(cx.now);
+        self.shared.load_tool_state(cx);
+        if self.next_sweep <= cx.now {
+            self.next_sweep = cx.now.plus(SWEEP_MS);
+            self.shared.expire(cx);
+            let mut sessions: Vec<_> = self.connections.keys().copied().collect();
+            // The order of their effects is visible.
+            sessions.sort_unstable();
+            for session in sessions {
+                self.with(session, cx, |connection, scope| {
+                    connection.close_if_idle(scope);
+                });
+            }
+        }
+        self.continue_assignments(cx);
+        self.shared.start_delayed_reads(cx);
+        self.shared.expire_calls(cx);
+        self.shared.check_transactions(cx);
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        let is_quiet = self.connections.is_empty() && self.shared.is_quiet();
+        let sweep = (!is_quiet).then_some(self.next_sweep);
+        let assignments = self.shared.registry.routes.deadline();
+        let own = sweep.into_iter().chain(assignments);
+        own.chain(self.shared.deadline()).min()
+    }
+
+    fn time_skipped(&mut self, ms: u64, _cx: &mut Context<'_>) {
+        for connection in self.connections.values_mut() {
+            connection.input.time_skipped(ms);
+        }
+        self.shared.clients.time_skipped(ms);
+        self.shared.locks.time_skipped(ms);
+        self.shared.registry.brokers.time_skipped(ms);
+        self.shared.calls.time_skipped(ms);
+    }
+
+    fn alarms_changed(&mut self, alarms: Alarms, _cx: &mut Context<'_>) {
+        self.shared.alarms = alarms;
+    }
+
+    fn nodes_changed(&mut self, nodes: &ServingNodes, cx: &mut Context<'_>) {
+        self.shared.groups.set_nodes(nodes, &self.shared.settings);
+        if !std::mem::replace(&mut self.has_nodes, true) {
+            self.shared.warn_of_hidden_queues(cx);
+        }
+    }
+
+    fn take_wanted_leader(&mut self, now: Millis) -> Option<String> {
+        let wanted = self
+            .shared
+            .wanted_leader
+            .take_if(|wanted| wanted.due <= now);
+        wanted.map(|wanted| wanted.name)
+    }
+
+    fn disk_measured(&mut self, disk: DiskUsage) {
+        self.shared.disk = Some(disk);
+    }
+
+    fn finish(&mut self, cx: &mut Context<'_>) {
+        self.continue_surveys(cx);
+        self.shared.notify_changed_groups(cx);
+    }
+}
+
+const _: () = assert!(SETUP_SESSION.0 != TRANSACTION_SESSION.0);

@@ -1,0 +1,215 @@
+//! Parses the message properties that the broker acts on, and adds the broker's own.
+
+use broker::id::Millis;
+use declarations::rocketmq::error::RocketmqError;
+use formats::convert::vouched::ROCKETMQ_USER;
+use remoting::ResponseCode;
+use remoting::message::properties::{RemotingProperties, name};
+
+use crate::settings::RocketmqSettings;
+
+/// Tick of the timer wheel in the reference implementation.
+const TIMER_PRECISION_MS: u64 = 1_000;
+
+/// The properties that the broker interprets, found in one pass.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct SystemProperties<'a> {
+    pub tags: Option<&'a str>,
+    pub unique: Option<&'a str>,
+    pub sharding_key: Option<&'a str>,
+    pub producer_group: Option<&'a str>,
+    pub immunity: Option<&'a str>,
+    pub is_half: bool,
+    pub has_cluster: bool,
+    pub has_region: bool,
+    pub has_trace: bool,
+    /// A POP receipt handle, which only a broker may create.
+    pub has_receipt: bool,
+    /// The user id of a converted message.
+    pub claims_user: bool,
+    delay: Option<&'a str>,
+    timer_sec: Option<&'a str>,
+    timer_ms: Option<&'a str>,
+    timer_at: Option<&'a str>,
+    /// The timer has already fired: the message was received and sent again.
+    was_timed: bool,
+}
+
+/// When a message becomes visible.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DeliveryTime {
+    Now,
+    /// Set by a delay level, `DELAY`.
+    Delayed(Millis),
+    /// Set by a `TIMER_` property. The time is also returned as `TIMER_OUT_MS`.
+    Timed(Millis),
+}
+
+impl<'a> SystemProperties<'a> {
+    pub fn of(properties: &'a str) -> SystemProperties<'a> {
+        let mut system = SystemProperties::default();
+        for (key, value) in RemotingProperties::new(properties).iter() {
+            let text = Some(value);
+            match key {
+                name::TAGS => system.tags = text,
+                name::UNIQ_KEY => system.unique = text,
+                name::SHARDING_KEY => system.sharding_key = text,
+                name::PRODUCER_GROUP => system.producer_group = text,
+                name::CHECK_IMMUNITY_TIME => system.immunity = text,
+                name::TRAN_MSG => system.is_half = remoting::java::parse_boolean(value),
+                name::CLUSTER => system.has_cluster = true,
+                name::MSG_REGION => system.has_region = true,
+                name::TRACE_ON => system.has_trace = true,
+                name::POP_CK => system.has_receipt = true,
+                ROCKETMQ_USER => system.claims_user = true,
+                name::DELAY => system.delay = text,
+                name::TIMER_DELAY_SEC => system.timer_sec = text,
+                name::TIMER_DELAY_MS => system.timer_ms = text,
+                name::TIMER_DELIVER_MS => system.timer_at = text,
+                name::TIMER_OUT_MS => system.was_timed = true,
+                _ => {}
+            }
+        }
+        system
+    }
+
+    pub fn key(&self) -> &'a str {
+        self.tags.unwrap_or_default()
+    }
+
+    /// The delay level; 0 is none.
+    pub fn delay_level(&self) -> usize {
+        self.delay.and_then(|text| text.parse().ok()).unwrap_or(0)
+    }
+
+    pub fn is_timed(&self) -> bool {
+        let timers = [self.timer_sec, self.timer_ms, self.timer_at];
+        !self.was_timed && timers.iter().any(Option::is_some)
+    }
+
+    /// When the message becomes visible; `DELAY` takes precedence over timers.
+    pub fn due(
+        &self,
+        settings: &RocketmqSettings,
+        now: Millis,
+        ahead_ms: u64,
+    ) -> Result<DeliveryTime, RocketmqError> {
+        let level = self.delay_level();
+        if level > 0 {
+            return Ok(match delay_ms(settings, level) {
+                Some(delay) => DeliveryTime::Delayed(now.plus(delay)),
+                None => DeliveryTime::Now,
+            });
+        }
+        if !self.is_timed() {
+            return Ok(DeliveryTime::Now);
+        }
+        let bad = || {
+            let remark = "the timer property of the message is not a valid number";
+            RocketmqError::new(ResponseCode::MessageIllegal, remark)
+        };
+        // A negative delay or time counts as due now.
+        let number = |text: &str| match text.parse::<i64>() {
+            Ok(number) => Ok(u64::try_from(number).unwrap_or(0)),
+            Err(_) => Err(bad()),
+        };
+        let at = if let Some(text) = self.timer_sec {
+            now.plus(number(text)?.saturating_mul(1000))
+        } else if let Some(text) = self.timer_ms {
+            now.plus(number(text)?)
+        } else if let Some(text) = self.timer_at {
+            Millis(number(text)?).plus(ahead_ms)
+        } else {
+            return Ok(DeliveryTime::Now);
+        };
+        if at <= now {
+            return Ok(DeliveryTime::Now);
+        }
+        let delay_ms_max = settings.timer_delay_ms_max;
+        if at.since(now) > delay_ms_max {
+            let remark = format!(
+                "timer message illegal, the delay time should not be bigger than the max delay \
+                 {delay_ms_max}ms; or if set del msg, the delay time should be bigger than the \
+                 current time"
+            );
+            return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark));
+        }
+        Ok(DeliveryTime::Timed(tick_before(at)))
+    }
+}
+
+/// Rounds down to a tick; a time exactly on a tick fires one tick earlier, as in Apache.
+pub fn tick_before(at: Millis) -> Millis {
+    Millis(at.0.saturating_sub(1) / TIMER_PRECISION_MS * TIMER_PRECISION_MS)
+}
+
+/// The delay of a level; levels beyond the last one count as the last.
+pub fn delay_ms(settings: &RocketmqSettings, level: usize) -> Option<u64> {
+    let levels = &settings.delay_levels_ms;
+    levels.get(level.min(levels.len()).checked_sub(1)?).copied()
+}
+
+/// Properties added by the broker, stored without an allocation.
+#[derive(Default)]
+pub struct AddedProperties<'a> {
+    pairs: [(&'a str, &'a str); 10],
+    count: usize,
+}
+
+impl<'a> AddedProperties<'a> {
+    pub fn push(&mut self, key: &'a str, value: &'a str) {
+        // The array has a place for every property that callers add.
+        if let Some(place) = self.pairs.get_mut(self.count) {
+            *place = (key, value);
+            self.count += 1;
+        }
+    }
+
+    pub fn as_slice(&self) -> &[(&'a str, &'a str)] {
+        self.pairs.get(..self.count).unwrap_or_default()
+    }
+}
+
+/// Returns the text with one property replaced. Allocates; only for messages whose properties
+/// change.
+pub fn with_property(text: &str, key: &str, value: &str) -> String {
+    let mut changed = RemotingProperties::new(text).without(key);
+    remoting::message::properties::append(&mut changed, key, value);
+    changed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn due(properties: &str) -> Result<DeliveryTime, RocketmqError> {
+        SystemProperties::of(properties).due(&RocketmqSettings::default(), Millis(10_000), 0)
+    }
+
+    #[test]
+    fn delays_and_timers() {
+        assert_eq!(due("TAGS\u{1}a\u{2}"), Ok(DeliveryTime::Now));
+        assert_eq!(due("DELAY\u{1}0\u{2}"), Ok(DeliveryTime::Now));
+        assert_eq!(
+            due("DELAY\u{1}2"),
+            Ok(DeliveryTime::Delayed(Millis(15_000)))
+        );
+        assert_eq!(
+            due("DELAY\u{1}99"),
+            Ok(DeliveryTime::Delayed(Millis(10_000 + 7_200_000)))
+        );
+        assert_eq!(
+            due("TIMER_DELAY_SEC\u{1}5"),
+            Ok(DeliveryTime::Timed(Millis(14_000)))
+        );
+        assert_eq!(
+            due("TIMER_DELAY_MS\u{1}5001"),
+            Ok(DeliveryTime::Timed(Millis(15_000)))
+        );
+        assert_eq!(due("TIMER_DELIVER_MS\u{1}9000"), Ok(DeliveryTime::Now));
+        let sent_on = "TIMER_DELAY_SEC\u{1}5\u{2}TIMER_OUT_MS\u{1}9000";
+        assert_eq!(due(sent_on), Ok(DeliveryTime::Now));
+        assert!(due("TIMER_DELAY_SEC\u{1}300000").is_err());
+        assert!(due("TIMER_DELAY_SEC\u{1}x").is_err());
+    }
+}

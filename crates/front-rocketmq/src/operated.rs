@@ -1,0 +1,104 @@
+//! What the RocketMQ front end does for operators.
+
+use std::sync::Arc;
+
+use broker::command_batch::Command;
+use broker::counters::{AddressCounters, ClientCounters};
+use broker::id::{AddressId, ConsumerGroupId, PartitionId, SessionId};
+use broker::shared_table::{SharedTable, TableReport};
+use broker::topology::{ConsumerGroup, Topology};
+use gateway::frontend::Context;
+use gateway::operated::{MovedOffsets, OperatedFrontend};
+use gateway::report::{ConnectionReport, GroupReport, NameServerFault, TrafficReport};
+use remoting::header::offset::ResetClientOffset;
+
+use crate::RocketmqFrontend;
+use crate::connection::RocketmqConnection;
+use crate::tables::TABLES;
+
+impl OperatedFrontend for RocketmqFrontend {
+    fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
+        let tables = TABLES.iter();
+        tables
+            .map(|table| table.report((table.usage)(self, topology)))
+            .collect()
+    }
+
+    fn free_table(&mut self, table: &str, user: &str, cx: &mut Context<'_>) -> Vec<Command> {
+        SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
+    }
+
+    fn set_retention_hours(&mut self, hours: Option<u64>) {
+        Arc::make_mut(&mut self.shared.settings).retention_hours = hours;
+    }
+
+    fn broker_group_count(&self) -> usize {
+        self.shared.groups.count().into()
+    }
+
+    fn name_server_faults(&self) -> Vec<NameServerFault> {
+        self.shared.registry.faults.clone()
+    }
+
+    fn broker_names(&self) -> Vec<Box<str>> {
+        self.shared.settings.broker_names().map(Box::from).collect()
+    }
+
+    fn delivered_to(&self, group: ConsumerGroupId, address: AddressId) -> u64 {
+        let all = self.shared.groups.all();
+        let pulled = all.map(|broker| &self.shared.traffic.of(broker).topics.pulled);
+        let histories = pulled.filter_map(|pulled| pulled.get(&(address, group)));
+        histories.map(|history| history.messages()).sum()
+    }
+
+    fn member_of(&self, group: &ConsumerGroup, partition: PartitionId) -> Option<Box<str>> {
+        let connected = self.shared.clients.consumer_group(&group.spec.name)?;
+        let reader = self.shared.readers.of(group.id, partition)?;
+        let member = connected.members.get(&reader)?;
+        (!connected.is_broadcasting()).then(|| member.id.clone())
+    }
+
+    fn counters(&self) -> ClientCounters {
+        self.shared.traffic.clients()
+    }
+
+    fn traffic_report(&self) -> TrafficReport {
+        TrafficReport {
+            producers: self.shared.traffic.producer_counters,
+            deliveries: Vec::new(),
+        }
+    }
+
+    fn address_counters(&self, address: AddressId) -> AddressCounters {
+        self.shared.routing.cache.counters(address)
+    }
+
+    fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
+        self.connections
+            .get(&session)
+            .map(RocketmqConnection::report)
+    }
+
+    fn expect_offsets(&mut self, moved: &MovedOffsets, cx: &mut Context<'_>) -> bool {
+        let group = cx.names.group(&moved.group);
+        group.is_none_or(|group| {
+            self.shared
+                .expect_offsets(group.id, moved, &Arc::default(), cx.now)
+                .is_ok()
+        })
+    }
+
+    fn offsets_moved(&mut self, moved: &MovedOffsets, cx: &mut Context<'_>) {
+        let header = ResetClientOffset {
+            topic: (&*moved.topic).into(),
+            group: (&*moved.group).into(),
+            timestamp: cx.now.0 as i64,
+            is_force: true,
+        };
+        self.shared.send_offsets(moved, &header, cx);
+    }
+
+    fn group_reports(&self, last: Option<&str>, count_max: usize) -> Vec<GroupReport> {
+        self.shared.clients.reports(last).take(count_max).collect()
+    }
+}

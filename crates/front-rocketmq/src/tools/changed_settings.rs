@@ -1,0 +1,246 @@
+//! Changes of settings (25, 318) and of a broker's write permission (205, 327).
+//!
+//! One parameter has all changed settings, so that a request is applied whole or not at all. Each of its lines has
+//! a name, the configured value at the time of the change, and the new value, with tabs between them. A line counts
+//! while the configured value is the same.
+
+use std::collections::BTreeMap;
+
+use broker::id::BrokerGroup;
+use broker::topology::{Topology, TopologyChange};
+use declarations::rocketmq::error::RocketmqError;
+use declarations::rocketmq::topic::{self, INHERIT, READ, WRITE};
+use gateway::guard::ChangePermit;
+use remoting::RequestCode;
+use remoting::header::Header;
+use remoting::header::directory::{AddWritePermResponse, BrokerName, WipeWritePermResponse};
+
+use super::lists::ListedAnswer;
+use super::setting_keys::{self, BROKER_KEYS, NAME_SERVER_KEYS, PERMISSION};
+use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::coordinator::RocketmqCoordinator;
+use crate::creation::{PermittedChange, RequestError};
+use crate::dispatch::Request;
+use crate::topic_change::WantedChange;
+
+pub const PARAMETER: &str = "\0rocketmq.settings/changed";
+/// Like [`PERMISSION`], its name in a line ends with `@` and the position of the broker group.
+pub const WIPED: &str = "writePermissionWiped";
+const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// A line of the parameter, without its name.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ChangedSetting {
+    pub configured: String,
+    pub value: String,
+}
+
+pub fn stored(topology: &Topology) -> BTreeMap<String, ChangedSetting> {
+    let line = |line: &str| {
+        let mut words = line.split('\t').map(str::to_owned);
+        let (name, configured, value) = (words.next()?, words.next()?, words.next()?);
+        Some((name, ChangedSetting { configured, value }))
+    };
+    let text = topology.parameter(PARAMETER).map_or("", |text| &**text);
+    text.lines().filter_map(line).collect()
+}
+
+/// Lines to set, or with `None` to remove. The other lines are read when it is the turn of this change.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SettingsEdit(BTreeMap<String, Option<ChangedSetting>>);
+
+impl SettingsEdit {
+    fn set(&mut self, name: String, configured: String, value: String) {
+        let line = (configured != value).then_some(ChangedSetting { configured, value });
+        self.0.insert(name, line);
+    }
+
+    pub fn remove(&mut self, name: String) {
+        self.0.insert(name, None);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn set_wiped(&mut self, group: BrokerGroup, is_wiped: bool) {
+        let name = format!("{WIPED}@{}", group.0);
+        self.set(name, false.to_string(), is_wiped.to_string());
+    }
+
+    pub fn wanted(self, permit: ChangePermit) -> PermittedChange {
+        PermittedChange {
+            key: PARAMETER.into(),
+            change: WantedChange::Settings(self),
+            permit,
+        }
+    }
+
+    pub fn resolve(&self, topology: &Topology) -> TopologyChange {
+        let mut lines = stored(topology);
+        lines.retain(|name, _| !self.0.contains_key(name));
+        lines.extend(
+            self.0
+                .iter()
+                .filter_map(|(name, line)| Some((name.clone(), line.clone()?))),
+        );
+        let lines = lines
+            .iter()
+            .map(|(name, it)| format!("{name}\t{}\t{}\n", it.configured, it.value));
+        let (name, value) = (PARAMETER.into(), String::from_iter(lines));
+        match value.is_empty() {
+            true => TopologyChange::DeleteParameter { name },
+            false => TopologyChange::SetParameter {
+                name,
+                value: value.into(),
+            },
+        }
+    }
+}
+
+pub fn properties_text(properties: &BTreeMap<&'static str, String>) -> String {
+    let lines = properties
+        .iter()
+        .map(|(name, value)| format!("{name}={value}\n"));
+    lines.collect()
+}
+
+/// The lines `name=value` that tools send. Of equal names, the last one counts.
+fn parse(body: &[u8]) -> Result<BTreeMap<&str, &str>, String> {
+    if body.len() > BODY_BYTES_MAX {
+        return Err(format!(
+            "the settings have more than {BODY_BYTES_MAX} bytes"
+        ));
+    }
+    let text = std::str::from_utf8(body).map_err(|_| "the settings are not UTF-8")?;
+    let lines = text.lines().map(str::trim);
+    lines
+        .filter(|line| !line.is_empty() && !line.starts_with(['#', '!']))
+        .map(|line| match line.split_once('=') {
+            Some((name, value)) => Ok((name.trim(), value.trim())),
+            None => Err(format!("{line} has no value")),
+        })
+        .collect()
+}
+
+impl RocketmqConnection {
+    fn name_server_properties(
+        &self,
+        shared: &RocketmqCoordinator,
+    ) -> BTreeMap<&'static str, String> {
+        let mut properties = BTreeMap::from([
+            ("clusterTest", "false".to_owned()),
+            ("enableAllTopicList", "true".to_owned()),
+            ("enableControllerInNamesrv", "false".to_owned()),
+            ("enableTopicList", "true".to_owned()),
+            ("listenPort", self.identity.peer().local.port().to_string()),
+            ("needWaitForService", "false".to_owned()),
+            ("supportActingMaster", "false".to_owned()),
+        ]);
+        properties.extend(
+            NAME_SERVER_KEYS
+                .iter()
+                .map(|key| (key.name, (key.get)(&shared.settings))),
+        );
+        properties
+    }
+
+    /// Request 319.
+    pub fn name_server_settings(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let text = properties_text(&self.name_server_properties(scope.shared));
+        request.responder.body(text.as_bytes(), scope.cx);
+        Ok(())
+    }
+
+    /// Requests 25 and 318.
+    pub fn update_settings(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let permit = self.require_administrator(scope)?;
+        let edit = self
+            .settings_edit(request, scope.shared)
+            .map_err(|reason| {
+                RocketmqError::invalid(
+                    request.responder.version,
+                    format!("nothing was changed: {reason}"),
+                )
+            })?;
+        scope.request_change(edit.wanted(permit), request.responder);
+        Ok(())
+    }
+
+    fn settings_edit(
+        &self,
+        request: &Request<'_>,
+        shared: &RocketmqCoordinator,
+    ) -> Result<SettingsEdit, String> {
+        let is_of_broker = request.code == RequestCode::UpdateBrokerConfig;
+        let (keys, shown) = match is_of_broker {
+            true => (BROKER_KEYS, self.broker_properties(shared)),
+            false => (NAME_SERVER_KEYS, self.name_server_properties(shared)),
+        };
+        let configured = shared.configured_settings();
+        let mut changed = configured.clone();
+        let mut edit = SettingsEdit::default();
+        for (name, text) in parse(request.command.body)? {
+            let wrong = |expected: String| format!("{name} must be {expected}, not \"{text}\"");
+            if let Some(key) = keys.iter().find(|key| key.name == name) {
+                (key.set)(&mut changed, text).map_err(wrong)?;
+                edit.set(name.to_owned(), (key.get)(configured), (key.get)(&changed));
+            } else if is_of_broker && name == PERMISSION {
+                let bits = setting_keys::number(text, 0..=u64::from(READ | WRITE | INHERIT))
+                    .map_err(wrong)?;
+                let name = format!("{PERMISSION}@{}", self.broker_group.0);
+                edit.set(name, (READ | WRITE).to_string(), bits.to_string());
+                // Apache's broker registers again, which ends `wipeWritePerm`. The tool 4.4 has no other way.
+                edit.set_wiped(self.broker_group, false);
+            } else if shown.get(name).is_none_or(|value| value != text) {
+                let mut names: Vec<_> = keys.iter().map(|key| key.name).collect();
+                names.extend(is_of_broker.then_some(PERMISSION));
+                return Err(match name {
+                    "fileReservedTime" => format!("{name} is retention.hours in troika.toml"),
+                    _ => format!("tools cannot change {name}, only {}", names.join(", ")),
+                });
+            }
+        }
+        Ok(edit)
+    }
+
+    /// Requests 205 and 327. The answer has the number of the broker's topics.
+    pub fn set_write_permission(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let permit = self.require_administrator(scope)?;
+        let header = BrokerName::parse(&request.command.ext)?;
+        let group = scope
+            .shared
+            .groups
+            .named(&header.broker_name, &scope.shared.settings);
+        let count = group.map_or(0, |group| {
+            topic::all_in(scope.cx.names, group).count() as i32
+        });
+        let is_wiped = request.code == RequestCode::WipeWritePermOfBroker;
+        let answer = match is_wiped {
+            true => ListedAnswer::Wiped(WipeWritePermResponse {
+                wipe_topic_count: count,
+            }),
+            false => ListedAnswer::Added(AddWritePermResponse {
+                add_topic_count: count,
+            }),
+        };
+        let wanted = group.map(|group| {
+            let mut edit = SettingsEdit::default();
+            edit.set_wiped(group, is_wiped);
+            edit.wanted(permit)
+        });
+        Ok(scope.request_changes(Vec::from_iter(wanted), answer, request.responder)?)
+    }
+}

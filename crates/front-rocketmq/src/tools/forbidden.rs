@@ -1,0 +1,75 @@
+//! The topics that a group may not read (353). Each is a parameter with the id of the group in its name.
+
+use broker::id::ConsumerGroupId;
+use broker::topology::TopologyChange;
+use declarations::resource::Resource;
+use declarations::rocketmq::error::RocketmqError;
+use declarations::rocketmq::topic;
+use gateway::access::Action;
+use remoting::body::{GroupReadability, to_vec};
+use remoting::header::Header;
+use remoting::header::client::GroupForbidden;
+
+use super::lists::ListedAnswer;
+use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::creation::{PermittedChange, RequestError, find};
+use crate::dispatch::Request;
+
+pub const FOLDER: &str = "\0rocketmq.forbidden/";
+
+pub fn parameter_name(group: ConsumerGroupId, topic: &str) -> String {
+    format!("{FOLDER}{}/{topic}", group.0)
+}
+
+/// The group and the topic in the name of a parameter.
+pub fn parse(name: &str) -> Option<(ConsumerGroupId, &str)> {
+    let (group, topic) = name.strip_prefix(FOLDER)?.split_once('/')?;
+    Some((ConsumerGroupId(group.parse().ok()?), topic))
+}
+
+impl RocketmqConnection {
+    /// Request 353. Without `readable`, it only asks.
+    pub fn forbid_topic(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let header = GroupForbidden::parse(&request.command.ext)?;
+        let action = header.readable.map_or(Action::Read, |_| Action::Configure);
+        self.authorize(action, Resource::Group(&header.group), scope)?;
+        if let Some(fault) = topic::name_error(&header.topic) {
+            return Err(RocketmqError::invalid(request.responder.version, fault).into());
+        }
+        let mut wanted = Vec::new();
+        if let Some(is_readable) = header.readable {
+            let permit = self
+                .rights()
+                .permit_changes_of(Resource::Group(&header.group), scope.cx)?;
+            let group = find(
+                scope.cx.names,
+                &header.group,
+                scope.shared.settings.auto_create_groups,
+            )?;
+            let name = parameter_name(group.id, &header.topic);
+            let (key, name) = (name.as_str().into(), name.into());
+            let change = match is_readable {
+                true => TopologyChange::DeleteParameter { name },
+                false => scope.owned_parameter(self.session, FOLDER, name, "")?,
+            };
+            wanted.push(PermittedChange {
+                key,
+                change: change.into(),
+                permit,
+            });
+        }
+        let known = scope.cx.names.group(&header.group);
+        let is_forbidden =
+            known.is_some_and(|group| scope.shared.tools.is_forbidden(group.id, &header.topic));
+        let body = to_vec(&GroupReadability {
+            group: header.group.into(),
+            readable: header.readable.unwrap_or(!is_forbidden),
+            topic: header.topic.into(),
+        });
+        Ok(scope.request_changes(wanted, ListedAnswer::Body(body), request.responder)?)
+    }
+}

@@ -1,0 +1,222 @@
+//! The name server's key-value entries (100, 101, 102, 219), and its lists of unit topics (311 to 313).
+
+use broker::topology::{Topology, TopologyChange};
+use declarations::resource::Resource;
+use declarations::rocketmq::error::RocketmqError;
+use declarations::rocketmq::topic::{self, QUEUES_MAX, TopicExtras};
+use gateway::guard::ChangePermit;
+use remoting::body::{KvTable, TopicList, to_vec};
+use remoting::header::Header;
+use remoting::header::directory::{KvKey, KvNamespace, KvValue, PutKvConfig};
+use remoting::{RequestCode, ResponseCode};
+
+use super::owned_value;
+use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::creation::{PermittedChange, RequestError};
+use crate::dispatch::Request;
+use crate::settings::RocketmqSettings;
+
+pub const FOLDER: &str = "\0rocketmq.kv/";
+/// The namespace whose keys are topics, and whose values are `BROKER:QUEUES;…`.
+const ORDER_NAMESPACE: &str = "ORDER_TOPIC_CONFIG";
+/// Of namespace and key together.
+const NAME_BYTES_MAX: usize = 240;
+/// All values that a namespace can have fit one frame.
+const VALUE_BYTES_MAX: usize = 1024;
+
+/// The bits of a topic's system flag.
+const UNIT: i32 = 1;
+const HAS_UNIT_SUBSCRIBER: i32 = 2;
+
+pub fn parameter_name(namespace: &str, key: &str) -> String {
+    let namespace = namespace.replace('%', "%25").replace('/', "%2F");
+    format!("{FOLDER}{namespace}/{key}")
+}
+
+/// `orderTopicConf` of a route.
+pub fn order_of(settings: &RocketmqSettings, topology: &Topology, topic: &str) -> Option<String> {
+    let name = settings
+        .order_messages
+        .then(|| parameter_name(ORDER_NAMESPACE, topic))?;
+    topology
+        .parameter(&name)
+        .map(|it| owned_value(it).to_owned())
+}
+
+/// Producers fail on any other text, and allocate each queue that it names.
+fn is_order(value: &str) -> bool {
+    let counts = value.split_terminator(';').map(|part| {
+        let count: u16 = part.split_once(':')?.1.parse().ok()?;
+        Some(i32::from(count))
+    });
+    let sum: Option<i32> = counts.sum();
+    sum.is_some_and(|sum| sum <= QUEUES_MAX)
+}
+
+fn no_entry(remark: String) -> RequestError {
+    RocketmqError::new(ResponseCode::QueryNotFound, remark).into()
+}
+
+impl RocketmqConnection {
+    /// The order of a topic belongs to its configuration: `updateTopic` sets it, and `deleteTopic` deletes it.
+    fn authorize_entry(
+        &self,
+        namespace: &str,
+        key: &str,
+        scope: &RocketmqScope<'_, '_>,
+    ) -> Result<ChangePermit, RocketmqError> {
+        match namespace {
+            ORDER_NAMESPACE => Ok(self
+                .rights()
+                .permit_changes_of(Resource::Address(key), scope.cx)?),
+            _ => self.require_administrator(scope),
+        }
+    }
+
+    /// Request 100.
+    pub fn put_entry(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let PutKvConfig {
+            namespace,
+            key,
+            value,
+        } = PutKvConfig::parse(&request.command.ext)?;
+        let permit = self.authorize_entry(&namespace, &key, scope)?;
+        let invalid =
+            |remark: String| Err(RocketmqError::invalid(request.responder.version, remark).into());
+        if namespace.len() + key.len() > NAME_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
+            return invalid(format!(
+                "namespace and key have at most {NAME_BYTES_MAX} bytes together, and a value has {VALUE_BYTES_MAX}"
+            ));
+        }
+        if namespace == ORDER_NAMESPACE && !is_order(&value) {
+            return invalid(format!(
+                "the order of a topic is BROKER:QUEUES;…, with 0 to {QUEUES_MAX} queues in all"
+            ));
+        }
+        let name = parameter_name(&namespace, &key);
+        let (key, name) = (name.as_str().into(), name.into());
+        let change = scope
+            .owned_parameter(self.session, FOLDER, name, &value)?
+            .into();
+        scope.request_change(
+            PermittedChange {
+                key,
+                change,
+                permit,
+            },
+            request.responder,
+        );
+        Ok(())
+    }
+
+    /// Request 102.
+    pub fn delete_entry(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let header = KvKey::parse(&request.command.ext)?;
+        let name = parameter_name(&header.namespace, &header.key);
+        if scope.cx.topology.parameter(&name).is_none() {
+            request.responder.done(scope.cx);
+            return Ok(());
+        }
+        let permit = self.authorize_entry(&header.namespace, &header.key, scope)?;
+        let (key, name) = (name.as_str().into(), name.into());
+        let change = TopologyChange::DeleteParameter { name }.into();
+        scope.request_change(
+            PermittedChange {
+                key,
+                change,
+                permit,
+            },
+            request.responder,
+        );
+        Ok(())
+    }
+
+    /// Request 101.
+    pub fn entry(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let KvKey { namespace, key } = KvKey::parse(&request.command.ext)?;
+        let value = scope
+            .cx
+            .topology
+            .parameter(&parameter_name(&namespace, &key));
+        let value = value.ok_or_else(|| {
+            no_entry(format!("No config item, Namespace: {namespace} Key: {key}"))
+        })?;
+        let value = Some(owned_value(value).into());
+        request.responder.fields(&KvValue { value }, scope.cx);
+        Ok(())
+    }
+
+    /// Request 219.
+    pub fn entries(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let KvNamespace { namespace } = KvNamespace::parse(&request.command.ext)?;
+        let prefix = parameter_name(&namespace, "");
+        let found = scope.cx.topology.parameters_under(&prefix);
+        let is_shown = |key: &str| *namespace != *ORDER_NAMESPACE || self.sees_topic(key, scope.cx);
+        let found = found.filter(|(name, _)| is_shown(&name[prefix.len()..]));
+        let found = found.map(|(name, value)| {
+            (
+                name[prefix.len()..].to_owned(),
+                owned_value(value).to_owned(),
+            )
+        });
+        let body = KvTable {
+            table: found.collect(),
+        };
+        if body.table.is_empty() {
+            return Err(no_entry(format!("No config item, Namespace: {namespace}")));
+        }
+        request.responder.body(&to_vec(&body), scope.cx);
+        Ok(())
+    }
+
+    /// Requests 311, 312 and 313: the topics with some bits in their system flag.
+    pub fn unit_topics(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let (mask, bits) = match request.code {
+            RequestCode::GetUnitTopicList => (UNIT, UNIT),
+            RequestCode::GetHasUnitSubTopicList => (HAS_UNIT_SUBSCRIBER, HAS_UNIT_SUBSCRIBER),
+            _ => (UNIT | HAS_UNIT_SUBSCRIBER, HAS_UNIT_SUBSCRIBER),
+        };
+        let topic_list = topic::all(scope.cx.names)
+            .filter(|(_, partitions)| TopicExtras::of(partitions).sys_flag & mask == bits)
+            .filter(|(address, _)| self.sees_topic(&address.spec.name, scope.cx))
+            .map(|(address, _)| address.spec.name.to_string())
+            .collect();
+        let body = to_vec(&TopicList {
+            broker_addr: None,
+            topic_list,
+        });
+        request.responder.body(&body, scope.cx);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_order;
+
+    #[test]
+    fn an_order_has_a_limit_for_all_its_queues() {
+        let orders = ["a:4;b:0;", "a:16384", "a:16384;a:1", "a:-1", "a"];
+        assert_eq!(orders.map(is_order), [true, true, false, false, false]);
+    }
+}

@@ -1,0 +1,173 @@
+//! The requests that only `mqadmin`, dashboards and other admin clients send.
+//!
+//! What they store is in reserved parameters of the topology, so it is in the log: the name server's entries
+//! ([`key_values`]), changed settings ([`changed_settings`], with the allow-list in [`setting_keys`]) and the topics
+//! that a group may not read ([`forbidden`]). [`state`] has a copy of what sends, pulls and routes need.
+//! [`owned_parameters`] limits how many of them one user can create.
+//!
+//! [`lists`] changes and pages many topics or groups. [`offsets`] goes through the offsets of all groups, and
+//! [`queues`] asks for the bounds and times of queues. [`maintenance`] has the rest.
+
+mod changed_settings;
+mod forbidden;
+mod key_values;
+mod lists;
+mod maintenance;
+mod offsets;
+mod owned_parameters;
+mod queues;
+mod setting_keys;
+mod state;
+
+use broker::event::{CommandAnswer, ReadResult};
+use broker::id::Millis;
+use broker::refusal::Refusal;
+use declarations::rocketmq::error::RocketmqError;
+use gateway::refused_change::ChangeKind;
+use remoting::RequestCode;
+
+use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::creation::RequestError;
+use crate::dispatch::Request;
+use crate::pending::RequestContinuation;
+use crate::responder::Responder;
+use offsets::OffsetSurvey;
+use queues::{EntriesQuery, QueueSurvey};
+
+pub use changed_settings::{SettingsEdit, properties_text};
+pub use forbidden::FOLDER as FORBIDDEN_FOLDER;
+pub use key_values::{FOLDER as KEY_VALUES_FOLDER, order_of};
+pub use lists::ListedChange;
+pub use owned_parameters::{owned_deletions, owned_usage, owned_value};
+pub use setting_keys::{BROKER_KEYS, PERMISSION};
+pub use state::ToolState;
+
+/// A request of a tool that waits for the broker.
+#[derive(Debug)]
+pub enum ToolRequest {
+    Offsets(OffsetSurvey),
+    Queues(QueueSurvey),
+    Entries(EntriesQuery),
+    /// Waits for the time of the oldest message.
+    Runtime,
+    /// Waits for the message whose transaction is to be checked again.
+    Resume,
+    /// Succeeds when its commands are durable.
+    Durable,
+}
+
+impl From<ToolRequest> for RequestContinuation {
+    fn from(request: ToolRequest) -> RequestContinuation {
+        RequestContinuation::Tool(Box::new(request))
+    }
+}
+
+impl ToolRequest {
+    /// Records the result of a command; returns whether it was the last answer.
+    pub fn is_complete_with(
+        &mut self,
+        part: usize,
+        result: &Result<CommandAnswer, Refusal>,
+    ) -> bool {
+        let ToolRequest::Queues(survey) = self else {
+            return true;
+        };
+        survey.is_complete_with(part, result)
+    }
+
+    /// The same for a read; `time` is that of its first message.
+    pub fn is_complete_with_time(&mut self, part: usize, time: Option<Millis>) -> bool {
+        let ToolRequest::Queues(survey) = self else {
+            return true;
+        };
+        survey.is_complete_with_time(part, time)
+    }
+}
+
+impl RocketmqConnection {
+    pub fn tool_answered(
+        &mut self,
+        responder: Responder,
+        request: ToolRequest,
+        result: Result<CommandAnswer, Refusal>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        let continued = match (request, result) {
+            (ToolRequest::Queues(survey), _) => self.continue_queues(responder, survey, scope),
+            (ToolRequest::Resume, result) => self.resume_found(responder, result, scope),
+            (_, Err(refusal)) => Err(RocketmqError::from(&refusal).into()),
+            (ToolRequest::Offsets(survey), Ok(CommandAnswer::Cursors(cursors))) => {
+                self.continue_offsets(responder, survey, &cursors, scope)
+            }
+            (ToolRequest::Runtime, Ok(CommandAnswer::OldestTime(oldest))) => {
+                return self.send_runtime_info(responder, oldest, scope);
+            }
+            // The others have no further kind of answer.
+            (_, Ok(_)) => return responder.done(scope.cx),
+        };
+        if let Err(RequestError::Refused(refused)) = continued {
+            responder.refuse(&refused, scope.cx);
+        }
+    }
+
+    pub fn tool_read(
+        &mut self,
+        responder: Responder,
+        request: ToolRequest,
+        result: &ReadResult,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        match request {
+            ToolRequest::Entries(query) => query.respond(responder, result, scope.cx),
+            other => self.tool_answered(responder, other, Ok(CommandAnswer::Done), scope),
+        }
+    }
+}
+
+/// What a request wanted to change, for the audit log; `None` if it only reads.
+pub fn attempted_change(request: &Request<'_>) -> Option<(ChangeKind, String)> {
+    use RequestCode as Code;
+    let field = |name| request.command.ext.get(name).unwrap_or_default();
+    let shown = |name: &str| name.trim_start_matches('\0').to_owned();
+    let entry = || {
+        shown(&key_values::parameter_name(
+            &field("namespace"),
+            &field("key"),
+        ))
+    };
+    Some(match request.code {
+        Code::UpdateAndCreateTopicList => (ChangeKind::DeclareTopic, String::new()),
+        Code::UpdateAndCreateSubscriptionGroupList => (ChangeKind::SetGroup, String::new()),
+        Code::UpdateAndGetGroupForbidden => {
+            request.command.ext.get("readable")?;
+            (ChangeKind::SetGroup, field("group").into())
+        }
+        Code::CloneGroupOffset => (ChangeKind::ResetGroup, field("destGroup").into()),
+        Code::PutKvConfig => (ChangeKind::SetParameter, entry()),
+        Code::DeleteKvConfig => (ChangeKind::DeleteParameter, entry()),
+        Code::UpdateBrokerConfig
+        | Code::UpdateNameServerConfig
+        | Code::WipeWritePermOfBroker
+        | Code::AddWritePermOfBroker => {
+            (ChangeKind::SetParameter, shown(changed_settings::PARAMETER))
+        }
+        _ => return None,
+    })
+}
+
+/// The part of Apache's broker that a request is for, if Troika lacks it.
+pub fn missing_feature(code: i32) -> Option<&'static str> {
+    Some(match code {
+        513 => "static topics",
+        // A binary header has only the low 16 bits.
+        200_070..=200_079 | 3_462..=3_471 => "lite topics",
+        2001..=2003 => "flow control for cold data",
+        2004 => "read-ahead mode of a commit log",
+        902 | 903 => "broker containers",
+        905 | 906 | 908 => "replication to Apache's slaves: its nodes share one log",
+        1001 | 1003 | 1004 | 1007..=1013 => "controller: its nodes elect their leader",
+        354 | 355 => "RocksDB store",
+        60 | 61 | 5001 => "timer engines: timed messages are in its log",
+        _ => return None,
+    })
+}

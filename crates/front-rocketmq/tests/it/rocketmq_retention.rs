@@ -1,0 +1,115 @@
+//! Tests of what RocketMQ's tools can keep: the messages of a topic for its own time, and the offsets of a deleted
+//! group.
+
+use broker::shard_state::PAGE_ENTRIES;
+use broker::topology::{AddressSpec, TopologyChange};
+use remoting::RequestCode as Code;
+
+use testbed::harness::GatewayHarness;
+use testbed::rocketmq_client::{RocketmqTestClient, frontends, harness};
+
+const HOUR_MS: u64 = 3_600_000;
+
+fn ask(world: &mut GatewayHarness, code: Code, fields: &[(&str, &str)]) -> (i32, String) {
+    let answer = RocketmqTestClient::new(world).request(world, code, fields, &[]);
+    (answer.code, answer.field("offset").to_owned())
+}
+
+fn update(world: &mut GatewayHarness, topic: &str, attributes: &str) {
+    let fields = [
+        ("topic", topic),
+        ("defaultTopic", "TBW102"),
+        ("readQueueNums", "1"),
+        ("writeQueueNums", "1"),
+        ("perm", "6"),
+        ("topicFilterType", "SINGLE_TAG"),
+        ("order", "false"),
+        ("attributes", attributes),
+    ];
+    assert_eq!(ask(world, Code::UpdateAndCreateTopic, &fields).0, 0);
+}
+
+/// Retention removes whole pages, and never the last one.
+fn fill(world: &mut GatewayHarness, topic: &str) {
+    let mut client = RocketmqTestClient::new(world);
+    for _ in 0..=PAGE_ENTRIES {
+        client.send(world, topic, 0, "", "x");
+    }
+}
+
+fn is_trimmed(world: &mut GatewayHarness, topic: &str) -> bool {
+    let queue = [("topic", topic), ("queueId", "0")];
+    ask(world, Code::GetMinOffset, &queue) != (0, "0".into())
+}
+
+#[test]
+fn a_topic_keeps_its_messages_for_its_own_hours() {
+    let mut world = harness();
+    world.retain_for(3 * HOUR_MS);
+    let topics = [("Short", 1), ("Usual", -1), ("Zero", 0), ("Long", 5)];
+    for (topic, hours) in topics {
+        update(&mut world, topic, &format!("+reserve.time={hours}"));
+        fill(&mut world, topic);
+    }
+    let mut after = |ms| {
+        world.advance_time(ms);
+        topics.map(|(topic, _)| is_trimmed(&mut world, topic))
+    };
+    assert_eq!(after(HOUR_MS - 60_000), [false; 4]);
+    assert_eq!(after(120_000), [true, false, false, false]);
+    assert_eq!(after(3 * HOUR_MS), [true, true, true, false]);
+    assert_eq!(after(HOUR_MS), [true; 4]);
+}
+
+#[test]
+fn the_hours_that_an_older_release_has_stored_hold_when_they_are_set_again() {
+    let mut world = harness();
+    update(&mut world, "T", "+reserve.time=1");
+    let address = world.topology().address_by_id(world.address("T"));
+    let mut spec = AddressSpec::clone(&address.unwrap().spec);
+    let released = b"\x01\x00\x00\x01\x0creserve.time\x011";
+    spec.partitions.as_mut().unwrap().attributes = released[..].into();
+    world.change(TopologyChange::SetPartitions(spec));
+    fill(&mut world, "T");
+    update(&mut world, "T", "+message.type=NORMAL");
+    world.advance_time(2 * HOUR_MS);
+    let topic = [("topic", "T")];
+    let mut client = RocketmqTestClient::new(&mut world);
+    let config = client.request(&mut world, Code::GetTopicConfig, &topic, &[]);
+    assert!(config.text().contains(r#""reserve.time":"1""#));
+    assert!(!is_trimmed(&mut world, "T"));
+    update(&mut world, "T", "+reserve.time=1");
+    world.advance_time(60_000);
+    assert!(is_trimmed(&mut world, "T"));
+}
+
+#[test]
+fn a_deleted_group_keeps_its_offsets_unless_they_are_cleaned() {
+    for (field, expected) in [
+        (("cleanOffset", "false"), "2"),
+        (("removeOffset", "false"), "2"),
+        (("other", "true"), "2"),
+        (("cleanOffset", "true"), "0"),
+        (("removeOffset", "true"), "0"),
+    ] {
+        let mut world = harness();
+        let mut client = RocketmqTestClient::new(&mut world);
+        for _ in 0..3 {
+            client.send(&mut world, "T", 0, "", "x");
+        }
+        client.heartbeat(&mut world, "c", "CG", &["T"]);
+        let queue = [("consumerGroup", "CG"), ("topic", "T"), ("queueId", "0")];
+        let commit = [&queue[..], &[("commitOffset", "2")]].concat();
+        assert_eq!(ask(&mut world, Code::UpdateConsumerOffset, &commit).0, 0);
+        let delete = [("groupName", "CG"), field];
+        assert_eq!(ask(&mut world, Code::DeleteSubscriptionGroup, &delete).0, 0);
+        world.crash(frontends());
+        world.advance_time(1);
+        let mut client = RocketmqTestClient::new(&mut world);
+        let groups = client.request(&mut world, Code::GetAllSubscriptionGroupConfig, &[], &[]);
+        assert!(!groups.text().contains("\"CG\""));
+        client.heartbeat(&mut world, "c", "CG", &["T"]);
+        let offset = ask(&mut world, Code::QueryConsumerOffset, &queue);
+        assert_eq!(offset, (0, expected.into()), "{field:?}");
+    }
+}

@@ -1,0 +1,809 @@
+//! A test harness with a node, front ends, an in-memory log that syncs at once, a manual clock, and
+//! connections that record their output.
+//!
+//! All work is done in [`GatewayHarness::run`], which returns when nothing is left to do. Counters
+//! replace random numbers, so that every run has the same transcript.
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use broker::command_batch::{Command, CommandBatch, record_ranges};
+use broker::counters::ClientCounters;
+use broker::drops::DropReason;
+use broker::event::{Effects, Event, Load, QueueStatus, Records, ShardEntry};
+use broker::id::{AddressId, Index, MessageRef, Millis, NamespaceId, SessionId, ShardId, Token};
+use broker::node::{Node, NodeConfig, PublisherPace};
+use broker::properties::Properties;
+use broker::record::Record;
+use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
+use broker::topology::{RoutingRules, Topology, TopologyChange, TopologyLimits};
+use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
+use gateway::dial::{DialFailureKind, Endpoint};
+use gateway::event_loop::{Engine, EventLoop};
+use gateway::frontend::{Alarms, CloseMode, Frontend, Peer, Protocol, StompDialect, TlsIdentity};
+use gateway::operated::MovedOffsets;
+use gateway::refused_change::RefusedChange;
+use gateway::report::TrafficReport;
+
+use crate::harness_access::HarnessAccess;
+use crate::harness_connections::{HarnessConnection, HarnessConnections};
+use front_rocketmq::RocketmqFrontend;
+
+/// More turns than this mean an endless loop.
+const TURNS_MAX: usize = 100_000;
+/// What the server reads from a socket at once.
+const READ_BYTES: usize = 256 << 10;
+
+pub struct GatewayHarness {
+    event_loop: EventLoop<HarnessEngine, HarnessConnections, HarnessAccess>,
+    alarms: Alarms,
+    connections: u64,
+    /// Input stays at the peers until [`GatewayHarness::read_turn`].
+    has_sockets: bool,
+}
+
+/// A node whose log is in memory.
+struct HarnessEngine {
+    node: Node,
+    config: NodeConfig,
+    rules: RoutingRules,
+    log: HarnessLog,
+    effects: Effects,
+    log_speed: LogSpeed,
+    /// The last entry appended to the log and not yet synced.
+    unsynced: Option<Index>,
+}
+
+/// When log entries become durable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LogSpeed {
+    AtOnce,
+    /// One step later.
+    Slow,
+    /// Not before the log continues.
+    Stopped,
+}
+
+/// The log entries and the readable records.
+#[derive(Default)]
+pub struct HarnessLog {
+    pub entries: Vec<ShardEntry>,
+    pub records: HashMap<MessageRef, Vec<u8>>,
+}
+
+impl GatewayHarness {
+    /// Starts a new node with these front ends.
+    pub fn new(frontends: Vec<(Protocol, Box<dyn Frontend>)>) -> GatewayHarness {
+        GatewayHarness::limited(frontends, TopologyLimits::default())
+    }
+
+    /// The same with other topology limits.
+    pub fn limited(
+        frontends: Vec<(Protocol, Box<dyn Frontend>)>,
+        limits: TopologyLimits,
+    ) -> GatewayHarness {
+        let config = NodeConfig {
+            addresses: [
+                declarations::predeclared::predeclared(),
+                declarations::rocketmq::reserved_topics::configured_topics(
+                    "DefaultCluster",
+                    ["broker-a"],
+                ),
+            ]
+            .concat(),
+            implicit_binding: declarations::implicit_binding::implicit_binding,
+            limits,
+            tag_hash: formats::partition::tag_hash,
+            implicit_options: declarations::activemq::names::queue_options,
+            partition_age_ms: declarations::rocketmq::attributes::reserved_ms,
+        };
+        let engine = HarnessEngine {
+            node: Node::new(config.clone()),
+            config,
+            rules: declarations::activemq::destination::routing_rules(),
+            log: HarnessLog::default(),
+            effects: Effects::default(),
+            log_speed: LogSpeed::AtOnce,
+            unsynced: None,
+        };
+        let mut entropy = 0;
+        let count = move || {
+            entropy += 1;
+            entropy
+        };
+        let (connections, access) = (HarnessConnections::default(), HarnessAccess::default());
+        let frontends = frontends.into_iter().collect();
+        let mut event_loop = EventLoop::new(engine, connections, frontends, access, count);
+        event_loop.now = Millis(1_700_000_000_000);
+        GatewayHarness {
+            event_loop,
+            alarms: Alarms::NONE,
+            connections: 0,
+            has_sockets: false,
+        }
+    }
+
+    /// Gives every user a signing secret.
+    pub fn enable_signing(&mut self) {
+        self.event_loop.access.users_sign = true;
+    }
+
+    /// Also the resources named `forbidden…`.
+    pub fn permit_everything(&mut self) {
+        self.event_loop.access.permits_everything = true;
+    }
+
+    pub fn admit_all(&mut self) {
+        self.event_loop.access.admits_all = true;
+    }
+
+    /// Lets all logins wait until [`GatewayHarness::finish_logins`].
+    pub fn hold_logins(&mut self) {
+        self.event_loop.access.held_logins = RefCell::new(Some(Vec::new()));
+    }
+
+    pub fn finish_logins(&mut self) {
+        let held = self.event_loop.access.held_logins.take();
+        for (session, result) in held.expect("logins are held") {
+            self.event_loop.with_frontend(session, |frontend, cx| {
+                frontend.login_finished(session, result, cx);
+            });
+        }
+        self.run();
+    }
+
+    pub fn now(&self) -> Millis {
+        self.event_loop.now
+    }
+
+    /// Connects from the loopback address.
+    pub fn connect(&mut self, protocol: Protocol) -> SessionId {
+        self.connect_from(protocol, [127, 0, 0, 1])
+    }
+
+    /// Connects from another address.
+    pub fn connect_from(&mut self, protocol: Protocol, from: [u8; 4]) -> SessionId {
+        self.connect_between(protocol, IpAddr::from(from), Ipv4Addr::LOCALHOST.into())
+    }
+
+    /// Connects from one address to another.
+    pub fn connect_between(&mut self, protocol: Protocol, from: IpAddr, to: IpAddr) -> SessionId {
+        self.connect_at(protocol, from, SocketAddr::new(to, 5_672))
+    }
+
+    /// The same, to a certain port.
+    pub fn connect_at(&mut self, protocol: Protocol, from: IpAddr, to: SocketAddr) -> SessionId {
+        self.connections += 1;
+        let session = protocol.session(self.connections);
+        let connections = &mut self.event_loop.connections;
+        connections.0.insert(session, HarnessConnection::default());
+        let peer = Peer {
+            protocol,
+            remote: SocketAddr::from((from, 50_000)),
+            local: to,
+        };
+        self.event_loop.opened(session, peer);
+        self.run();
+        session
+    }
+
+    /// The dials since the last call.
+    pub fn take_dials(&mut self) -> Vec<(SessionId, Endpoint)> {
+        self.event_loop.connections.2.take()
+    }
+
+    pub fn end_dial(&mut self, session: SessionId, endpoint: &Endpoint, is_connected: bool) {
+        if is_connected {
+            let remote = SocketAddr::from((Ipv4Addr::LOCALHOST, endpoint.port));
+            self.event_loop.opened(
+                session,
+                Peer {
+                    protocol: endpoint.protocol,
+                    remote,
+                    local: remote,
+                },
+            );
+        } else {
+            self.event_loop.connections.0.remove(&session);
+            self.event_loop.dial_failed(
+                session,
+                DialFailureKind::Unreachable.at(endpoint, "refused"),
+            );
+        }
+        self.run();
+    }
+
+    pub fn broker_name(&mut self) -> String {
+        let frontend = self.event_loop.frontends.at(Protocol::Openwire);
+        frontend
+            .expect("it is installed")
+            .activemq_report()
+            .broker_name
+    }
+
+    pub fn link_reports(&mut self) -> Vec<LinkStatus> {
+        let frontends = self.event_loop.frontends.each();
+        frontends
+            .flat_map(|it| it.link_reports(None, usize::MAX))
+            .collect()
+    }
+
+    /// For a link of a network.
+    pub fn order_link(&mut self, link: &LinkId, order: LinkOrder) -> OrderOutcome {
+        let session = Protocol::Openwire.session(0);
+        self.event_loop
+            .with_frontend(session, |it, cx| it.order_link(link, order, cx))
+    }
+
+    pub fn take_log_lines(&mut self) -> Vec<String> {
+        self.event_loop.take_log_lines().collect()
+    }
+
+    /// Of a queue in the default namespace.
+    pub fn queue_status(&self, name: &str) -> Option<QueueStatus> {
+        let queue = self.topology().scope(NamespaceId::DEFAULT).queue(name)?;
+        Some(self.event_loop.engine.queue_report(queue.id)?.status)
+    }
+
+    /// The client uses TLS, and this is its certificate.
+    pub fn set_tls_identity(&mut self, session: SessionId, identity: TlsIdentity) {
+        let connection = self.event_loop.connections.of(session);
+        connection.expect("connected").tls_identity = identity;
+    }
+
+    /// Must precede CONNECT.
+    pub fn set_stomp_dialect(&mut self, session: SessionId, dialect: StompDialect) {
+        let connection = self.event_loop.connections.of(session);
+        connection.expect("connected").stomp_dialect = dialect;
+    }
+
+    /// Sends bytes to the front end.
+    pub fn send(&mut self, session: SessionId, bytes: &[u8]) {
+        if self.send_later(session, bytes) {
+            self.run();
+        }
+    }
+
+    /// Leaves bytes for the next turn. Returns whether the server has read them.
+    pub fn send_later(&mut self, session: SessionId, bytes: &[u8]) -> bool {
+        let Some(connection) = self.event_loop.connections.of(session) else {
+            return false;
+        };
+        if connection.read_paused || self.has_sockets {
+            connection.at_peer.extend_from_slice(bytes);
+            return false;
+        }
+        connection.inbox.extend_from_slice(bytes);
+        connection.has_input = true;
+        true
+    }
+
+    /// The output since the last call.
+    pub fn take(&mut self, session: SessionId) -> Vec<u8> {
+        let connection = self.event_loop.connections.of(session);
+        connection.map_or_else(Vec::new, |connection| std::mem::take(&mut connection.out))
+    }
+
+    /// The peer stops reading.
+    pub fn stop_receiving(&mut self, session: SessionId) {
+        if let Some(connection) = self.event_loop.connections.of(session) {
+            connection.is_stuck = true;
+        }
+    }
+
+    /// The number of unread input bytes and of unsent output bytes.
+    pub fn kept(&self, session: SessionId) -> (usize, usize) {
+        let connection = self.connection(session);
+        connection.map_or((0, 0), |connection| {
+            (connection.inbox.len(), connection.out.len())
+        })
+    }
+
+    /// How the front end asked to close the connection, if it did.
+    pub fn closing(&self, session: SessionId) -> Option<CloseMode> {
+        self.connection(session)?.closing
+    }
+
+    /// What the front ends have reported for the audit log since the last call.
+    pub fn take_refused_changes(&mut self) -> Vec<RefusedChange> {
+        let connections = self.event_loop.connections.0.values_mut();
+        connections
+            .flat_map(|one| std::mem::take(&mut one.refused_changes))
+            .collect()
+    }
+
+    /// The messages of all clients of a protocol.
+    pub fn counters(&mut self, protocol: Protocol) -> ClientCounters {
+        let frontend = self.event_loop.frontends.at(protocol);
+        frontend.expect("it is installed").counters()
+    }
+
+    pub fn traffic(&mut self, protocol: Protocol) -> TrafficReport {
+        let frontend = self.event_loop.frontends.at(protocol);
+        frontend.expect("it is installed").traffic_report()
+    }
+
+    /// Whether the front end has paused reading from a peer.
+    pub fn is_read_paused(&self, session: SessionId) -> bool {
+        let connection = self.connection(session);
+        connection.is_some_and(|connection| connection.read_paused)
+    }
+
+    pub fn connection(&self, session: SessionId) -> Option<&HarnessConnection> {
+        self.event_loop.connections.0.get(&session)
+    }
+
+    /// Closes the connection from the peer's side.
+    pub fn disconnect(&mut self, session: SessionId) {
+        self.event_loop.connections.0.remove(&session);
+        self.event_loop.closed(session);
+        self.run();
+    }
+
+    /// Advances the clock from deadline to deadline.
+    pub fn advance_time(&mut self, ms: u64) {
+        let end = self.event_loop.now.plus(ms);
+        while self.event_loop.now < end {
+            let next = self.event_loop.deadline();
+            let next = next.filter(|at| *at > self.event_loop.now);
+            self.event_loop.now = next.map_or(end, |at| at.min(end));
+            self.run();
+        }
+    }
+
+    /// The system's clock is set forward.
+    pub fn set_clock_forward(&mut self, ms: u64) {
+        self.event_loop.now = self.event_loop.now.plus(ms);
+        self.event_loop.time_skipped(ms);
+        self.run();
+    }
+
+    /// The system's clock is set back.
+    pub fn set_clock_back(&mut self, ms: u64) {
+        self.event_loop.ahead_ms += ms;
+    }
+
+    /// Restarts the process: connections and volatile state are lost, and the log is replayed.
+    pub fn crash(&mut self, frontends: Vec<(Protocol, Box<dyn Frontend>)>) {
+        self.event_loop.engine.restart(self.event_loop.now);
+        self.event_loop.connections = HarnessConnections::default();
+        self.event_loop.begin_lead(frontends.into_iter().collect());
+        self.run();
+    }
+
+    /// Makes a change as an operator does.
+    pub fn change(&mut self, change: TopologyChange) {
+        let (token, namespace) = (Token(0), NamespaceId::DEFAULT);
+        let command = Command::change(token, namespace, change);
+        self.event_loop.commands.push(SessionId(1), command);
+        self.run();
+        let answers = self.event_loop.internal_events.drain(..);
+        for answer in answers {
+            if let Event::Done { result, .. } = answer.event {
+                result.expect("an allowed change");
+            }
+        }
+    }
+
+    /// Changes the routing rules of this lead and all later ones.
+    pub fn change_rules(&mut self, change: impl FnOnce(&mut RoutingRules)) {
+        change(&mut self.event_loop.engine.rules);
+        self.event_loop.engine.use_rules();
+        self.run();
+    }
+
+    /// Lets the front end of a protocol work in this namespace.
+    pub fn place(&mut self, protocol: Protocol, name: &str) {
+        let namespace = self.event_loop.engine.topology().namespace(name);
+        let id = namespace.expect("an existing namespace").id;
+        self.event_loop.frontends.set_namespace(protocol, id);
+    }
+
+    pub fn set_nodes(&mut self, nodes: &gateway::serving::ServingNodes) {
+        self.event_loop
+            .for_each_frontend(|frontend, cx| frontend.nodes_changed(nodes, cx));
+        self.run();
+    }
+
+    pub fn take_registrar_orders(&mut self) -> Vec<front_rocketmq::registry::RegistrarOrder> {
+        let session = Protocol::Rocketmq.session(0);
+        self.event_loop.with_frontend(session, |frontend, cx| {
+            rocketmq(frontend).take_registrar_orders(cx)
+        })
+    }
+
+    pub fn registrar_reported(&mut self, report: front_rocketmq::registry::RegistrarReport) {
+        self.event_loop
+            .with_frontend(Protocol::Rocketmq.session(0), |frontend, cx| {
+                rocketmq(frontend).registrar_reported(report, cx)
+            });
+        self.run();
+    }
+
+    pub fn take_wanted_leader(&mut self) -> Option<String> {
+        let now = self.now();
+        self.event_loop
+            .frontends
+            .at(Protocol::Rocketmq)?
+            .take_wanted_leader(now)
+    }
+
+    /// Sets the alarms.
+    pub fn alarm(&mut self, alarms: Alarms) {
+        self.alarms = alarms;
+        self.run();
+    }
+
+    /// Lets a group read a topic from these offsets on, as an operator does.
+    pub fn move_offsets(&mut self, moved: &MovedOffsets) {
+        let names = self.event_loop.engine.topology();
+        let group = names.scope(NamespaceId::DEFAULT).group(&moved.group);
+        let group = group.expect("an existing group").id;
+        self.event_loop
+            .for_each_frontend(|frontend, cx| assert!(frontend.expect_offsets(moved, cx)));
+        for (partition, offset) in &moved.offsets {
+            let command = Command::SetCursor {
+                group,
+                partition: *partition,
+                offset: *offset,
+            };
+            self.event_loop.commands.push(SessionId(1), command);
+        }
+        self.run();
+        self.event_loop
+            .for_each_frontend(|frontend, cx| frontend.offsets_moved(moved, cx));
+        self.run();
+    }
+
+    /// Who holds how much of a shared table, as `name=amount` with spaces.
+    pub fn holders(&mut self, table: &str) -> String {
+        let mut reports = self.event_loop.engine.node.table_reports();
+        self.event_loop
+            .for_each_frontend(|frontend, cx| reports.extend(frontend.table_reports(cx.topology)));
+        let report = reports.iter().find(|report| report.name == table);
+        let holders = report.expect("a known table").usage.holders.iter();
+        let mut holders = Vec::from_iter(holders.map(|one| format!("{}={}", one.name, one.held)));
+        holders.sort();
+        holders.join(" ")
+    }
+
+    /// Removes a user's entries from a shared table, as an operator does.
+    pub fn free_table(&mut self, table: &str, user: &str) {
+        let mut commands = self.event_loop.engine.node.table_freeing(table, user);
+        self.event_loop.for_each_frontend(|frontend, cx| {
+            commands.extend(frontend.free_table(table, user, cx))
+        });
+        for command in commands {
+            self.event_loop.commands.push(SessionId(1), command);
+        }
+        self.run();
+        self.event_loop.internal_events.clear();
+    }
+
+    pub fn dropped(&self, reason: DropReason) -> u64 {
+        self.event_loop.engine.node.drop_counters().of(reason)
+    }
+
+    pub fn topology(&self) -> &Topology {
+        self.event_loop.engine.topology()
+    }
+
+    /// The id of an address in the default namespace.
+    pub fn address(&self, name: &str) -> AddressId {
+        let names = self
+            .event_loop
+            .engine
+            .topology()
+            .scope(NamespaceId::DEFAULT);
+        names.address(name).expect("an existing address").id
+    }
+
+    /// Starts or stops to trace messages.
+    pub fn trace(&mut self, is_on: bool) {
+        for frontend in self.event_loop.frontends.each() {
+            frontend.set_tracing(NamespaceId::DEFAULT, is_on);
+        }
+    }
+
+    pub fn retain_for(&mut self, ms: u64) {
+        let (age_ms, bytes_max) = (Some(ms), None);
+        let retention = broker::node::Retention { age_ms, bytes_max };
+        self.event_loop.engine.node.set_retention(retention);
+    }
+
+    /// Sets whether the disk is full.
+    pub fn disk_full(&mut self, is_full: bool) {
+        self.event_loop.engine.node.disk_full(is_full);
+    }
+
+    /// Makes the node decide as a member of a cluster.
+    pub fn replicate(&mut self) {
+        self.event_loop.engine.node.set_replicated();
+    }
+
+    /// Until the next crash.
+    pub fn set_machine_version(&mut self, version: u32) {
+        self.event_loop.engine.node.set_machine_version(version);
+    }
+
+    /// The number of records in the log.
+    pub fn logged_records(&self) -> usize {
+        let entries = self.event_loop.engine.log.entries.iter();
+        entries.map(|entry| entry.heads.len()).sum()
+    }
+
+    /// Makes log entries durable one step later.
+    pub fn slow_log(&mut self) {
+        self.event_loop.engine.log_speed = LogSpeed::Slow;
+    }
+
+    /// Lets no log entry become durable until [`GatewayHarness::continue_log`].
+    pub fn stop_log(&mut self) {
+        self.event_loop.engine.log_speed = LogSpeed::Stopped;
+    }
+
+    pub fn continue_log(&mut self) {
+        self.event_loop.engine.log_speed = LogSpeed::AtOnce;
+        self.run();
+    }
+
+    /// Stops the server; the front ends notify their peers.
+    pub fn stop(&mut self) {
+        self.event_loop.stopping();
+        self.run();
+    }
+
+    /// From now on, input is read and the log is synced only by [`GatewayHarness::read_turn`] and
+    /// [`GatewayHarness::sync`].
+    pub fn use_sockets(&mut self) {
+        self.has_sockets = true;
+        self.stop_log();
+    }
+
+    /// The bytes that a peer has sent and the server has not read.
+    pub fn socket(&mut self, session: SessionId) -> &mut Vec<u8> {
+        let connection = self.event_loop.connections.of(session);
+        &mut connection.expect("connected").at_peer
+    }
+
+    /// One turn after `ms` that reads each socket once, as the server does.
+    pub fn read_turn(&mut self, ms: u64) {
+        let event_loop = &mut self.event_loop;
+        event_loop.now = event_loop.now.plus(ms);
+        let sessions: Vec<SessionId> = event_loop.connections.0.keys().copied().collect();
+        for session in sessions {
+            let bytes_max = event_loop.read_bytes_max(session).unwrap_or(0);
+            let connection = event_loop.connections.of(session).expect("connected");
+            let count = connection.at_peer.len().min(bytes_max).min(READ_BYTES);
+            connection.inbox.extend(connection.at_peer.drain(..count));
+            let has_more = !connection.at_peer.is_empty();
+            if count > 0 {
+                if has_more {
+                    event_loop.left_input(session);
+                }
+                event_loop.offer_unread(session);
+            }
+        }
+        let Ok(_) = event_loop.turn(|_| self.alarms);
+        event_loop.take_released();
+    }
+
+    /// Makes all log entries durable.
+    pub fn sync(&mut self) {
+        let engine = &mut self.event_loop.engine;
+        if let Some(index) = engine.unsynced.take() {
+            engine.node.synced(index);
+            self.event_loop.must_advance = true;
+        }
+    }
+
+    /// Runs until nothing is left to do.
+    pub fn run(&mut self) {
+        for _ in 0..TURNS_MAX {
+            let Ok(worked) = self.event_loop.turn(|_| self.alarms);
+            if !worked && !self.event_loop.connections.has_input() {
+                return;
+            }
+        }
+        panic!("the event loop never becomes idle");
+    }
+}
+
+impl HarnessEngine {
+    /// Replays the log with a new node.
+    fn restart(&mut self, now: Millis) {
+        let is_replicated = self.node.topology().is_replicated();
+        self.node = Node::new(self.config.clone());
+        if is_replicated {
+            self.node.set_replicated();
+        }
+        self.effects = Effects::default();
+        self.unsynced = None;
+        self.log
+            .records
+            .retain(|message, _| message.shard() == ShardId::LOG);
+        for entry in &self.log.entries {
+            let metas: Vec<_> = entry
+                .heads
+                .iter()
+                .map(|head| {
+                    let mut meta = Vec::new();
+                    head.encode_meta(&mut meta);
+                    (head.size, meta)
+                })
+                .collect();
+            let mut metas = metas.iter().map(|(size, meta)| (*size, meta.as_slice()));
+            self.node
+                .replay(entry.index, entry.time, &mut metas, &entry.facts)
+                .expect("what was logged can be replayed");
+        }
+        self.node.begin_lead(now);
+        self.use_rules();
+    }
+
+    fn use_rules(&mut self) {
+        let rules = self.rules.clone();
+        self.node.set_routing_rules(NamespaceId::DEFAULT, rules);
+    }
+
+    /// All records are in memory, so a requested one was deleted or never existed.
+    fn fail_load(&mut self, load: Load) {
+        let messages = match load {
+            Load::Records(messages) => messages,
+            Load::Candidates { number, query } => {
+                let found = self.log.candidates(&query);
+                return self.node.candidates(number, Ok(&found));
+            }
+            Load::Page(_) => panic!("no page was ever written, and {load:?} is asked for"),
+        };
+        for message in messages {
+            assert!(
+                self.log.record(message).is_none(),
+                "{message:?} is in memory"
+            );
+            self.node.record_gone(message);
+        }
+    }
+}
+
+impl Engine for HarnessEngine {
+    type Error = Infallible;
+
+    fn topology(&self) -> &Topology {
+        self.node.topology()
+    }
+
+    fn queue_report(&self, queue: broker::id::QueueId) -> Option<broker::counters::QueueReport> {
+        self.node.queue_report(queue)
+    }
+
+    fn queue_sizes(&self, queue: broker::id::QueueId) -> Option<broker::counters::QueueSizes> {
+        self.node.queue_sizes(queue)
+    }
+
+    fn records(&self) -> &dyn Records {
+        &self.log
+    }
+
+    fn complete(&mut self) -> Result<bool, Infallible> {
+        Ok(false)
+    }
+
+    fn has_work(&self) -> bool {
+        let can_sync = self.log_speed != LogSpeed::Stopped;
+        self.node.has_work() || self.unsynced.is_some() && can_sync
+    }
+
+    fn deadline(&self) -> Option<Millis> {
+        self.node.deadline()
+    }
+
+    fn publisher_pace(&self, session: SessionId, now: Millis) -> PublisherPace {
+        self.node.publisher_pace(session, now)
+    }
+
+    fn time_skipped(&mut self, ms: u64) {
+        self.node.time_skipped(ms);
+    }
+
+    fn has_room_for_job(&self, user: &str) -> bool {
+        self.node.has_room_for_job(user)
+    }
+
+    fn set_alarm(&mut self, is_raised: bool) {
+        self.node.set_alarm(is_raised);
+    }
+
+    fn step(&mut self, batch: CommandBatch, now: Millis) -> Result<usize, Infallible> {
+        self.node.handle(batch, now, &self.log, &mut self.effects);
+        let (mut synced, mut messages) = (None, 0);
+        for entry in std::mem::take(&mut self.effects.entries) {
+            messages += entry.heads.len();
+            synced = self.log.append(entry).or(synced);
+        }
+        let before = std::mem::replace(&mut self.unsynced, synced);
+        let synced = match self.log_speed {
+            LogSpeed::AtOnce => self.unsynced.take().or(before),
+            LogSpeed::Slow => before,
+            LogSpeed::Stopped => {
+                self.unsynced = synced.or(before);
+                None
+            }
+        };
+        if let Some(index) = synced {
+            self.node.synced(index);
+        }
+        self.node.advance(now, &self.log, &mut self.effects);
+        for load in std::mem::take(&mut self.effects.loads) {
+            self.fail_load(load);
+        }
+        Ok(messages)
+    }
+
+    fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.effects.events)
+    }
+
+    fn events_delivered(&mut self, emptied: Vec<Event>) {
+        self.effects.events = emptied;
+        for message in self.effects.released.drain(..) {
+            self.log.records.remove(&message);
+        }
+    }
+
+    fn commit(&mut self) -> bool {
+        false
+    }
+
+    fn commit_in_background(&mut self) {}
+}
+
+impl HarnessLog {
+    /// Stores the records of a log entry, and the entry itself unless it is volatile.
+    fn append(&mut self, frame: ShardEntry) -> Option<Index> {
+        for (slot, range) in record_ranges(&frame.heads).enumerate() {
+            let message = MessageRef::new(frame.shard, frame.index, slot as u16);
+            self.records.insert(message, frame.records[range].to_vec());
+        }
+        if frame.shard == ShardId::VOLATILE {
+            return None;
+        }
+        let index = frame.index;
+        self.entries.push(ShardEntry {
+            records: Vec::new(),
+            ..frame
+        });
+        Some(index)
+    }
+}
+
+impl Records for HarnessLog {
+    fn record(&self, message: MessageRef) -> Option<&[u8]> {
+        self.records.get(&message).map(Vec::as_slice)
+    }
+
+    fn with_properties(&self, record: &Record<'_>, look: &mut dyn FnMut(&dyn Properties)) {
+        formats::view::with_properties(record, look);
+    }
+
+    fn copy_of_job(
+        &self,
+        record: &Record<'_>,
+        schedule: &Schedule<'_>,
+        copy: JobCopy<'_>,
+    ) -> Option<RewrittenMessage> {
+        formats::openwire::job_copies::copy_of_job(record, schedule, copy)
+    }
+
+    fn next_cron_time(&self, rule: CronRule<'_>, after: Millis) -> Option<Millis> {
+        formats::openwire::cron::next_cron_time(rule, after)
+    }
+}
+
+fn rocketmq(frontend: &mut dyn Frontend) -> &mut RocketmqFrontend {
+    let frontend: &mut dyn Any = frontend;
+    frontend.downcast_mut().expect("the RocketMQ front end")
+}

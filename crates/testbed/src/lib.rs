@@ -1,0 +1,21 @@
+//! A node with all front ends, and clients that talk to it without sockets and clocks: for the tests of the front
+//! ends and for their fuzz targets. Most conversations are texts, see [`transcript`].
+
+pub mod amqp_client;
+pub mod broker_groups;
+pub mod broker_network;
+pub mod harness;
+pub mod harness_access;
+pub mod harness_connections;
+pub mod lookup;
+pub mod network_tap;
+pub mod openwire_client;
+pub mod rocketmq_client;
+pub mod transcript;
+pub mod transcript_amqp;
+pub mod transcript_openwire;
+pub mod transcript_policies;
+pub mod transcript_rocketmq;
+pub mod transcript_stomp;
+pub mod transcript_virtual;
+pub mod transcript_words;

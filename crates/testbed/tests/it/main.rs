@@ -1,0 +1,16 @@
+//! Tests across protocols: conversions, rights, limits, and the corpus of the fuzz targets.
+
+mod amqp_interop;
+mod clock;
+mod copies;
+mod exhaustions;
+mod floods;
+mod fuzz_corpus;
+mod openwire_interop;
+mod permissions;
+mod resource_limits;
+mod rocketmq_and_amqp;
+mod serving_nodes;
+mod shared_tables;
+mod traffic;
+mod vouched;

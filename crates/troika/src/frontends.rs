@@ -1,0 +1,120 @@
+//! Creates the three front ends.
+
+use api::node::NodeIdentity;
+use config::networks::Network;
+use config::{AmqpConfig, ServerConfig};
+use declarations::activemq::names::ACTIVEMQ_VERSION;
+use front_amqp::{AmqpFrontend, AmqpSettings};
+use front_openwire::OpenwireFrontend;
+use front_rocketmq::RocketmqFrontend;
+use gateway::frontend::Frontend;
+use server::engine_settings::retention_hours;
+
+use crate::activemq_settings::activemq_settings;
+
+/// Settings of the AMQP front end. The configuration has checked that all values fit their types.
+fn amqp_settings(config: &AmqpConfig, node: &NodeIdentity) -> AmqpSettings {
+    AmqpSettings {
+        node_name: node.name.clone(),
+        version: config.version.clone(),
+        mechanisms: config.auth_mechanisms.clone(),
+        anonymous_user: config.anonymous_login_user.clone(),
+        heartbeat_s: config.heartbeat as u16,
+        frame_max: config.frame_max as u32,
+        frame_max_floor: config.frame_max_min as u32,
+        channel_max: config.channel_max as u16,
+        channels_max: limit(config.channel_max_per_node),
+        connections_max: limit(config.connection_max),
+        consumers_per_channel_max: config.consumer_max_per_channel as usize,
+        consumer_timeout_ms: config.consumer_timeout,
+        transaction_messages_max: config.channel_tx_message_max as usize,
+        message_size_max: config.max_message_size,
+        handshake_limit_ms: config.handshake_timeout,
+        ..AmqpSettings::default()
+    }
+}
+
+/// 0 is no limit.
+fn limit(count: u64) -> usize {
+    match count {
+        0 => usize::MAX,
+        limit => limit as usize,
+    }
+}
+
+/// Settings of the RocketMQ front end. The configuration has checked that all values fit their types.
+pub(crate) fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::RocketmqSettings {
+    let table = &config.rocketmq;
+    front_rocketmq::RocketmqSettings {
+        broker: config.broker.name.as_str().into(),
+        further_brokers: config
+            .broker
+            .further_groups()
+            .iter()
+            .map(|name| name.as_str().into())
+            .collect(),
+        cluster: config.broker.cluster.as_str().into(),
+        advertised_ip: config.broker.advertised_host,
+        has_ipv4_loopback: config.listeners.has_ipv4_loopback(),
+        broker_port: config.listeners.remoting,
+        retention_hours: retention_hours(&config.retention),
+        auto_create_topics: table.auto_create_topics,
+        auto_create_groups: table.auto_create_groups,
+        template_queues: table.default_queues as u32,
+        message_bytes_max: table.max_message_size as usize,
+        delay_levels_ms: table.delay_levels.milliseconds().to_vec(),
+        timer_delay_ms_max: table.timer_max_delay_ms,
+        transactions: front_rocketmq::TransactionSettings {
+            timeout_ms: table.transaction_timeout_ms,
+            check_interval_ms: table.transaction_check_interval_ms,
+            checks_max: table.transaction_check_max as u32,
+        },
+        order_messages: table.order_messages,
+        name_servers: Vec::from_iter(table.name_servers.iter().map(|it| it.as_str().into())),
+        allowed_brokers: Vec::from_iter(table.allowed_brokers.iter().map(Network::prefix)),
+        name_server_only: table.name_server_only,
+        ..front_rocketmq::RocketmqSettings::default()
+    }
+}
+
+/// Creates the front ends, in the order of [`Protocol`](gateway::frontend::Protocol). `identity` is
+/// the data directory's.
+pub fn frontends(
+    config: &ServerConfig,
+    node: &NodeIdentity,
+    identity: u128,
+) -> [Box<dyn Frontend>; 3] {
+    let amqp = AmqpFrontend::new(amqp_settings(&config.amqp, node));
+    let openwire = OpenwireFrontend::new(front_openwire::OpenwireSettings {
+        broker_name: config.activemq.broker_name.clone(),
+        broker_id: format!("ID:troika-{identity:032x}"),
+        advertised_ip: config.broker.advertised_host,
+        frame_bytes_max: front_openwire::OpenwireSettings::FRAME_BYTES_MAX,
+        provider_version: ACTIVEMQ_VERSION.into(),
+        cluster_clients: front_openwire::ClusterClientOptions {
+            update: config.openwire.update_cluster_clients,
+            update_on_remove: config.openwire.update_cluster_clients_on_remove,
+            rebalance: config.openwire.rebalance_cluster_clients,
+        },
+        activemq: activemq_settings(&config.activemq),
+    });
+    let remoting = RocketmqFrontend::new(rocketmq_settings(config));
+    [Box::new(amqp), Box::new(openwire), Box::new(remoting)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_configuration_has_the_defaults_of_the_front_end() {
+        assert_eq!(
+            amqp_settings(&AmqpConfig::default(), &NodeIdentity::single()),
+            AmqpSettings::default()
+        );
+        assert_eq!(
+            rocketmq_settings(&ServerConfig::default()),
+            front_rocketmq::RocketmqSettings::default()
+        );
+    }
+}
