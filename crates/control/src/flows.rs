@@ -11,6 +11,7 @@ use gateway::report::GroupReport;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
 
 use crate::diagnosis::group_progress::GroupProgress;
+use crate::frontends;
 use crate::lists;
 use crate::queries::{FindNamespace, SLICE_MAX, TakeTime};
 
@@ -145,11 +146,7 @@ impl LoopQuery for NameBrokers {
     type Answer = Vec<Box<str>>;
 
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
-        let frontend = view
-            .event_loop
-            .frontends
-            .at(Protocol::Rocketmq)
-            .map(|it| &*it);
+        let frontend = frontends::rocketmq(view);
         frontend.map(|it| it.broker_names()).unwrap_or_default()
     }
 }
@@ -160,11 +157,7 @@ impl LoopQuery for CountPulled {
     type Answer = Vec<u64>;
 
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
-        let frontend = view
-            .event_loop
-            .frontends
-            .at(Protocol::Rocketmq)
-            .map(|it| &*it);
+        let frontend = frontends::rocketmq(view).map(|it| &*it);
         let count = |(topic, group)| frontend.map_or(0, |it| it.delivered_to(group, topic));
         self.0.into_iter().map(count).collect()
     }
@@ -179,11 +172,7 @@ impl LoopQuery for FindQueueMembers {
     type Answer = Vec<Option<Box<str>>>;
 
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
-        let frontend = view
-            .event_loop
-            .frontends
-            .at(Protocol::Rocketmq)
-            .map(|it| &*it);
+        let frontend = frontends::rocketmq(view).map(|it| &*it);
         let member = |partition: &PartitionId| frontend?.member_of(&self.group, *partition);
         self.partitions.iter().map(member).collect()
     }

@@ -80,7 +80,8 @@ impl LoopQuery for ExpectOffsets {
     fn answer(self, view: &mut LoopView<'_>) -> bool {
         let mut is_accepted = true;
         view.event_loop.for_each_frontend(|frontend, cx| {
-            is_accepted &= frontend.expect_offsets(&self.0, cx);
+            let rocketmq = frontend.as_rocketmq();
+            is_accepted &= rocketmq.is_none_or(|it| it.expect_offsets(&self.0, cx));
         });
         is_accepted
     }
@@ -92,8 +93,11 @@ impl LoopQuery for SendOffsets {
     type Answer = ();
 
     fn answer(self, view: &mut LoopView<'_>) {
-        let event_loop = &mut view.event_loop;
-        event_loop.for_each_frontend(|frontend, cx| frontend.offsets_moved(&self.0, cx));
+        view.event_loop.for_each_frontend(|frontend, cx| {
+            if let Some(rocketmq) = frontend.as_rocketmq() {
+                rocketmq.offsets_moved(&self.0, cx);
+            }
+        });
     }
 }
 

@@ -49,6 +49,7 @@ pub mod error;
 mod execute;
 pub mod flows;
 mod forwarding;
+mod frontends;
 mod group_offsets;
 mod groups;
 pub mod kinds;

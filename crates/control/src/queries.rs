@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use crate::frontends;
 use broker::counters::{
     AddressCounters, ClientCounters, CursorReport, DeadLetterCounters, PartitionReport,
     QueueCounters, QueueReport, QueueSizes,
@@ -122,6 +123,7 @@ impl LoopQuery for ReportTopics {
 
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
         let frontend = frontend_of(view, Protocol::Openwire, self.namespace);
+        let frontend = frontend.and_then(|it| it.as_activemq());
         let topics = frontend.map(|f| f.topic_reports(self.last.as_deref(), SLICE_MAX));
         topics.unwrap_or_default()
     }
@@ -132,7 +134,7 @@ fn frontend_of<'a>(
     view: &'a mut LoopView<'_>,
     protocol: Protocol,
     namespace: NamespaceId,
-) -> Option<&'a dyn OperatedFrontend> {
+) -> Option<&'a mut dyn OperatedFrontend> {
     let frontends = &mut view.event_loop.frontends;
     let is_there = frontends.namespace(protocol) == namespace;
     Some(frontends.at(protocol).filter(|_| is_there)?)
@@ -156,7 +158,7 @@ impl LoopQuery for CountBrokerGroups {
     type Answer = usize;
 
     fn answer(self, view: &mut LoopView<'_>) -> usize {
-        let frontend = view.event_loop.frontends.at(Protocol::Rocketmq);
+        let frontend = frontends::rocketmq(view);
         frontend.map_or(1, |frontend| frontend.broker_group_count())
     }
 }
@@ -172,6 +174,7 @@ impl LoopQuery for ReportGroups {
 
     fn answer(self, view: &mut LoopView<'_>) -> Self::Answer {
         let frontend = frontend_of(view, Protocol::Rocketmq, self.namespace);
+        let frontend = frontend.and_then(|it| it.as_rocketmq());
         let groups = frontend.map(|f| f.group_reports(self.last.as_deref(), SLICE_MAX));
         groups.unwrap_or_default()
     }
@@ -399,10 +402,7 @@ impl LoopQuery for TakeOverview {
             connections: view.event_loop.connections.count(),
             connections_max: view.config.limits.connections,
             connections_opened: view.event_loop.connections.opened(),
-            churn: view
-                .event_loop
-                .frontends
-                .at(Protocol::Amqp)
+            churn: frontends::rabbitmq(view)
                 .map_or_else(ChurnCounters::default, |frontend| frontend.churn()),
             protocols: PROTOCOLS.into_iter().zip(counters).collect(),
         }
@@ -416,7 +416,7 @@ impl LoopQuery for ReportActivemq {
     type Answer = (ActivemqReport, u64);
 
     fn answer(self, view: &mut LoopView<'_>) -> (ActivemqReport, u64) {
-        let frontend = view.event_loop.frontends.at(Protocol::Openwire);
+        let frontend = frontends::activemq(view);
         let report = frontend.map(|frontend| frontend.activemq_report());
         let held_bytes = view.event_loop.engine.held_bytes() as u64;
         (report.unwrap_or_default(), held_bytes)

@@ -1,11 +1,11 @@
 //! What an operator changes until the next start: alarms, and limits for new connections.
 
-use gateway::frontend::Protocol;
 use server::alarm::AlarmChange;
 use server::mailbox::{ControlHandle, InAnyRole, LoopQuery, LoopView};
 
 use super::queries::TakeOverview;
 use crate::error::ControlError;
+use crate::frontends;
 
 /// Opens the ports again. Fails if another process has taken one; the others are open then.
 pub(super) fn resume_listeners(handle: &ControlHandle) -> Result<(), ControlError> {
@@ -65,7 +65,7 @@ impl LoopQuery for SetChannelMax {
     type Answer = ();
 
     fn answer(self, view: &mut LoopView<'_>) {
-        if let Some(frontend) = view.event_loop.frontends.at(Protocol::Amqp) {
+        if let Some(frontend) = frontends::rabbitmq(view) {
             frontend.set_channel_max(self.0);
         }
     }

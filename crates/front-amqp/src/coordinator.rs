@@ -25,7 +25,7 @@ pub(crate) struct AmqpCoordinator {
     pub routing: Routing,
     /// Connections that have entered a virtual host.
     pub open_connections: usize,
-    /// Of all connections.
+    /// The sum over all connections.
     pub open_channels: usize,
     pub alarms: Alarms,
     /// Messages from clients of all connections, including closed ones.

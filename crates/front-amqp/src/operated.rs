@@ -5,14 +5,18 @@ use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, NamespaceId, SessionId};
 use broker::shared_table::{SharedTable, TableReport};
 use broker::topology::Topology;
-use gateway::frontend::Context;
-use gateway::operated::OperatedFrontend;
+use gateway::frontend::{Context, Protocol};
+use gateway::operated::{OperatedFrontend, OperatedRabbitmq};
 use gateway::report::{ChurnCounters, ConnectionReport, ConsumerReport, TrafficReport};
 
 use crate::AmqpFrontend;
 use crate::tables::TABLES;
 
 impl OperatedFrontend for AmqpFrontend {
+    fn as_rabbitmq(&mut self) -> Option<&mut dyn OperatedRabbitmq> {
+        Some(self)
+    }
+
     fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
         let tables = TABLES.iter();
         tables
@@ -35,29 +39,18 @@ impl OperatedFrontend for AmqpFrontend {
         self.shared.traced.contains(&namespace)
     }
 
-    fn set_channel_max(&mut self, channel_max: u16) {
-        self.shared.settings.channel_max = channel_max;
-    }
-
     fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
         self.with(session, cx, |slot, scope| {
             slot.connection.disconnect(reason, scope)
         });
     }
 
-    fn counters(&self) -> ClientCounters {
-        self.shared.total()
-    }
-
-    fn traffic_report(&self) -> TrafficReport {
-        TrafficReport {
+    fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
+        let traffic = TrafficReport {
             producers: self.shared.producer_counters,
             deliveries: self.shared.deliveries().collect(),
-        }
-    }
-
-    fn churn(&self) -> ChurnCounters {
-        self.shared.churn()
+        };
+        (self.shared.total(), traffic)
     }
 
     fn address_counters(&self, address: AddressId) -> AddressCounters {
@@ -80,5 +73,15 @@ impl OperatedFrontend for AmqpFrontend {
         };
         let consumers = slot.connection.consumer_reports();
         consumers.skip(skipped).take(count_max).collect()
+    }
+}
+
+impl OperatedRabbitmq for AmqpFrontend {
+    fn set_channel_max(&mut self, channel_max: u16) {
+        self.shared.settings.channel_max = channel_max;
+    }
+
+    fn churn(&self) -> ChurnCounters {
+        self.shared.churn()
     }
 }

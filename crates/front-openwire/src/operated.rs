@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use broker::command_batch::Command;
-use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
+use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, QueueId, SessionId};
 use broker::shared_table::{SharedTable, TableReport};
 use broker::topology::Topology;
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
-use gateway::frontend::{CloseMode, Context};
-use gateway::operated::OperatedFrontend;
+use gateway::frontend::{CloseMode, Context, Protocol};
+use gateway::operated::{OperatedActivemq, OperatedFrontend};
 use gateway::report::{
     ActivemqReport, ConnectionReport, ConsumerReport, NetworkDemandReport, TopicReport,
     TrafficReport,
@@ -20,6 +20,10 @@ use crate::system_usage::SystemStore;
 use crate::tables::TABLES;
 
 impl OperatedFrontend for OpenwireFrontend {
+    fn as_activemq(&mut self) -> Option<&mut dyn OperatedActivemq> {
+        Some(self)
+    }
+
     fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
         let tables = TABLES.iter();
         tables
@@ -31,35 +35,12 @@ impl OperatedFrontend for OpenwireFrontend {
         SharedTable::freeing(TABLES, table).map_or_else(Vec::new, |free| free(self, user, cx))
     }
 
-    fn counters(&self) -> ClientCounters {
-        self.shared.counters
-    }
-
-    fn traffic_report(&self) -> TrafficReport {
-        TrafficReport {
-            producers: self.shared.producer_counters,
-            deliveries: Vec::new(),
-        }
-    }
-
-    fn stomp_counters(&self) -> (ClientCounters, ProducerCounters) {
-        self.stomp_counters
-    }
-
-    fn activemq_report(&self) -> ActivemqReport {
-        let (settings, usage) = (&self.shared.settings, &self.shared.system_usage);
-        ActivemqReport {
-            broker_name: settings.broker_name.clone(),
-            authorization: settings.activemq.authorization.clone(),
-            memory_bytes_max: settings.activemq.system_limits.memory,
-            store: usage.report(SystemStore::Persistent),
-            temp: usage.report(SystemStore::Temporary),
-            forwarded: self.shared.networks.forwarded.clone(),
-        }
-    }
-
-    fn network_demand(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport> {
-        self.demand_for(queues)
+    fn counters(&self, protocol: Protocol) -> (ClientCounters, TrafficReport) {
+        let (clients, producers) = match protocol == Protocol::Stomp {
+            true => self.stomp_counters,
+            false => (self.shared.counters, self.shared.producer_counters),
+        };
+        (clients, producers.into())
     }
 
     fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
@@ -102,6 +83,24 @@ impl OperatedFrontend for OpenwireFrontend {
         cx: &mut Context<'_>,
     ) -> OrderOutcome {
         self.shared.networks.order(link, order, cx)
+    }
+}
+
+impl OperatedActivemq for OpenwireFrontend {
+    fn activemq_report(&self) -> ActivemqReport {
+        let (settings, usage) = (&self.shared.settings, &self.shared.system_usage);
+        ActivemqReport {
+            broker_name: settings.broker_name.clone(),
+            authorization: settings.activemq.authorization.clone(),
+            memory_bytes_max: settings.activemq.system_limits.memory,
+            store: usage.report(SystemStore::Persistent),
+            temp: usage.report(SystemStore::Temporary),
+            forwarded: self.shared.networks.forwarded.clone(),
+        }
+    }
+
+    fn network_demand(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport> {
+        self.demand_for(queues)
     }
 
     fn topic_reports(&self, last: Option<&str>, count_max: usize) -> Vec<TopicReport> {

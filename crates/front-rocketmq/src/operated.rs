@@ -7,8 +7,8 @@ use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{AddressId, ConsumerGroupId, PartitionId, SessionId};
 use broker::shared_table::{SharedTable, TableReport};
 use broker::topology::{ConsumerGroup, Topology};
-use gateway::frontend::Context;
-use gateway::operated::{MovedOffsets, OperatedFrontend};
+use gateway::frontend::{Context, Protocol};
+use gateway::operated::{MovedOffsets, OperatedFrontend, OperatedRocketmq};
 use gateway::report::{ConnectionReport, GroupReport, NameServerFault, TrafficReport};
 use remoting::header::offset::ResetClientOffset;
 
@@ -17,6 +17,10 @@ use crate::connection::RocketmqConnection;
 use crate::tables::TABLES;
 
 impl OperatedFrontend for RocketmqFrontend {
+    fn as_rocketmq(&mut self) -> Option<&mut dyn OperatedRocketmq> {
+        Some(self)
+    }
+
     fn table_reports(&self, topology: &Topology) -> Vec<TableReport> {
         let tables = TABLES.iter();
         tables
@@ -32,6 +36,23 @@ impl OperatedFrontend for RocketmqFrontend {
         Arc::make_mut(&mut self.shared.settings).retention_hours = hours;
     }
 
+    fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
+        let traffic = &self.shared.traffic;
+        (traffic.clients(), traffic.producer_counters.into())
+    }
+
+    fn address_counters(&self, address: AddressId) -> AddressCounters {
+        self.shared.routing.cache.counters(address)
+    }
+
+    fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
+        self.connections
+            .get(&session)
+            .map(RocketmqConnection::report)
+    }
+}
+
+impl OperatedRocketmq for RocketmqFrontend {
     fn broker_group_count(&self) -> usize {
         self.shared.groups.count().into()
     }
@@ -56,27 +77,6 @@ impl OperatedFrontend for RocketmqFrontend {
         let reader = self.shared.readers.of(group.id, partition)?;
         let member = connected.members.get(&reader)?;
         (!connected.is_broadcasting()).then(|| member.id.clone())
-    }
-
-    fn counters(&self) -> ClientCounters {
-        self.shared.traffic.clients()
-    }
-
-    fn traffic_report(&self) -> TrafficReport {
-        TrafficReport {
-            producers: self.shared.traffic.producer_counters,
-            deliveries: Vec::new(),
-        }
-    }
-
-    fn address_counters(&self, address: AddressId) -> AddressCounters {
-        self.shared.routing.cache.counters(address)
-    }
-
-    fn connection_report(&self, session: SessionId) -> Option<ConnectionReport> {
-        self.connections
-            .get(&session)
-            .map(RocketmqConnection::report)
     }
 
     fn expect_offsets(&mut self, moved: &MovedOffsets, cx: &mut Context<'_>) -> bool {

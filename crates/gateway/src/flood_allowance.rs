@@ -13,7 +13,7 @@ const TRIAL_MS: u64 = 50;
 const ALLOWANCE_MS_MAX: u64 = 400;
 /// What a flood earns for each millisecond in which it is read.
 const EARNED_PER_MS: u64 = 4;
-/// It earns only for this long after a wait: a flood that never waits proves nothing about its consumers.
+/// An allowance grows only for this long after a wait: a flood that never waits proves nothing about its consumers.
 const EARNING_MS: u64 = 50;
 /// The time after the first failed trial. It doubles with each further one.
 const EXEMPT_MS_MIN: u64 = 250;

@@ -141,20 +141,8 @@ impl Frontends {
 
     /// The messages of a protocol's clients since the start.
     pub fn counters(&mut self, protocol: Protocol) -> (ClientCounters, TrafficReport) {
-        let Some(frontend) = self.at(protocol) else {
-            return Default::default();
-        };
-        if protocol != Protocol::Stomp {
-            return (frontend.counters(), frontend.traffic_report());
-        }
-        let ((clients, producers), deliveries) = (frontend.stomp_counters(), Vec::new());
-        (
-            clients,
-            TrafficReport {
-                producers,
-                deliveries,
-            },
-        )
+        let counters = self.at(protocol).map(|it| it.counters(protocol));
+        counters.unwrap_or_default()
     }
 
     pub fn each(&mut self) -> impl Iterator<Item = &mut Box<dyn Frontend>> {

@@ -40,7 +40,7 @@ pub(crate) struct InputShares {
     held: BTreeMap<SessionId, Millis>,
     /// Connections whose wait has ended.
     released: BTreeSet<SessionId>,
-    /// Of the connections that have flooded.
+    /// Only connections that have flooded have an entry.
     allowances: FloodAllowances,
     /// The connection that is being read, if the read has left bytes in its socket.
     unfinished: Option<SessionId>,

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker::command_batch::Command;
-use broker::counters::{AddressCounters, ClientCounters, ProducerCounters};
+use broker::counters::{AddressCounters, ClientCounters};
 use broker::id::{
     AddressId, ConsumerGroupId, NamespaceId, PartitionId, Position, QueueId, SessionId,
 };
@@ -12,7 +12,7 @@ use broker::shared_table::{SharedTable, TableReport, TableUsage};
 use broker::topology::{ConsumerGroup, Topology};
 
 use crate::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
-use crate::frontend::{CloseMode, Context};
+use crate::frontend::{CloseMode, Context, Protocol};
 use crate::report::{
     ActivemqReport, ChurnCounters, ConnectionReport, ConsumerReport, GroupReport, NameServerFault,
     NetworkDemandReport, TopicReport, TrafficReport,
@@ -39,6 +39,18 @@ pub const TABLE_FREED: &str = "an operator has freed the user's share of a table
 /// One [`Frontend`](crate::frontend::Frontend), as operators see it. The defaults suit a protocol
 /// that has no such objects. No method blocks.
 pub trait OperatedFrontend {
+    fn as_rabbitmq(&mut self) -> Option<&mut dyn OperatedRabbitmq> {
+        None
+    }
+
+    fn as_activemq(&mut self) -> Option<&mut dyn OperatedActivemq> {
+        None
+    }
+
+    fn as_rocketmq(&mut self) -> Option<&mut dyn OperatedRocketmq> {
+        None
+    }
+
     fn table_reports(&self, _topology: &Topology) -> Vec<TableReport> {
         Vec::new()
     }
@@ -55,47 +67,10 @@ pub trait OperatedFrontend {
     /// The retention that tools are told has changed. `None`: no limit.
     fn set_retention_hours(&mut self, _hours: Option<u64>) {}
 
-    /// The number of broker groups over which a new topic spreads.
-    fn broker_group_count(&self) -> usize {
-        1
-    }
-
-    /// What is wrong with the registrations at foreign name servers.
-    fn name_server_faults(&self) -> Vec<NameServerFault> {
-        Vec::new()
-    }
-
-    /// The names of the broker groups.
-    fn broker_names(&self) -> Vec<Box<str>> {
-        Vec::new()
-    }
-
-    /// The messages of an address that the members of a group have received.
-    fn delivered_to(&self, _group: ConsumerGroupId, _address: AddressId) -> u64 {
-        0
-    }
-
-    /// The client id of the connected member that reads a partition for its group, if only one does.
-    fn member_of(&self, _group: &ConsumerGroup, _partition: PartitionId) -> Option<Box<str>> {
-        None
-    }
-
     /// Whether the messages of a namespace are traced.
     fn is_tracing(&self, _namespace: NamespaceId) -> bool {
         false
     }
-
-    /// The operator limits the channels of each new connection; 0 for the protocol's limit.
-    fn set_channel_max(&mut self, _channel_max: u16) {}
-
-    /// The operator is going to store other offsets of a group. Those that its members report from
-    /// before are to be ignored. `false`: too many offsets are being moved.
-    fn expect_offsets(&mut self, _moved: &MovedOffsets, _cx: &mut Context<'_>) -> bool {
-        true
-    }
-
-    /// The offsets are stored: members must read on from them.
-    fn offsets_moved(&mut self, _moved: &MovedOffsets, _cx: &mut Context<'_>) {}
 
     /// The operator closes a connection. The client is notified if the protocol allows it.
     fn disconnect(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
@@ -103,34 +78,9 @@ pub trait OperatedFrontend {
         cx.connections.close(session, CloseMode::AfterFlush);
     }
 
-    /// The messages of all connections since the start, including closed ones.
-    fn counters(&self) -> ClientCounters {
-        ClientCounters::default()
-    }
-
-    /// More about the messages that [`OperatedFrontend::counters`] counts.
-    fn traffic_report(&self) -> TrafficReport {
-        TrafficReport::default()
-    }
-
-    /// The messages of STOMP clients, which the other counters leave out.
-    fn stomp_counters(&self) -> (ClientCounters, ProducerCounters) {
+    /// The messages of all connections of a protocol since the start, including closed ones.
+    fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
         Default::default()
-    }
-
-    /// Only the OpenWire front end has one.
-    fn activemq_report(&self) -> ActivemqReport {
-        ActivemqReport::default()
-    }
-
-    /// The network bridges that consume these queues.
-    fn network_demand(&self, _queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport> {
-        Vec::new()
-    }
-
-    /// Only AMQP clients are counted.
-    fn churn(&self) -> ChurnCounters {
-        ChurnCounters::default()
     }
 
     /// The messages that clients of this protocol sent to an address.
@@ -154,11 +104,6 @@ pub trait OperatedFrontend {
         Vec::new()
     }
 
-    /// At most `count_max` topics that exist only in this front end, sorted by name, after `last`.
-    fn topic_reports(&self, _last: Option<&str>, _count_max: usize) -> Vec<TopicReport> {
-        Vec::new()
-    }
-
     /// At most `count_max` links of bridges, sorted by id, after `last`. Paused ones are included.
     fn link_reports(&self, _last: Option<&LinkId>, _count_max: usize) -> Vec<LinkStatus> {
         Vec::new()
@@ -173,9 +118,51 @@ pub trait OperatedFrontend {
     ) -> OrderOutcome {
         OrderOutcome::UnknownLink
     }
+}
+
+/// What operators ask of the AMQP 0-9-1 front end alone.
+pub trait OperatedRabbitmq {
+    /// The operator limits the channels of each new connection; 0 for the protocol's limit.
+    fn set_channel_max(&mut self, channel_max: u16);
+
+    fn churn(&self) -> ChurnCounters;
+}
+
+/// What operators ask of the OpenWire front end alone.
+pub trait OperatedActivemq {
+    fn activemq_report(&self) -> ActivemqReport;
+
+    /// The network bridges that consume these queues.
+    fn network_demand(&self, queues: &BTreeSet<QueueId>) -> Vec<NetworkDemandReport>;
+
+    /// At most `count_max` topics that exist only in this front end, sorted by name, after `last`.
+    fn topic_reports(&self, last: Option<&str>, count_max: usize) -> Vec<TopicReport>;
+}
+
+/// What operators ask of the RocketMQ front end alone.
+pub trait OperatedRocketmq {
+    /// The number of broker groups over which a new topic spreads.
+    fn broker_group_count(&self) -> usize;
+
+    /// What is wrong with the registrations at foreign name servers.
+    fn name_server_faults(&self) -> Vec<NameServerFault>;
+
+    /// The names of the broker groups.
+    fn broker_names(&self) -> Vec<Box<str>>;
+
+    /// The messages of an address that the members of a group have received.
+    fn delivered_to(&self, group: ConsumerGroupId, address: AddressId) -> u64;
+
+    /// The client id of the connected member that reads a partition for its group, if only one does.
+    fn member_of(&self, group: &ConsumerGroup, partition: PartitionId) -> Option<Box<str>>;
+
+    /// The operator is going to store other offsets of a group. Those that its members report from
+    /// before are to be ignored. `false`: too many offsets are being moved.
+    fn expect_offsets(&mut self, moved: &MovedOffsets, cx: &mut Context<'_>) -> bool;
+
+    /// The offsets are stored: members must read on from them.
+    fn offsets_moved(&mut self, moved: &MovedOffsets, cx: &mut Context<'_>);
 
     /// At most `count_max` consumer groups with connected members, sorted by name, after `last`.
-    fn group_reports(&self, _last: Option<&str>, _count_max: usize) -> Vec<GroupReport> {
-        Vec::new()
-    }
+    fn group_reports(&self, last: Option<&str>, count_max: usize) -> Vec<GroupReport>;
 }

@@ -27,6 +27,16 @@ pub struct TrafficReport {
     pub deliveries: Vec<(QueueType, ClientCounters)>,
 }
 
+impl From<ProducerCounters> for TrafficReport {
+    fn from(producers: ProducerCounters) -> TrafficReport {
+        let deliveries = Vec::new();
+        TrafficReport {
+            producers,
+            deliveries,
+        }
+    }
+}
+
 /// What clients opened and closed since the start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ChurnCounters {
@@ -100,7 +110,7 @@ pub struct ConsumerReport {
     pub arguments: Box<[u8]>,
     /// Only JMS has selectors.
     pub selector: Option<Box<str>>,
-    /// It consumes for another broker of a network.
+    /// The consumer works for another broker of a network.
     pub is_network: bool,
     pub counters: DeliveryCounters,
 }

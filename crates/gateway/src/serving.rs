@@ -26,12 +26,12 @@ pub struct ServingNode {
     pub name: String,
     /// The last that are known; none if the node has never told them.
     pub addresses: NodeAddresses,
-    /// It takes clients now.
+    /// The node accepts clients.
     pub is_reachable: bool,
     /// The front ends run on it.
     pub is_leader: bool,
     pub may_lead: bool,
-    /// It keeps up with the leader's log.
+    /// The node keeps up with the leader's log.
     pub is_in_sync: bool,
     /// The number of log entries that it has stored.
     pub stored_entries: u64,

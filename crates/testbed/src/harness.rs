@@ -219,6 +219,7 @@ impl GatewayHarness {
     pub fn broker_name(&mut self) -> String {
         let frontend = self.event_loop.frontends.at(Protocol::Openwire);
         frontend
+            .and_then(|it| it.as_activemq())
             .expect("it is installed")
             .activemq_report()
             .broker_name
@@ -318,12 +319,12 @@ impl GatewayHarness {
     /// The messages of all clients of a protocol.
     pub fn counters(&mut self, protocol: Protocol) -> ClientCounters {
         let frontend = self.event_loop.frontends.at(protocol);
-        frontend.expect("it is installed").counters()
+        frontend.expect("it is installed").counters(protocol).0
     }
 
     pub fn traffic(&mut self, protocol: Protocol) -> TrafficReport {
         let frontend = self.event_loop.frontends.at(protocol);
-        frontend.expect("it is installed").traffic_report()
+        frontend.expect("it is installed").counters(protocol).1
     }
 
     /// Whether the front end has paused reading from a peer.
@@ -442,8 +443,13 @@ impl GatewayHarness {
         let names = self.event_loop.engine.topology();
         let group = names.scope(NamespaceId::DEFAULT).group(&moved.group);
         let group = group.expect("an existing group").id;
-        self.event_loop
-            .for_each_frontend(|frontend, cx| assert!(frontend.expect_offsets(moved, cx)));
+        self.event_loop.for_each_frontend(|frontend, cx| {
+            assert!(
+                frontend
+                    .as_rocketmq()
+                    .is_none_or(|it| it.expect_offsets(moved, cx))
+            )
+        });
         for (partition, offset) in &moved.offsets {
             let command = Command::SetCursor {
                 group,
@@ -453,8 +459,11 @@ impl GatewayHarness {
             self.event_loop.commands.push(SessionId(1), command);
         }
         self.run();
-        self.event_loop
-            .for_each_frontend(|frontend, cx| frontend.offsets_moved(moved, cx));
+        self.event_loop.for_each_frontend(|frontend, cx| {
+            if let Some(rocketmq) = frontend.as_rocketmq() {
+                rocketmq.offsets_moved(moved, cx);
+            }
+        });
         self.run();
     }
 

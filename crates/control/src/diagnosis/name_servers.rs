@@ -1,12 +1,12 @@
 //! The foreign name servers that do not lead clients to this broker as they should.
 
 use api::answer::{Finding, FindingCode};
-use gateway::frontend::Protocol;
 use gateway::report::NameServerFault;
 use server::mailbox::{ControlHandle, LoopQuery, LoopView};
 
 use super::{Harm, RankedFinding};
 use crate::error::ControlError;
+use crate::frontends;
 
 struct TakeNameServerFaults;
 
@@ -14,7 +14,7 @@ impl LoopQuery for TakeNameServerFaults {
     type Answer = Vec<NameServerFault>;
 
     fn answer(self, view: &mut LoopView<'_>) -> Vec<NameServerFault> {
-        let frontend = view.event_loop.frontends.at(Protocol::Rocketmq);
+        let frontend = frontends::rocketmq(view);
         frontend.map_or_else(Vec::new, |frontend| frontend.name_server_faults())
     }
 }

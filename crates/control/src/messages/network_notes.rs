@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::answer::ExplanationNote;
 use broker::id::QueueId;
 use broker::record::Record;
-use gateway::frontend::Protocol;
 use gateway::report::NetworkDemandReport;
 use server::mailbox::{ControlHandle, LoopEnded, LoopQuery, LoopView};
 
 use super::browse::read_first_messages;
+use crate::frontends;
 
 /// The notes for those of the queues that a bridge consumes.
 pub(super) fn network_notes(
@@ -71,7 +71,7 @@ impl LoopQuery for FindNetworkDemand {
     type Answer = Vec<NetworkDemandReport>;
 
     fn answer(self, view: &mut LoopView<'_>) -> Vec<NetworkDemandReport> {
-        let frontend = view.event_loop.frontends.at(Protocol::Openwire);
+        let frontend = frontends::activemq(view);
         frontend.map_or_else(Vec::new, |it| it.network_demand(&self.0))
     }
 }

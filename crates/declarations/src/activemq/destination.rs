@@ -26,7 +26,7 @@ pub const ADVISORY: &str = "ActiveMQ.Advisory.";
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub struct DestinationName {
     pub kind: DestinationKind,
-    /// Of a temporary destination, the [stored](stored_temporary_name) one.
+    /// A temporary destination has its [stored](formats::openwire::temporary::stored_temporary_name) name.
     pub name: Arc<str>,
 }
 

@@ -46,7 +46,7 @@ pub enum SubscriptionQueue {
         client: String,
         name: String,
     },
-    /// Of a consumer that gets messages only while it is connected.
+    /// The queue of a consumer that gets messages only while it is connected.
     Volatile,
 }
 

@@ -8,7 +8,7 @@ use super::names::TOPICS;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JmsObject<'a> {
     Queue(&'a str),
-    /// It may have wildcards, those of JMS or of a binding key.
+    /// The name may have wildcards, those of JMS or of a binding key.
     Topic(&'a str),
     TemporaryQueue(&'a str),
     TemporaryTopic(&'a str),

@@ -30,7 +30,7 @@ pub enum ChangeRequester {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum QueueRefusal {
     Missing,
-    /// It is exclusive to another connection.
+    /// The queue is exclusive to another connection.
     Locked,
     /// The messages of a stream cannot be removed.
     Stream,

@@ -40,7 +40,7 @@ impl VouchedName {
             | "JMSXRcvTimestamp"
             | "JMSActiveMQBrokerInTime"
             | "JMSActiveMQBrokerOutTime" => (StoredLanguage::Openwire, false),
-            // It replaces a user id that is too long for its field.
+            // This header replaces a user id that is too long for its field.
             "x-user-id"
             | ACQUIRED_COUNT
             | DELIVERY_COUNT

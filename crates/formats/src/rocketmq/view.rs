@@ -40,7 +40,7 @@ impl<'a> RocketmqView<'a> {
 
     fn text(&self, key: &str) -> Option<Value<'a>> {
         let pairs = Pairs::new(self.stored()?.properties);
-        // Of equal names, the last one counts.
+        // If a name is repeated, the last value counts.
         let entries = || {
             let entries = pairs.iter().map(|(name, text)| (name.as_bytes(), text));
             entries.collect::<Vec<_>>().into_iter().rev()

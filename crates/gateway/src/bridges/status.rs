@@ -39,15 +39,15 @@ pub struct LinkId {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LinkState {
-    /// It connects and declares.
+    /// The link connects and declares.
     Starting,
     Running,
-    /// It is connected, but the target takes no messages.
+    /// The link is connected, but the target takes no messages.
     Blocked,
-    /// It has failed, and waits for its next attempt.
+    /// The link has failed, and waits for its next attempt.
     Retrying,
     Paused,
-    /// It has failed, and its definition forbids another attempt. A restart starts it again.
+    /// The link has failed, and its definition forbids another attempt. A restart starts it again.
     Stopped,
 }
 
@@ -75,7 +75,7 @@ pub struct EndStatus {
     pub exchange: Option<Arc<str>>,
     pub routing_key: Option<Arc<str>>,
     pub topic: Option<Arc<str>>,
-    /// Of a source that consumes.
+    /// Only a source that consumes has one.
     pub consumer_tag: Option<Arc<str>>,
 }
 
@@ -84,7 +84,7 @@ pub struct EndStatus {
 pub struct LinkCounters {
     /// Messages that the target has confirmed.
     pub forwarded: u64,
-    /// Of their bodies.
+    /// The size of the forwarded bodies.
     pub forwarded_bytes: u64,
     /// Repeats that were dropped.
     pub duplicates: u64,

@@ -13,7 +13,7 @@ use percent_encoding::percent_decode_str;
 pub const PASSWORD_MASK: &str = "****";
 const URI_BYTES_MAX: usize = 2048;
 
-/// It has no `Display`, and `Debug` prints the mask.
+/// The type has no `Display`, and `Debug` prints the mask.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password(Arc<str>);
 

@@ -23,7 +23,7 @@ impl Default for MulticastGroup {
 /// What this broker does in a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiscoveryRole {
-    /// It announces its OpenWire port.
+    /// The broker announces its OpenWire port.
     Announces,
     /// Its front end gets `peers_discovered`.
     Listens,

@@ -55,7 +55,7 @@ pub(super) enum ProtocolRules {
 
 #[derive(Clone, Copy, Default)]
 struct AccessSummary {
-    /// It is valid in this namespace, and for this version of all permissions.
+    /// The summary is valid in this namespace, and for this version of all permissions.
     basis: Option<(NamespaceId, u64)>,
     is_unrestricted: bool,
     has_full_access: bool,
@@ -65,7 +65,7 @@ struct AccessSummary {
 }
 
 impl Rights {
-    /// Of a connection that has not logged in.
+    /// The rights of a connection that has not logged in.
     pub fn none(session: SessionId) -> Rights {
         Rights::new(None, session, ProtocolRules::Amqp)
     }
@@ -84,7 +84,7 @@ impl Rights {
         Rights::new(Some(user), session, rules)
     }
 
-    /// Of the broker that the network connector `name` has dialled.
+    /// The rights of the broker that the network connector `name` has dialled.
     pub fn connector(name: &str, session: SessionId, lists: ConnectorLists) -> Rights {
         let user = User {
             name: format!("network connector {name}").into(),

@@ -14,8 +14,9 @@ use broker::event::Event;
 use broker::id::{Millis, SessionId};
 use broker::topology::TopologyFact;
 use gateway::access::Credentials;
-use gateway::frontend::{Context, Frontend, Peer};
+use gateway::frontend::{Context, Frontend, Peer, Protocol};
 use gateway::operated::OperatedFrontend;
+use gateway::report::TrafficReport;
 
 use crate::line_frontend::{FrontendProbe, LineFrontend};
 
@@ -52,9 +53,9 @@ impl PlantedFrontend {
 }
 
 impl OperatedFrontend for PlantedFrontend {
-    fn counters(&self) -> ClientCounters {
+    fn counters(&self, _protocol: Protocol) -> (ClientCounters, TrafficReport) {
         self.reach("counters");
-        ClientCounters::default()
+        Default::default()
     }
 }
 
