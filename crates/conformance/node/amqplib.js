@@ -24,7 +24,7 @@ async function publish_consume_ack() {
     channel.ack(message);
     if (seen.length === 10) resolve();
   }, { consumerTag: 'reader' });
-  await within(20, 'ten messages', new Promise(consume));
+  await within('ten messages', new Promise(consume));
   await channel.cancel('reader');
   assert.deepEqual(seen.map((message) => message.content.toString()), [...Array(10).keys()].map((n) => `m${n}`));
   assert.deepEqual(seen[3].properties.headers, headers);
@@ -44,7 +44,7 @@ async function close_behind_publishes() {
     const socket = connection.connection.stream;
     const ended = once(socket, 'close');
     await connection.close();
-    const [failed] = await within(30, 'the end of the socket', ended);
+    const [failed] = await within('the end of the socket', ended);
     assert.equal(failed, false, 'a write failed');
   }
 }

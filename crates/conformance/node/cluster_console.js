@@ -11,6 +11,7 @@ const { createInterface } = require('node:readline');
 const { chromium } = require('playwright-core');
 
 const { args, assert, run } = require('./scenario');
+const { patientPage } = require('./timeouts');
 
 const [own, second, dead, added] = args.nodes.split(',');
 const address = `http://${own}:15672`;
@@ -42,9 +43,7 @@ async function until(isDone, attempt) {
 const SOON = { timeout: 5000 };
 
 async function open(name, password) {
-  page = await browser.newPage({ locale: 'en-GB', viewport: { width: 1280, height: 800 } });
-  // The harness limits the time of a step.
-  page.setDefaultTimeout(0);
+  page = await patientPage(browser, { locale: 'en-GB', viewport: { width: 1280, height: 800 } });
   page.on('pageerror', (error) => errors.push(String(error)));
   // The browser reports each 503 of an election itself.
   page.on('console', (line) => {

@@ -7,6 +7,7 @@ const { execFileSync } = require('node:child_process');
 const { chromium } = require('playwright-core');
 
 const { args, assert, run } = require('./scenario');
+const { patientPage } = require('./timeouts');
 
 const home = `http://${args.host || '127.0.0.1'}:${args.management || 15672}/docs`;
 const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
@@ -21,9 +22,7 @@ function linked(page) {
 async function open_every_page() {
   const executablePath = execFileSync('which', ['chromium']).toString().trim();
   const browser = await chromium.launch({ executablePath, timeout: 0 });
-  const page = await browser.newPage({ viewport });
-  // The harness limits the time of a step.
-  page.setDefaultTimeout(0);
+  const page = await patientPage(browser, { viewport });
   const errors = [];
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (line) => line.type() === 'error' && errors.push(line.text()));

@@ -10,6 +10,7 @@ const { join } = require('node:path');
 const { chromium } = require('playwright-core');
 
 const { args, assert, name, once, run } = require('./scenario');
+const { patientPage } = require('./timeouts');
 
 const host = args.host || '127.0.0.1';
 const address = `http://${host}:${args.management || 15672}`;
@@ -72,9 +73,7 @@ async function log_in() {
   const executablePath = execFileSync('which', ['chromium']).toString().trim();
   const flags = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
   browser = await chromium.launch({ executablePath, args: flags, timeout: 0 });
-  page = await browser.newPage({ locale: 'en-GB' });
-  // The harness limits the time of a step.
-  page.setDefaultTimeout(0);
+  page = await patientPage(browser, { locale: 'en-GB' });
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (line) => line.type() === 'error' && errors.push(line.text()));
   await page.goto(address);

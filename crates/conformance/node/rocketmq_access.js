@@ -2,8 +2,10 @@
 // argument `keys` tells whether they are needed or ignored.
 'use strict';
 
-const { Consumer, Message, Producer } = require('ali-ons');
 const { args, assert, name, nameserver, run, within } = require('./scenario');
+const { rocketmqClient } = require('./timeouts');
+
+const { Consumer, Message, Producer } = rocketmqClient();
 
 // This client does not let topics create themselves; the one named after the broker always exists.
 const topic = 'broker-a';
@@ -30,7 +32,7 @@ function options(kind, group, keys) {
 async function started(kind, keys) {
   const producer = new Producer(options(kind, 'producer', keys));
   producer.on('error', () => {});
-  await within(20, 'the producer', producer.ready());
+  await within('the producer', producer.ready());
   return producer;
 }
 
@@ -43,8 +45,8 @@ async function use(kind, keys) {
   const got = new Promise((resolve) => {
     consumer.subscribe(topic, kind, async (message) => resolve(message.body.toString()));
   });
-  await within(20, 'the consumer', consumer.ready());
-  assert.equal(await within(40, 'the message', got), `from ${kind}`);
+  await within('the consumer', consumer.ready());
+  assert.equal(await within('the message', got), `from ${kind}`);
   await consumer.close();
   await producer.close();
 }
@@ -54,7 +56,7 @@ async function refused(kind, keys) {
     const producer = await started(kind, keys);
     await producer.send(new Message(topic, kind, 'x'));
   };
-  await assert.rejects(within(20, 'an answer', attempt()), (error) => {
+  await assert.rejects(within('an answer', attempt()), (error) => {
     console.log(`refused with: ${error.message}`);
     return !error.message.includes('not seen');
   });

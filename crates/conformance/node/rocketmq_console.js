@@ -6,10 +6,12 @@ const { execFileSync } = require('node:child_process');
 const { readFileSync } = require('node:fs');
 const { join } = require('node:path');
 
-const { Consumer, Message, Producer } = require('ali-ons');
 const { chromium } = require('playwright-core');
 
 const { args, assert, name, nameserver, run } = require('./scenario');
+const { patientPage, rocketmqClient } = require('./timeouts');
+
+const { Consumer, Message, Producer } = rocketmqClient();
 
 const address = `http://${args.host || '127.0.0.1'}:${args.management || 15672}`;
 const topic = name('Orders');
@@ -65,9 +67,7 @@ async function log_in() {
   const executablePath = execFileSync('which', ['chromium']).toString().trim();
   const flags = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
   browser = await chromium.launch({ executablePath, args: flags, timeout: 0 });
-  page = await browser.newPage({ locale: 'en-GB' });
-  // The harness limits the time of a step.
-  page.setDefaultTimeout(0);
+  page = await patientPage(browser, { locale: 'en-GB' });
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (line) => line.type() === 'error' && errors.push(line.text()));
   await page.goto(address);

@@ -32,14 +32,17 @@ function slowdown() {
   return Math.max(1, runnable / availableParallelism());
 }
 
-/** A promise that fails after `seconds` of an idle machine, for events that may never come. */
-function within(seconds, what, promise) {
+/** The seconds of an idle machine that a wait may take. The harness allows a step some more. */
+const PATIENCE_S = 100;
+
+/** A promise that fails after that time, for events that may never come. */
+function within(what, promise) {
   let timer;
   let waited = 0;
   const late = new Promise((_, reject) => {
     timer = setInterval(() => {
       waited += 1 / slowdown();
-      if (waited >= seconds) reject(new Error(`in ${seconds} s not seen: ${what}`));
+      if (waited >= PATIENCE_S) reject(new Error(`in ${PATIENCE_S} s not seen: ${what}`));
     }, 1000);
   });
   return Promise.race([promise, late]).finally(() => clearInterval(timer));

@@ -8,6 +8,7 @@ const { createServer } = require('node:http');
 const { chromium } = require('playwright-core');
 
 const { args, assert, name, once, run } = require('./scenario');
+const { patientPage } = require('./timeouts');
 
 const host = args.host || '127.0.0.1';
 const ACTIVEMQ = `ws://${host}:${args.stomp_ws || 61614}`;
@@ -51,7 +52,7 @@ function installHelpers() {
 }
 
 async function open(siteName) {
-  page = await browser.newPage();
+  page = await patientPage(browser);
   await page.goto(`http://${siteName}:${site.address().port}/`);
   await page.addScriptTag({ content: library });
   await page.evaluate(installHelpers);

@@ -8,7 +8,8 @@ use PhpAmqpLib\Exception\AMQPProtocolChannelException;
 use PhpAmqpLib\Message\AMQPMessage;
 use PhpAmqpLib\Wire\AMQPTable;
 
-const WAIT = 15;
+// For a connection, a read or a write. A busy machine exceeds the library's 3 s.
+const WAIT = 60;
 
 // Any warning fails the scenario.
 set_error_handler(function ($level, $text, $file, $line) {
@@ -123,7 +124,10 @@ function errors($connection): void
     }
 }
 
-$connection = new AMQPStreamConnection($arguments['host'] ?? '127.0.0.1', $arguments['amqp'], 'guest', 'guest');
+$connection = new AMQPStreamConnection(
+    $arguments['host'] ?? '127.0.0.1', $arguments['amqp'], 'guest', 'guest',
+    connection_timeout: WAIT, read_write_timeout: WAIT,
+);
 foreach (['confirms', 'consume', 'rpc', 'errors'] as $part) {
     $part($connection);
     echo "ok $part\n";

@@ -8,6 +8,7 @@ import urllib.parse
 import urllib.request
 
 from scenario import run
+from timeouts import ANSWER_S
 
 BROKER = "org.apache.activemq:type=Broker,brokerName=localhost"
 AGENTS = {"keda": "Go-http-client/1.1", "check": "Python-urllib/2.7", "curl": "curl/7.88.1"}
@@ -20,7 +21,7 @@ def call(s, method, path, agent="curl", body=None, **headers):
     url = f"http://{s.host}:{s.args['activemq_api']}/api/{path}"
     request = urllib.request.Request(url, body and body.encode(), headers, method=method)
     try:
-        with urllib.request.urlopen(request, timeout=30) as response:
+        with urllib.request.urlopen(request, timeout=ANSWER_S) as response:
             return response.status, response.headers, response.read().decode()
     except urllib.error.HTTPError as refused:
         return refused.code, refused.headers, refused.read().decode()
@@ -84,7 +85,7 @@ def messages(s):
     id = send(s, queue, "hello", color="blue", JMSCorrelationID="c")
     status, headers, text = call(s, "GET", f"message/{queue}?type=queue&readTimeout=1000", selector="color = 'red'")
     s.equal(204, status, "no red message")
-    status, headers, text = call(s, "GET", f"message/{queue}?type=queue&readTimeout=1000", selector="color = 'blue'")
+    status, headers, text = call(s, "GET", f"message/{queue}?type=queue", selector="color = 'blue'")
     found = (status, headers["id"], headers["destination"], headers["color"], text)
     s.equal((200, id, f"queue://{queue}", "blue", "hello\n"), found, "the message")
     s.equal(204, call(s, "DELETE", f"message/{queue}?type=queue&readTimeout=1")[0], "nothing more")
@@ -127,7 +128,7 @@ def dead_letters(s):
         found = jolokia(s, f"read/{name}/QueueSize")
         return found.get("value", 0) > 0
 
-    s.until("a dead letter", 20, expired)
+    s.until("a dead letter", expired)
     s.check(jolokia(s, f"exec/{name}/retryMessages")["value"] > 0, "retried messages")
     s.equal("late\n", call(s, "GET", f"message/{queue}?type=queue")[2], "the message is back")
     s.ok("dead letters")

@@ -8,8 +8,7 @@ from aio_pika.exceptions import DeliveryError
 from aio_pika.patterns import RPC, JsonMaster
 
 from scenario import run
-
-WAIT = 60
+from timeouts import ANSWER_S
 
 
 def url(s):
@@ -17,7 +16,7 @@ def url(s):
 
 
 async def open_robust(s):
-    return await aio_pika.connect_robust(url(s), reconnect_interval=0.2, timeout=WAIT)
+    return await aio_pika.connect_robust(url(s), reconnect_interval=0.2, timeout=ANSWER_S)
 
 
 async def exchange_and_iterator(s):
@@ -30,7 +29,7 @@ async def exchange_and_iterator(s):
         for level in ("info", "error"):
             message = Message(level.encode(), delivery_mode=DeliveryMode.PERSISTENT, headers={"level": level})
             await logs.publish(message, routing_key=f"kern.{level}", mandatory=False)
-        async with queue.iterator(timeout=WAIT) as messages:
+        async with queue.iterator(timeout=ANSWER_S) as messages:
             async for message in messages:
                 async with message.process():
                     s.equal((b"error", "error"), (message.body, message.headers["level"]), "the bound message")
@@ -50,10 +49,10 @@ async def returned_and_rejected(s):
         arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead.name}
         queue = await channel.declare_queue(exclusive=True, arguments=arguments)
         await channel.default_exchange.publish(Message(b"poison"), routing_key=queue.name)
-        first = await queue.get(timeout=WAIT)
+        first = await queue.get(timeout=ANSWER_S)
         await first.nack(requeue=True)
         try:
-            async with (await queue.get(timeout=WAIT)).process(requeue=False) as message:
+            async with (await queue.get(timeout=ANSWER_S)).process(requeue=False) as message:
                 s.check(message.redelivered, "redelivered after the nack")
                 raise RuntimeError("cannot be processed")
         except RuntimeError:
@@ -65,7 +64,7 @@ async def returned_and_rejected(s):
 
 
 async def next_message(queue):
-    async with asyncio.timeout(WAIT):
+    async with asyncio.timeout(ANSWER_S):
         while (message := await queue.get(fail=False)) is None:
             await asyncio.sleep(0.01)
     return message
@@ -94,7 +93,7 @@ async def patterns(s):
         worker = await master.create_worker(s.name("aio.tasks"), work, auto_delete=True)
         for task in range(20):
             await master.create_task(s.name("aio.tasks"), {"task": task})
-        finished = [await asyncio.wait_for(done.get(), WAIT) for _ in range(20)]
+        finished = [await asyncio.wait_for(done.get(), ANSWER_S) for _ in range(20)]
         s.equal(list(range(20)), sorted(finished), "tasks")
         await worker.close()
     s.ok("patterns: RPC, master and worker")
@@ -108,7 +107,7 @@ async def survives_restart(s):
         received = asyncio.Queue()
         await queue.consume(received.put, no_ack=True)
         await asyncio.to_thread(s.kill_server)
-        async with asyncio.timeout(WAIT):
+        async with asyncio.timeout(ANSWER_S):
             while True:
                 try:
                     message = Message(b"after", delivery_mode=DeliveryMode.PERSISTENT)
@@ -116,7 +115,7 @@ async def survives_restart(s):
                     break
                 except (aio_pika.exceptions.AMQPError, ConnectionError, RuntimeError):
                     await asyncio.sleep(0.1)
-        message = await asyncio.wait_for(received.get(), WAIT)
+        message = await asyncio.wait_for(received.get(), ANSWER_S)
         s.equal(b"after", message.body, "the consumer was restored")
         await queue.delete(if_unused=False, if_empty=False)
     s.ok("robust connection")

@@ -57,12 +57,13 @@ def consume_and_ack(s):
     channel.basic_qos(prefetch_count=4)
     seen = []
     tag = channel.basic_consume(queue, lambda c, m, p, b: seen.append((m.delivery_tag, m.redelivered, b)))
-    connection.process_data_events(0.5)
+    s.until("the prefetch", lambda: connection.process_data_events(0.05) or len(seen) >= 4)
+    connection.sleep(0.5)
     s.equal([(n + 1, False, b"%d" % n) for n in range(4)], seen, "no more than the prefetch")
     channel.basic_ack(3, multiple=True)
-    s.until("three more", 5, lambda: connection.process_data_events(0.05) or len(seen) == 7)
+    s.until("three more", lambda: connection.process_data_events(0.05) or len(seen) == 7)
     channel.basic_nack(4, requeue=True)
-    s.until("the requeued one", 5, lambda: connection.process_data_events(0.05) or len(seen) == 8)
+    s.until("the requeued one", lambda: connection.process_data_events(0.05) or len(seen) == 8)
     s.equal((8, True, b"3"), seen[7], "requeued to its place, redelivered, with a new tag")
     channel.basic_cancel(tag)
     s.equal(3, s.ready(channel, queue), "ready: 7, 8, 9")
@@ -107,13 +108,13 @@ def thousands_at_once(s):
         channel.basic_publish("", queue, body, PERSISTENT)
     seen, later = [], []
     channel.basic_consume(queue, lambda c, m, p, b: seen.append((m.redelivered, b)))
-    s.until("all of them", 30, lambda: connection.process_data_events(0.05) or len(seen) == count)
+    s.until("all of them", lambda: connection.process_data_events(0.05) or len(seen) == count)
     channel.basic_nack(0, multiple=True, requeue=True)
-    s.until("all again", 30, lambda: connection.process_data_events(0.05) or len(seen) == 2 * count)
+    s.until("all again", lambda: connection.process_data_events(0.05) or len(seen) == 2 * count)
     s.check([(True, body) for body in bodies] == seen[count:], "one nack returns all of them, in order")
     others.basic_consume(queue, lambda c, m, p, b: later.append((m.redelivered, b, m.delivery_tag)))
     connection.close()
-    s.until("all at the other", 30, lambda: other.process_data_events(0.05) or len(later) == count)
+    s.until("all at the other", lambda: other.process_data_events(0.05) or len(later) == count)
     s.check([(True, body, n + 1) for n, body in enumerate(bodies)] == later, "a close returns all, in order")
     others.basic_ack(count, multiple=True)
     other.close()
@@ -176,11 +177,11 @@ def purge_and_delete(s):
     channel.queue_declare(queue)
     for _ in range(4):
         channel.basic_publish("", queue, b"x")
-    s.until("four ready", 5, lambda: s.ready(channel, queue) == 4)
+    s.until("four ready", lambda: s.ready(channel, queue) == 4)
     s.get(channel, queue)
     s.equal(3, channel.queue_purge(queue).method.message_count, "purge counts ready messages only")
     channel.basic_publish("", queue, b"y")
-    s.until("one ready", 5, lambda: s.ready(channel, queue) == 1)
+    s.until("one ready", lambda: s.ready(channel, queue) == 1)
     s.equal(1, channel.queue_delete(queue).method.message_count, "delete counts ready messages")
     s.equal(0, channel.queue_delete(queue).method.message_count, "deleting a missing queue succeeds")
     connection.close()
@@ -197,7 +198,7 @@ def fair_sharing(s):
                               consumer_tag=tag)
     for n in range(10):
         channel.basic_publish("", queue, b"%d" % n)
-    s.until("ten messages", 5,
+    s.until("ten messages",
             lambda: connection.process_data_events(0.05) or sum(map(len, seen.values())) == 10)
     s.equal([5, 5], [len(seen["a"]), len(seen["b"])], "round robin")
     connection.close()
@@ -214,10 +215,11 @@ def global_qos(s):
     seen = []
     for tag in ("a", "b"):
         channel.basic_consume(queue, lambda c, m, p, b: seen.append(m.delivery_tag), consumer_tag=tag)
-    connection.process_data_events(0.5)
+    s.until("the window", lambda: connection.process_data_events(0.05) or len(seen) >= 3)
+    connection.sleep(0.5)
     s.equal(3, len(seen), "one window for the whole channel")
     channel.basic_ack(seen[0])
-    s.until("one more", 5, lambda: connection.process_data_events(0.05) or len(seen) == 4)
+    s.until("one more", lambda: connection.process_data_events(0.05) or len(seen) == 4)
     connection.close()
     s.ok("global qos")
 

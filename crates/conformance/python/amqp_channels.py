@@ -7,6 +7,7 @@ import threading
 import pika
 
 from scenario import run
+from timeouts import ANSWER_S
 
 ROUNDS = 3
 # One round trip and no more fits into the time of a declaration if it holds up the connection.
@@ -26,7 +27,7 @@ def quick_beside_slow(s):
             trips = 0
             while thread.is_alive():
                 quick.basic_publish("", name, b"%d" % trips)
-                s.equal(b"%d" % trips, seen.get(timeout=30), "body")
+                s.equal(b"%d" % trips, seen.get(timeout=ANSWER_S), "body")
                 trips += 1
             s.check(trips >= TRIPS_MIN, f"only {trips} messages arrive while another channel declares a queue")
             s.equal(0, quick.queue_declare(declared, passive=True).method.message_count, "messages")

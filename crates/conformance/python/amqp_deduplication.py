@@ -55,13 +55,14 @@ def routed(s):
     s.ok("routed")
 
 
-def publish_until_killed(s, exchange, key):
+def publish_until_killed(s, queue, exchange, key):
     """Publishes without waiting for confirms. The server is killed in the middle."""
     channel = s.open().channel()
     killer = threading.Thread(target=s.kill_server)
     try:
         for number in range(COUNT):
             if number == COUNT // 2:
+                s.until("messages are stored before the kill", lambda: s.ready(channel, queue))
                 killer.start()
             channel.basic_publish(exchange, key, str(number).encode(), unique(number))
         channel.connection.process_data_events(time_limit=10)
@@ -70,9 +71,8 @@ def publish_until_killed(s, exchange, key):
     killer.join()
 
 
-def publish_all(channel, exchange, key):
-    for number in range(COUNT):
-        channel.basic_publish(exchange, key, str(number).encode(), unique(number))
+def publish_all(s, exchange, key):
+    s.publish_confirmed(exchange, [(key, str(number).encode(), unique(number)) for number in range(COUNT)])
 
 
 def killed(s):
@@ -91,21 +91,20 @@ def killed(s):
             channel.queue_declare(q, durable=True, arguments={"x-message-deduplication": True, **window})
         connection.close()
         target = (name, "") if by_exchange else ("", q)
-        publish_until_killed(s, *target)
+        publish_until_killed(s, q, *target)
         connection = s.open()
         channel = connection.channel()
         stored = s.ready(channel, q)
         s.check(0 < stored, "messages were stored before the kill")
-        channel.confirm_delivery()
-        publish_all(channel, *target)
-        s.equal(everything, sorted(s.bodies(channel, q, COUNT)), f"each message once, {stored} of them before the kill")
+        publish_all(s, *target)
+        found = sorted(body for _, _, body in s.consumed(channel, q, COUNT))
+        s.equal(everything, found, f"each message once, {stored} of them before the kill")
         if window:
-            publish_all(channel, *target)
+            publish_all(s, *target)
             s.kill_server()
             connection = s.open()
             channel = connection.channel()
-            channel.confirm_delivery()
-            publish_all(channel, *target)
+            publish_all(s, *target)
             s.empty(channel, q)
         channel.queue_delete(q)
         channel.exchange_delete(name)

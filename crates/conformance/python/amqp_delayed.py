@@ -21,21 +21,24 @@ def declare(s, channel, name, kind):
 def on_time(s):
     connection = s.open()
     channel = connection.channel()
-    channel.confirm_delivery()
     name = s.name("later")
     declare(s, channel, name, "topic")
     q = channel.queue_declare("", exclusive=True).method.queue
     channel.queue_bind(q, name, "a.#")
-    start = time.monotonic()
-    for ms in [900, 300, 600]:
+    # In one transaction, so that all delays begin together.
+    channel.tx_select()
+    for ms in [3_600_000, 900, 300, 600]:
         channel.basic_publish(name, "a.b", str(ms).encode(), delayed(ms))
     channel.basic_publish(name, "a.b", b"at once")
-    s.equal([b"at once"], s.bodies(channel, q, 1), "only messages with a delay are held")
+    start = time.monotonic()
+    channel.tx_commit()
+    s.equal(b"at once", s.get(channel, q, auto_ack=True)[2], "only messages with a delay are held")
     for ms in [300, 600, 900]:
         method, properties, body = s.get(channel, q, auto_ack=True)
         s.equal((str(ms).encode(), name, "a.b"), (body, method.exchange, method.routing_key), "order of the delays")
         s.equal(-ms, properties.headers["x-delay"], "the header of a released message")
         s.check(time.monotonic() - start >= ms / 1000, f"after {ms} ms")
+    s.empty(channel, q)
     channel.exchange_delete(name)
     connection.close()
     s.ok("on time")
@@ -70,7 +73,7 @@ def killed(s):
         channel.queue_delete(q)
         channel.exchange_delete(name)
     s.check(is_early, f"the queue is bound within {delay_ms} ms")
-    s.until("all messages are released", delay_ms / 1000 + 20, lambda: s.ready(channel, q) == COUNT)
+    s.until("all messages are released", lambda: s.ready(channel, q) == COUNT)
     s.equal([str(number).encode() for number in range(COUNT)], s.bodies(channel, q, COUNT), "released messages")
     channel.queue_delete(q)
     channel.exchange_delete(name)
@@ -93,7 +96,7 @@ def full_queue(s):
     channel.basic_publish(name, "k", b"in sixty days", delayed(60 * 24 * 3600 * 1000))
     for body in [b"second", b"third"]:
         channel.basic_publish(name, "k", body, delayed(100, delivery_mode=2))
-    s.until("the other queue has them", 20, lambda: s.ready(channel, free) == 2)
+    s.until("the other queue has them", lambda: s.ready(channel, free) == 2)
     s.kill_server()
     connection = s.open()
     channel = connection.channel()

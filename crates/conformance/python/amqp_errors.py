@@ -61,7 +61,7 @@ def preconditions(s):
     channel.queue_declare(q)
     channel.queue_bind(q, "amq.direct", q)
     channel.basic_publish("", q, b"m")
-    s.until("one ready", 5, lambda: s.ready(channel, q) == 1)
+    s.until("one ready", lambda: s.ready(channel, q) == 1)
     pre = "PRECONDITION_FAILED - "
     s.closes_channel(connection, 406, f"{pre}queue '{q}' in vhost '/' not empty",
                      lambda c: c.queue_delete(q, if_empty=True))

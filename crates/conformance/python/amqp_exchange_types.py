@@ -30,12 +30,18 @@ def drained(channel, name):
         bodies.append(body.decode())
 
 
-def publish_texts(channel, exchange, header=None):
+def consumed(s, channel, name):
+    """The same for many."""
+    return [body.decode() for _, _, body in s.consumed(channel, name, s.ready(channel, name))]
+
+
+def publish_texts(s, exchange, header=None):
+    messages = []
     for text in TEXTS:
         headers = {header: text} if header else None
         key = "same" if header else text
-        properties = pika.BasicProperties(headers=headers)
-        channel.basic_publish(exchange, key, text.encode(), properties, mandatory=True)
+        messages.append((key, text.encode(), pika.BasicProperties(headers=headers)))
+    s.publish_confirmed(exchange, messages, mandatory=True)
 
 
 def one_queue_per_message(s):
@@ -53,10 +59,10 @@ def one_queue_per_message(s):
         queues = [queue(channel) for _ in range(3)]
         for q in queues:
             channel.queue_bind(q, name, "" if kind == "x-local-random" else "5")
-        publish_texts(channel, name, header)
-        first = [drained(channel, q) for q in queues]
-        publish_texts(channel, name, header)
-        second = [drained(channel, q) for q in queues]
+        publish_texts(s, name, header)
+        first = [consumed(s, channel, q) for q in queues]
+        publish_texts(s, name, header)
+        second = [consumed(s, channel, q) for q in queues]
         s.equal(sorted(TEXTS), sorted(sum(first, [])), f"{kind}: each message reaches one queue")
         s.check(all(len(bodies) > 50 for bodies in first), f"{kind}: all queues get messages")
         s.equal(is_stable, first == second, f"{kind}: the second time, messages reach the same queues")
@@ -74,8 +80,8 @@ def weights(s):
     channel.queue_bind(light, name, "10")
     channel.queue_bind(heavy, name, "90")
     channel.queue_bind(light, name, "1000")
-    publish_texts(channel, name)
-    share = len(drained(channel, light)) / len(TEXTS)
+    publish_texts(s, name)
+    share = len(consumed(s, channel, light)) / len(TEXTS)
     s.check(0.04 < share < 0.18, f"the light queue got {share:.0%}")
     channel.exchange_delete(name)
     connection.close()
@@ -91,8 +97,8 @@ def same_again(s):
         queues = [queue(channel, f"{name}-{number}") for number in range(3)]
         for q in queues:
             channel.queue_bind(q, name, "1")
-        publish_texts(channel, name)
-        found.append([drained(channel, q) for q in queues])
+        publish_texts(s, name)
+        found.append([consumed(s, channel, q) for q in queues])
         for q in queues:
             channel.queue_delete(q)
         channel.exchange_delete(name)

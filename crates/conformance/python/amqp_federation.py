@@ -74,7 +74,7 @@ def await_bound(broker, exchange, *keys, vhost="/"):
         found[:] = [it for it in bindings if it["destination_type"] == "exchange"] if status == 200 else []
         return sorted(it["routing_key"] for it in found) == sorted(keys)
 
-    broker.s.until(f"the bindings {keys} of {exchange}", 60, has_come)
+    broker.s.until(f"the bindings {keys} of {exchange}", has_come)
     return found
 
 
@@ -84,11 +84,11 @@ def await_consumers(broker, queue, count):
             return channel.queue_declare(queue, passive=True).method.consumer_count
         return None
 
-    broker.s.until(f"{count} consumers of {queue}", 60, lambda: consumers() == count)
+    broker.s.until(f"{count} consumers of {queue}", lambda: consumers() == count)
 
 
 def await_gone(broker, kind, name):
-    broker.s.until(f"the end of {name}", 30, lambda: broker.http("GET", path(kind, "/", name))[0] == 404)
+    broker.s.until(f"the end of {name}", lambda: broker.http("GET", path(kind, "/", name))[0] == 404)
 
 
 def plain_uri(broker):
@@ -152,7 +152,7 @@ def hops(s, here, peer):
     with federated(here, "ring", peer.uri(), max_hops=3), federated(peer, "ring", here.uri(), max_hops=3):
         for broker in (here, peer):
             # A new name of a cluster restarts the link from it.
-            s.until("the names", 30, lambda broker=broker: cluster(broker) != "rabbit@localhost")
+            s.until("the names", lambda broker=broker: cluster(broker) != "rabbit@localhost")
         for broker, other in ((here, peer), (peer, here)):
             await_consumers(other, f"federation: ring -> {cluster(broker)}", 1)
             await_bound(other, "ring", "#")
@@ -220,7 +220,7 @@ def queues(s, here, peer):
                 got = []
                 own.basic_consume(q, lambda _c, _m, _p, body, got=got: got.append(body), auto_ack=True)
                 up.publish(q, numbers(20))
-                s.until("its own consumer", 30, lambda own=own, got=got: own.connection.sleep(0.01) or len(got) == 20)
+                s.until("its own consumer", lambda own=own, got=got: own.connection.sleep(0.01) or len(got) == 20)
             await_consumers(up, q, 0)
             s.ok(f"{role}: the consumers of the upstream come first")
 
@@ -282,7 +282,7 @@ def selections(s, here, peer):
     s.equal([b"waits"], here.bodies("sel-q", 1), "the message of a refused login")
     here.await_link("sel-1", "running")
     set_upstream(here, "sel-1", peer.uri(), exchange="sel-one", queue_type="quorum")
-    s.until("a quorum queue", 30, lambda: peer.http("GET", path("queues", "/", one))[1].get("type") == "quorum")
+    s.until("a quorum queue", lambda: peer.http("GET", path("queues", "/", one))[1].get("type") == "quorum")
     here.await_link("sel-1", "running")
     delete(here, "exchanges", "/", "sel")
     await_gone(peer, "queues", one)
@@ -325,7 +325,7 @@ def sharding(s, here, peer):
             bindings = broker.http("GET", path("exchanges", "/", x, "bindings", "source"))[1]
             return sorted(it["destination"] for it in bindings if it["routing_key"] == "1")
 
-        s.until("the shards", 30, lambda: len(shards()) == 2)
+        s.until("the shards", lambda: len(shards()) == 2)
         names = shards()
         s.equal([[f"sharding: {x}", n] for n in "01"], [name.split(" - ")[::2] for name in names], "their names")
         got = {}
@@ -334,7 +334,7 @@ def sharding(s, here, peer):
                 channel.basic_consume(x, lambda _c, m, _p, b, got=got: got.setdefault(b, []).append(m.consumer_tag))
             for key in 2 * numbers(20):
                 channel.basic_publish(x, key.decode(), key)
-            s.until("all", 30, lambda c=channel, got=got: c.connection.sleep(0.01) or sum(map(len, got.values())) == 40)
+            s.until("all", lambda c=channel, got=got: c.connection.sleep(0.01) or sum(map(len, got.values())) == 40)
         s.equal({1}, {len(set(tags)) for tags in got.values()}, "the consumers of one key")
         s.equal(2, len({tags[0] for tags in got.values()}), "the consumers with messages")
         with broker.channel() as channel:
@@ -344,7 +344,7 @@ def sharding(s, here, peer):
                 got = refusal.reply_code
         s.equal(406, got, "the answer to a purge")
         delete(broker, "policies", "/", x)
-        s.until("the end of the bindings", 30, lambda: not shards())
+        s.until("the end of the bindings", lambda: not shards())
         s.equal(40, sum(broker.ready(name) for name in names), "the messages that were not acknowledged")
         s.ok(f"{role}: consumers of a sharded exchange share its keys, and its queues outlive the policy")
 

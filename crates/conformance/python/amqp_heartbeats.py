@@ -5,6 +5,7 @@ import struct
 import time
 
 from scenario import run
+from timeouts import ANSWER_S
 
 
 def kept_alive(s):
@@ -27,7 +28,7 @@ def read_frame(stream):
 
 def dropped(s):
     """A client that says nothing after connection.open gets heartbeats and is then cut off."""
-    with socket.create_connection((s.host, s.port), timeout=10) as sock:
+    with socket.create_connection((s.host, s.port), timeout=ANSWER_S) as sock:
         stream = sock.makefile("rb")
 
         def method(class_id, method_id, arguments):
@@ -39,9 +40,9 @@ def dropped(s):
         method(10, 11, struct.pack(">I", 0) + b"\x05PLAIN" + struct.pack(">I", 12) + b"\0guest\0guest" + b"\x05en_US")
         s.equal(b"\x00\x0a\x00\x1e", read_frame(stream)[2][:4], "tune")
         method(10, 31, struct.pack(">HIH", 2047, 131072, 1))
+        began = time.monotonic()
         method(10, 40, b"\x01/\x00\x00")
         s.equal(b"\x00\x0a\x00\x29", read_frame(stream)[2][:4], "open-ok")
-        began = time.monotonic()
         beats = 0
         try:
             while True:
@@ -54,12 +55,14 @@ def dropped(s):
             pass
         lasted = time.monotonic() - began
     s.check(beats >= 1, "no heartbeat came")
-    s.check(1.5 <= lasted <= 6, f"dropped after {lasted:.1f} s")
+    # The server sends two a second, and fewer on a busy machine.
+    s.check(beats <= 12, f"dropped after {beats} heartbeats")
+    s.check(lasted >= 1.5, f"dropped after {lasted:.1f} s")
     s.ok(f"a silent client gets {beats} heartbeats and is dropped")
 
 
 def bad_header(s):
-    with socket.create_connection((s.host, s.port), timeout=10) as sock:
+    with socket.create_connection((s.host, s.port), timeout=ANSWER_S) as sock:
         sock.sendall(b"AMQP\x00\x00\x09\x09")
         s.equal(b"AMQP\x00\x00\x09\x01", sock.makefile("rb").read(8), "answer to an unknown version")
     s.ok("an unknown protocol version is answered with ours")

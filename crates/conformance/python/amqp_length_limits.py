@@ -95,7 +95,7 @@ def consumers_first(s):
         channel.basic_consume(queue, lambda c, m, p, body: received.append(body), auto_ack=True)
         for number in range(300):
             channel.basic_publish("", queue, str(number).encode())
-        s.until(f"300 messages, {overflow}", 10,
+        s.until(f"300 messages, {overflow}",
                 lambda: channel.connection.process_data_events(0.05) or len(received) == 300)
         channel.connection.close()
     # What is left after a consumer has received as many as it may hold.
@@ -109,7 +109,7 @@ def consumers_first(s):
             for number in range(10):
                 channel.basic_publish("", queue, str(number).encode())
             s.equal(left, s.bodies(channel, queue, 3), f"{limit}, {overflow}")
-            s.until("the first five", 5, lambda: channel.connection.process_data_events(0.05) or len(received) == 5)
+            s.until("the first five", lambda: channel.connection.process_data_events(0.05) or len(received) == 5)
             channel.connection.close()
     s.ok("consumers first")
 
@@ -126,7 +126,7 @@ def requeued(s):
         publish(channel, queue, b"2", b"3", b"4")
         s.equal(2, s.ready(channel, queue), "ready")
         channel.basic_nack(held[-1], multiple=True, requeue=True)
-        s.until("the requeued messages", 5, lambda: s.ready(channel, queue) == len(left))
+        s.until("the requeued messages", lambda: s.ready(channel, queue) == len(left))
         s.equal(left, s.bodies(channel, queue, len(left)), f"requeued, {overflow}")
         dropped = [b"2", b"0", b"1"] if overflow == "drop-head" else []
         s.equal(dropped, s.bodies(channel, dead, len(dropped)), f"dead letters, {overflow}")
@@ -161,8 +161,8 @@ def dead_letters(s):
                        dead_letter_exchange="", dead_letter_routing_key=last)
         queue = declare(channel, message_ttl=50, dead_letter_exchange="", dead_letter_routing_key=full)
         publish(channel, queue, b"0", b"1", b"2")
-        s.until("expiry", 5, lambda: s.ready(channel, queue) == 0)
-        s.until("dead letters", 5, lambda: s.ready(channel, last) == len(again))
+        s.until("expiry", lambda: s.ready(channel, queue) == 0)
+        s.until("dead letters", lambda: s.ready(channel, last) == len(again))
         s.equal([left], s.bodies(channel, full, 1), f"dead letters into a full queue, {overflow}")
         s.equal(again, s.bodies(channel, last, len(again)), f"dead letters out of it, {overflow}")
     channel.connection.close()

@@ -1,6 +1,5 @@
 """Message TTL, dead-lettering with x-death, queue length limits, queue expiry, heartbeats."""
 
-import time
 
 import pika
 
@@ -15,9 +14,9 @@ def ttl(s):
     channel.basic_publish("", short, b"by queue")
     channel.basic_publish("", plain, b"by message", pika.BasicProperties(expiration="200"))
     channel.basic_publish("", plain, b"stays", pika.BasicProperties(expiration="60000"))
-    s.until("two ready", 5, lambda: s.ready(channel, plain) >= 1)
-    s.until("expiry by queue argument", 5, lambda: s.ready(channel, short) == 0)
-    s.until("expiry by message", 5, lambda: s.ready(channel, plain) == 1)
+    s.until("two ready", lambda: s.ready(channel, plain) >= 1)
+    s.until("expiry by queue argument", lambda: s.ready(channel, short) == 0)
+    s.until("expiry by message", lambda: s.ready(channel, plain) == 1)
     s.equal([b"stays"], s.bodies(channel, plain, 1), "the younger stays")
     connection.close()
     s.ok("message TTL")
@@ -93,7 +92,7 @@ def dead_letters_of_a_deleted_queue(s):
         tags = [s.get(channel, work)[0].delivery_tag for _ in range(100)]
         channel.basic_nack(tags[-1], multiple=True, requeue=False)
         channel.queue_delete(work)
-        s.until("all dead letters", 30, lambda: s.ready(channel, dead) == 100)
+        s.until("all dead letters", lambda: s.ready(channel, dead) == 100)
         channel.queue_purge(dead)
     connection.close()
     s.ok("rejected just before the queue is deleted")
@@ -104,7 +103,19 @@ def queue_expiry(s):
     channel = connection.channel()
     q = s.name("expires")
     channel.queue_declare(q, arguments={"x-expires": 300})
-    time.sleep(1.0)
+    channel.confirm_delivery()
+
+    def is_gone():
+        # A passive declaration would count as a use.
+        try:
+            channel.basic_publish("", q, b"probe", mandatory=True)
+        except pika.exceptions.UnroutableError:
+            return True
+        except pika.exceptions.NackError:
+            pass
+        return False
+
+    s.until("the end of the queue", is_gone)
     s.closes_channel(connection, 404, f"NOT_FOUND - no queue '{q}' in vhost '/'",
                      lambda c: c.queue_declare(q, passive=True))
     connection.close()

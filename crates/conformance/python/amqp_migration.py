@@ -10,6 +10,7 @@ from unittest import mock
 import pika
 from bridge_brokers import PASSWORD, PERSISTENT, USER, Rabbitmq, with_brokers
 from scenario import run
+from timeouts import ANSWER_S
 
 os.environ["TROIKA_SOURCE_PASSWORD"] = PASSWORD
 VHOST = "eu/shop 1"
@@ -49,7 +50,7 @@ def await_sample(s, peer, queue, messages, vhost="%2F"):
         time.sleep(0.1)
         return peer.http("GET", f"queues/{vhost}/{queue}")[1].get("messages") == messages
 
-    s.until(f"a sample of {queue}", 60, is_sampled)
+    s.until(f"a sample of {queue}", is_sampled)
 
 
 def await_copy(s, here, peer, stream):
@@ -58,7 +59,7 @@ def await_copy(s, here, peer, stream):
     def counts():
         return here.link(f"migrate:{stream}")["forwarded"], peer.http("GET", f"queues/%2F/{stream}")[1].get("messages")
 
-    s.until(f"the count of {stream}", 60, lambda: len(set(counts())) == 1, counts)
+    s.until(f"the count of {stream}", lambda: len(set(counts())) == 1, counts)
 
 
 def numbers(count):
@@ -72,7 +73,8 @@ def lost_by_source(peer, stream, confirmed):
     length, kept = peer.http("GET", f"queues/%2F/{stream}")[1]["messages"], []
     with peer.channel() as channel:
         channel.basic_qos(prefetch_count=1000)
-        for method, _, body in channel.consume(stream, arguments={"x-stream-offset": "first"}, inactivity_timeout=30):
+        deliveries = channel.consume(stream, arguments={"x-stream-offset": "first"}, inactivity_timeout=ANSWER_S)
+        for method, _, body in deliveries:
             peer.s.check(method is not None, f"the source delivers {len(kept)} of {length} messages in {stream}")
             channel.basic_ack(method.delivery_tag)
             kept.append(int(body))
@@ -87,7 +89,8 @@ def read_stream(broker, stream, wanted):
     numbers = []
     with broker.channel() as channel:
         channel.basic_qos(prefetch_count=1000)
-        for method, _, body in channel.consume(stream, arguments={"x-stream-offset": "first"}, inactivity_timeout=30):
+        deliveries = channel.consume(stream, arguments={"x-stream-offset": "first"}, inactivity_timeout=ANSWER_S)
+        for method, _, body in deliveries:
             broker.s.check(method is not None, f"{len(wanted)} messages are missing in {stream}")
             channel.basic_ack(method.delivery_tag)
             numbers.append(int(body))
@@ -142,7 +145,7 @@ class Publisher(threading.Thread):
 
     def await_more(self, s, count):
         goal = len(self.confirmed) + count
-        s.until("the publisher", 60, lambda: len(self.confirmed) >= goal, lambda: len(self.confirmed))
+        s.until("the publisher", lambda: len(self.confirmed) >= goal, lambda: len(self.confirmed))
 
 
 def prepare(s, peer):
@@ -189,7 +192,7 @@ def takeover(s, here, peer):
         with broker.killed():
             pass
         publisher.await_more(s, scale // 4)
-    s.until("all links", 90, lambda: states(here) == {"running"})
+    s.until("all links", lambda: states(here) == {"running"})
     s.check("time left" in migrate(here, "status"), "the table of the status")
     refused(here, "has not drained", "cutover", "--timeout", "0")
     s.ok("the migration goes on under load, after a crash of each broker")
@@ -263,7 +266,7 @@ def other_consumers(s, here, peer):
             stats = found.get("message_stats", {})
             return [found.get("consumers"), found.get("messages"), *map(stats.get, ["publish", "ack", "get_no_ack"])]
 
-        s.until("the samples", 60, lambda: all(counters(queue)[:3] == [1, 10, 10] for queue in queues))
+        s.until("the samples", lambda: all(counters(queue)[:3] == [1, 10, 10] for queue in queues))
         start = ["start", url(peer), "--only", "^rival", "--from"]
         refused(here, "do not move yet", *start, f"amqp://127.0.0.1:{peer.management}")
     for queue in queues:
@@ -273,7 +276,7 @@ def other_consumers(s, here, peer):
             channel.basic_get(queue, auto_ack=True)
     peer.ctl("purge_queue", "rival.purged")
     wanted = [0, 0, 10, 2, 1]
-    s.until("automatic acks are no acks", 60, lambda: counters("rival.purged") == wanted, lambda: counters(queues[1]))
+    s.until("automatic acks are no acks", lambda: counters("rival.purged") == wanted, lambda: counters(queues[1]))
     migrate(here, *start, f"amqp://127.0.0.1:{peer.amqp}")
     refused(here, "did not arrive", *cutover(peer))
     checked = by_name(migrate(here, *cutover(peer, "--force", "--json")))
@@ -387,7 +390,7 @@ def mirror_aborts(s, here, peer):
     here.await_link("migrate:m-topic", "paused")
     [twin] = twins(peer)
     peer.put("policies/%2F/m", pattern="m-topic$", definition={"max-length": 1, "dead-letter-exchange": "m.rest"})
-    s.until("the policy", 60, lambda: peer.http("GET", f"queues/%2F/{twin}")[1].get("policy") == "m")
+    s.until("the policy", lambda: peer.http("GET", f"queues/%2F/{twin}")[1].get("policy") == "m")
     peer.publish("new", numbers(2), "m.topic")
     peer.expect("m-rest", 1)
     with mock.patch.dict(os.environ, TROIKA_SOURCE_PASSWORD="wrong"):

@@ -133,10 +133,7 @@ def taken(s):
     dan.permit(NOBODY)
     operator = s.open().channel()
     operator.basic_publish("", queue, b"still")
-    for _ in range(50):
-        connection.process_data_events(0.1)
-        if bodies:
-            break
+    s.until("a delivery", lambda: connection.process_data_events(0.1) or bodies)
     s.equal([b"still"], bodies, "after the permission was taken")
     operator.queue_delete(queue)
 
@@ -167,9 +164,7 @@ def end(s):
     connection = flo.open()
     s.operate("user", "delete", flo.name)
     try:
-        for _ in range(50):
-            connection.process_data_events(0.1)
-        raise AssertionError("the connection stays open")
+        s.until("the end of the connection", lambda: connection.process_data_events(0.1))
     except pika.exceptions.ConnectionClosedByBroker as closed:
         text = f"CONNECTION_FORCED - user '{flo.name}' is deleted"
         s.equal((320, text), (closed.reply_code, closed.reply_text), "the end")

@@ -59,7 +59,7 @@ def length(s):
     channel, queue = prepare(s, "policy-length", durable=True)
     publish(channel, queue, b"1", b"2", b"3", b"4")
     set_policy(s, "short", queue, {"max-length": 2})
-    s.until("the queue drops its oldest messages", 5, lambda: s.ready(channel, queue) == 2)
+    s.until("the queue drops its oldest messages", lambda: s.ready(channel, queue) == 2)
     publish(channel, queue, b"5")
     s.equal([b"4", b"5"], s.bodies(channel, queue, 2), "the newest messages")
     set_policy(s, "short", queue, {"max-length": 1, "overflow": "reject-publish"})
@@ -156,7 +156,7 @@ def replies(s):
     second.basic_publish("", "requests", b"ping", pika.BasicProperties(reply_to=reply_to))
     address = s.get(first, "requests", auto_ack=True)[1].reply_to
     first.basic_publish("", address, b"pong")
-    s.until("the reply", 10, lambda: connection.process_data_events(0.05) or received)
+    s.until("the reply", lambda: connection.process_data_events(0.05) or received)
     s.equal([b"pong"], received, "replies")
     s.rabbitmqctl("delete_vhost", vhost)
 

@@ -37,17 +37,18 @@ def deleted_if_empty(s):
     def consume():
         connection = s.open()
         channel = connection.channel()
-        quiet_since = time.monotonic()
-        while not done.is_set() or time.monotonic() - quiet_since < 1:
+        is_empty_at_the_end = False
+        while not is_empty_at_the_end:
+            is_done = done.is_set()
             try:
                 body = channel.basic_get(race, auto_ack=True)[2]
             except pika.exceptions.ChannelClosedByBroker:
                 channel, body = connection.channel(), None
             if body is None:
+                is_empty_at_the_end = is_done
                 time.sleep(0.003)
             else:
                 consumed.add(int(body))
-                quiet_since = time.monotonic()
         connection.close()
 
     threads = [threading.Thread(target=work) for work in (clean, consume)]
@@ -102,8 +103,7 @@ def redelivered(s):
         connection = s.open()
         channel = connection.channel()
         marked = []
-        for number in range(BACKLOG):
-            method, _, body = s.get(channel, queue, auto_ack=True)
+        for number, (method, _, body) in enumerate(s.consumed(channel, queue, BACKLOG)):
             s.equal(number, int(body), "the order stays")
             if method.redelivered:
                 marked.append(number)
@@ -117,18 +117,16 @@ def priorities(s):
     """After a kill, messages come by priority as before, and the delivered ones as redelivered."""
     queue = s.name("priorities")
     channel = s.open().channel()
-    channel.confirm_delivery()
     channel.queue_declare(queue, durable=True, arguments={"x-max-priority": 9})
-    for number in range(PRIORITIES):
-        properties = pika.BasicProperties(delivery_mode=2, priority=number % 10)
-        channel.basic_publish("", queue, str(number), properties)
+    properties = [pika.BasicProperties(delivery_mode=2, priority=priority) for priority in range(10)]
+    s.publish_confirmed("", [(queue, str(number), properties[number % 10]) for number in range(PRIORITIES)])
     expected = sorted(range(PRIORITIES), key=lambda number: (-(number % 10), number))
     for number in expected[:3]:
         s.equal(str(number).encode(), channel.basic_get(queue)[2], "the highest priority first")
     restarted("KILL ME")
     connection = s.open()
     channel = connection.channel()
-    found = [s.get(channel, queue, auto_ack=True) for _ in range(PRIORITIES)]
+    found = s.consumed(channel, queue, PRIORITIES)
     s.equal(expected, [int(body) for _, _, body in found], "order")
     marked = [int(body) for method, _, body in found if method.redelivered]
     # After quick deliveries, some messages that were next in line are marked, too.

@@ -38,7 +38,7 @@ def exclusive(s):
     s.closes_channel(other, 405, text, lambda c: c.queue_delete(queue))
     connection.close()
     watch = other.channel()
-    s.until("the exclusive queue goes with its connection", 5, lambda: missing(s, other, queue))
+    s.until("the exclusive queue goes with its connection", lambda: missing(s, other, queue))
     watch.close()
     other.close()
     s.ok("exclusive queue")
@@ -67,7 +67,7 @@ def auto_delete(s):
     channel.basic_cancel(one)
     s.check(not missing(s, connection, queue), "one consumer is left")
     channel.basic_cancel(two)
-    s.until("the queue goes with its last consumer", 5, lambda: missing(s, connection, queue))
+    s.until("the queue goes with its last consumer", lambda: missing(s, connection, queue))
     connection.close()
     s.ok("auto-delete queue")
 
@@ -98,7 +98,7 @@ def cancelled_by_server(s):
     killer = s.open()
     killer.channel().queue_delete(queue)
     killer.close()
-    s.until("basic.cancel", 5, lambda: connection.process_data_events(0.05) or gone == ["watching"])
+    s.until("basic.cancel", lambda: connection.process_data_events(0.05) or gone == ["watching"])
     connection.close()
     s.ok("the server cancels consumers of a deleted queue")
 
@@ -132,7 +132,7 @@ def connection_loss_requeues(s):
     connection._impl._transport._sock.shutdown(socket.SHUT_RDWR)
     other = s.open()
     watch = other.channel()
-    s.until("three ready again", 5, lambda: s.ready(watch, queue) == 3)
+    s.until("three ready again", lambda: s.ready(watch, queue) == 3)
     found = [(m.redelivered, b) for m, _, b in (s.get(watch, queue, auto_ack=True) for _ in range(3))]
     s.equal([(True, b"0"), (True, b"1"), (False, b"2")], found, "after a lost connection")
     watch.queue_delete(queue)

@@ -61,7 +61,7 @@ def survival(s):
             channel.basic_reject(tag)
         else:
             channel.basic_nack(tag)
-    s.until("the returned messages", 10, lambda: s.ready(channel, queue) == MESSAGES)
+    s.until("the returned messages", lambda: s.ready(channel, queue) == MESSAGES)
     channel.close()
     channel.connection.close()
     s.kill_server()
@@ -87,13 +87,13 @@ def dead_letters(s):
         channel.basic_publish("", queue, str(number).encode())
     for _ in range(MESSAGES):
         channel.basic_nack(s.get(channel, queue)[0].delivery_tag, requeue=False)
-    s.until("the dead letters", 20, lambda: s.ready(channel, dead) == MESSAGES)
+    s.until("the dead letters", lambda: s.ready(channel, dead) == MESSAGES)
     s.kill_server()
     channel = confirming(s)
     # Nobody confirms a rejection, so the kill can undo the last ones.
     for _ in range(s.ready(channel, queue)):
         channel.basic_nack(s.get(channel, queue)[0].delivery_tag, requeue=False)
-    s.until("the dead letters after the kill", 20, lambda: s.ready(channel, dead) == MESSAGES)
+    s.until("the dead letters after the kill", lambda: s.ready(channel, dead) == MESSAGES)
     expected = [str(number).encode() for number in range(MESSAGES)]
     s.equal(expected, s.bodies(channel, dead, MESSAGES), "dead letters")
     for name in (queue, dead):
@@ -111,11 +111,10 @@ def timeouts(s):
     slow.add_on_cancel_callback(cancelled.append)
     slow.basic_consume(queue, lambda _, method, __, body: received.append(body))
     channel.basic_publish("", queue, b"late")
-    s.until("the cancellation", 10, lambda: slow.connection.process_data_events(0.05) or cancelled)
+    s.until("the cancellation", lambda: slow.connection.process_data_events(0.05) or cancelled)
     s.equal([b"late"], received, "deliveries")
-    method, properties, body = s.get(channel, queue)
+    method, properties, body = s.get(channel, queue, auto_ack=True)
     s.equal((b"late", True, (1, 0)), (body, method.redelivered, counts(properties)), "the next delivery")
-    channel.basic_ack(method.delivery_tag)
     slow.connection.close()
     channel.queue_delete(queue)
     channel.connection.close()
@@ -155,10 +154,10 @@ def expiry(s):
         except (pika.exceptions.UnroutableError, pika.exceptions.NackError):
             return False
 
-    s.until("the end of the unused queue", 20, lambda: not exists(unused))
+    s.until("the end of the unused queue", lambda: not exists(unused))
     s.check(exists(held), "the queue has expired with a held message")
     channel.basic_ack(method.delivery_tag)
-    s.until("the end of the other queue", 20, lambda: not exists(held))
+    s.until("the end of the other queue", lambda: not exists(held))
     channel.connection.close()
     s.ok("expiry")
 

@@ -66,7 +66,7 @@ class Ring:
             return self.here.link(self.gate)["forwarded"]
 
         before = forwarded()
-        self.here.s.until(f"messages at {self.gate}", 90, lambda: forwarded() >= before + MESSAGES // 2)
+        self.here.s.until(f"messages at {self.gate}", lambda: forwarded() >= before + MESSAGES // 2)
 
     def empty(self, has_crashed):
         """Returns how many messages came twice."""
@@ -81,7 +81,7 @@ class Ring:
             return {b"last", *self.sent} <= set(got)
 
         try:
-            s.until(f"all messages of {self.name}", 90, has_all)
+            s.until(f"all messages of {self.name}", has_all)
         except AssertionError as late:
             lost = [body.strip().decode() for body in [*self.sent, b"last"] if body not in got]
             links = here.http("GET", "troika/bridges")[1]

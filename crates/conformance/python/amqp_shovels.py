@@ -34,7 +34,7 @@ def shovel(broker, name, source, target, **keys):
 
 
 def await_deleted(broker, name):
-    broker.s.until(f"the end of {name}", 30, lambda: broker.http("GET", f"parameters/shovel/%2F/{name}")[0] == 404)
+    broker.s.until(f"the end of {name}", lambda: broker.http("GET", f"parameters/shovel/%2F/{name}")[0] == 404)
 
 
 def is_old(broker):
@@ -80,7 +80,7 @@ def queues(s, here, peer):
 
 def await_bound(broker, exchange, is_bound):
     path = f"exchanges/%2F/{exchange}/bindings/source"
-    broker.s.until(f"{exchange} is bound: {is_bound}", 30, lambda: bool(broker.http("GET", path)[1]) == is_bound)
+    broker.s.until(f"{exchange} is bound: {is_bound}", lambda: bool(broker.http("GET", path)[1]) == is_bound)
 
 
 def exchanges(s, here, peer):
@@ -319,7 +319,7 @@ def faults(s, here, peer):
             here.await_link(name, "running")
         sent = numbers(count, size=200)
         here.publish("f.1", sent)
-        s.until("the first message", 30, lambda: here.ready("f.4"))
+        s.until("the first message", lambda: here.ready("f.4"))
         with fault():
             if fault == peer.blocked:
                 # A broker blocks a connection when it publishes.

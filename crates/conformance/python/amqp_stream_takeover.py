@@ -41,7 +41,7 @@ def takeover(s):
         channel.basic_publish("", queue, b"%d" % number)
     for turn, (reader, end) in enumerate(zip(readers, ends)):
         count, first = ACKNOWLEDGED + PREFETCH, turn * ACKNOWLEDGED
-        s.until(f"the messages of consumer {turn}", 20, lambda: reader.has(count))
+        s.until(f"the messages of consumer {turn}", lambda: reader.has(count))
         s.equal(list(range(first, first + count)), reader.found, f"the offsets of consumer {turn}")
         s.check(not any(other.has(1) for other in readers[turn + 1:]), "a waiting consumer gets messages")
         end(reader)

@@ -49,7 +49,7 @@ class Reader:
 
 def read(s, connection, readers, count):
     """Waits until each reader has `count` messages, and no more."""
-    s.until(f"{count} messages for each consumer", 50, lambda: (
+    s.until(f"{count} messages for each consumer", lambda: (
         connection.process_data_events(0.05) or all(len(reader.found) >= count for reader in readers)),
         lambda: [min(len(reader.found), count) for reader in readers])
     connection.process_data_events(0.2)
@@ -112,11 +112,11 @@ def retention(s):
 
     def first():
         reader = Reader(connection, queue, "first", prefetch=1)
-        s.until("a message", 10, lambda: connection.process_data_events(0.05) or reader.found)
+        s.until("a message", lambda: connection.process_data_events(0.05) or reader.found)
         reader.channel.close()
         return reader.found[0]
 
-    s.until("old messages are removed", 20, lambda: first()[0] > 5000)
+    s.until("old messages are removed", lambda: first()[0] > 5000)
     offset, number = first()
     # RabbitMQ uses some offsets itself, one for each segment.
     s.check(0 <= offset - number < 100, f"message {number} has offset {offset}")

@@ -7,6 +7,7 @@ import threading
 import pika
 
 from scenario import run
+from timeouts import ANSWER_S
 
 
 class Collector(logging.Handler):
@@ -50,7 +51,7 @@ def publish_and_consume(s):
         workers = [threading.Thread(target=publish, args=(thread,)) for thread in range(threads)]
         for worker in workers:
             worker.start()
-        found = sorted(seen.get(timeout=30) for _ in range(threads * each))
+        found = sorted(seen.get(timeout=ANSWER_S) for _ in range(threads * each))
         for worker in workers:
             worker.join()
         s.equal(sorted(b"%d/%d" % (t, n) for t in range(threads) for n in range(each)), found, "bodies")

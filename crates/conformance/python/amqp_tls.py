@@ -11,9 +11,7 @@ import urllib.request
 import pika
 
 from scenario import run
-
-# Longer than the server waits for a handshake.
-HANDSHAKE_LIMIT = 20
+from timeouts import ANSWER_S
 
 
 def context(s, client=None, ca="ca.pem"):
@@ -73,14 +71,14 @@ def wrong_certificates(s):
 def http_api(s):
     request = urllib.request.Request(f"https://localhost:{s.args['management']}/api/whoami")
     request.add_header("Authorization", "Basic " + base64.b64encode(b"bob:sesame").decode())
-    with urllib.request.urlopen(request, context=context(s), timeout=10) as answer:
+    with urllib.request.urlopen(request, context=context(s), timeout=ANSWER_S) as answer:
         s.equal("bob", json.load(answer)["name"], "the user of the HTTP API")
     s.ok("the HTTP API")
 
 
 def wrong_ports(s):
     plain = socket.create_connection(("localhost", int(s.args["amqps"])))
-    plain.settimeout(10)
+    plain.settimeout(ANSWER_S)
     plain.sendall(b"AMQP\0\0\x09\x01")
     s.equal(b"", received(plain), "a plain client at the port for TLS")
     try:
@@ -99,15 +97,14 @@ def half_handshakes(s):
     except ssl.SSLWantReadError:
         pass
     hello = hello.read()
-    halves = []
+    halves, begun = [], time.monotonic()
     for sent in (b"", hello[:50], hello):
         half = socket.create_connection(("localhost", int(s.args["amqps"])))
         half.sendall(sent)
         halves.append(half)
-    begun = time.monotonic()
     passwords(s)
     for half in halves:
-        half.settimeout(HANDSHAKE_LIMIT)
+        half.settimeout(ANSWER_S)
         while received(half):
             pass
     s.check(time.monotonic() - begun > 5, "a slow client has some time")

@@ -3,14 +3,13 @@
 import subprocess
 
 from scenario import run
-
-WAIT = 60
+from timeouts import ANSWER_S
 
 
 def tool(s, name, *words, text=None):
     """Runs `amqp-NAME` and returns what it prints."""
     command = [f"amqp-{name}", f"--url=amqp://guest:guest@{s.host}:{s.port}", *words]
-    ended = subprocess.run(command, input=text, capture_output=True, text=True, timeout=WAIT)
+    ended = subprocess.run(command, input=text, capture_output=True, text=True, timeout=ANSWER_S)
     s.equal((0, ""), (ended.returncode, ended.stderr), " ".join(command))
     return ended.stdout
 
@@ -33,7 +32,7 @@ def binding(s):
     with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as consumer:
         s.check("Server provided queue name" in consumer.stderr.readline(), "the name of the queue")
         tool(s, "publish", "--exchange=amq.topic", f"--routing-key=tools.{s.name('')}", text="a line\n")
-        s.equal("a line\n", consumer.communicate(timeout=WAIT)[0], "the message")
+        s.equal("a line\n", consumer.communicate(timeout=ANSWER_S)[0], "the message")
     s.ok("exchange and binding")
 
 

@@ -74,7 +74,7 @@ def requests(s):
         waits = server.queue_declare(properties.reply_to, passive=True).method
         s.equal((0, 1), (waits.message_count, waits.consumer_count), "the reply queue")
         server.basic_publish("", properties.reply_to, b"re: " + body)
-    s.until("three replies", 5, lambda: connection.process_data_events(0.1) or len(replies) == 3)
+    s.until("three replies", lambda: connection.process_data_events(0.1) or len(replies) == 3)
     s.equal([b"re: 0", b"re: 1", b"re: 2"], [body for _, body in replies], "replies")
     s.check(not any(method.redelivered for method, _ in replies), "a reply is marked as redelivered")
     s.closes_channel(other, 403, "ACCESS_REFUSED - cannot bind or unbind to a volatile (direct reply-to) queue",

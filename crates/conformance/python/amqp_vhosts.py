@@ -94,9 +94,7 @@ def end(s):
     connection.channel().queue_declare("q", durable=True)
     s.operate("vhost", "delete", name)
     try:
-        for _ in range(50):
-            connection.process_data_events(0.1)
-        raise AssertionError("the connection stays open")
+        s.until("the end of the connection", lambda: connection.process_data_events(0.1))
     except pika.exceptions.ConnectionClosedByBroker as closed:
         text = f"CONNECTION_FORCED - vhost '{name}' is deleted"
         s.equal((320, text), (closed.reply_code, closed.reply_text), "the end")

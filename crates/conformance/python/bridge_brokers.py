@@ -18,6 +18,8 @@ from pathlib import Path
 
 import pika
 
+from timeouts import ANSWER_S
+
 USER = "bridge"
 # No output of a broker may contain it.
 PASSWORD = "planted-s3cret"
@@ -76,7 +78,7 @@ class Broker:
             self.s.check(self.process.poll() is None, f"the broker has ended: {self.output()[-2000:]}")
             return is_listening(self.amqp) and is_listening(self.management) and self.http("GET", "whoami")[0] == 200
 
-        self.s.until("the start of a broker", 90, is_up)
+        self.s.until("the start of a broker", is_up)
 
     def signal(self, number):
         """Sends it to the process that was started, and to its descendants."""
@@ -93,7 +95,7 @@ class Broker:
         if self.process.poll() is None:
             self.signal(signal.SIGKILL)
             self.process.wait()
-            self.s.until("the end of a broker", 30, lambda: not is_listening(self.amqp))
+            self.s.until("the end of a broker", lambda: not is_listening(self.amqp))
 
     @contextlib.contextmanager
     def killed(self):
@@ -111,7 +113,7 @@ class Broker:
     def blocked(self):
         """With a disk alarm."""
         self.ctl("set_disk_free_limit", "1000000GB")
-        self.s.until("an alarm", 30, lambda: self.http("GET", "health/checks/alarms")[0] == 503)
+        self.s.until("an alarm", lambda: self.http("GET", "health/checks/alarms")[0] == 503)
         yield
         self.ctl("set_disk_free_limit", "50MB")
 
@@ -183,14 +185,14 @@ class Broker:
 
     def expect(self, queue, count, vhost="/"):
         """Waits until exactly so many messages are ready."""
-        self.s.until(f"{count} messages in {queue}", 30, lambda: self.ready(queue, vhost) == count)
+        self.s.until(f"{count} messages in {queue}", lambda: self.ready(queue, vhost) == count)
 
     def take(self, queue, count=None, vhost="/"):
         """Removes `count` messages, or those that are ready. Each is a method, properties and a body."""
         count, taken = self.ready(queue, vhost) if count is None else count, []
         with self.channel(vhost) as channel:
             channel.basic_qos(prefetch_count=min(count, 1000))
-            messages = channel.consume(queue, inactivity_timeout=60)
+            messages = channel.consume(queue, inactivity_timeout=ANSWER_S)
             while len(taken) < count:
                 taken.append(next(messages))
                 self.s.check(taken[-1][0] is not None, f"only {len(taken) - 1} of {count} messages in {queue}")
@@ -234,7 +236,7 @@ class Troika(Broker):
             return link["state"] == state and reason in (link["reason"] or "") and fields.items() <= link.items()
 
         try:
-            self.s.until(f"{name} is {state} {reason} {fields}", 60, has_come)
+            self.s.until(f"{name} is {state} {reason} {fields}", has_come)
         except AssertionError as late:
             raise AssertionError(f"{late}: {link}") from None
         return link

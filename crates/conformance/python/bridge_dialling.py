@@ -91,10 +91,10 @@ def dialling(s, here, peer):
     reload("bridges.allow = []")
     here.await_link("s", "retrying", "bridges.allow is empty")
     reload(allowed + f'bridges.tls.ca = "{tls}/none.pem"')
-    s.until("the refusal of a missing file", 30, lambda: "stays as it is: bridges.tls: " in here.output())
+    s.until("the refusal of a missing file", lambda: "stays as it is: bridges.tls: " in here.output())
     defaults = f'ca = "{tls}/ca.pem"\ncertificate = "{tls}/ann.pem"\nkey = "{tls}/ann-key.pem"'
     reload(f'{allowed}[bridges.tls]\nunverified = "127.0.0.1"\n{defaults}')
-    s.until("the reload", 30, lambda: here.output().count("configuration loaded") == 2)
+    s.until("the reload", lambda: here.output().count("configuration loaded") == 2)
     define("verify=verify_peer")
     forwards("with the files of the settings")
     define("verify=verify_none&server_name_indication=mq", "127.0.0.1")

@@ -15,9 +15,12 @@ from celery import Celery, chain, group
 from celery.exceptions import TaskRevokedError
 from kombu import Queue
 
+from timeouts import ANSWER_S
+
 # Named as the module, so that both sides call the tasks the same.
 app = Celery("celery_tasks", broker=os.environ.get("CELERY_BROKER"), backend="rpc://")
 app.conf.task_queues = [Queue("celery"), Queue("urgent", routing_key="urgent", max_priority=9)]
+app.conf.broker_connection_timeout = app.conf.worker_proc_alive_timeout = ANSWER_S
 
 
 @app.task
@@ -46,7 +49,6 @@ def now():
     return time.time_ns()
 
 
-WAIT = 60
 # Remote control returns when the named workers have answered; without names it waits for more answers.
 WORKERS = ["tasks@troika"]
 
@@ -61,7 +63,7 @@ def prioritized(s):
     """The tasks wait until a worker starts, which executes one at a time."""
     waiting = [now.apply_async(queue="urgent", priority=priority) for priority in (0, 5, 9, 5, 1)]
     with worker("--pool=solo", "--queues=urgent"):
-        times = [task.get(timeout=WAIT) for task in waiting]
+        times = [task.get(timeout=ANSWER_S) for task in waiting]
     s.equal([2, 1, 3, 4, 0], sorted(range(5), key=times.__getitem__), "the order of execution")
     s.ok("priorities")
 
@@ -86,16 +88,16 @@ def worker(*options):
 
 
 def tasks(s, marker):
-    s.until("the worker answers", WAIT, lambda: app.control.ping(WORKERS, timeout=1))
-    s.equal(5, add.delay(2, 3).get(timeout=WAIT), "a task")
-    s.equal(2, flaky.delay(2).get(timeout=WAIT), "retries")
-    sums = group(add.s(n, n) for n in range(50))().get(timeout=WAIT)
+    s.until("the worker answers", lambda: app.control.ping(WORKERS, timeout=1))
+    s.equal(5, add.delay(2, 3).get(timeout=ANSWER_S), "a task")
+    s.equal(2, flaky.delay(2).get(timeout=ANSWER_S), "retries")
+    sums = group(add.s(n, n) for n in range(50))().get(timeout=ANSWER_S)
     s.equal([2 * n for n in range(50)], sums, "a group")
-    s.equal(7, chain(add.s(1, 1), add.s(5))().get(timeout=WAIT), "a chain")
+    s.equal(7, chain(add.s(1, 1), add.s(5))().get(timeout=ANSWER_S), "a chain")
     later(s)
-    s.equal("done", die_once.delay(marker).get(timeout=WAIT), "a task whose worker process dies")
+    s.equal("done", die_once.delay(marker).get(timeout=ANSWER_S), "a task whose worker process dies")
     s.ok("tasks are executed")
-    s.check(app.control.inspect(WORKERS, timeout=5).registered(), "the worker can be inspected")
+    s.check(app.control.inspect(WORKERS, timeout=ANSWER_S).registered(), "the worker can be inspected")
     s.ok("remote control")
 
 
@@ -104,12 +106,12 @@ def later(s):
     begun = datetime.now(timezone.utc)
     due = begun + timedelta(seconds=1.5)
     late = [add.apply_async((n, n), eta=due) for n in range(20)]
-    s.equal(2, add.apply_async((1, 1), countdown=0.5).get(timeout=WAIT), "a task with a countdown")
+    s.equal(2, add.apply_async((1, 1), countdown=0.5).get(timeout=ANSWER_S), "a task with a countdown")
     expired = add.apply_async((1, 1), eta=due, expires=begun + timedelta(seconds=1))
-    s.equal([2 * n for n in range(20)], [task.get(timeout=WAIT) for task in late], "tasks with an ETA")
+    s.equal([2 * n for n in range(20)], [task.get(timeout=ANSWER_S) for task in late], "tasks with an ETA")
     s.check(datetime.now(timezone.utc) >= due, "no task runs before its time")
     try:
-        expired.get(timeout=WAIT)
+        expired.get(timeout=ANSWER_S)
         raise AssertionError("an expired task was executed")
     except TaskRevokedError:
         s.ok("tasks with a time")

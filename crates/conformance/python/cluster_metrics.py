@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from metrics import DEPLOY, WAIT, Prometheus, free_port, rules
+from metrics import DEPLOY, Prometheus, free_port, rules
 from scenario import run
 
 ALERTS = DEPLOY / "cluster/alerts.yml"
@@ -53,7 +53,7 @@ def scrape(s):
 
 def names(s, prometheus):
     for name in set(re.findall(r"troika_cluster_\w+", ALERTS.read_text())):
-        s.until(f"all nodes have {name}", WAIT, lambda name=name: len(set(prometheus.labels(name, "instance"))) == 3)
+        s.until(f"all nodes have {name}", lambda name=name: len(set(prometheus.labels(name, "instance"))) == 3)
     s.ok("names")
 
 
@@ -66,7 +66,7 @@ def dashboard(s, prometheus):
         return set(prometheus.labels(selector.replace("$instance", server), label))
 
     # The row is the same, whichever node is chosen.
-    s.until("all nodes name their cluster", WAIT, lambda: all(map(cluster_of, prometheus.servers)))
+    s.until("all nodes name their cluster", lambda: all(map(cluster_of, prometheus.servers)))
     [cluster] = set().union(*map(cluster_of, prometheus.servers))
     [row] = [panel for panel in board["panels"] if panel["title"] == "Cluster"]
     for panel in row["panels"]:
@@ -78,7 +78,7 @@ def dashboard(s, prometheus):
                 values = [series["value"][1] for series in prometheus.query(expression)]
                 return len(values) == count and "NaN" not in values
 
-            s.until(f"{panel['title']}: {expression}", WAIT, has_numbers)
+            s.until(f"{panel['title']}: {expression}", has_numbers)
             s.equal([], prometheus.query(expression.replace(cluster, "another")), f"{expression} of another cluster")
         s.ok(panel["title"])
 
@@ -90,13 +90,13 @@ def failures(s, prometheus):
         return prometheus.labels(f'ALERTS{{alertname="{name}"}}', label)
 
     hosts = s.args["nodes"].split(",")
-    s.until("no alert about the cluster", WAIT, lambda: not alerted("TroikaMemberDown") + alerted("TroikaNoLeader"))
+    s.until("no alert about the cluster", lambda: not alerted("TroikaMemberDown") + alerted("TroikaNoLeader"))
     s.operate("kill", "2")
-    s.until("a member is down", WAIT, lambda: alerted("TroikaMemberDown", "member") == [f"{hosts[2]}:25672"])
-    s.until("no voter is spare", WAIT, lambda: len(alerted("TroikaClusterAtRisk")) == 1)
+    s.until("a member is down", lambda: alerted("TroikaMemberDown", "member") == [f"{hosts[2]}:25672"])
+    s.until("no voter is spare", lambda: len(alerted("TroikaClusterAtRisk")) == 1)
     s.ok("one node is down")
     s.operate("kill", "1")
-    s.until("there is no leader", WAIT, lambda: alerted("TroikaNoLeader") == prometheus.servers[:1])
+    s.until("there is no leader", lambda: alerted("TroikaNoLeader") == prometheus.servers[:1])
     s.ok("two nodes are down")
 
 

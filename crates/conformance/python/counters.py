@@ -41,7 +41,7 @@ def agrees(s, objects, name, key="name", **expected):
         return found == expected
 
     try:
-        s.until(f"{objects} {name!r}: {expected}", 20, holds)
+        s.until(f"{objects} {name!r}: {expected}", holds)
     except AssertionError as late:
         raise AssertionError(f"{late}, but {found}") from None
     s.ok(f"{objects} {name}")

@@ -6,12 +6,11 @@ from kombu import Connection, Consumer, Exchange, Producer, Queue
 from kombu.mixins import ConsumerMixin
 
 from scenario import run
-
-WAIT = 60
+from timeouts import ANSWER_S
 
 
 def connect(s, **options):
-    return Connection(f"amqp://guest:guest@{s.host}:{s.port}//", transport_options=options)
+    return Connection(f"amqp://guest:guest@{s.host}:{s.port}//", connect_timeout=ANSWER_S, transport_options=options)
 
 
 class Worker(ConsumerMixin):
@@ -53,7 +52,7 @@ def worker(s):
             expected = [("video", {"n": 1}), ("video", {"n": 2, "poison": True}), ("image", {"n": 3})]
             s.equal(expected, sorted(working.seen, key=lambda seen: seen[1]["n"]), "messages")
             with connection.SimpleQueue(failed) as simple:
-                message = simple.get(timeout=WAIT)
+                message = simple.get(timeout=ANSWER_S)
                 s.equal({"n": 2, "poison": True}, message.payload, "the rejected message")
                 message.ack()
             for queue in (video, image, failed):
@@ -74,7 +73,7 @@ def fanout(s):
             consumer.consume()
         connection.Producer().publish("hello", exchange=news)
         while len(seen) < 2:
-            connection.drain_events(timeout=WAIT)
+            connection.drain_events(timeout=ANSWER_S)
         s.equal(["hello", "hello"], seen, "both consumers")
         try:
             connection.drain_events(timeout=0.2)

@@ -11,15 +11,15 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from scenario import run
+from timeouts import ANSWER_S
 
-WAIT = 60
 PROGRAM = Path(find_spec("rabbitmqadmin").origin).parent / "upstream/rabbitmqadmin_original.py"
 
 
 def tool(s, vhost, *words):
     """Runs `rabbitmqadmin` and returns what it prints."""
     command = [sys.executable, "-W", "ignore", PROGRAM, "-H", s.host, "-P", s.args["management"], f"--vhost={vhost}"]
-    ended = subprocess.run([*command, *words], capture_output=True, text=True, timeout=WAIT)
+    ended = subprocess.run([*command, *words], capture_output=True, text=True, timeout=ANSWER_S)
     s.equal((0, ""), (ended.returncode, ended.stderr), " ".join(words))
     return ended.stdout.strip()
 
@@ -49,7 +49,7 @@ def messages(s):
     s.equal("Message published but NOT routed", not_routed, "not routed")
     message = rows(s, vhost, "get", "queue=q", "ackmode=ack_requeue_true")[0]
     s.equal(("hello", "x", "a.b"), (message["payload"], message["exchange"], message["routing_key"]), "the message")
-    s.until("its count", 20, lambda: rows(s, vhost, "list", "queues")[0]["messages"] == 1)
+    s.until("its count", lambda: rows(s, vhost, "list", "queues")[0]["messages"] == 1)
     s.equal("queue purged", tool(s, vhost, "purge", "queue", "name=q"), "purge")
     s.ok("publish, get, purge")
 
@@ -62,7 +62,7 @@ def keda(s):
     def get(path):
         address = f"http://{s.host}:{s.args['management']}/api/queues/{vhost}{path}"
         request = urllib.request.Request(address, headers={"Authorization": f"Basic {login}"})
-        with urllib.request.urlopen(request, timeout=WAIT) as reply:
+        with urllib.request.urlopen(request, timeout=ANSWER_S) as reply:
             return json.load(reply)
 
     def is_counted(queue):
@@ -70,7 +70,7 @@ def keda(s):
         return queue["name"] == "q" and queue["messages"] == queue["messages_ready"] == 1 and rate >= 0
 
     tool(s, vhost, "publish", "exchange=x", "routing_key=a.b", "payload=hello")
-    s.until("the length of the queue", WAIT, lambda: is_counted(get("/q")))
+    s.until("the length of the queue", lambda: is_counted(get("/q")))
     page = get("?page=1&use_regex=true&pagination=false&name=%5Eq%24&page_size=100")
     s.check(page["page_count"] == 1 and all(map(is_counted, page["items"])), f"queues by expression: {page}")
     none = get("?page=1&use_regex=true&pagination=false&name=%5Enone&page_size=100")

@@ -3,6 +3,7 @@
 import pika
 
 from scenario import run
+from timeouts import ANSWER_S
 
 COUNT = 5
 TAG = "Täg🙂"
@@ -63,7 +64,7 @@ def send(s, channel, exchange, key):
 def receive(s, channel, queue):
     print("READY", flush=True)
     n = 0
-    for method, properties, found in channel.consume(queue, inactivity_timeout=30, arguments={"x-note": COLOUR}):
+    for method, properties, found in channel.consume(queue, inactivity_timeout=ANSWER_S, arguments={"x-note": COLOUR}):
         s.check(method is not None, f"only {n} arrived")
         s.equal(body(n), found.decode(), "body")
         s.equal(COLOUR, properties.headers["colour"], "property colour")

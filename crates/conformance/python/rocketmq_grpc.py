@@ -13,6 +13,7 @@ import time
 import pika
 
 from scenario import Scenario, run
+from timeouts import ANSWER_S
 
 # The client makes a directory for its log below the home directory when it is imported.
 os.environ["HOME"] = os.path.dirname(Scenario(sys.argv[1:]).args["tls"])
@@ -38,12 +39,12 @@ def create(s, name, kind):
         s, "remoting", 17, topic=topic, defaultTopic="TBW102", readQueueNums="1", writeQueueNums="1", perm="6",
         topicFilterType="SINGLE_TAG", order="false", attributes=f"+message.type={kind}")
     s.equal(0, code, f"creating {topic}")
-    s.until(f"the route of {topic}", 30, lambda: remoting(s, "nameserver", 105, topic=topic) == 0)
+    s.until(f"the route of {topic}", lambda: remoting(s, "nameserver", 105, topic=topic) == 0)
     return topic
 
 
 def configuration(s):
-    return rocketmq.ClientConfiguration(f"{s.host}:{s.args['grpc']}", rocketmq.Credentials(), request_timeout=60)
+    return rocketmq.ClientConfiguration(f"{s.host}:{s.args['grpc']}", rocketmq.Credentials(), request_timeout=ANSWER_S)
 
 
 def started(client):
@@ -79,7 +80,7 @@ def receive(s, consumer, count):
         got.extend(consumer.receive(16, LONG) or [])
         return len(got) >= count
 
-    s.until(f"{count} messages", 90, has_all)
+    s.until(f"{count} messages", has_all)
     return got
 
 
@@ -123,7 +124,7 @@ def fifo_and_push(s):
             return rocketmq.ConsumeResult.SUCCESS
 
     started(rocketmq.PushConsumer(configuration(s), group, Listener(), {topic: rocketmq.FilterExpression()}))
-    s.until("all messages", 90, lambda: len(seen) >= len(sent))
+    s.until("all messages", lambda: len(seen) >= len(sent))
     s.equal(sent, seen, "messages")
     s.ok("FIFO with a push consumer")
 

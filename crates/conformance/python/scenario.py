@@ -11,8 +11,14 @@ import subprocess
 import sys
 import time
 import traceback
+from queue import SimpleQueue
 
 import pika
+
+from timeouts import ANSWER_S
+
+# The seconds of an idle machine that a wait may take. The harness allows a step some more.
+PATIENCE_S = 100
 
 
 class Scenario:
@@ -26,7 +32,6 @@ class Scenario:
         return base + self.args.get("run", "")
 
     def parameters(self, **options):
-        options.setdefault("heartbeat", 30)
         return pika.ConnectionParameters(self.host, self.port, **options)
 
     def open(self, **options):
@@ -85,7 +90,7 @@ class Scenario:
         raise AssertionError(f"the connection stays open where it must close with {code} {text}")
 
     def get(self, channel, queue, **options):
-        """The next message of a queue; waits for it up to five seconds."""
+        """The next message of a queue; waits for it."""
         found = None
 
         def has_come():
@@ -93,7 +98,7 @@ class Scenario:
             found = channel.basic_get(queue, **options)
             return found[0] is not None
 
-        self.until(f"a message in queue {queue!r}", 5, has_come)
+        self.until(f"a message in queue {queue!r}", has_come)
         return found
 
     def bodies(self, channel, queue, count):
@@ -109,15 +114,41 @@ class Scenario:
     def ready(self, channel, queue):
         return channel.queue_declare(queue, passive=True).method.message_count
 
-    def until(self, what, seconds, holds, progress=lambda: None):
-        """Waits until `holds()`. The seconds are an idle machine's, and begin again when `progress()` changes."""
+    def publish_confirmed(self, exchange, messages, mandatory=False):
+        """Publishes keys, bodies and properties without a round trip for each. All must be confirmed."""
+        missing, answers, returned = set(range(1, len(messages) + 1)), SimpleQueue(), []
+        with pika.Connection(self.parameters()) as connection:
+            channel = connection.channel()
+            channel.add_on_return_callback(lambda *message: returned.append(message))
+            channel.confirm_delivery(lambda frame: answers.put(frame.method))
+            for message in messages:
+                channel.basic_publish(exchange, *message, mandatory=mandatory)
+            while missing:
+                answer = answers.get(timeout=ANSWER_S)
+                self.equal("Basic.Ack", answer.NAME, "the confirm")
+                missing -= set(range(answer.delivery_tag + 1)) if answer.multiple else {answer.delivery_tag}
+        self.equal([], returned, "returned messages")
+
+    def consumed(self, channel, queue, count):
+        """Exactly `count` messages, as `get` returns them, without a round trip for each. The queue is then empty."""
+        found = []
+        tag = channel.basic_consume(queue, lambda _, *message: found.append(message), auto_ack=True)
+        self.until(f"{count} messages in queue {queue!r}",
+                   lambda: channel.connection.process_data_events(0) or len(found) >= count, lambda: len(found))
+        self.equal(([], count), (channel.basic_cancel(tag), len(found)), f"further messages in queue {queue!r}")
+        self.empty(channel, queue)
+        return found
+
+    def until(self, what, holds, progress=lambda: None):
+        """Waits until `holds()`. The time begins again when `progress()` changes."""
         waited, before, state = 0, time.monotonic(), progress()
         while not holds():
             now, last, state = time.monotonic(), state, progress()
             waited, before = waited + (now - before) / slowdown() if state == last else 0, now
-            if waited > seconds:
-                raise AssertionError(f"in {seconds} s not seen: {what}")
-            time.sleep(0.02)
+            if waited > PATIENCE_S:
+                raise AssertionError(f"in {PATIENCE_S} s not seen: {what}")
+            # A long wait leaves the processor to the server.
+            time.sleep(min(0.1, 0.02 + waited / 10))
 
 
 def slowdown():

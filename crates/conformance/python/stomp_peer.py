@@ -5,7 +5,8 @@ import queue
 
 import stomp
 
-WAIT_S = 60
+from timeouts import ANSWER_S
+
 CLASSES = {"1.0": stomp.Connection10, "1.1": stomp.Connection11, "1.2": stomp.Connection12}
 
 
@@ -40,7 +41,7 @@ class Peer(stomp.ConnectionListener):
         self.answers.put(None)
 
     def answer(self, command):
-        frame = self.answers.get(timeout=WAIT_S)
+        frame = self.answers.get(timeout=ANSWER_S)
         if frame is None or frame.cmd != command:
             raise ConnectionError(f"expected {command}, found {frame}")
         return frame
@@ -72,7 +73,7 @@ class Peer(stomp.ConnectionListener):
             return {"id": frame.headers["ack"]}
         return {name: frame.headers[name] for name in ("message-id", "subscription")}
 
-    def receive(self, timeout=WAIT_S):
+    def receive(self, timeout=ANSWER_S):
         frame = self.messages.get(timeout=timeout)
         if frame is None:
             raise ConnectionError("the connection is closed")

@@ -7,6 +7,7 @@ from xml.etree import ElementTree
 
 from scenario import run
 from stomp_peer import Peer
+from timeouts import ANSWER_S
 
 PERSISTENT = {"persistent": "true"}
 
@@ -175,9 +176,9 @@ def advisories(s):
 def heart_beats(s):
     peer = Peer(s, heartbeats=(0, 200), heart_beat_receive_scale=300)
     s.equal("200,0", peer.connected["heart-beat"], "agreed")
-    s.until("heart-beats", 20, lambda: peer.heart_beats >= 2)
+    s.until("heart-beats", lambda: peer.heart_beats >= 2)
     peer.close()
-    with socket.create_connection((s.host, int(s.args["stomp"])), timeout=60) as silent:
+    with socket.create_connection((s.host, int(s.args["stomp"])), timeout=ANSWER_S) as silent:
         silent.sendall(b"CONNECT\naccept-version:1.2\nheart-beat:300,0\n\n\0")
         s.check(silent.makefile("rb").read().startswith(b"CONNECTED"), "a silent client is closed")
     s.ok("heart-beats")
@@ -185,7 +186,7 @@ def heart_beats(s):
 
 def hasty_client(s):
     queue = s.name("/queue/stomp.hasty")
-    with socket.create_connection((s.host, int(s.args["stomp"])), timeout=60) as hasty:
+    with socket.create_connection((s.host, int(s.args["stomp"])), timeout=ANSWER_S) as hasty:
         hasty.sendall(b"CONNECT\n\n\0")
         answer = b""
         while not answer.endswith(b"\0\n"):

@@ -4,6 +4,7 @@
 import pika
 from scenario import run
 from stomp_peer import Peer
+from timeouts import ANSWER_S
 
 
 def exchanges(s):
@@ -64,7 +65,7 @@ def durable_topic(s):
     peer.request("UNSUBSCRIBE", {"id": f"/topic/{key}.#", **durable})
     peer.write("SEND", {"destination": f"/exchange/{key}/k"})
     s.check(key in peer.answer("ERROR").body.decode(), "the error names the missing exchange")
-    s.equal(None, peer.answers.get(timeout=60), "an error closes the connection")
+    s.equal(None, peer.answers.get(timeout=ANSWER_S), "an error closes the connection")
     s.ok("durable topic")
 
 

@@ -5,7 +5,8 @@ import ssl
 import pika
 import stomp
 from scenario import run
-from stomp_peer import WAIT_S, Peer
+from stomp_peer import Peer
+from timeouts import ANSWER_S
 
 BOB = {"login": "bob", "passcode": "sesame"}
 LARGE = "0123456789" * 30_000
@@ -29,7 +30,7 @@ def exchange(s, peer, what):
     peer.close()
     if isinstance(peer.connection, stomp.WSStompConnection):
         # Its reader may still use the descriptor, whose number the next connection would get.
-        peer.connection.transport.io_thread.join(WAIT_S)
+        peer.connection.transport.io_thread.join(ANSWER_S)
     s.ok(what)
 
 

@@ -1,6 +1,7 @@
 # Ruby's client: confirms, returns, consumers with manual acks, errors, and the recovery after a restart.
 
 require "bunny"
+require_relative "timeouts"
 
 ARGUMENTS = ARGV.to_h { |word| word.split("=", 2) }
 
@@ -96,7 +97,7 @@ end
 
 host = ARGUMENTS.fetch("host", "127.0.0.1")
 options = { host: host, port: ARGUMENTS["amqp"].to_i, network_recovery_interval: 0.2, log_level: :fatal }
-connection = Bunny.new(options).start
+connection = Bunny.new(options.merge(BUNNY_TIMEOUTS)).start
 [method(:publish), method(:consume), method(:errors), method(:recover)].each { |part| part.call(connection) }
 connection.close
 puts "passed"

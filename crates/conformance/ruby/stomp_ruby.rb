@@ -2,6 +2,7 @@
 
 require "stomp"
 require "timeout"
+require_relative "timeouts"
 
 ARGUMENTS = ARGV.to_h { |word| word.split("=", 2) }
 
@@ -13,11 +14,11 @@ def connect(version)
   host = ARGUMENTS.fetch("host", "127.0.0.1")
   headers = version == "1.0" ? {} : { "accept-version" => version, "host" => host, "heart-beat" => "0,0" }
   address = { login: "guest", passcode: "guest", host: host, port: ARGUMENTS.fetch("stomp", "61613").to_i }
-  Stomp::Client.new(hosts: [address], connect_headers: headers, reliable: false, parse_timeout: 60, start_timeout: 60)
+  Stomp::Client.new(hosts: [address], connect_headers: headers, reliable: false, **STOMP_TIMEOUTS)
 end
 
 def take(queue)
-  Timeout.timeout(60) { queue.pop }
+  Timeout.timeout(ANSWER_S) { queue.pop }
 end
 
 def subscribe(client, destination, headers = {})

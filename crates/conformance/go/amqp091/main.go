@@ -8,6 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"conformance/scenario"
+	"conformance/timeouts"
 )
 
 func main() {
@@ -18,7 +19,7 @@ func main() {
 }
 
 func publishConsumeAck() {
-	connection, err := amqp.Dial(scenario.AMQP())
+	connection, err := timeouts.DialAMQP(scenario.AMQP(), "/")
 	scenario.Must(err, "dial")
 	ended := connection.NotifyClose(make(chan *amqp.Error, 1))
 	channel, err := connection.Channel()
@@ -52,7 +53,7 @@ func publishConsumeAck() {
 
 func closeWhilePublishing() {
 	for round := 0; round < 20; round++ {
-		connection, err := amqp.Dial(scenario.AMQP())
+		connection, err := timeouts.DialAMQP(scenario.AMQP(), "/")
 		scenario.Must(err, "dial")
 		ended := connection.NotifyClose(make(chan *amqp.Error, 1))
 		published := make(chan bool, 4)

@@ -4,12 +4,12 @@ package main
 import (
 	"net/http"
 	"net/url"
-	"time"
 
 	rabbithole "github.com/michaelklishin/rabbit-hole/v2"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"conformance/scenario"
+	"conformance/timeouts"
 )
 
 var (
@@ -42,7 +42,7 @@ func expect(status int) func(*http.Response, error) {
 
 // RabbitMQ shows changes of a queue after some seconds.
 func until(what string, holds func(queue *rabbithole.DetailedQueueInfo) bool) {
-	scenario.Until(what, 20*time.Second, func() bool {
+	scenario.Until(what, func() bool {
 		queue, err := client.GetQueue(vhost, "q")
 		scenario.Must(err, "queue")
 		return holds(queue)
@@ -111,7 +111,7 @@ func messages() {
 	page, err := client.PagedListQueuesWithParameters(url.Values{"page": {"1"}, "name": {"q"}})
 	scenario.Must(err, "page")
 	scenario.Equal(true, page.TotalCount >= page.FilteredCount && page.ItemCount >= 1, "counts of a page")
-	connection, err := amqp.DialConfig(scenario.AMQP(), amqp.Config{Vhost: vhost})
+	connection, err := timeouts.DialAMQP(scenario.AMQP(), vhost)
 	scenario.Must(err, "dial")
 	channel, err := connection.Channel()
 	scenario.Must(err, "channel")
@@ -125,12 +125,12 @@ func messages() {
 }
 
 func connections() {
-	connection, err := amqp.DialConfig(scenario.AMQP(), amqp.Config{Vhost: vhost})
+	connection, err := timeouts.DialAMQP(scenario.AMQP(), vhost)
 	scenario.Must(err, "dial")
 	ended := connection.NotifyClose(make(chan *amqp.Error, 1))
 	_, err = connection.Channel()
 	scenario.Must(err, "channel")
-	scenario.Until("the connection is listed and closed", 20*time.Second, func() bool {
+	scenario.Until("the connection is listed and closed", func() bool {
 		all, err := client.ListConnections()
 		scenario.Must(err, "connections")
 		for _, one := range all {

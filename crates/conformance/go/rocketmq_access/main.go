@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
@@ -14,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"conformance/scenario"
+	"conformance/timeouts"
 )
 
 type keys struct{ name, access, secret string }
@@ -44,6 +44,7 @@ func start(k keys) rocketmq.Producer {
 		producer.WithGroupName(scenario.Name("GoPG_"+k.name)),
 		producer.WithInstanceName("producer-"+k.name),
 		producer.WithCredentials(k.credentials()),
+		producer.WithSendMsgTimeout(timeouts.Answer),
 		producer.WithRetry(0),
 	)
 	scenario.Must(err, "producer")
@@ -81,7 +82,7 @@ func use(k keys) {
 	scenario.Must(c.Subscribe(topic, consumer.MessageSelector{}, listen), "subscribe")
 	scenario.Must(c.Start(), "start of the consumer")
 	got := map[string]bool{}
-	scenario.Until("three messages", 40*time.Second, func() bool {
+	scenario.Until("three messages", func() bool {
 		select {
 		case text := <-seen:
 			got[text] = true

@@ -16,9 +16,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"conformance/scenario"
+	"conformance/timeouts"
 )
-
-const limit = 90 * time.Second
 
 var ctx = context.Background()
 
@@ -37,7 +36,7 @@ func producerOptions(name string) []producer.Option {
 		producer.WithNameServer(primitive.NamesrvAddr{scenario.NameServer()}),
 		producer.WithGroupName(scenario.Name("GoPG_" + name)),
 		producer.WithInstanceName("producer-" + name),
-		producer.WithSendMsgTimeout(limit),
+		producer.WithSendMsgTimeout(timeouts.Answer),
 		producer.WithRetry(0),
 	}
 }
@@ -94,7 +93,7 @@ func listen(name string, more ...consumer.Option) *inbox {
 
 // await returns the messages by their text, and the texts in the order of their arrival.
 func (seen *inbox) await(count int) (byText map[string]*primitive.MessageExt, texts []string) {
-	scenario.Until(fmt.Sprint(count, " messages"), limit, func() bool {
+	scenario.Until(fmt.Sprint(count, " messages"), func() bool {
 		seen.Lock()
 		defer seen.Unlock()
 		byText, texts = map[string]*primitive.MessageExt{}, nil
@@ -159,7 +158,7 @@ func pull() {
 	scenario.Must(c.Subscribe(queue.Topic, consumer.MessageSelector{}), "subscribe")
 	scenario.Must(c.Start(), "start of the consumer")
 	var polled []string
-	scenario.Until("three messages", limit, func() bool {
+	scenario.Until("three messages", func() bool {
 		request, err := c.Poll(ctx, time.Second)
 		if !consumer.IsNoNewMsgError(err) {
 			scenario.Must(err, "poll")

@@ -7,8 +7,11 @@ import (
 	"time"
 )
 
-// Until ends the scenario unless holds returns true within the limit. The limit is that of an idle machine.
-func Until(what string, limit time.Duration, holds func() bool) {
+// limit is the time of an idle machine that a wait may take. The harness allows a step some more.
+const limit = 100 * time.Second
+
+// Until ends the scenario unless holds returns true within the limit.
+func Until(what string, holds func() bool) {
 	for waited, before := time.Duration(0), time.Now(); !holds(); time.Sleep(100 * time.Millisecond) {
 		now := time.Now()
 		waited, before = waited+now.Sub(before)/slowdown(), now

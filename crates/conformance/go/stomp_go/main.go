@@ -6,16 +6,15 @@ import (
 	"time"
 
 	"conformance/scenario"
+	"conformance/timeouts"
 
 	"github.com/go-stomp/stomp/v3"
 )
 
-const patience = time.Minute
-
 func dial(version stomp.Version) *stomp.Conn {
 	address := scenario.Arg("host", "127.0.0.1") + ":" + scenario.Arg("stomp", "61613")
 	options := stomp.ConnOpt
-	conn, err := stomp.Dial("tcp", address, options.AcceptVersion(version), options.Login("guest", "guest"))
+	conn, err := timeouts.DialSTOMP(address, options.AcceptVersion(version), options.Login("guest", "guest"))
 	scenario.Must(err, "connect")
 	scenario.Equal(version, conn.Version(), "version")
 	return conn
@@ -32,7 +31,7 @@ func receive(subscription *stomp.Subscription) *stomp.Message {
 	case message := <-subscription.C:
 		scenario.Must(message.Err, "receive")
 		return message
-	case <-time.After(patience):
+	case <-time.After(timeouts.Answer):
 		panic("no message in " + subscription.Destination())
 	}
 }

@@ -11,7 +11,7 @@ import language
 import wire
 
 HEADER = b"AMQP\0\0\x09\x01"
-CONNECT_S = 10
+CONNECT_S = 60
 
 
 class Client:

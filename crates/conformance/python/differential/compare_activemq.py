@@ -60,7 +60,7 @@ class Broker:
         if user != "nobody":
             headers["Authorization"] = "Basic " + base64.b64encode(b"admin:admin").decode()
         headers = {name: value for name, value in headers.items() if value}
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         connection.request(method.rstrip("="), path, " ".join(words).encode() or None, headers)
         response = connection.getresponse()
         text = response.read().decode()

@@ -97,7 +97,7 @@ class Broker:
         return [line.replace(self.node, "NODE") for line in lines]
 
     def request(self, user, method, path, body):
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         headers = {"content-type": "application/json"}
         if user != "nobody":
             headers["authorization"] = "Basic " + base64.b64encode(f"{user}:{user}".encode()).decode()

@@ -202,7 +202,7 @@ const SHORT_RETENTION: &[(&str, &str)] = &[("TROIKA__RETENTION__PARTITION_BYTES"
 const SMALL_DISK: &[(&str, &str)] = &[("FORGETFUL_BYTES", "469762048")];
 
 /// Durable changes are answered late.
-const SLOW_DISK: &[(&str, &str)] = &[("FORGETFUL_SYNC_MS", "500")];
+const SLOW_DISK: &[(&str, &str)] = &[("FORGETFUL_SYNC_MS", "1500")];
 
 /// The beginnings of the names of the longest cases, from a minute down to ten seconds.
 const LONGEST: &[&str] = &[

@@ -5,6 +5,66 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::{guides, paths};
 
+/// How a program makes a client, and what it must have as often: the use of its language's time-outs. Java's clients of
+/// RocketMQ and pika get theirs without that.
+const CLIENTS: [(&str, &str); 13] = [
+    ("new ConnectionFactory(", "patient(new ConnectionFactory("),
+    (
+        "new CachingConnectionFactory(",
+        "patient(factory.getRabbitConnectionFactory())",
+    ),
+    (
+        "new ActiveMQConnectionFactory(",
+        "patient(new ActiveMQConnectionFactory(",
+    ),
+    (
+        "new ActiveMQSslConnectionFactory(",
+        "patient(new ActiveMQSslConnectionFactory(",
+    ),
+    (
+        "new ActiveMQXAConnectionFactory(",
+        "patient(new ActiveMQXAConnectionFactory(",
+    ),
+    (
+        "ClientConfiguration.newBuilder(",
+        "setRequestTimeout(Duration.ofMillis(ANSWER_MS))",
+    ),
+    ("rocketmq.ClientConfiguration(", "request_timeout=ANSWER_S"),
+    ("require('ali-ons')", "function rocketmqClient("),
+    ("browser.newPage(", "function patientPage("),
+    ("amqp.Dial(", "func DialAMQP("),
+    ("stomp.Dial(", "func DialSTOMP("),
+    (
+        "producer.WithGroupName(",
+        "producer.WithSendMsgTimeout(timeouts.Answer)",
+    ),
+    ("Bunny.new(", "BUNNY_TIMEOUTS"),
+];
+
+#[test]
+fn every_client_has_the_patient_timeouts() {
+    let folders = ["java/src", "python", "node", "go", "ruby"];
+    let sources = folders
+        .iter()
+        .flat_map(|name| files(&paths::crate_dir().join(name)));
+    let mut unused = BTreeSet::from(CLIENTS);
+    for path in sources {
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        for (client, timeouts) in CLIENTS {
+            let made = text.matches(client).count();
+            assert!(
+                made <= text.matches(timeouts).count(),
+                "{}: `{client}` lacks `{timeouts}`",
+                path.display()
+            );
+            if text.contains(timeouts) {
+                unused.remove(&(client, timeouts));
+            }
+        }
+    }
+    assert_eq!(unused, BTreeSet::new());
+}
+
 /// Every program must be part of a case.
 #[test]
 fn every_program_on_disk_is_run() {
@@ -20,6 +80,11 @@ fn every_program_on_disk_is_run() {
         "differential/script".into(),
         "differential/wire".into(),
         "Scenario".into(),
+        "Timeouts".into(),
+        "AmqpTimeouts".into(),
+        "JmsTimeouts".into(),
+        "RocketmqTimeouts".into(),
+        "timeouts".into(),
         "Certificates".into(),
         "BranchId".into(),
         "xa.Shop".into(),

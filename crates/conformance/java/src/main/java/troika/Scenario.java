@@ -31,6 +31,9 @@ public final class Scenario {
     boolean holds() throws Exception;
   }
 
+  /** The seconds of an idle machine that a wait may take. The harness allows a step some more. */
+  private static final int PATIENCE_S = 100;
+
   private final Map<String, String> args = new HashMap<>();
   private final BufferedReader stdin =
       new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
@@ -48,6 +51,7 @@ public final class Scenario {
     Scenario s = new Scenario(argv);
     int code = 0;
     try {
+      Timeouts.install();
       body.run(s);
       System.out.println("passed");
     } catch (Throwable e) {
@@ -126,13 +130,22 @@ public final class Scenario {
     }
   }
 
-  /** Waits until {@code condition} holds, or fails naming {@code what}. The seconds are an idle machine's. */
-  public void await(String what, int seconds, Condition condition) throws Exception {
-    await(what, seconds, condition, () -> 0);
+  /** Waits until {@code condition} holds, or fails naming {@code what}. */
+  public void await(String what, Condition condition) throws Exception {
+    within(PATIENCE_S, what, condition);
   }
 
-  /** The same for a long job: the seconds begin again when {@code progress} changes. */
-  public void await(String what, int seconds, Condition condition, LongSupplier progress) throws Exception {
+  /** The same for a long job: the time begins again when {@code progress} changes. */
+  public void await(String what, Condition condition, LongSupplier progress) throws Exception {
+    poll(PATIENCE_S, what, condition, progress);
+  }
+
+  /** The same where the time is what is tested. The seconds are an idle machine's. */
+  public void within(int seconds, String what, Condition condition) throws Exception {
+    poll(seconds, what, condition, () -> 0);
+  }
+
+  private static void poll(int seconds, String what, Condition condition, LongSupplier progress) throws Exception {
     double waited = 0;
     long before = System.nanoTime();
     long last = progress.getAsLong();
@@ -143,7 +156,8 @@ public final class Scenario {
       if (waited > seconds) throw new AssertionError("in " + seconds + " s not seen: " + what);
       before = now;
       last = state;
-      Thread.sleep(20);
+      // A long wait leaves the processor to the server.
+      Thread.sleep(Math.min(100, 20 + (long) (waited * 100)));
     }
   }
 

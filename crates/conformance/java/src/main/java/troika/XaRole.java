@@ -1,5 +1,7 @@
 package troika;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.ArrayList;
 import java.util.List;
 import javax.jms.JMSException;
@@ -44,7 +46,7 @@ public final class XaRole {
   }
 
   public static ActiveMQXAConnectionFactory factory(String url) {
-    ActiveMQXAConnectionFactory factory = new ActiveMQXAConnectionFactory(url);
+    ActiveMQXAConnectionFactory factory = patient(new ActiveMQXAConnectionFactory(url));
     factory.setCloseTimeout(1000);
     // The client would hide the duplicates that the harness looks for, and reject a message after some rollbacks.
     factory.setCheckForDuplicates(false);

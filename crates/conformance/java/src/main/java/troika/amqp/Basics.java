@@ -1,5 +1,9 @@
 package troika.amqp;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static troika.AmqpTimeouts.patient;
+import static troika.Timeouts.ANSWER_MS;
+
 import com.rabbitmq.client.*;
 import java.io.IOException;
 import java.util.*;
@@ -24,7 +28,7 @@ public final class Basics {
   }
 
   static ConnectionFactory factory(Scenario s) {
-    ConnectionFactory f = new ConnectionFactory();
+    ConnectionFactory f = patient(new ConnectionFactory());
     f.setHost(s.host());
     f.setPort(s.amqpPort());
     return f;
@@ -83,7 +87,7 @@ public final class Basics {
 
   static GetResponse get(Scenario s, Channel ch, String q) throws Exception {
     GetResponse[] got = new GetResponse[1];
-    s.await("a message in " + q, 5, () -> (got[0] = ch.basicGet(q, true)) != null);
+    s.await("a message in " + q, () -> (got[0] = ch.basicGet(q, true)) != null);
     return got[0];
   }
 
@@ -98,20 +102,20 @@ public final class Basics {
     String tag = ch.basicConsume(q, false, (t, d) -> seen.add(d), t -> cancelled.add(t));
     s.check(tag.startsWith("amq.ctag-"), "consumer tag " + tag);
     List<Delivery> held = new ArrayList<>();
-    for (int i = 0; i < 3; i++) held.add(seen.poll(30, TimeUnit.SECONDS));
+    for (int i = 0; i < 3; i++) held.add(seen.poll(ANSWER_MS, MILLISECONDS));
     s.equal(null, seen.poll(300, TimeUnit.MILLISECONDS), "prefetch");
     ch.basicNack(held.get(0).getEnvelope().getDeliveryTag(), false, true);
-    Delivery again = seen.poll(30, TimeUnit.SECONDS);
+    Delivery again = seen.poll(ANSWER_MS, MILLISECONDS);
     s.equal("0", new String(again.getBody()), "requeued");
     s.equal(true, again.getEnvelope().isRedeliver(), "redelivered");
     ch.basicAck(again.getEnvelope().getDeliveryTag(), true);
     for (int i = 3; i < 6; i++) {
-      Delivery d = seen.poll(30, TimeUnit.SECONDS);
+      Delivery d = seen.poll(ANSWER_MS, MILLISECONDS);
       s.equal("" + i, new String(d.getBody()), "order");
       s.equal(false, d.getEnvelope().isRedeliver(), "first time");
     }
     ch.queueDelete(q);
-    s.equal(tag, cancelled.poll(30, TimeUnit.SECONDS), "cancelled by the server");
+    s.equal(tag, cancelled.poll(ANSWER_MS, MILLISECONDS), "cancelled by the server");
     ch.close();
     s.ok("consume, nack, ack multiple, cancel");
   }
@@ -121,7 +125,7 @@ public final class Basics {
     BlockingQueue<Return> back = new LinkedBlockingQueue<>();
     ch.addReturnListener(back::add);
     ch.basicPublish("amq.direct", "nowhere", true, null, "x".getBytes());
-    Return r = back.poll(30, TimeUnit.SECONDS);
+    Return r = back.poll(ANSWER_MS, MILLISECONDS);
     s.check(r != null, "no return");
     s.equal(312, r.getReplyCode(), "reply code");
     s.equal("NO_ROUTE", r.getReplyText(), "reply text");
@@ -145,7 +149,7 @@ public final class Basics {
     Channel ch = c.createChannel();
     String back = ch.queueDeclare().getQueue();
     RpcClientParams params = new RpcClientParams();
-    params.channel(ch).exchange("").routingKey(q).replyTo(back).timeout(30_000);
+    params.channel(ch).exchange("").routingKey(q).replyTo(back).timeout(ANSWER_MS);
     RpcClient client = new RpcClient(params);
     for (int i = 0; i < 20; i++) s.equal("re " + i, new String(client.primitiveCall(("" + i).getBytes())), "answer");
     client.close();

@@ -1,5 +1,8 @@
 package troika.amqp;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static troika.Timeouts.ANSWER_MS;
+
 import com.rabbitmq.client.*;
 import java.util.*;
 import java.util.concurrent.*;
@@ -29,18 +32,18 @@ public final class Confirms {
       open.add(ch.getNextPublishSeqNo());
       ch.basicPublish("", q, MessageProperties.PERSISTENT_BASIC, ("" + i).getBytes());
     }
-    s.await("all 5000 confirmed", 30, open::isEmpty, open::size);
+    s.await("all 5000 confirmed", open::isEmpty, open::size);
     s.equal(List.of(), wrong, "confirms");
     s.equal(5000L, ch.messageCount(q), "messages");
     ch.basicPublish("", s.name("java-nowhere"), null, new byte[0]);
-    ch.waitForConfirmsOrDie(30_000);
+    ch.waitForConfirmsOrDie(ANSWER_MS);
     s.ok("5000 persistent messages confirmed, an unroutable one too");
     BlockingQueue<Delivery> seen = new LinkedBlockingQueue<>();
     Channel rc = c.createChannel();
     rc.basicQos(500);
     rc.basicConsume(q, false, (t, d) -> seen.add(d), t -> {});
     for (int i = 0; i < 5000; i++) {
-      Delivery d = seen.poll(30, TimeUnit.SECONDS);
+      Delivery d = seen.poll(ANSWER_MS, MILLISECONDS);
       s.check(d != null, "only " + i + " delivered");
       s.equal("" + i, new String(d.getBody()), "order");
       if (i % 100 == 99) rc.basicAck(d.getEnvelope().getDeliveryTag(), true);

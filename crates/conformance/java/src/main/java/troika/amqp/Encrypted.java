@@ -1,5 +1,8 @@
 package troika.amqp;
 
+import static troika.AmqpTimeouts.patient;
+import static troika.Timeouts.ANSWER_MS;
+
 import com.rabbitmq.client.*;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLHandshakeException;
@@ -37,7 +40,7 @@ public final class Encrypted {
   }
 
   static ConnectionFactory factory(Scenario s, SSLContext context) {
-    ConnectionFactory factory = new ConnectionFactory();
+    ConnectionFactory factory = patient(new ConnectionFactory());
     factory.setHost("localhost");
     factory.setPort(Integer.parseInt(s.arg("amqps")));
     factory.useSslProtocol(context);
@@ -54,7 +57,7 @@ public final class Encrypted {
       AMQP.BasicProperties from = new AMQP.BasicProperties.Builder().userId(user).build();
       byte[] large = new byte[1_000_000];
       channel.basicPublish("", queue, from, large);
-      channel.waitForConfirmsOrDie(30_000);
+      channel.waitForConfirmsOrDie(ANSWER_MS);
       s.equal(large, channel.basicGet(queue, true).getBody(), "the message");
     }
     s.ok("as " + user);

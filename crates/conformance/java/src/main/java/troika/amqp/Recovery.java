@@ -1,5 +1,8 @@
 package troika.amqp;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static troika.Timeouts.ANSWER_MS;
+
 import com.rabbitmq.client.*;
 import java.util.*;
 import java.util.concurrent.*;
@@ -47,22 +50,22 @@ public final class Recovery {
     pc.confirmSelect();
     for (int i = 0; i < 5; i++) pc.basicPublish("", durable, MessageProperties.PERSISTENT_BASIC, ("w" + i).getBytes());
     pc.basicPublish("", durable, MessageProperties.PERSISTENT_BASIC, "last".getBytes());
-    pc.waitForConfirmsOrDie(30_000);
-    Delivery first = work.poll(30, TimeUnit.SECONDS);
+    pc.waitForConfirmsOrDie(ANSWER_MS);
+    Delivery first = work.poll(ANSWER_MS, MILLISECONDS);
     s.equal("w0", new String(first.getBody()), "first");
     ch.basicAck(first.getEnvelope().getDeliveryTag(), false);
-    Delivery second = work.poll(30, TimeUnit.SECONDS);
+    Delivery second = work.poll(ANSWER_MS, MILLISECONDS);
     s.equal("w1", new String(second.getBody()), "second, held");
     // The answer to any request on the channel tells that the ack before it was taken.
     ch.queueDeclarePassive(durable);
 
     s.killServer();
 
-    s.check(recovered.await(30, TimeUnit.SECONDS), "the connection did not recover");
+    s.check(recovered.await(ANSWER_MS, MILLISECONDS), "the connection did not recover");
     s.ok("automatic recovery");
     List<String> rest = new ArrayList<>();
     while (!rest.contains("last")) {
-      Delivery d = work.poll(30, TimeUnit.SECONDS);
+      Delivery d = work.poll(ANSWER_MS, MILLISECONDS);
       s.check(d != null, "after the kill only " + rest);
       String text = new String(d.getBody());
       if (text.equals("w1")) s.equal(true, d.getEnvelope().isRedeliver(), "w1 was handed out before");
@@ -74,8 +77,8 @@ public final class Recovery {
     s.equal(List.of("w1", "w2", "w3", "w4", "last"), rest, "confirmed messages");
     s.ok("confirmed messages survive");
     pc.basicPublish(exchange, "a.b", null, "topology".getBytes());
-    s.equal("topology", seen.poll(30, TimeUnit.SECONDS), "the exchange, queue and binding are declared again");
-    pc.waitForConfirmsOrDie(30_000);
+    s.equal("topology", seen.poll(ANSWER_MS, MILLISECONDS), "the exchange, queue and binding are declared again");
+    pc.waitForConfirmsOrDie(ANSWER_MS);
     s.ok("topology recovery");
     c.close();
     closedByServer(s);
@@ -90,7 +93,7 @@ public final class Recovery {
     c.addShutdownListener(cause -> told.countDown());
     // The flag immediate is refused with a connection error.
     c.createChannel().basicPublish("", "", false, true, null, new byte[0]);
-    s.check(told.await(20, TimeUnit.SECONDS), "the socket stays open after close-ok");
+    s.within(20, "the end of the socket after close-ok", () -> told.getCount() == 0);
     s.ok("closed by the server");
     c.abort();
   }

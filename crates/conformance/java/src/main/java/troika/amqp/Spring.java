@@ -1,5 +1,9 @@
 package troika.amqp;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static troika.AmqpTimeouts.patient;
+import static troika.Timeouts.ANSWER_MS;
+
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -27,10 +31,11 @@ public final class Spring {
           CachingConnectionFactory factory = new CachingConnectionFactory(s.host(), s.amqpPort());
           factory.setPublisherConfirmType(CachingConnectionFactory.ConfirmType.CORRELATED);
           factory.setPublisherReturns(true);
+          patient(factory.getRabbitConnectionFactory());
           RabbitAdmin admin = new RabbitAdmin(factory);
           RabbitTemplate template = new RabbitTemplate(factory);
-          template.setReceiveTimeout(30_000);
-          template.setReplyTimeout(30_000);
+          template.setReceiveTimeout(ANSWER_MS);
+          template.setReplyTimeout(ANSWER_MS);
           template(s, admin, template);
           container(s, "simple", admin, template, new SimpleMessageListenerContainer(factory));
           container(s, "direct", admin, template, new DirectMessageListenerContainer(factory));
@@ -47,12 +52,12 @@ public final class Spring {
     admin.declareBinding(BindingBuilder.bind(queue).to(exchange).with("orders.#"));
     CorrelationData sent = new CorrelationData("1");
     template.convertAndSend(exchange.getName(), "orders.new", "hello", sent);
-    s.check(sent.getFuture().get(30, java.util.concurrent.TimeUnit.SECONDS).ack(), "the message is confirmed");
+    s.check(sent.getFuture().get(ANSWER_MS, MILLISECONDS).ack(), "the message is confirmed");
     s.equal("hello", template.receiveAndConvert(queue.getName()), "received");
     template.setMandatory(true);
     CorrelationData returned = new CorrelationData("2");
     template.convertAndSend(exchange.getName(), "nobody", "lost", returned);
-    s.check(returned.getFuture().get(30, java.util.concurrent.TimeUnit.SECONDS).ack(), "confirmed all the same");
+    s.check(returned.getFuture().get(ANSWER_MS, MILLISECONDS).ack(), "confirmed all the same");
     s.equal(312, returned.getReturned().getReplyCode(), "no route");
     s.ok("template");
   }
@@ -86,7 +91,7 @@ public final class Spring {
     container.start();
     List<String> texts = IntStream.rangeClosed(1, MESSAGES).mapToObj(String::valueOf).toList();
     texts.forEach(text -> template.convertAndSend(queue.getName(), text));
-    s.await("all messages of " + name, 30, () -> done.size() == MESSAGES - 1);
+    s.await("all messages of " + name, () -> done.size() == MESSAGES - 1);
     s.equal("" + MESSAGES, template.receiveAndConvert(dead.getName()), "dead letter");
     container.stop();
     s.ok("listener container " + name);

@@ -1,5 +1,7 @@
 package troika.amqp;
 
+import static troika.Timeouts.ANSWER_MS;
+
 import com.rabbitmq.client.*;
 import java.util.*;
 import java.util.concurrent.*;
@@ -25,6 +27,7 @@ public final class Transactions {
     for (int i = 0; i < 10; i++) {
       ch.basicPublish("", from, MessageProperties.PERSISTENT_BASIC, ("" + i).getBytes());
     }
+    s.await("ten messages", () -> ch.messageCount(from) == 10);
     Channel tx = c.createChannel();
     tx.txSelect();
     List<String> returned = new CopyOnWriteArrayList<>();
@@ -72,8 +75,8 @@ public final class Transactions {
     });
     loop.start();
     // Its replies go to amq.rabbitmq.reply-to.
-    RpcClient client =
-        new RpcClient(new RpcClientParams().channel(c.createChannel()).exchange("").routingKey(queue).timeout(30_000));
+    RpcClientParams params = new RpcClientParams().channel(c.createChannel()).exchange("").routingKey(queue);
+    RpcClient client = new RpcClient(params.timeout(ANSWER_MS));
     for (int i = 0; i < 100; i++) s.equal("CALL " + i, client.stringCall("call " + i), "reply");
     client.close();
     server.terminateMainloop();

@@ -1,5 +1,8 @@
 package troika.amqp;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static troika.Timeouts.ANSWER_MS;
+
 import com.rabbitmq.client.*;
 import java.util.*;
 import java.util.concurrent.*;
@@ -7,8 +10,6 @@ import troika.Scenario;
 
 /** The programs of the official tutorials, in their order, each with the same calls. */
 public final class Tutorials {
-  private static final int SECONDS = 30;
-
   public static void main(String[] argv) {
     Scenario.run(
         argv,
@@ -49,10 +50,10 @@ public final class Tutorials {
     for (int i = 0; i < 10; i++) {
       ch.basicPublish("", tasks, MessageProperties.PERSISTENT_TEXT_PLAIN, ("task " + i).getBytes());
     }
-    s.await("the quick worker does nine tasks", SECONDS, () -> done.size() == 9);
+    s.await("the quick worker does nine tasks", () -> done.size() == 9);
     String unfinished = new String(held.take().getBody());
     slow.close();
-    s.await("it does the task of the worker that died", SECONDS, () -> done.contains(unfinished));
+    s.await("it does the task of the worker that died", () -> done.contains(unfinished));
     quick.close();
     ch.queueDelete(tasks);
     ch.close();
@@ -69,7 +70,7 @@ public final class Tutorials {
   }
 
   static void receives(Scenario s, BlockingQueue<String> seen, String... keys) throws Exception {
-    for (String key : keys) s.equal(key, seen.poll(SECONDS, TimeUnit.SECONDS), "routing key");
+    for (String key : keys) s.equal(key, seen.poll(ANSWER_MS, MILLISECONDS), "routing key");
     s.equal(null, seen.poll(100, TimeUnit.MILLISECONDS), "no more messages");
   }
 
@@ -151,7 +152,7 @@ public final class Tutorials {
                 if (d.getProperties().getCorrelationId().equals(id)) response.complete(new String(d.getBody()));
               },
               tag -> {});
-      s.equal("" + fibonacci(n), response.get(SECONDS, TimeUnit.SECONDS), "fibonacci of " + n);
+      s.equal("" + fibonacci(n), response.get(ANSWER_MS, MILLISECONDS), "fibonacci of " + n);
       client.basicCancel(consumer);
     }
     client.close();
@@ -187,7 +188,7 @@ public final class Tutorials {
     Publisher publisher = new Publisher(c);
     for (int i = 0; i < 200; i++) {
       publisher.publish(i);
-      publisher.channel.waitForConfirmsOrDie(30_000);
+      publisher.channel.waitForConfirmsOrDie(ANSWER_MS);
     }
     publisher.expect(s, 200);
     s.ok("confirms one by one");
@@ -197,7 +198,7 @@ public final class Tutorials {
     Publisher publisher = new Publisher(c);
     for (int i = 1; i <= 5_000; i++) {
       publisher.publish(i);
-      if (i % 100 == 0) publisher.channel.waitForConfirmsOrDie(30_000);
+      if (i % 100 == 0) publisher.channel.waitForConfirmsOrDie(ANSWER_MS);
     }
     publisher.expect(s, 5_000);
     s.ok("confirms in batches");
@@ -223,7 +224,7 @@ public final class Tutorials {
       outstanding.put(ch.getNextPublishSeqNo(), "" + i);
       publisher.publish(i);
     }
-    s.await("all messages are confirmed", 60, outstanding::isEmpty, outstanding::size);
+    s.await("all messages are confirmed", outstanding::isEmpty, outstanding::size);
     s.check(refused.isEmpty(), "no message is refused");
     publisher.expect(s, 5_000);
     s.ok("confirms handled as they arrive");

@@ -1,5 +1,7 @@
 package troika.boot;
 
+import static troika.Timeouts.ANSWER_MS;
+
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
@@ -21,8 +23,6 @@ import troika.Scenario;
 /** A Spring Boot application as the usual guides build it, with both types of publisher confirms. */
 @SpringBootApplication
 public class Application {
-  private static final int SECONDS = 20;
-
   public static void main(String[] argv) {
     Scenario.run(
         argv,
@@ -61,6 +61,7 @@ public class Application {
                 "spring.rabbitmq.template.mandatory", true,
                 "spring.rabbitmq.listener.simple.retry.enabled", true,
                 "spring.rabbitmq.listener.simple.retry.initial-interval", "20ms"))
+        .properties("spring.rabbitmq.template.reply-timeout=" + ANSWER_MS)
         .run();
   }
 
@@ -89,14 +90,14 @@ public class Application {
     /** Sends the id as text, and waits for the answer to it. */
     String send(Scenario s, String exchange, String key, String id) throws Exception {
       template.convertAndSend(exchange, key, id, new CorrelationData(id));
-      s.await("a confirm of " + id, SECONDS, () -> confirms.containsKey(id));
+      s.await("a confirm of " + id, () -> confirms.containsKey(id));
       return confirms.get(id);
     }
   }
 
   static void confirms(Scenario s, Callbacks callbacks, Listeners listeners) throws Exception {
     s.equal("ack", callbacks.send(s, "confirm.exchange" + run(s), "key1", "1"), "routed");
-    s.await("the manual acknowledgement", SECONDS, () -> !listeners.acknowledged.isEmpty());
+    s.await("the manual acknowledgement", () -> !listeners.acknowledged.isEmpty());
     s.equal(List.of("1"), List.copyOf(listeners.returned), "requeued once");
     // The cause is the broker's text, or Spring's own if the broker closes the channel before Spring has
     // returned it to the cache.
@@ -114,14 +115,14 @@ public class Application {
     s.equal("ack", callbacks.send(s, "confirm.exchange" + run(s), "key2", "4"), "routed by the alternate exchange");
     s.check(callbacks.returns.isEmpty(), "so it is not returned");
     for (String queue : List.of("backup.queue", "warning.queue")) {
-      s.equal("4", callbacks.template.receiveAndConvert(queue + run(s), SECONDS * 1000), queue);
+      s.equal("4", callbacks.template.receiveAndConvert(queue + run(s), ANSWER_MS), queue);
     }
     s.ok("alternate exchange with backup and warning queue");
   }
 
   static void deadLetters(Scenario s, RabbitTemplate template, Listeners listeners) throws Exception {
     template.convertAndSend("order.queue" + run(s), "order");
-    s.await("the dead letter", SECONDS, () -> !listeners.dead.isEmpty());
+    s.await("the dead letter", () -> !listeners.dead.isEmpty());
     s.equal("order rejected", listeners.dead.poll(), "dead letter");
     s.check(listeners.attempts.size() >= 3, "attempts: " + listeners.attempts);
     template.convertAndSend("waiting.queue" + run(s), "by queue");
@@ -132,7 +133,7 @@ public class Application {
           message.getMessageProperties().setExpiration("100");
           return message;
         });
-    s.await("both delayed messages", SECONDS, () -> listeners.due.size() == 2);
+    s.await("both delayed messages", () -> listeners.due.size() == 2);
     s.equal(List.of("by queue", "by message"), List.copyOf(listeners.due), "the first one blocks the other one");
     s.ok("retry, dead letters, delay by TTL");
   }
@@ -151,7 +152,7 @@ public class Application {
     // Starts the listener that has not started by itself.
     context.getBean(RabbitListenerEndpointRegistry.class).start();
     Listeners listeners = context.getBean(Listeners.class);
-    s.await("all priorities", SECONDS, () -> listeners.prioritized.size() == 10);
+    s.await("all priorities", () -> listeners.prioritized.size() == 10);
     s.equal("5137902468", String.join("", listeners.prioritized), "the highest priority first, then by arrival");
     s.ok("priorities");
   }
@@ -164,7 +165,7 @@ public class Application {
         new BatchingRabbitTemplate(template.getConnectionFactory(), eights, scheduler);
     List<String> sent = IntStream.range(0, 20).mapToObj(String::valueOf).toList();
     for (String text : sent) batching.convertAndSend("batch.queue" + run(s), text);
-    s.await("all of the batches", SECONDS, () -> listeners.batches.stream().mapToInt(List::size).sum() == sent.size());
+    s.await("all of the batches", () -> listeners.batches.stream().mapToInt(List::size).sum() == sent.size());
     s.equal(sent, listeners.batches.stream().flatMap(List::stream).toList(), "order");
     s.check(listeners.batches.size() < sent.size(), "batches: " + listeners.batches);
     scheduler.shutdown();
@@ -176,11 +177,13 @@ public class Application {
         template.invoke(
             operations -> {
               for (int i = 0; i < 100; i++) operations.convertAndSend("backup.queue" + run(s), "" + i);
-              operations.waitForConfirmsOrDie(30_000);
-              return operations.waitForConfirms(30_000);
+              operations.waitForConfirmsOrDie(ANSWER_MS);
+              return operations.waitForConfirms(ANSWER_MS);
             });
     s.check(confirmed, "all messages are confirmed");
-    for (int i = 0; i < 100; i++) s.equal("" + i, template.receiveAndConvert("backup.queue" + run(s), 5_000), "order");
+    for (int i = 0; i < 100; i++) {
+      s.equal("" + i, template.receiveAndConvert("backup.queue" + run(s), ANSWER_MS), "order");
+    }
     s.ok("simple confirms");
   }
 }

@@ -1,9 +1,13 @@
 package troika.boot;
 
+import static troika.AmqpTimeouts.patient;
+
 import org.springframework.amqp.core.*;
 import org.springframework.amqp.rabbit.config.SimpleRabbitListenerContainerFactory;
+import org.springframework.amqp.rabbit.connection.CachingConnectionFactory;
 import org.springframework.amqp.rabbit.connection.ConnectionFactory;
 import org.springframework.beans.factory.annotation.Value;
+import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 
@@ -13,6 +17,18 @@ public class Queues {
   /** Suffix of all names. */
   @Value("${run}")
   String run;
+
+  /** Spring Boot has no property for the time-out of the handshake. */
+  @Bean
+  static BeanPostProcessor timeouts() {
+    return new BeanPostProcessor() {
+      @Override
+      public Object postProcessAfterInitialization(Object bean, String name) {
+        if (bean instanceof CachingConnectionFactory factory) patient(factory.getRabbitConnectionFactory());
+        return bean;
+      }
+    };
+  }
 
   /** What {@code confirm.exchange} cannot route is stored as a backup and as a warning. */
   @Bean

@@ -1,5 +1,7 @@
 package troika.cluster;
 
+import static troika.AmqpTimeouts.patient;
+
 import com.rabbitmq.client.Address;
 import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Connection;
@@ -40,7 +42,7 @@ public final class Amqp {
   }
 
   private Load.Attempt connected(String queue, Work work) {
-    ConnectionFactory f = new ConnectionFactory();
+    ConnectionFactory f = patient(new ConnectionFactory());
     f.setUsername(Load.USER);
     f.setPassword(Load.PASSWORD);
     // Recovery would hide where a connection ends, which the records need.

@@ -18,6 +18,7 @@ import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
+import troika.Timeouts;
 
 /**
  * RocketMQ's tool and clients at two broker groups. The steps are {@code mqadmin WORDS}, {@code start NAMESERVERS},
@@ -71,6 +72,7 @@ public final class BrokerGroups implements Steps.Step {
   }
 
   private void start(String nameservers) throws Exception {
+    Timeouts.expectFaults();
     // It never gets a second route, so only its own retries take it to the other group.
     DefaultMQProducer plain = configured(new DefaultMQProducer("plain"), "plain", nameservers, Integer.MAX_VALUE);
     plain.start();

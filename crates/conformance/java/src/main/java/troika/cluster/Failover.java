@@ -1,5 +1,7 @@
 package troika.cluster;
 
+import static troika.JmsTimeouts.patient;
+
 import java.io.FileInputStream;
 import java.security.KeyStore;
 import java.security.cert.CertificateFactory;
@@ -67,7 +69,7 @@ public final class Failover implements Steps.Step {
     private final AtomicLong expected = new AtomicLong();
 
     Client(String url, String queue) throws JMSException {
-      connection = (ActiveMQConnection) new ActiveMQConnectionFactory(url).createConnection();
+      connection = (ActiveMQConnection) patient(new ActiveMQConnectionFactory(url)).createConnection();
       connection.start();
       Session consuming = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
       consuming.createConsumer(consuming.createQueue(queue)).setMessageListener(this::consume);

@@ -1,5 +1,7 @@
 package troika.cluster;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -33,7 +35,7 @@ public final class Jms {
 
   Jms(Load load, List<String> hosts) {
     this.load = load;
-    factory = new ActiveMQConnectionFactory(Load.USER, Load.PASSWORD, failoverUrl(hosts));
+    factory = patient(new ActiveMQConnectionFactory(Load.USER, Load.PASSWORD, failoverUrl(hosts)));
     factory.setSendAcksAsync(false);
     factory.setCloseTimeout(Load.TIMEOUT_MS);
     // The client would hide the duplicates that the harness looks for.

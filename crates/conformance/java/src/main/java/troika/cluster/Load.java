@@ -8,6 +8,7 @@ import java.util.ArrayList;
 import java.util.List;
 import troika.Lines;
 import troika.Scenario;
+import troika.Timeouts;
 
 /** What the programs of a cluster's load share. The harness's {@code cluster/load.rs} describes their dialogue. */
 final class Load {
@@ -56,6 +57,7 @@ final class Load {
 
   static void run(String[] argv, Roles roles) {
     Scenario.run(argv, s -> {
+      Timeouts.expectFaults();
       Load load = new Load(s);
       for (String way : s.arg("ways").split(",")) roles.start(load, way, List.of(s.arg(way).split(",")));
       if (s.line() == null) return;

@@ -6,6 +6,7 @@ import java.util.stream.Collectors;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import troika.Scenario;
+import troika.Timeouts;
 
 /**
  * For each line of its input, which is a topic, it asks each of the name servers {@code hosts} for the route. It prints
@@ -17,6 +18,7 @@ public final class Routes {
 
   public static void main(String[] argv) {
     Scenario.run(argv, s -> {
+      Timeouts.expectFaults();
       List<DefaultMQProducer> producers = new ArrayList<>();
       for (String host : s.arg("hosts").split(",")) {
         DefaultMQProducer producer = new DefaultMQProducer("routes");

@@ -4,6 +4,7 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.util.function.LongSupplier;
+import troika.Timeouts;
 
 /** A program that the harness drives: it executes each line of its input, and then prints {@code READY}. */
 final class Steps {
@@ -17,6 +18,7 @@ final class Steps {
     // Two streams would not keep the order of their lines.
     System.setErr(System.out);
     try {
+      Timeouts.install();
       BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
       for (String line = input.readLine(); line != null; line = input.readLine()) {
         step.run(line.split(" +"));

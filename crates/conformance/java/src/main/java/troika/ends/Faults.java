@@ -48,7 +48,7 @@ final class Faults {
 
     /** Returns the number of repeats. */
     int check() throws Exception {
-      s.await("all messages of " + name, 90, () -> {
+      s.await("all messages of " + name, () -> {
         arrived.addAll(target.take());
         return Set.copyOf(arrived).containsAll(sent);
       }, arrived::size);

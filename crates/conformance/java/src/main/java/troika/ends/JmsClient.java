@@ -1,5 +1,7 @@
 package troika.ends;
 
+import static troika.JmsTimeouts.patient;
+
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
@@ -27,7 +29,7 @@ final class JmsClient {
 
   JmsClient(Scenario s, String address) {
     this.s = s;
-    factory = new ActiveMQConnectionFactory(Servers.USER, Servers.PASSWORD, "tcp://" + address);
+    factory = patient(new ActiveMQConnectionFactory(Servers.USER, Servers.PASSWORD, "tcp://" + address));
     factory.setWatchTopicAdvisories(false);
   }
 
@@ -60,7 +62,7 @@ final class JmsClient {
     List<Message> found = new ArrayList<>();
     session(null, session -> {
       MessageConsumer consumer = session.createConsumer(destination);
-      s.await(count + " messages in " + destination, 60, () -> {
+      s.await(count + " messages in " + destination, () -> {
         for (Message next; found.size() < count && (next = consumer.receive(100)) != null; ) {
           found.add(next);
           // A queue with a limit gets room only at the commit.

@@ -81,7 +81,7 @@ final class MigratedSubscriptions {
     broker.session(it.client, session -> {
       MessageConsumer consumer =
           session.createDurableSubscriber(new ActiveMQTopic(it.topic), it.name, it.selector, it.noLocal);
-      s.await(count + " messages of " + it, 30, () -> {
+      s.await(count + " messages of " + it, () -> {
         for (Message next; (next = consumer.receive(100)) != null; ) {
           found.add(next.getIntProperty("n"));
         }

@@ -1,5 +1,7 @@
 package troika.ends;
 
+import static troika.JmsTimeouts.patient;
+
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -154,7 +156,8 @@ public final class Migration {
 
   private Void produce(AtomicBoolean isSending) throws Exception {
     String url = "failover:(tcp://" + brokers.old.address() + ")?maxReconnectDelay=200";
-    Connection connection = new ActiveMQConnectionFactory(Servers.USER, Servers.PASSWORD, url).createConnection();
+    Connection connection =
+        patient(new ActiveMQConnectionFactory(Servers.USER, Servers.PASSWORD, url)).createConnection();
     try {
       Session session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
       MessageProducer producer = session.createProducer(ORDERS);
@@ -171,7 +174,7 @@ public final class Migration {
 
   private void awaitFlow(String fault) throws Exception {
     int later = sent.get() + 20;
-    s.await("messages move after " + fault, 90,
+    s.await("messages move after " + fault,
         () -> queue(brokers.migrate("status"), "orders").path("moved").asInt() >= later);
     s.ok("the migration goes on after " + fault);
   }
@@ -180,7 +183,7 @@ public final class Migration {
     old.send(new ActiveMQQueue("late"), List.of("at once"));
     brokers.isRefused("repeat `troika migrate start`", "cutover");
     // A start fails while a link waits for its next attempt.
-    s.await("all links run", 90, () -> !brokers.migrate("status").toString().contains("retrying"));
+    s.await("all links run", () -> !brokers.migrate("status").toString().contains("retrying"));
     brokers.start();
     old.session(null, session -> {
       Message once = session.createTextMessage("when due");
@@ -196,7 +199,8 @@ public final class Migration {
     JsonNode checked = brokers.migrate("cutover", "--idle", "1", "--timeout", "100");
     s.equal(0, checked.path("left").size(), "the queues with messages at the source");
     s.equal("equal", queue(checked, "late").path("check").asText(), "the check of a queue without faults");
-    s.equal(List.of("at once", "when due"), here.queue("late").take(), "the messages of the new queue");
+    s.equal(List.of("at once", "when due"), here.texts("late", 2), "the messages of the new queue");
+    s.equal(List.of(), here.queue("late").take(), "further messages of the new queue");
     s.check(brokers.printed().contains("1 repeating schedule"), "the schedule that stays is named");
     s.ok("a cutover insists on a new queue, and waits for a scheduled message");
 
@@ -240,7 +244,7 @@ public final class Migration {
     });
     for (String name : queues) {
       brokers.bridge("pause", "migrate:" + name);
-      s.await("the shovel has left", 30, () -> brokers.ofQueue("read", name, "ConsumerCount").asInt() == 0);
+      s.await("the shovel has left", () -> brokers.ofQueue("read", name, "ConsumerCount").asInt() == 0);
       old.send(new ActiveMQQueue(name), numbers(3));
       old.receive(new ActiveMQQueue(name), 3);
       old.send(new ActiveMQQueue(name), numbers(5));
@@ -274,7 +278,7 @@ public final class Migration {
   private void moveBack() throws Exception {
     old.send(new ActiveMQQueue("back"), numbers(50));
     brokers.start("--only", "^back$");
-    s.await("the move", 30, () -> queue(brokers.migrate("status"), "back").path("moved").asInt() == 50);
+    s.await("the move", () -> queue(brokers.migrate("status"), "back").path("moved").asInt() == 50);
     brokers.migrate("abort", "--back");
     s.equal(numbers(50), old.texts("back", 50), "the messages at the source");
     s.ok("an abort moves a queue back");

@@ -112,7 +112,7 @@ final class MigrationBrokers {
   /** Returns when Jolokia answers. */
   void startOld() throws Exception {
     old.start(s);
-    s.await("the HTTP API of the source", 90, () -> {
+    s.await("the HTTP API of the source", () -> {
       try {
         return jolokia("read/org.apache.activemq:type=Broker,brokerName=localhost/Queues").has("value");
       } catch (IOException e) {

@@ -114,7 +114,7 @@ record OpenwireSteps(Scenario s, Servers servers, Shovels shovels) {
 
     shovels.add("out", shovels.openwire("queue", "to-amqp"), End.local("queue", "for-amqp"));
     servers.farJms.queue("to-amqp").send(List.of("grüße"));
-    servers.amqp(channel -> s.await("a message for AMQP", 30, () -> {
+    servers.amqp(channel -> s.await("a message for AMQP", () -> {
       channel.queueDeclare("for-amqp", true, false, false, null);
       GetResponse got = channel.basicGet("for-amqp", true);
       return got != null && new String(got.getBody(), StandardCharsets.UTF_8).equals("grüße");
@@ -128,7 +128,7 @@ record OpenwireSteps(Scenario s, Servers servers, Shovels shovels) {
     servers.farJms.session(null, session -> {
       MessageConsumer advisories = session.createConsumer(new ActiveMQTopic("ActiveMQ.Advisory.Consumer.Topic.news"));
       shovels.add("news", shovels.openwire("topic", "news"), End.local("queue", "news"));
-      s.await("the subscriber", 30, () -> advisories.receive(100) instanceof ActiveMQMessage advisory
+      s.await("the subscriber", () -> advisories.receive(100) instanceof ActiveMQMessage advisory
           && names.add(((ConsumerInfo) advisory.getDataStructure()).getSubscriptionName()));
     });
     shovels.order("pause", "news");
@@ -140,7 +140,7 @@ record OpenwireSteps(Scenario s, Servers servers, Shovels shovels) {
 
     shovels.order("delete", "news");
     String name = names.get(0);
-    s.await("the end of the shovel's connection", 30, () -> {
+    s.await("the end of the shovel's connection", () -> {
       try {
         servers.farJms.session(name, session -> session.unsubscribe(name));
         throw new AssertionError("the subscription has outlived its shovel");

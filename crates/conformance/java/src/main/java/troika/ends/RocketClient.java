@@ -48,12 +48,10 @@ final class RocketClient {
     producer = new DefaultMQProducer("PG_" + name, keys);
     producer.setNamesrvAddr(nameServer);
     producer.setInstanceName(name);
-    producer.setSendMsgTimeout(TIMEOUT_MS);
     producer.start();
     consumer = new DefaultMQPullConsumer("CG_" + name, keys);
     consumer.setNamesrvAddr(nameServer);
     consumer.setInstanceName(name);
-    consumer.setConsumerPullTimeoutMillis(TIMEOUT_MS);
     consumer.start();
     awaitRoute("TBW102");
   }
@@ -87,7 +85,7 @@ final class RocketClient {
   }
 
   void awaitRoute(String topic) throws Exception {
-    s.await("a route of " + topic, 60, () -> {
+    s.await("a route of " + topic, () -> {
       try {
         return producer.fetchPublishMessageQueues(topic).contains(queue(topic, 0));
       } catch (MQClientException e) {
@@ -136,7 +134,7 @@ final class RocketClient {
   List<MessageExt> receive(String topic, int count) throws Exception {
     awaitRoute(topic);
     List<MessageExt> found = new ArrayList<>();
-    s.await(count + " messages in " + topic, 60, () -> {
+    s.await(count + " messages in " + topic, () -> {
       found.addAll(pull(topic));
       return found.size() >= count;
     });
@@ -163,7 +161,7 @@ final class RocketClient {
 
   /** After a restart of the broker. */
   void awaitBroker() throws Exception {
-    s.await("the broker answers", 60, () -> {
+    s.await("the broker answers", () -> {
       try {
         return api().getBrokerRuntimeInfo(broker, TIMEOUT_MS) != null;
       } catch (RemotingException | MQBrokerException e) {

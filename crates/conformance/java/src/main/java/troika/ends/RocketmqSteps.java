@@ -55,7 +55,7 @@ record RocketmqSteps(Scenario s, Servers servers, Shovels shovels) {
     shovels.add("in", shovels.rocketmq("Orders").with("consumer-name", "CG_copy"), End.local("topic", "Copies"));
     s.equal(sent, described(servers.nearRocket, "Copies"), "the copies");
     s.ok("a topic is copied with its queues, order, ids, tags, keys and properties");
-    s.await("the offsets of the group", 30, () -> servers.farRocket.committed("Orders", "CG_copy") == COUNT);
+    s.await("the offsets of the group", () -> servers.farRocket.committed("Orders", "CG_copy") == COUNT);
     shovels.awaitCount("in", "backlog", 0);
     s.ok("the source's tools see the offsets");
 
@@ -142,7 +142,7 @@ record RocketmqSteps(Scenario s, Servers servers, Shovels shovels) {
     List<MessageExt> found = servers.farRocket.receive("Strict", 2);
     s.equal(List.of("first", "last"), found.stream().map(RocketClient::text).sorted().toList(), "the others");
     s.equal("7", found.get(0).getProperty("count"), "a header");
-    servers.amqp(channel -> s.await("two dead letters", 30, () -> channel.messageCount("dead") == 2));
+    servers.amqp(channel -> s.await("two dead letters", () -> channel.messageCount("dead") == 2));
     shovels.order("delete", "strict");
     s.ok("a message that RocketMQ cannot take stays until it is skipped");
   }

@@ -1,5 +1,6 @@
 package troika.ends;
 
+import static troika.AmqpTimeouts.patient;
 import static troika.rocketmq.BrokerProcess.HOST;
 
 import com.rabbitmq.client.Channel;
@@ -219,7 +220,7 @@ final class Servers {
 
   /** At the near broker. What it publishes is confirmed when it returns. */
   void amqp(AmqpWork work) throws Exception {
-    ConnectionFactory factory = new ConnectionFactory();
+    ConnectionFactory factory = patient(new ConnectionFactory());
     factory.setUri("amqp://" + USER + ":" + PASSWORD + "@" + HOST + ":" + NEAR);
     try (Connection connection = factory.newConnection()) {
       Channel channel = connection.createChannel();

@@ -83,7 +83,7 @@ final class Shovels {
 
   /** Returns the status of the link. */
   JsonNode await(String name, String what, Predicate<JsonNode> holds) throws Exception {
-    s.await("shovel " + name + " " + what, 90, () -> {
+    s.await("shovel " + name + " " + what, () -> {
       lastStatus = JSON.readTree(run(true, "show", name, "--json")).path("links").path(0);
       return holds.test(lastStatus) || pause();
     });
@@ -100,7 +100,7 @@ final class Shovels {
   }
 
   void awaitDeleted(String name) throws Exception {
-    s.await("the end of " + name, 30, () -> !run(true, "list", "--json").contains('"' + name + '"') || pause());
+    s.await("the end of " + name, () -> !run(true, "list", "--json").contains('"' + name + '"') || pause());
   }
 
   /** Each look starts a process. */

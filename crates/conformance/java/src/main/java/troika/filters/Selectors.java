@@ -1,10 +1,12 @@
 package troika.filters;
 
+import static troika.JmsTimeouts.patient;
+
 import java.lang.reflect.Field;
 import java.util.*;
+import javax.jms.*;
 import javax.jms.InvalidSelectorException;
 import javax.jms.Queue;
-import javax.jms.*;
 import org.apache.activemq.ActiveMQConnectionFactory;
 import org.apache.activemq.command.ActiveMQMessage;
 import org.apache.activemq.filter.BooleanExpression;
@@ -43,7 +45,7 @@ public final class Selectors {
     // does not find characters beyond 16 bits.
     boolean isOriginal = !s.name("").isEmpty();
     List<Map<String, Object>> messages = messages(random, 40);
-    Connection c = new ActiveMQConnectionFactory(s.openwireUrl()).createConnection();
+    Connection c = patient(new ActiveMQConnectionFactory(s.openwireUrl())).createConnection();
     c.start();
     Session session = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
     Queue queue = session.createQueue(s.name("filters.selectors"));

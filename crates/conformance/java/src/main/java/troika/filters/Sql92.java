@@ -41,7 +41,6 @@ public final class Sql92 {
     String topic = s.name("FilterTest");
     DefaultMQProducer p = new DefaultMQProducer(s.name("PG_filters"));
     p.setNamesrvAddr(s.nameserver());
-    p.setSendMsgTimeout(30_000);
     p.start();
     List<Map<String, String>> messages = messages(random, 40);
     for (int i = 0; i < messages.size(); i++) {
@@ -59,7 +58,6 @@ public final class Sql92 {
     MQClientInstance client = c.getDefaultMQPullConsumerImpl().getRebalanceImpl().getmQClientFactory();
     s.await(
         "a heartbeat",
-        30,
         () -> client.findBrokerAddressInSubscribe(queue.getBrokerName(), 0, false).getBrokerVersion() > 0);
     Words words = new Words(random, true);
     for (int compared = 0; compared < 400; compared++) {

@@ -61,7 +61,7 @@ public final class Hop {
     client.bindQueue(vhost, "q", "x", "a.#", Map.of("n", 1));
     s.equal("a.#", client.getQueueBindingsBetween(vhost, "x", "q").get(0).getRoutingKey(), "key");
     client.declarePolicy(vhost, "p", new PolicyInfo("^q", 1, "queues", Map.of("max-length", 5)));
-    s.await("the policy", 20, () -> "p".equals(client.getQueue(vhost, "q").getPolicy()));
+    s.await("the policy", () -> "p".equals(client.getQueue(vhost, "q").getPolicy()));
     client.deletePolicy(vhost, "p");
     QueryParameters page = new QueryParameters().name("q").pagination().pageSize(10).query();
     s.equal(1, client.getQueues(vhost, page).getItems().length, "queues on the page");
@@ -76,9 +76,9 @@ public final class Hop {
         "grün",
         client.get(vhost, "q", 1, GetAckMode.NACK_REQUEUE_TRUE, GetEncoding.AUTO).get(0).getPayload(),
         "body");
-    s.await("the message", 20, () -> client.getQueue(vhost, "q").getMessagesReady() == 1);
+    s.await("the message", () -> client.getQueue(vhost, "q").getMessagesReady() == 1);
     client.purgeQueue(vhost, "q");
-    s.await("an empty queue", 20, () -> client.getQueue(vhost, "q").getMessagesReady() == 0);
+    s.await("an empty queue", () -> client.getQueue(vhost, "q").getMessagesReady() == 0);
     s.ok("messages");
   }
 }

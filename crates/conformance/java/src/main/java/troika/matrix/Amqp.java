@@ -1,5 +1,9 @@
 package troika.matrix;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static troika.AmqpTimeouts.patient;
+import static troika.Timeouts.ANSWER_MS;
+
 import com.rabbitmq.client.*;
 import java.nio.charset.StandardCharsets;
 import java.util.Map;
@@ -10,7 +14,7 @@ import troika.Scenario;
 public final class Amqp {
   public static void main(String[] argv) {
     Scenario.run(argv, s -> {
-      ConnectionFactory f = new ConnectionFactory();
+      ConnectionFactory f = patient(new ConnectionFactory());
       f.setHost(s.host());
       f.setPort(s.amqpPort());
       Connection c = f.newConnection();
@@ -42,7 +46,7 @@ public final class Amqp {
               .build();
       ch.basicPublish(exchange, key, true, p, Texts.body(n).getBytes(StandardCharsets.UTF_8));
     }
-    ch.waitForConfirmsOrDie(30_000);
+    ch.waitForConfirmsOrDie(ANSWER_MS);
     s.ok("sent");
   }
 
@@ -61,7 +65,7 @@ public final class Amqp {
     s.equal(Texts.MOOD, tag, "consumer tag");
     Texts.ready();
     for (int n = 0; n < Texts.COUNT; n++) {
-      Delivery d = seen.poll(30, TimeUnit.SECONDS);
+      Delivery d = seen.poll(ANSWER_MS, MILLISECONDS);
       s.check(d != null, "only " + n + " arrived");
       Map<String, Object> h = d.getProperties().getHeaders();
       s.check(h != null, "no headers");

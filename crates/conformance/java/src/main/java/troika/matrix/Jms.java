@@ -1,5 +1,8 @@
 package troika.matrix;
 
+import static troika.JmsTimeouts.patient;
+import static troika.Timeouts.ANSWER_MS;
+
 import java.nio.charset.StandardCharsets;
 import javax.jms.*;
 import org.apache.activemq.ActiveMQConnectionFactory;
@@ -9,7 +12,7 @@ import troika.Scenario;
 public final class Jms {
   public static void main(String[] argv) {
     Scenario.run(argv, s -> {
-      Connection c = new ActiveMQConnectionFactory(s.openwireUrl()).createConnection();
+      Connection c = patient(new ActiveMQConnectionFactory(s.openwireUrl())).createConnection();
       c.start();
       Session session = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
       if (Texts.is(s, "role", "send")) send(s, session);
@@ -44,7 +47,7 @@ public final class Jms {
             "colour = '" + Texts.COLOUR + "'");
     Texts.ready();
     for (int n = 0; n < Texts.COUNT; n++) {
-      Message m = consumer.receive(30_000);
+      Message m = consumer.receive(ANSWER_MS);
       s.check(m != null, "only " + n + " arrived");
       Object mood = m.getObjectProperty(Texts.MOOD);
       Texts.arrived(s, n, text(s, m), m.getObjectProperty("colour"), m.getObjectProperty("number"), mood);

@@ -10,7 +10,7 @@ import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
 import troika.Scenario;
 
-/** The RocketMQ side of the matrix; its role {@code create} makes the topic, as a first send does. */
+/** The RocketMQ side of the matrix; {@code create} and {@code receive} make the topic by a first send. */
 public final class RocketMq {
   public static void main(String[] argv) {
     Scenario.run(argv, s -> {
@@ -23,14 +23,17 @@ public final class RocketMq {
   static DefaultMQProducer producer(Scenario s) throws Exception {
     DefaultMQProducer p = new DefaultMQProducer(s.name("PG_matrix"));
     p.setNamesrvAddr(s.nameserver());
-    p.setSendMsgTimeout(30_000);
     p.start();
     return p;
   }
 
   static void create(Scenario s) throws Exception {
-    producer(s).send(new Message(s.name(Texts.ROCKETMQ_TOPIC), "first", new byte[] {1}));
+    sendFirst(s);
     Texts.ready();
+  }
+
+  static void sendFirst(Scenario s) throws Exception {
+    producer(s).send(new Message(s.name(Texts.ROCKETMQ_TOPIC), "first", new byte[] {1}));
   }
 
   static void send(Scenario s) throws Exception {
@@ -48,6 +51,7 @@ public final class RocketMq {
   }
 
   static void receive(Scenario s) throws Exception {
+    sendFirst(s);
     DefaultMQPushConsumer c = new DefaultMQPushConsumer(s.name("CG_matrix"));
     c.setNamesrvAddr(s.nameserver());
     c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
@@ -64,7 +68,7 @@ public final class RocketMq {
             });
     c.start();
     Texts.ready();
-    s.await("all messages", 45, () -> seen.size() >= Texts.COUNT);
+    s.await("all messages", () -> seen.size() >= Texts.COUNT);
     int n = 0;
     for (Map.Entry<String, MessageExt> entry : seen.entrySet()) {
       MessageExt m = entry.getValue();

@@ -56,7 +56,7 @@ final class Attributes {
     }
     relay.refuse(false);
     traffic.awaitBridge(from, to);
-    s.await("the subscription of the bridge ends", 30, () -> !from.isTroika || !collects(from, ended));
+    s.await("the subscription of the bridge ends", () -> !from.isTroika || !collects(from, ended));
     // ActiveMQ compares the lists in the background. The subscriber must stay away, so one of several has to arrive.
     try (Client sender = from.client()) {
       for (int i = 0; i < 10; i++) {
@@ -77,7 +77,7 @@ final class Attributes {
     troika.ask("binding", "add", "amq.topic", queue, "--key", "synced.to." + queue + ".#");
     try (Client local = troika.client(); Client remote = peer.client()) {
       MessageConsumer bound = local.session.createConsumer(new ActiveMQQueue(queue));
-      s.await("a binding is demand", 60, () -> {
+      s.await("a binding is demand", () -> {
         Traffic.send(remote, new ActiveMQTopic("synced.to." + queue + ".x"), "news");
         return bound.receive(100) != null;
       });

@@ -28,7 +28,7 @@ final class Elections {
 
   void play() throws Exception {
     for (Member node : nodes) {
-      s.await(node.process.name + " listens", 90, node::listens);
+      s.await(node.process.name + " listens", node::listens);
     }
     underLoad("KILL");
     underLoad("STOP");
@@ -37,7 +37,7 @@ final class Elections {
   /** The leader that {@code asked} knows, unless that is {@code former}. */
   private Member awaitLeader(Member asked, Member former) throws Exception {
     Member[] found = {null};
-    s.await("a leader", 60, () -> {
+    s.await("a leader", () -> {
       String status = asked.tryToAsk("cluster", "status", "--json");
       // Former leaders are indented further.
       String field = "\n  \"leader\": \"";
@@ -70,7 +70,7 @@ final class Elections {
     awaitLeader(follower, leader);
     atCluster.abandon();
     atPeer.abandon();
-    s.await("the cluster serves", 60, follower::listens);
+    s.await("the cluster serves", follower::listens);
     int repeats = traffic.drain(peer, follower, inward, BACKLOG) + traffic.drain(follower, peer, outward, BACKLOG);
     try (Client sender = follower.client()) {
       Traffic.send(sender, topic, "news");

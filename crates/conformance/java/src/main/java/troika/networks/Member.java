@@ -1,5 +1,7 @@
 package troika.networks;
 
+import static troika.JmsTimeouts.patient;
+
 import java.io.IOException;
 import java.net.Socket;
 import java.nio.charset.StandardCharsets;
@@ -180,7 +182,7 @@ final class Member {
     final Session session;
 
     Client(String url, String id) throws JMSException {
-      ActiveMQConnectionFactory factory = new ActiveMQConnectionFactory("bridge", PASSWORD, url);
+      ActiveMQConnectionFactory factory = patient(new ActiveMQConnectionFactory("bridge", PASSWORD, url));
       factory.setClientID(id);
       // The broker must drop repeats, not the client.
       factory.setCheckForDuplicates(false);

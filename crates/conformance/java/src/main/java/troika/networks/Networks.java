@@ -114,7 +114,7 @@ public final class Networks {
       send(from, new ActiveMQQueue("always"), "goes");
       traffic.awaitBridge(a, b);
       s.equal(null, excluded.receive(300), "an excluded queue");
-      s.await("a static destination is forwarded without a consumer", 30,
+      s.await("a static destination is forwarded without a consumer",
           () -> at.session.createBrowser(new ActiveMQQueue("always")).getEnumeration().hasMoreElements());
     }
     s.ok("the lists choose what is forwarded");
@@ -180,7 +180,7 @@ public final class Networks {
           attributes.otherProtocol(way[0], way[1]);
         }
       }
-      s.await("the reason of a refused login", 30,
+      s.await("the reason of a refused login",
           () -> !a.isTroika || a.ask("bridge", "show", "refused").contains("password is invalid"));
       s.ok("a wrong password does not disturb another connector");
     }
@@ -207,7 +207,7 @@ public final class Networks {
     queueAndTopic(a, b, 1);
     requestAndReply(b, a);
     killUnderLoad(b, a, b);
-    s.await("a certificate for another name is refused", 30,
+    s.await("a certificate for another name is refused",
         () -> !a.isTroika || a.ask("bridge", "show", "doubting").contains("certificate"));
     s.ok("a bridge works with TLS");
   }
@@ -332,7 +332,7 @@ public final class Networks {
         s.ok("A/B/C: all orders arrive although " + "ABC".charAt(members.indexOf(victim)) + " dies; "
             + Traffic.repeats(received) + " were repeated so far");
       }
-      s.await("A is back", 90, a::listens);
+      s.await("A is back", a::listens);
       traffic.awaitBridge(b, a);
     }
   }
@@ -413,7 +413,7 @@ public final class Networks {
       consumer.close();
       s.check(!from.isTroika || from.ask("queue", "list").contains("NC-DS_"), "the bridge has a subscription");
       subscriber.session.unsubscribe("news");
-      s.await("the subscription of the bridge ends", 30,
+      s.await("the subscription of the bridge ends",
           () -> !from.isTroika || !from.ask("queue", "list").contains("NC-DS_"));
     }
     s.ok("a durable subscription collects at " + from.process.name + " while its own broker is dead");
@@ -445,7 +445,7 @@ public final class Networks {
       s.check(a.ask("bridge", "list").contains("running"), "the connector runs");
       s.check(!b.isTroika || b.tryToAsk("bridge", "pause", "NC").contains("has dialled this one"), "a pause there");
       a.ask("bridge", "pause", "NC");
-      s.await("the connector is paused", 30, () -> !a.ask("explain", "queue://held").contains("one-b"));
+      s.await("the connector is paused", () -> !a.ask("explain", "queue://held").contains("one-b"));
       send(from, queue, "waits");
       s.equal(null, consumer.receive(300), "a paused connector");
       a.ask("bridge", "resume", "NC");

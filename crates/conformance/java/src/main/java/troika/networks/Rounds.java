@@ -54,7 +54,7 @@ final class Rounds {
   }
 
   private void awaitStatus(Member at, boolean isLong, String state) throws Exception {
-    s.await("the status is " + state, 60, () -> !isLong || !at.isTroika || at.ask("bridge", "list").contains(state));
+    s.await("the status is " + state, () -> !isLong || !at.isTroika || at.ask("bridge", "list").contains(state));
   }
 
   private int underLoad(Fault fault, Member victim, Member other, boolean isLong) throws Exception {
@@ -68,7 +68,7 @@ final class Rounds {
     Client atOther = other.client();
     atVictim.session.createConsumer(inward);
     atOther.session.createConsumer(outward);
-    s.await("the bridge has begun", 60, () -> relay.bytes.get() > begins);
+    s.await("the bridge has begun", () -> relay.bytes.get() > begins);
     inflict(fault, victim, other, isLong);
     atVictim.abandon();
     atOther.abandon();
@@ -94,7 +94,7 @@ final class Rounds {
       case PAUSED -> {
         victim.process.signal("STOP");
         Thread.sleep(500);
-        s.await(other.process.name + " leaves its silent peer", 100, () -> !isLong || relay.ended.get() > ended);
+        s.await(other.process.name + " leaves its silent peer", () -> !isLong || relay.ended.get() > ended);
         victim.process.signal("CONT");
       }
       default -> throw new IllegalArgumentException(fault.name());

@@ -52,7 +52,7 @@ final class Traffic {
   /** The next message, which is not acknowledged. */
   Message next(MessageConsumer consumer, String what) throws Exception {
     Message[] got = {null};
-    s.await(what, 60, () -> (got[0] = consumer.receive(1_000)) != null);
+    s.await(what, () -> (got[0] = consumer.receive(1_000)) != null);
     return got[0];
   }
 
@@ -74,7 +74,7 @@ final class Traffic {
 
   /** Adds to {@code received} until that has {@code count} different numbers. */
   void receive(MessageConsumer consumer, List<Integer> received, int count) throws Exception {
-    s.await(count + " different messages for " + consumer, 60, () -> {
+    s.await(count + " different messages for " + consumer, () -> {
       for (Message got = consumer.receive(50); got != null; got = consumer.receive(50)) {
         received.add(Integer.valueOf(((TextMessage) got).getText()));
         got.acknowledge();

@@ -1,5 +1,7 @@
 package troika.neverlose;
 
+import static troika.AmqpTimeouts.patient;
+
 import com.rabbitmq.client.*;
 import java.io.IOException;
 import java.util.*;
@@ -41,7 +43,7 @@ public final class Amqp {
   }
 
   static Connection connect(Scenario s) throws Exception {
-    ConnectionFactory f = new ConnectionFactory();
+    ConnectionFactory f = patient(new ConnectionFactory());
     f.setAutomaticRecoveryEnabled(false);
     return f.newConnection(Basics.addresses(s));
   }

@@ -1,5 +1,7 @@
 package troika.neverlose;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.*;
 import java.util.concurrent.atomic.*;
 import javax.jms.*;
@@ -38,7 +40,7 @@ public final class Jms {
     // Beside a standby the client itself goes on; alone it is broken by a kill, and begun again.
     boolean goesOn = !s.openwireUrls().equals(s.openwireUrl());
     String url = goesOn ? "failover:(" + s.openwireUrls() + ")?maxReconnectDelay=200" : s.openwireUrl();
-    ActiveMQConnection c = (ActiveMQConnection) new ActiveMQConnectionFactory(url).createConnection();
+    ActiveMQConnection c = (ActiveMQConnection) patient(new ActiveMQConnectionFactory(url)).createConnection();
     // An acknowledgement then waits for its Response.
     c.setSendAcksAsync(false);
     c.setCloseTimeout(1000);
@@ -142,10 +144,20 @@ public final class Jms {
         if (interruptions.get() == before) {
           for (String id : held) record.write("a " + id);
         }
-        if (Record.drains(s) && held.isEmpty()) return;
+        if (Record.drains(s) && held.isEmpty() && isEmpty(c, name)) return;
       }
     } finally {
       c.close();
+    }
+  }
+
+  /** On a busy machine, silence alone does not show that a queue is empty. */
+  static boolean isEmpty(Connection c, String name) throws JMSException {
+    Session session = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
+    try {
+      return !session.createBrowser(session.createQueue(name)).getEnumeration().hasMoreElements();
+    } finally {
+      session.close();
     }
   }
 
@@ -179,10 +191,12 @@ public final class Jms {
     ActiveMQConnection c = connect(s);
     try {
       Session session = c.createSession(true, Session.SESSION_TRANSACTED);
-      Deliveries deliveries = new Deliveries(interruptions(c), record);
+      AtomicInteger interruptions = interruptions(c);
+      Deliveries deliveries = new Deliveries(interruptions, record);
       MessageConsumer consumer = session.createConsumer(session.createQueue(name));
       while (!Record.stopped()) {
         List<String> held = new ArrayList<>();
+        int before = interruptions.get();
         while (held.size() < 15) {
           Message m = consumer.receive(held.isEmpty() && Record.drains(s) ? Record.QUIET_MS : 200);
           if (m == null) break;
@@ -190,8 +204,11 @@ public final class Jms {
           held.add(((TextMessage) m).getText().trim());
         }
         session.commit();
-        for (String id : held) record.write("a " + id);
-        if (Record.drains(s) && held.isEmpty()) return;
+        // A commit settles only what came over its own connection; see docs/protocols/openwire.md.
+        if (interruptions.get() == before) {
+          for (String id : held) record.write("a " + id);
+        }
+        if (Record.drains(s) && held.isEmpty() && isEmpty(c, name)) return;
       }
     } finally {
       c.close();

@@ -143,9 +143,11 @@ public final class QueueOptions {
       Channel ch = c.createChannel();
       BlockingQueue<Delivery> seen = consumeStream(s, ch, 0);
       List<String> lines = new ArrayList<>();
-      while (true) {
+      for (long end = 0; ; ) {
         Delivery d = seen.poll(Record.QUIET_MS, TimeUnit.MILLISECONDS);
-        if (d == null) break;
+        if (d == null && end >= ch.messageCount(stream(s))) break;
+        if (d == null) continue;
+        end = offset(d) + 1;
         lines.add(delivery(d));
         ch.basicAck(d.getEnvelope().getDeliveryTag(), false);
       }

@@ -9,6 +9,7 @@ import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.message.*;
 import troika.RecalledMessages;
 import troika.Scenario;
+import troika.Timeouts;
 
 /** RocketMQ load: synchronous sends, and a reader whose offsets are stored with an answer. */
 @SuppressWarnings("deprecation")
@@ -24,6 +25,7 @@ public final class RocketMq {
             Record.start(s, "recalls.drained", r -> recall(s, timed, r)));
         return;
       }
+      Timeouts.expectFaults();
       AtomicLong next = new AtomicLong(1);
       Record.roles(
           s,

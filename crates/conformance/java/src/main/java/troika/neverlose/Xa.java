@@ -7,6 +7,7 @@ import javax.jms.MessageProducer;
 import javax.jms.Queue;
 import javax.jms.XAConnection;
 import javax.jms.XASession;
+import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.command.ActiveMQQueue;
 import troika.Scenario;
 import troika.XaRole;
@@ -50,8 +51,14 @@ public final class Xa {
 
   private void run() throws Exception {
     if (Record.drains(s)) {
-      move();
-      receive(Record.open(s, "xa.consumed"));
+      ActiveMQConnection c = Jms.connect(s);
+      Record consumed = Record.open(s, "xa.consumed");
+      do {
+        move();
+      } while (!Jms.isEmpty(c, first.getQueueName()));
+      do {
+        receive(consumed);
+      } while (!Jms.isEmpty(c, second.getQueueName()));
       return;
     }
     Record.roles(s, Map.of("xa.published", this::send), Map.of("xa.consumed", this::receive, "xa.moved", r -> move()));

@@ -1,6 +1,7 @@
 package troika.observed;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static troika.JmsTimeouts.patient;
 
 import java.io.File;
 import java.io.InputStream;
@@ -41,11 +42,13 @@ public final class Connectors {
 
   private static void transports(Map<String, Step> steps) {
     steps.put("OpenWire with TLS", o -> {
-      ActiveMQSslConnectionFactory factory = new ActiveMQSslConnectionFactory("ssl://" + address(o, "openwires"));
+      ActiveMQSslConnectionFactory factory =
+          patient(new ActiveMQSslConnectionFactory("ssl://" + address(o, "openwires")));
       factory.setKeyAndTrustManagers(null, trust(o), null);
       return sendWith(o, factory, "ssl");
     });
-    steps.put("OpenWire at auto", o -> sendWith(o, new ActiveMQConnectionFactory("tcp://" + address(o, "auto")), "a"));
+    steps.put("OpenWire at auto",
+        o -> sendWith(o, patient(new ActiveMQConnectionFactory("tcp://" + address(o, "auto"))), "a"));
     steps.put("STOMP to JMS", o -> stomp(o, SocketFactory.getDefault(), "stomp"));
     steps.put("STOMP at auto", o -> stomp(o, SocketFactory.getDefault(), "auto"));
     steps.put("STOMP with TLS", o -> {
@@ -114,7 +117,8 @@ public final class Connectors {
         o.send("rights", "m");
         String done = "";
         try {
-          Observer user = new Observer(o.s, new ActiveMQConnectionFactory(login[0], login[1], o.s.openwireUrl()));
+          Observer user =
+              new Observer(o.s, patient(new ActiveMQConnectionFactory(login[0], login[1], o.s.openwireUrl())));
           user.send("rights", "m");
           done = "writes, ";
           user.consume("rights").close();

@@ -1,5 +1,7 @@
 package troika.observed;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Enumeration;
@@ -70,7 +72,7 @@ final class Observer {
       ExecutorService threads = Executors.newFixedThreadPool(THREADS);
       List<Future<?>> running = new ArrayList<>();
       steps.forEach((name, step) -> running.add(threads.submit(() -> {
-        ActiveMQConnectionFactory factory = new ActiveMQConnectionFactory("ann", "sesame", s.openwireUrl());
+        ActiveMQConnectionFactory factory = patient(new ActiveMQConnectionFactory("ann", "sesame", s.openwireUrl()));
         factory.setClientID("client" + Integer.toHexString(name.hashCode()));
         Observer o = new Observer(s, factory);
         s.ok(name + " => " + stable(step.outcome(o)));

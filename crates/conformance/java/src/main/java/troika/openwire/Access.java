@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.*;
 import javax.jms.*;
 import org.apache.activemq.ActiveMQConnectionFactory;
@@ -24,7 +26,7 @@ public final class Access {
     String[] parts = login.isEmpty() ? new String[2] : login.split(":");
     try {
       Connection connection =
-          new ActiveMQConnectionFactory(parts[0], parts[1], s.openwireUrl()).createConnection();
+          patient(new ActiveMQConnectionFactory(parts[0], parts[1], s.openwireUrl())).createConnection();
       connection.start();
       connection.close();
       return true;

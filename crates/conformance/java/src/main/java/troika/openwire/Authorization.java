@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import javax.jms.Destination;
 import javax.jms.JMSException;
 import javax.jms.MessageConsumer;
@@ -61,7 +63,7 @@ public final class Authorization {
   }
 
   private Client logIn(String name, String password) throws JMSException {
-    ActiveMQConnectionFactory factory = new ActiveMQConnectionFactory(s.openwireUrl());
+    ActiveMQConnectionFactory factory = patient(new ActiveMQConnectionFactory(s.openwireUrl()));
     factory.setAlwaysSyncSend(true);
     ActiveMQConnection connection = (ActiveMQConnection) factory.createConnection(name, password);
     connection.start();

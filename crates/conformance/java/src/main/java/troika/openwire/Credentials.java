@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.*;
 import javax.jms.Connection;
 import org.apache.activemq.ActiveMQConnectionFactory;
@@ -14,12 +16,12 @@ public final class Credentials {
           for (String login : List.of("admin:admin", "admin:password", "guest:secret", "system:manager")) {
             String[] parts = login.split(":");
             Connection c =
-                new ActiveMQConnectionFactory(parts[0], parts[1], s.openwireUrl()).createConnection();
+                patient(new ActiveMQConnectionFactory(parts[0], parts[1], s.openwireUrl())).createConnection();
             c.start();
             c.close();
             s.ok(login);
           }
-          new ActiveMQConnectionFactory(s.openwireUrl()).createConnection().close();
+          patient(new ActiveMQConnectionFactory(s.openwireUrl())).createConnection().close();
           s.ok("no credentials");
         });
   }

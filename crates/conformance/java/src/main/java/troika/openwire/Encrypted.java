@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import javax.jms.*;
 import org.apache.activemq.ActiveMQSslConnectionFactory;
 import troika.Certificates;
@@ -15,21 +17,21 @@ public final class Encrypted {
           String url = "ssl://localhost:" + s.arg("openwires");
           String detecting = "ssl://localhost:" + s.arg("auto_tls");
           for (String address : new String[] {url, "failover:(" + url + ")", detecting}) {
-            ActiveMQSslConnectionFactory byPassword = new ActiveMQSslConnectionFactory(address);
+            ActiveMQSslConnectionFactory byPassword = patient(new ActiveMQSslConnectionFactory(address));
             byPassword.setKeyAndTrustManagers(null, certificates.trust(), null);
             byPassword.setUserName("bob");
             byPassword.setPassword("sesame");
             exchange(s, byPassword, "password, " + address);
 
             // Without a user name, the certificate names the user.
-            ActiveMQSslConnectionFactory byCertificate = new ActiveMQSslConnectionFactory(address);
+            ActiveMQSslConnectionFactory byCertificate = patient(new ActiveMQSslConnectionFactory(address));
             byCertificate.setKeyAndTrustManagers(certificates.keys("ann"), certificates.trust(), null);
             exchange(s, byCertificate, "certificate, " + address);
           }
-          ActiveMQSslConnectionFactory nobody = new ActiveMQSslConnectionFactory(url);
+          ActiveMQSslConnectionFactory nobody = patient(new ActiveMQSslConnectionFactory(url));
           nobody.setKeyAndTrustManagers(null, certificates.trust(), null);
           refused(s, nobody, "without credentials");
-          ActiveMQSslConnectionFactory suspicious = new ActiveMQSslConnectionFactory(url);
+          ActiveMQSslConnectionFactory suspicious = patient(new ActiveMQSslConnectionFactory(url));
           refused(s, suspicious, "a server with an unknown certificate");
         });
   }

@@ -1,5 +1,8 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+import static troika.Timeouts.ANSWER_MS;
+
 import java.util.List;
 import javax.jms.*;
 import org.apache.activemq.ActiveMQConnection;
@@ -14,7 +17,7 @@ public final class Failover {
 
   static void body(Scenario s) throws Exception {
     String url =
-        "failover:(" + s.openwireUrls() + ")?initialReconnectDelay=50&maxReconnectDelay=200&timeout=20000";
+        "failover:(" + s.openwireUrls() + ")?initialReconnectDelay=50&maxReconnectDelay=200&timeout=" + ANSWER_MS;
     ActiveMQConnection c = Jms.open(s, url);
     Session session = c.createSession(false, Session.CLIENT_ACKNOWLEDGE);
     Queue queue = session.createQueue(s.name("failover.queue"));
@@ -25,7 +28,7 @@ public final class Failover {
     s.equal("a", Jms.text(a), "before the kill");
     a.acknowledge();
 
-    Connection durable = new ActiveMQConnectionFactory(url).createConnection();
+    Connection durable = patient(new ActiveMQConnectionFactory(url)).createConnection();
     durable.setClientID(s.name("failover-client"));
     durable.start();
     Session ds = durable.createSession(false, Session.AUTO_ACKNOWLEDGE);

@@ -30,16 +30,16 @@ public final class Groups {
     producer.send(message);
   }
 
-  /** Everything that comes, each with a star if it is the first of its group for this consumer. */
-  static List<String> all(MessageConsumer consumer) throws JMSException {
+  /** Checks all messages that come. The first of a group for this consumer has a star. */
+  static void receives(Scenario s, MessageConsumer consumer, List<String> expected, String what) throws JMSException {
     List<String> texts = new ArrayList<>();
     Message m;
-    while ((m = consumer.receive(Jms.ABSENT_MS)) != null) {
+    while ((m = consumer.receive(texts.size() < expected.size() ? Jms.COMES_MS : Jms.ABSENT_MS)) != null) {
       String mark = "JMSXGroupFirstForConsumer";
       boolean first = m.propertyExists(mark) && m.getBooleanProperty(mark);
       texts.add(Jms.text(m) + (first ? "*" : ""));
     }
-    return texts;
+    s.equal(expected, texts, what);
   }
 
   static void sticky(Scenario s) throws Exception {
@@ -53,8 +53,8 @@ public final class Groups {
       send(session, producer, "A", 0, "a" + i);
       send(session, producer, "B", 0, "b" + i);
     }
-    s.equal(List.of("a0*", "a1", "a2", "a3"), all(one), "the first consumer's group");
-    s.equal(List.of("b0*", "b1", "b2", "b3"), all(two), "the second consumer's group");
+    receives(s, one, List.of("a0*", "a1", "a2", "a3"), "the first consumer's group");
+    receives(s, two, List.of("b0*", "b1", "b2", "b3"), "the second consumer's group");
     c.close();
     s.ok("one consumer per group");
   }
@@ -71,8 +71,8 @@ public final class Groups {
     send(session, producer, "A", -1, "a2");
     send(session, producer, "A", 0, "a3");
     send(session, producer, "A", 0, "a4");
-    s.equal(List.of("a0*", "a1", "a2"), all(one), "until the group is closed");
-    s.equal(List.of("a3*", "a4"), all(two), "then another has it");
+    receives(s, one, List.of("a0*", "a1", "a2"), "until the group is closed");
+    receives(s, two, List.of("a3*", "a4"), "then another has it");
     c.close();
     s.ok("a negative sequence closes a group");
   }
@@ -88,8 +88,8 @@ public final class Groups {
     send(session, producer, "A", 2, "a1");
     send(session, producer, "A", 1, "a2");
     send(session, producer, "A", 2, "a3");
-    s.equal(List.of("a0*", "a1"), all(one), "until the group starts again");
-    s.equal(List.of("a2*", "a3"), all(two), "with whoever is next");
+    receives(s, one, List.of("a0*", "a1"), "until the group starts again");
+    receives(s, two, List.of("a2*", "a3"), "with whoever is next");
     c.close();
     s.ok("sequence 1 assigns a group anew");
   }
@@ -105,7 +105,7 @@ public final class Groups {
     for (int i = 0; i < 5; i++) send(sending, producer, "A", 0, "a" + i);
     s.equal(List.of("a0", "a1"), Jms.take(one, 2), "seen and not acknowledged");
     session.close();
-    s.equal(List.of("a0*", "a1", "a2", "a3", "a4"), all(two), "all of them, in order");
+    receives(s, two, List.of("a0*", "a1", "a2", "a3", "a4"), "all of them, in order");
     c.close();
     s.ok("a group goes on in its order when its consumer closes");
   }
@@ -121,7 +121,7 @@ public final class Groups {
     MessageProducer producer = sending.createProducer(queue);
     for (int i = 0; i < 5; i++) send(sending, producer, "A", 0, "a" + i);
     s.equal(List.of("a0", "a1"), Jms.take(one, 2), "seen and not acknowledged");
-    s.equal(List.of(), all(two), "the other has none of it");
+    receives(s, two, List.of(), "the other has none of it");
     dying.getTransport().stop();
     s.equal(List.of("a0", "a1", "a2", "a3", "a4"), Jms.take(two, 5), "all of them, in order");
     c.close();
@@ -141,7 +141,7 @@ public final class Groups {
     for (int i = 0; i < 3; i++) send(sending, producer, "B", 0, "b" + i);
     Message first = one.receive(Jms.COMES_MS);
     s.equal("a0", Jms.text(first), "the first consumer is busy");
-    s.equal(List.of("b0*", "b1", "b2"), all(two), "other groups go past it");
+    receives(s, two, List.of("b0*", "b1", "b2"), "other groups go past it");
     first.acknowledge();
     Message second = one.receive(Jms.COMES_MS);
     s.equal("a1", Jms.text(second), "the first goes on");

@@ -1,5 +1,8 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+import static troika.Timeouts.ANSWER_MS;
+
 import java.util.ArrayList;
 import java.util.List;
 import javax.jms.Connection;
@@ -17,7 +20,7 @@ import troika.Scenario;
 /** What the JMS scenarios share: opening, sending numbered texts, draining them. */
 final class Jms {
   /** How long a message that must come may take. */
-  static final long COMES_MS = 30_000;
+  static final long COMES_MS = ANSWER_MS;
 
   /** How long to look for a message that must not come. */
   static final long ABSENT_MS = 400;
@@ -29,7 +32,7 @@ final class Jms {
   }
 
   static ActiveMQConnection open(Scenario s, String url) throws JMSException {
-    Connection c = new ActiveMQConnectionFactory(url).createConnection();
+    Connection c = patient(new ActiveMQConnectionFactory(url)).createConnection();
     c.start();
     return (ActiveMQConnection) c;
   }

@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import javax.jms.Connection;
 import javax.jms.ConnectionFactory;
 import javax.jms.JMSException;
@@ -30,12 +32,13 @@ public final class KeyStores {
       s.ok("a client with a certificate needs no password");
 
       refused(s, trusting(s), "a client without a certificate");
-      refused(s, new ActiveMQConnectionFactory(s.openwireUrl()), "a client without TLS");
+      refused(s, patient(new ActiveMQConnectionFactory(s.openwireUrl())), "a client without TLS");
     });
   }
 
   private static ActiveMQSslConnectionFactory trusting(Scenario s) throws Exception {
-    ActiveMQSslConnectionFactory factory = new ActiveMQSslConnectionFactory("ssl://localhost:" + s.arg("openwires"));
+    ActiveMQSslConnectionFactory factory =
+        patient(new ActiveMQSslConnectionFactory("ssl://localhost:" + s.arg("openwires")));
     factory.setTrustStore(s.arg("stores") + "/trust.jks");
     factory.setTrustStorePassword(PASSWORD);
     return factory;

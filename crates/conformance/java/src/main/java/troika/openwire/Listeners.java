@@ -29,10 +29,12 @@ public final class Listeners {
     MessageProducer producer = sending.createProducer(sending.createTopic(name));
     producer.setDeliveryMode(DeliveryMode.NON_PERSISTENT);
     for (int i = 0; i < 5000; i++) producer.send(sending.createTextMessage("m" + i));
+    // These sends have no answer, but a persistent one after them has.
+    Jms.send(sending, sending.createProducer(sending.createQueue(name)), "sent");
     Thread.sleep(2500);
     List<String> found = new ArrayList<>();
     for (String text = ""; text != null; ) {
-      text = Jms.text(slow.receive(found.isEmpty() ? Jms.COMES_MS : Jms.ABSENT_MS));
+      text = Jms.text(slow.receive(found.size() < 1010 ? Jms.COMES_MS : Jms.ABSENT_MS));
       if (text != null) found.add(text);
     }
     s.equal(1010, found.size(), "what is left");

@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.Collections;
 import java.util.Map;
 import java.util.TreeMap;
@@ -14,7 +16,7 @@ public final class MessageTypes {
   }
 
   static void body(Scenario s) throws Exception {
-    ActiveMQConnectionFactory factory = new ActiveMQConnectionFactory(s.openwireUrl());
+    ActiveMQConnectionFactory factory = patient(new ActiveMQConnectionFactory(s.openwireUrl()));
     // The old client trusts all packages, and has no such method.
     if (!Jms.isOldClient()) factory.setTrustAllPackages(true);
     Connection c = factory.createConnection();

@@ -276,9 +276,9 @@ public final class Policies {
   private void idle() throws Exception {
     ActiveMQConnection c = open("away");
     Session away = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
-    away.createDurableSubscriber(new ActiveMQTopic("IDLE.t"), "sub").close();
     MessageConsumer queues = watch("Queue");
     MessageConsumer topics = watch("Topic");
+    away.createDurableSubscriber(new ActiveMQTopic("IDLE.t"), "sub").close();
     send(new ActiveMQQueue("IDLE.filled"), "stays");
     session.createConsumer(new ActiveMQQueue("IDLE.empty")).close();
     awaitDestination(queues, "IDLE.empty", false);

@@ -264,7 +264,7 @@ public final class QueueFeatures {
             });
     Session other = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
     Jms.send(other, other.createProducer(queue), "a", "b");
-    s.await("redelivery after a throwing listener", 10, () -> seen.size() == 3);
+    s.await("redelivery after a throwing listener", () -> seen.size() == 3);
     s.equal(List.of("a", "a!", "b"), seen, "listener saw");
     c.close();
     s.ok("message listener");

@@ -51,11 +51,11 @@ public final class Rollbacks {
 
     List<ActiveMQConnection> workers = new ArrayList<>();
     for (int i = 0; i < LISTENERS; i++) workers.add(work(s, queue, new Random(i)));
-    s.await("all but the rest", 50, () -> left.get() < REST, left::get);
+    s.await("all but the rest", () -> left.get() < REST, left::get);
     for (ActiveMQConnection worker : workers) worker.close();
 
     plain.createConsumer(queue).setMessageListener(m -> end(List.of(m)));
-    s.await("the rest", 5, () -> left.get() <= 0);
+    s.await("the rest", () -> left.get() <= 0);
     s.equal(null, failure.get(), "failure");
     int[] once = new int[MESSAGES];
     Arrays.fill(once, 1);

@@ -1,6 +1,7 @@
 package troika.openwire;
 
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Random;
 import java.util.concurrent.ConcurrentLinkedQueue;
@@ -51,15 +52,15 @@ public final class RollbacksAndFailover {
     for (int i = 0; i < LISTENERS; i++) workers.add(work(s, url, queue, new Random()));
     for (int i = 0; i < KILLS; i++) {
       int before = left();
-      s.await("progress", 20, () -> left() < before - MESSAGES / (KILLS + 2), this::left);
+      s.await("progress", () -> left() < before - MESSAGES / (KILLS + 2), this::left);
       s.killServer();
     }
-    s.await("all but the rest", 30, () -> left() <= REST && isIdle(), this::left);
+    s.await("all but the rest", () -> left() <= REST && isIdle(), this::left);
     for (ActiveMQConnection worker : workers) worker.close();
 
     Session plain = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
-    int again = drain(plain.createConsumer(queue));
-    drain(plain.createConsumer(plain.createQueue("ActiveMQ.DLQ")));
+    int again = drain(plain, queue);
+    drain(plain, plain.createQueue("ActiveMQ.DLQ"));
     List<Integer> lost = new ArrayList<>();
     int doubled = 0;
     for (int i = 0; i < MESSAGES; i++) {
@@ -86,9 +87,11 @@ public final class RollbacksAndFailover {
   }
 
   /** Takes what is there; returns how many messages had ended before. */
-  int drain(MessageConsumer consumer) throws JMSException {
+  int drain(Session session, Queue queue) throws JMSException {
+    int waiting = Collections.list(session.createBrowser(queue).getEnumeration()).size();
+    MessageConsumer consumer = session.createConsumer(queue);
     int again = 0;
-    for (Message m; (m = consumer.receive(1000)) != null; ) {
+    for (Message m; (m = consumer.receive(waiting-- > 0 ? Jms.COMES_MS : 1000)) != null; ) {
       if (ended.getAndIncrement(number(m)) > 0) again++;
     }
     consumer.close();

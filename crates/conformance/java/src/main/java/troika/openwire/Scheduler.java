@@ -222,7 +222,7 @@ public final class Scheduler {
     String removed = browse(Map.of(), "kept", "removed").get("removed").getStringProperty(JOB);
     manage(ScheduledMessage.AMQ_SCHEDULER_ACTION_REMOVE, null, Map.of(JOB, removed));
     producer.send(queue, message("series", Map.of(DELAY, 0L, PERIOD, 300L, REPEAT, 5)));
-    s.await("the series begins", 30, () -> session.createBrowser(queue).getEnumeration().hasMoreElements());
+    s.await("the series begins", () -> session.createBrowser(queue).getEnumeration().hasMoreElements());
     s.killServer();
     expectSeries(session.createConsumer(queue), 6);
     browse(Map.of(), "kept");

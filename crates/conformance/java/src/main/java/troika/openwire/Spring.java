@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
@@ -24,7 +26,7 @@ public final class Spring {
     Scenario.run(
         argv,
         s -> {
-          ActiveMQConnectionFactory plain = new ActiveMQConnectionFactory(s.openwireUrl());
+          ActiveMQConnectionFactory plain = patient(new ActiveMQConnectionFactory(s.openwireUrl()));
           plain.getRedeliveryPolicy().setInitialRedeliveryDelay(0);
           plain.getRedeliveryPolicy().setRedeliveryDelay(0);
           PooledConnectionFactory pool = new PooledConnectionFactory();
@@ -85,7 +87,7 @@ public final class Spring {
     container.start();
     JmsTemplate template = new JmsTemplate(pool);
     for (int i = 0; i < MESSAGES; i++) template.convertAndSend(in, "" + i);
-    s.await("all messages of " + name, 20, () -> done.size() == MESSAGES);
+    s.await("all messages of " + name, () -> done.size() == MESSAGES);
     container.shutdown();
     template.setReceiveTimeout(Jms.COMES_MS);
     List<Object> results = new ArrayList<>();

@@ -1,5 +1,8 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+import static troika.Timeouts.ANSWER_MS;
+
 import java.util.Arrays;
 import javax.jms.BytesMessage;
 import javax.jms.Connection;
@@ -19,7 +22,7 @@ public final class StompService {
 
   public static void main(String[] argv) {
     Scenario.run(argv, s -> {
-      ActiveMQConnectionFactory factory = new ActiveMQConnectionFactory(s.openwireUrl());
+      ActiveMQConnectionFactory factory = patient(new ActiveMQConnectionFactory(s.openwireUrl()));
       factory.setUseCompression(true);
       Connection connection = factory.createConnection();
       connection.start();
@@ -28,7 +31,8 @@ public final class StompService {
       MessageProducer producer = session.createProducer(null);
       System.out.println("READY");
       for (int n = 0; n < 3; n++) {
-        Message request = consumer.receive(90_000);
+        // The harness starts the client only now.
+        Message request = consumer.receive(2 * ANSWER_MS);
         s.check(request != null && request.getJMSReplyTo() instanceof TemporaryQueue, "a request");
         s.equal("gr\u00fcn", request.getStringProperty("colour"), "property");
         s.equal(8, request.getJMSPriority(), "priority");

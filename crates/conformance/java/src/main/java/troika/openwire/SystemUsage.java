@@ -81,7 +81,7 @@ public final class SystemUsage {
   }
 
   private void awaitRoom(String queue, int mode) throws Exception {
-    s.await("room in " + queue, 90, () -> {
+    s.await("room in " + queue, () -> {
       try {
         send(queue, mode);
         return true;
@@ -97,7 +97,7 @@ public final class SystemUsage {
     ActiveMQConnection second = Jms.open(s);
     s.check(!connects(), "a third connection is refused");
     second.close();
-    s.await("room for a connection", 30, this::connects);
+    s.await("room for a connection", this::connects);
     s.ok("the broker has its name, and the connector its limit");
   }
 

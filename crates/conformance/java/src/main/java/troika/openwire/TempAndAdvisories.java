@@ -132,7 +132,6 @@ public final class TempAndAdvisories {
       throws Exception {
     s.await(
         "topics " + topics + " and queues " + queues,
-        10,
         () -> ending(source.getTopics(), name).equals(new TreeSet<>(topics))
             && ending(source.getQueues(), name).equals(new TreeSet<>(queues)));
   }
@@ -169,7 +168,6 @@ public final class TempAndAdvisories {
     try {
       s.await(
           "a refused send",
-          5,
           () -> {
             Jms.send(session, producer, "afterwards");
             return false;

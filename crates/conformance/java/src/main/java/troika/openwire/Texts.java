@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.List;
 import java.util.Map;
 import javax.jms.*;
@@ -62,7 +64,8 @@ public final class Texts {
   static void subscription(Scenario s) throws Exception {
     String client = s.name("🙂 client");
     for (int round = 0; round < 2; round++) {
-      ActiveMQConnection c = (ActiveMQConnection) new ActiveMQConnectionFactory(s.openwireUrl()).createConnection();
+      ActiveMQConnection c =
+          (ActiveMQConnection) patient(new ActiveMQConnectionFactory(s.openwireUrl())).createConnection();
       c.setClientID(client);
       c.start();
       Session session = c.createSession(false, Session.AUTO_ACKNOWLEDGE);

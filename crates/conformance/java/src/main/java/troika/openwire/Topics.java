@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.List;
 import javax.jms.*;
 import org.apache.activemq.ActiveMQConnection;
@@ -77,7 +79,7 @@ public final class Topics {
   }
 
   static Connection client(Scenario s, String id) throws Exception {
-    Connection c = new ActiveMQConnectionFactory(s.openwireUrl()).createConnection();
+    Connection c = patient(new ActiveMQConnectionFactory(s.openwireUrl())).createConnection();
     c.setClientID(id);
     c.start();
     return c;

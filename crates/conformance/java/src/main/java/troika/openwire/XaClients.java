@@ -1,5 +1,7 @@
 package troika.openwire;
 
+import static troika.JmsTimeouts.patient;
+
 import java.util.Arrays;
 import java.util.List;
 import javax.jms.Connection;
@@ -44,7 +46,7 @@ abstract class XaClients {
     }
 
     Resource(String address, String clientId) throws JMSException {
-      ActiveMQXAConnectionFactory factory = new ActiveMQXAConnectionFactory(address);
+      ActiveMQXAConnectionFactory factory = patient(new ActiveMQXAConnectionFactory(address));
       connection = factory.createXAConnection(s.arg("user", null), s.arg("password", null));
       if (clientId != null) connection.setClientID(s.name(clientId));
       connection.start();
@@ -96,7 +98,8 @@ abstract class XaClients {
   }
 
   Connection plain() throws JMSException {
-    Connection c = new ActiveMQConnectionFactory(url).createConnection(s.arg("user", null), s.arg("password", null));
+    Connection c =
+        patient(new ActiveMQConnectionFactory(url)).createConnection(s.arg("user", null), s.arg("password", null));
     c.start();
     return c;
   }

@@ -43,7 +43,6 @@ public final class Access {
     p.setNamesrvAddr(s.nameserver());
     // Otherwise clients of one process share their connections and the first one's keys.
     p.setInstanceName(name);
-    p.setSendMsgTimeout(30_000);
     p.start();
     return p;
   }
@@ -67,7 +66,7 @@ public final class Access {
     c.subscribe(topic, "*");
     Queue<MessageExt> seen = Rocket.collect(c);
     c.start();
-    s.await("both messages", 30, () -> seen.size() >= 2);
+    s.await("both messages", () -> seen.size() >= 2);
     MessageExt got = seen.stream().filter(m -> Rocket.text(m).equals("small")).findFirst().get();
     InetSocketAddress storeHost = (InetSocketAddress) got.getStoreHost();
     s.equal(s.host(), storeHost.getAddress().getHostAddress(), "store host");

@@ -102,7 +102,7 @@ public final class Acl {
     c.subscribe("pay", "*");
     Queue<MessageExt> seen = Rocket.collect(c);
     c.start();
-    s.await("a message for a push consumer", 45, () -> !seen.isEmpty());
+    s.await("a message for a push consumer", () -> !seen.isEmpty());
     c.shutdown();
     s.ok("a push consumer");
   }

@@ -1,5 +1,7 @@
 package troika.rocketmq;
 
+import static troika.Timeouts.ANSWER_MS;
+
 import java.nio.charset.StandardCharsets;
 import java.util.*;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
@@ -30,7 +32,7 @@ public final class Administered {
     c.subscribe(topic, "*");
     Queue<MessageExt> seen = Rocket.collect(c);
     c.start();
-    s.await("ten messages", 45, () -> seen.size() == 10);
+    s.await("ten messages", () -> seen.size() == 10);
     String client = c.buildMQClientId();
 
     Map<String, String> who = Map.of("consumerGroup", group, "clientId", client, "jstackEnable", "true");
@@ -39,7 +41,7 @@ public final class Administered {
     s.check(info.contains("jstack"), "stack traces");
     s.ok("running info");
 
-    s.await("the offsets of all messages in the consumer's status", 10, () -> {
+    s.await("the offsets of all messages in the consumer's status", () -> {
       String status = text(ask(s, p, 223, Map.of("topic", topic, "group", group)));
       return status.contains(client) && status.contains("\"topic\":\"" + topic + "\"}:");
     });
@@ -55,7 +57,7 @@ public final class Administered {
     Map<String, String> back = Map.of("topic", topic, "group", group, "timestamp", "0", "isForce", "true");
     s.check(text(ask(s, p, 222, back)).contains("offsetTable"), "offsets that were moved");
     // Clients wait for ten seconds, and find their queues again within twenty.
-    s.await("all messages again", 60, () -> seen.size() >= 10);
+    s.await("all messages again", () -> seen.size() >= 10);
     s.equal(Rocket.numbered("m", 10), Rocket.sortedTexts(seen), "all messages again");
     s.ok("offsets moved while the consumer runs");
     c.shutdown();
@@ -69,7 +71,7 @@ public final class Administered {
     String broker = p.getDefaultMQProducerImpl().getmQClientFactory().findBrokerAddressInPublish("broker-a");
     RemotingCommand request = RemotingCommand.createRequestCommand(code, null);
     fields.forEach(request::addExtField);
-    RemotingCommand answer = client.invokeSync(broker, request, 15_000);
+    RemotingCommand answer = client.invokeSync(broker, request, ANSWER_MS);
     s.equal(0, answer.getCode(), "code of the answer to " + code + ", " + answer.getRemark());
     return answer;
   }

@@ -29,7 +29,7 @@ public final class Broadcasting {
     for (int i = 1; i < 10; i++) p.send(Rocket.message(topic, null, "m" + i));
     for (int i = 0; i < 2; i++) {
       Queue<MessageExt> mine = seen[i];
-      s.await("all ten at member " + i, 30, () -> mine.size() >= 10);
+      s.await("all ten at member " + i, () -> mine.size() >= 10);
       s.equal(Rocket.numbered("m", 10), Rocket.sortedTexts(mine), "member " + i);
     }
     for (DefaultMQPushConsumer c : consumers) c.shutdown();

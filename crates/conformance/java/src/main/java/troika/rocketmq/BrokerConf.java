@@ -43,7 +43,7 @@ public final class BrokerConf {
     DefaultMQProducer p = Rocket.producer(s, "PG_conf");
     MessageQueue queue = p.send(Rocket.message(topic, "T", "first")).getMessageQueue();
     s.equal("west", queue.getBrokerName(), "the broker");
-    s.await("the topic has two queues", 20,
+    s.await("the topic has two queues",
         () -> mqadmin(s, "topicRoute -t " + topic).contains("\"writeQueueNums\":2"));
     s.ok("defaultTopicQueueNums");
 
@@ -61,14 +61,14 @@ public final class BrokerConf {
     c.start();
     s.equal(GROUP_NOT_EXIST, refusal(() -> c.pull(queue, "*", 0, 32)), "a pull of an unknown group");
     s.check(mqadmin(s, "updateSubGroup -c Shop -g " + group).contains("success"), "the group is created");
-    s.await("the first message", 20, () -> c.pull(queue, "*", 0, 32).getNextBeginOffset() == 1);
+    s.await("the first message", () -> c.pull(queue, "*", 0, 32).getNextBeginOffset() == 1);
     s.ok("autoCreateSubscriptionGroup");
 
     // By default, this level is two hours.
     Message delayed = Rocket.message(topic, "T", "delayed");
     delayed.setDelayTimeLevel(18);
     p.send(delayed, queue);
-    s.await("the delayed message", 30, () -> c.maxOffset(queue) == 2);
+    s.await("the delayed message", () -> c.maxOffset(queue) == 2);
     s.ok("messageDelayLevel");
 
     transactions(s, topic);
@@ -81,7 +81,6 @@ public final class BrokerConf {
     AtomicInteger checks = new AtomicInteger();
     TransactionMQProducer p = new TransactionMQProducer(s.name("PG_conf_tx"));
     p.setNamesrvAddr(s.nameserver());
-    p.setSendMsgTimeout(30_000);
     p.setHeartbeatBrokerInterval(500);
     p.setTransactionListener(new TransactionListener() {
       @Override
@@ -97,7 +96,7 @@ public final class BrokerConf {
     });
     p.start();
     p.sendMessageInTransaction(Rocket.message(topic, "T", "half"), null);
-    s.await("five checks", 30, () -> checks.get() >= 5);
+    s.await("five checks", () -> checks.get() >= 5);
     s.ok("transactionTimeOut and transactionCheckInterval");
     p.shutdown();
   }

@@ -97,11 +97,13 @@ public final class BrokerProcess {
     process = builder.redirectOutput(ProcessBuilder.Redirect.appendTo(dir.resolve("out").toFile())).start();
   }
 
-  /** Returns when it listens. */
+  /** Returns when it listens. A Troika opens its ports one by one, and then says that it is ready. */
   public void start(Scenario s) throws Exception {
+    int earlier = output().length();
     launch();
-    s.await(name + " listens", 90, () -> {
+    s.await(name + " listens", () -> {
       s.check(process.isAlive(), name + " has ended: " + output());
+      if (command.contains("serve") && output().indexOf("troika ready", earlier) < 0) return false;
       try (Socket socket = new Socket(host, port)) {
         return socket.isConnected();
       } catch (IOException e) {

@@ -27,7 +27,7 @@ public final class CopiedUsers {
           s, "source", 7951, "broker.BrokerStartup", SETTINGS.formatted(BrokerProcess.HOST, freePort()));
       try {
         source.start(s);
-        s.await("the source has started", 90, () -> source.output().contains("boot success"));
+        s.await("the source has started", () -> source.output().contains("boot success"));
         copy(s, source.address());
       } finally {
         source.kill();

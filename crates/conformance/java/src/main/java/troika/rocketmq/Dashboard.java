@@ -32,7 +32,7 @@ public final class Dashboard {
     SendResult last = null;
     for (int i = 0; i < MESSAGES; i++) last = p.send(Rocket.message(topic, "T", "m" + i));
     c.start();
-    s.await("all messages", 45, () -> seen.size() == MESSAGES);
+    s.await("all messages", () -> seen.size() == MESSAGES);
 
     DefaultMQAdminExt admin = new DefaultMQAdminExt();
     admin.setNamesrvAddr(s.nameserver());
@@ -91,7 +91,7 @@ public final class Dashboard {
     s.equal((long) MESSAGES, end, "messages in all queues");
     Map<?, ?> settings = topicSettings(admin, broker);
     s.check(settings.containsKey(topic), "configuration of " + topic + " in " + settings.keySet());
-    s.await("the consumer group of the topic", 20, () ->
+    s.await("the consumer group of the topic", () ->
         ask(ask(admin, "queryTopicConsumeByWho", topic), "getGroupList").equals(Set.of(group)));
     s.ok("topics");
   }
@@ -101,11 +101,11 @@ public final class Dashboard {
     s.check(groupSettings(admin, broker).containsKey(group), "configuration of " + group);
     Collection<?> members = (Collection<?>) ask(ask(admin, "examineConsumerConnectionInfo", group), "getConnectionSet");
     s.equal(1, members.size(), "members");
-    s.await("no lag", 20, () -> ask(ask(admin, "examineConsumeStats", group, topic), "computeTotalDiff").equals(0L));
+    s.await("no lag", () -> ask(ask(admin, "examineConsumeStats", group, topic), "computeTotalDiff").equals(0L));
     Map<?, ?> queues = (Map<?, ?>) ask(ask(admin, "getConsumerRunningInfo", group, client, false), "getMqTable");
     s.check(!queues.isEmpty(), "queues of the member");
     // A producer is known from its first heartbeat, a second after its start or half a minute later.
-    s.await("the producer group", 45, () ->
+    s.await("the producer group", () ->
         ((Map<?, ?>) ask(ask(admin, "getAllProducerInfo", broker), "getData")).containsKey(s.name("PG_dashboard")));
     s.ok("groups");
   }

@@ -76,7 +76,6 @@ public final class DeadLetters {
     // A consumer that starts before the topic exists finds it half a minute later.
     s.await(
         "the topic of the dead letters",
-        90,
         () -> {
           try {
             return p.fetchPublishMessageQueues(topic).size() == 1;
@@ -88,7 +87,7 @@ public final class DeadLetters {
     dead.subscribe(topic, "*");
     Queue<MessageExt> seen = Rocket.collect(dead);
     dead.start();
-    s.await("the dead letter", 90, () -> !seen.isEmpty());
+    s.await("the dead letter", () -> !seen.isEmpty());
     dead.shutdown();
     s.equal(List.of("bad"), Rocket.sortedTexts(seen), "dead letters");
     return seen.peek();

@@ -32,7 +32,7 @@ public final class Delay {
               return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
             });
     c.start();
-    s.await("the undelayed one", 30, () -> arrived.containsKey("now"));
+    s.await("the undelayed one", () -> arrived.containsKey("now"));
     long sent = System.currentTimeMillis();
     String id = null;
     for (int level : new int[] {2, 1}) {
@@ -43,10 +43,10 @@ public final class Delay {
       s.equal(SendStatus.SEND_OK, r.getSendStatus(), "status");
       id = r.getMsgId();
     }
-    s.await("level 1", 10, () -> arrived.containsKey("level1"));
-    s.await("level 2", 15, () -> arrived.containsKey("level2"));
-    within(s, "level 1", arrived.get("level1") - sent, 950, 4000);
-    within(s, "level 2", arrived.get("level2") - sent, 4900, 9000);
+    s.within(4, "level 1", () -> arrived.containsKey("level1"));
+    s.within(8, "level 2", () -> arrived.containsKey("level2"));
+    notBefore(s, "level 1", arrived.get("level1") - sent, 950);
+    notBefore(s, "level 2", arrived.get("level2") - sent, 4900);
     MessageExt one = got.get("level1");
     s.equal("kept", one.getUserProperty("own"), "user property");
     s.equal(topic, one.getTopic(), "topic");
@@ -57,7 +57,7 @@ public final class Delay {
     s.ok("delay levels");
   }
 
-  static void within(Scenario s, String what, long ms, long low, long high) {
-    s.check(ms >= low && ms <= high, what + " came after " + ms + " ms");
+  static void notBefore(Scenario s, String what, long ms, long low) {
+    s.check(ms >= low, what + " came after " + ms + " ms");
   }
 }

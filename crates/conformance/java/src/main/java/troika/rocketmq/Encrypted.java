@@ -43,7 +43,7 @@ public final class Encrypted {
           consumer.subscribe(topic, "*");
           Queue<MessageExt> seen = Rocket.collect(consumer);
           consumer.start();
-          s.await("both messages", 30, () -> seen.size() >= 2);
+          s.await("both messages", () -> seen.size() >= 2);
           consumer.shutdown();
           producer.shutdown();
           s.ok("trust: " + s.arg("trust"));

@@ -55,7 +55,7 @@ public final class Migration {
 
   private final Scenario s;
   private final MigrationBrokers brokers;
-  private final DefaultMQAdminExt admin = new DefaultMQAdminExt(KEYS, 30_000);
+  private final DefaultMQAdminExt admin = new DefaultMQAdminExt(KEYS);
   /** The bodies that were confirmed after the group had stopped. */
   private final Set<String> unconsumed = ConcurrentHashMap.newKeySet();
   private DefaultMQProducer producer;
@@ -99,7 +99,6 @@ public final class Migration {
     made.setNamesrvAddr(nameServer);
     made.setInstanceName(made.getProducerGroup());
     made.setPollNameServerInterval(500);
-    made.setSendMsgTimeout(30_000);
     made.start();
     return made;
   }
@@ -128,7 +127,7 @@ public final class Migration {
   private void attempt(String what, Scenario.Condition step) throws Exception {
     Exception[] last = {null};
     try {
-      s.await(what, 90, () -> {
+      s.await(what, () -> {
         try {
           return step.holds();
         } catch (Exception e) {
@@ -255,7 +254,7 @@ public final class Migration {
         + "'dest-uri':'amqp://','dest-queue':'drained'}";
     shovel = shovel.formatted(MigrationBrokers.USER, MigrationBrokers.SECRET, OLD).replace('\'', '"');
     brokers.troika(0, "bridge add plain " + shovel);
-    s.await("the shovel has read both queues", 90, () -> MqadminTool.shows(
+    s.await("the shovel has read both queues", () -> MqadminTool.shows(
         brokers.troika(0, "bridge show plain --json"), "\"forwarded\": ?1\\b", "\"backlog\": ?0\\b"));
     brokers.troika(0, "bridge delete plain");
     s.ok("a shovel passes a queue whose messages have expired");
@@ -304,7 +303,7 @@ public final class Migration {
 
   private void awaitSends() throws Exception {
     int wanted = unconsumed.size() + 60;
-    s.await("further sends", 90, () -> unconsumed.size() >= wanted);
+    s.await("further sends", () -> unconsumed.size() >= wanted);
   }
 
   private void commitOne() throws Exception {
@@ -330,7 +329,7 @@ public final class Migration {
     producer.send(message("Late", "late"));
     brokers.expect(1, "migrate cutover --timeout 1", "not being moved", "Late");
     // A start fails while a link waits for its next attempt.
-    s.await("all links run", 90, () -> !brokers.troika(0, "bridge list").contains("retrying"));
+    s.await("all links run", () -> !brokers.troika(0, "bridge list").contains("retrying"));
     brokers.expect(0, START, "moving 5 ");
     s.ok("a second start adds a new topic");
     if (!brokers.isApache) {
@@ -353,7 +352,7 @@ public final class Migration {
       waiting += " +broker \"east\" has 1 timed message\\n";
     }
     String only = "goes on:\\n +broker " + waiting + "$";
-    s.await("only late messages wait", 90,
+    s.await("only late messages wait",
         () -> MqadminTool.shows(brokers.troika(1, "migrate cutover --timeout 0"), only));
     s.ok("delayed messages hold the cutover");
     end("--leave-delayed");
@@ -415,7 +414,7 @@ public final class Migration {
     DefaultMQPushConsumer member = member(NEW);
     Queue<MessageExt> seen = Rocket.collect(member);
     member.start();
-    s.await("the unconsumed messages", 90, () -> new TreeSet<>(Rocket.sortedTexts(seen)).containsAll(unconsumed));
+    s.await("the unconsumed messages", () -> new TreeSet<>(Rocket.sortedTexts(seen)).containsAll(unconsumed));
     List<String> again = Rocket.sortedTexts(seen).stream().filter(it -> it.matches("(old|read|poison).*")).toList();
     s.equal(List.of(), again, "messages that the group had consumed");
     s.ok("the group goes on with its " + unconsumed.size() + " unconsumed messages");
@@ -432,7 +431,7 @@ public final class Migration {
     brokers.expect(0, START + " --only Gap --mirror");
     attempt("the first copy", () -> ours.maxOffset(queue) == 1);
     brokers.expect(0, "bridge pause migrate:Gap");
-    s.await("the pause", 90, () -> brokers.troika(0, "bridge list").contains("paused"));
+    s.await("the pause", () -> brokers.troika(0, "bridge list").contains("paused"));
     producer.send(message("Gap", "missed"), queue);
     expire(Map.of("Gap", 1));
     attempt("both are gone", () -> firstOffset(theirs, queue) == 2);

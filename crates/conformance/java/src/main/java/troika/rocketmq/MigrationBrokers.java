@@ -107,7 +107,7 @@ final class MigrationBrokers {
     lead();
     if (isApache) {
       for (BrokerProcess master : all.subList(1, 3)) {
-        s.await(master.name + " has started", 90, () -> master.output().contains("boot success"));
+        s.await(master.name + " has started", () -> master.output().contains("boot success"));
       }
     }
   }
@@ -137,7 +137,7 @@ final class MigrationBrokers {
   void killTarget() throws Exception {
     target.kill();
     for (BrokerProcess other : followers.stream().limit(1).toList()) {
-      s.await("an election", 90, () -> succeeds(other, "topic list"));
+      s.await("an election", () -> succeeds(other, "topic list"));
       // The new leader copies for a while.
       Thread.sleep(2000);
     }
@@ -147,7 +147,7 @@ final class MigrationBrokers {
 
   private void lead() throws Exception {
     if (!followers.isEmpty()) {
-      s.await("the target leads", 90,
+      s.await("the target leads",
           () -> succeeds(target, "cluster lead " + node(0)) && succeeds(target, "topic list"));
     }
   }

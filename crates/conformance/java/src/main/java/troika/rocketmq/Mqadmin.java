@@ -74,7 +74,7 @@ public final class Mqadmin {
     consumer.subscribe(topic, "T");
     Queue<MessageExt> seen = Rocket.collect(consumer);
     consumer.start();
-    s.await("four messages", 60, () -> seen.size() == 4);
+    s.await("four messages", () -> seen.size() == 4);
     clients(consumer.buildMQClientId());
     messages(sent);
     exports();

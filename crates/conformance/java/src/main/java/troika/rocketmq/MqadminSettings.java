@@ -92,7 +92,7 @@ final class MqadminSettings {
   }
 
   private void effects() throws Exception {
-    s.await("the entry", 30, () -> failure(() -> run.admin.getKVConfig("shop", "colour").equals("red"))
+    s.await("the entry", () -> failure(() -> run.admin.getKVConfig("shop", "colour").equals("red"))
         .equals("none: true"));
     tool.expect("updateOrderConf -m get -t " + topic, "orderConf=\\[broker-a:1\\]");
     tool.expect("getNamesrvConfig", "orderMessageEnable *= *true");

@@ -123,7 +123,7 @@ final class MqadminTool {
     try {
       thread.start();
       if (pattern != null) {
-        s.await(line, 60, () -> !thread.isAlive() || shows(bytes.toString(StandardCharsets.UTF_8), pattern));
+        s.await(line, () -> !thread.isAlive() || shows(bytes.toString(StandardCharsets.UTF_8), pattern));
         thread.interrupt();
       }
       do {
@@ -153,7 +153,7 @@ final class MqadminTool {
   String await(String line, String... patterns) throws Exception {
     String[] last = {""};
     try {
-      s.await(line, 45, () -> {
+      s.await(line, () -> {
         last[0] = attempts(line, patterns);
         if (shows(last[0], patterns)) return true;
         Thread.sleep(200);

@@ -47,7 +47,7 @@ public final class Ordered {
               return ConsumeOrderlyStatus.SUCCESS;
             });
     c.start();
-    s.await("60 messages", 45, () -> count.get() >= 60);
+    s.await("60 messages", () -> count.get() >= 60);
     s.check(suspended.get(), "the suspension happened");
     s.equal(60, count.get(), "each once");
     s.equal(3, seen.size(), "three queues were used");

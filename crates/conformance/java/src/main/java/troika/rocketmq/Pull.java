@@ -1,5 +1,7 @@
 package troika.rocketmq;
 
+import static troika.Timeouts.ANSWER_MS;
+
 import java.util.*;
 import org.apache.rocketmq.client.consumer.*;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
@@ -31,6 +33,8 @@ public final class Pull {
   static void pull(Scenario s, DefaultMQProducer p, String topic) throws Exception {
     DefaultMQPullConsumer c = new DefaultMQPullConsumer(s.name("CG_pull"));
     c.setNamesrvAddr(s.nameserver());
+    c.setBrokerSuspendMaxTimeMillis(2 * ANSWER_MS);
+    c.setConsumerTimeoutMillisWhenSuspend(3 * ANSWER_MS);
     c.start();
     MessageQueue queue =
         c.fetchSubscribeMessageQueues(topic).stream().min(Comparator.naturalOrder()).get();
@@ -81,7 +85,7 @@ public final class Pull {
     PullResult woken = c.pullBlockIfNotFound(queue, "*", 20, 7);
     long waited = System.currentTimeMillis() - began;
     s.equal(PullStatus.FOUND, woken.getPullStatus(), "woken");
-    s.check(waited < 5000, "a waiting pull took " + waited + " ms to wake");
+    s.check(waited < ANSWER_MS, "a waiting pull took " + waited + " ms to wake");
     sender.join();
     c.shutdown();
     s.ok("pull by offset");
@@ -97,7 +101,6 @@ public final class Pull {
     Set<String> seen = new TreeSet<>();
     s.await(
         "ten odd ones",
-        30,
         () -> {
           for (MessageExt m : c.poll(500)) seen.add(Rocket.text(m));
           return seen.size() >= 10;

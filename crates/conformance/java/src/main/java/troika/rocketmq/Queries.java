@@ -58,7 +58,7 @@ public final class Queries {
     }
     check(s, p, topic, sent);
     for (int i : new int[] {0, 20, 39}) {
-      s.await("filler" + i, 20, () -> count(p, s.name("QueriesFiller"), "filler" + i, 0, Long.MAX_VALUE) == 1);
+      s.await("filler" + i, () -> count(p, s.name("QueriesFiller"), "filler" + i, 0, Long.MAX_VALUE) == 1);
     }
     s.ok("when the log has grown by 160 MB");
     p.shutdown();
@@ -76,7 +76,7 @@ public final class Queries {
       for (int i = from; i < from + 100; i++) batch.add(new Message(topic, "TagA", "k" + i, new byte[200]));
       p.send(batch, queue);
     }
-    s.await("the oldest page removed", 30, () -> count(p, topic, "k5", 0, Long.MAX_VALUE) == 0);
+    s.await("the oldest page removed", () -> count(p, topic, "k5", 0, Long.MAX_VALUE) == 0);
     s.equal(1, count(p, topic, "k" + (messages - 1), 0, Long.MAX_VALUE), "the newest message");
     s.ok("what retention has removed is not found");
     p.shutdown();
@@ -85,7 +85,6 @@ public final class Queries {
   static DefaultMQProducer producer(Scenario s, boolean traced) throws Exception {
     DefaultMQProducer p = new DefaultMQProducer(s.name("PG_queries"), null, traced, null);
     p.setNamesrvAddr(s.nameserver());
-    p.setSendMsgTimeout(30_000);
     p.setRetryTimesWhenSendFailed(10);
     p.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
     p.start();
@@ -94,7 +93,7 @@ public final class Queries {
 
   /** Each message is found by its own key, by the common one and by its id, where it was stored. */
   static void check(Scenario s, DefaultMQProducer p, String topic, List<SendResult> sent) throws Exception {
-    s.await("all messages by their key", 20, () -> count(p, topic, "all", 0, Long.MAX_VALUE) == MESSAGES);
+    s.await("all messages by their key", () -> count(p, topic, "all", 0, Long.MAX_VALUE) == MESSAGES);
     for (int i = 0; i < MESSAGES; i++) {
       List<MessageExt> found = p.queryMessage(topic, "n" + i, 32, 0, Long.MAX_VALUE).getMessageList();
       s.equal(1, found.size(), "messages with the key n" + i);
@@ -131,7 +130,7 @@ public final class Queries {
         s.check(said.contains(part), "no " + part + " in " + said);
       }
     }
-    s.await("a trace of the message", 20, () ->
+    s.await("a trace of the message", () ->
         mqadmin(s, new QueryMsgTraceByIdSubCommand(), "-i", id).contains(s.name("PG_queries")));
     s.ok("with mqadmin, and its trace");
   }

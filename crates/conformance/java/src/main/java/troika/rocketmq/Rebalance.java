@@ -21,24 +21,23 @@ public final class Rebalance {
     one.subscribe(topic, "*");
     Queue<MessageExt> seenOne = Rocket.collect(one);
     one.start();
-    s.await("the first", 30, () -> seenOne.size() == 1);
+    s.await("the first", () -> seenOne.size() == 1);
     DefaultMQPushConsumer two = Rocket.consumer(s, "CG_rebalance", "two");
     two.subscribe(topic, "*");
     Queue<MessageExt> seenTwo = Rocket.collect(two);
     two.start();
     // Notification 40 makes the first let go of half of its queues at once, not after its 20 s timer.
-    s.await(
-        "both members consume",
+    s.within(
         15,
+        "both members consume",
         () -> {
           for (int i = 0; i < 8; i++) p.send(Rocket.message(topic, null, "probe"));
           return seenTwo.stream().map(MessageExt::getQueueId).distinct().count() == 2;
         });
-    Thread.sleep(1000);
-    seenOne.clear();
-    seenTwo.clear();
+    s.within(15, "the first member lets go", () -> queueCount(one, topic) == 2);
     for (int i = 0; i < 40; i++) p.send(Rocket.message(topic, null, "m" + i));
-    s.await("forty shared", 20, () -> seenOne.size() + seenTwo.size() >= 40);
+    s.await("forty shared", () -> numbered(seenOne) + numbered(seenTwo) >= 40);
+    for (Queue<MessageExt> seen : List.of(seenOne, seenTwo)) seen.removeIf(m -> !Rocket.text(m).startsWith("m"));
     Set<Integer> queuesOne = seenOne.stream().map(MessageExt::getQueueId).collect(Collectors.toSet());
     Set<Integer> queuesTwo = seenTwo.stream().map(MessageExt::getQueueId).collect(Collectors.toSet());
     s.equal(2, queuesOne.size(), "queues of one");
@@ -51,9 +50,9 @@ public final class Rebalance {
     s.ok("two members share the queues");
     two.shutdown();
     seenOne.clear();
-    s.await(
-        "the one left takes all four queues",
+    s.within(
         15,
+        "the one left takes all four queues",
         () -> {
           for (int i = 0; i < 8; i++) p.send(Rocket.message(topic, null, "probe"));
           Thread.sleep(200);
@@ -62,5 +61,16 @@ public final class Rebalance {
     one.shutdown();
     p.shutdown();
     s.ok("a member that leaves is replaced");
+  }
+
+  static long numbered(Queue<MessageExt> seen) {
+    return seen.stream().filter(m -> Rocket.text(m).startsWith("m")).count();
+  }
+
+  @SuppressWarnings("deprecation")
+  static long queueCount(DefaultMQPushConsumer member, String topic) {
+    var queues = member.getDefaultMQPushConsumerImpl().getRebalanceImpl().getProcessQueueTable();
+    return queues.entrySet().stream().filter(q -> q.getKey().getTopic().equals(topic) && !q.getValue().isDropped())
+        .count();
   }
 }

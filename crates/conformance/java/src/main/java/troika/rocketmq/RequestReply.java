@@ -1,5 +1,8 @@
 package troika.rocketmq;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static troika.Timeouts.ANSWER_MS;
+
 import java.nio.charset.StandardCharsets;
 import java.util.concurrent.*;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
@@ -30,7 +33,7 @@ public final class RequestReply {
                 if (!Rocket.text(m).startsWith("ask")) continue;
                 try {
                   byte[] answer = ("re: " + Rocket.text(m)).getBytes(StandardCharsets.UTF_8);
-                  replies.add(replier.send(MessageUtil.createReplyMessage(m, answer), 10_000));
+                  replies.add(replier.send(MessageUtil.createReplyMessage(m, answer)));
                 } catch (Exception e) {
                   e.printStackTrace(System.out);
                   return ConsumeConcurrentlyStatus.RECONSUME_LATER;
@@ -54,20 +57,20 @@ public final class RequestReply {
             called.completeExceptionally(e);
           }
         },
-        45_000);
-    s.equal("re: ask one", called.get(50, TimeUnit.SECONDS), "reply by callback");
-    SendResult sent = replies.poll(30, TimeUnit.SECONDS);
+        ANSWER_MS);
+    s.equal("re: ask one", called.get(), "reply by callback");
+    SendResult sent = replies.poll(ANSWER_MS, MILLISECONDS);
     s.equal(SendStatus.SEND_OK, sent.getSendStatus(), "what the replier is told");
     s.ok("reply by callback");
 
     if (waitsForReplies()) {
-      Message reply = p.request(Rocket.message(topic, "T", "ask two"), 20_000);
+      Message reply = p.request(Rocket.message(topic, "T", "ask two"), ANSWER_MS);
       s.equal("re: ask two", Rocket.text(reply), "reply");
       s.ok("request and reply");
     }
 
     try {
-      p.request(Rocket.message(topic, "T", "silence"), 1_000);
+      p.request(Rocket.message(topic, "T", "silence"), 3_000);
       s.check(false, "a request without a reply ended");
     } catch (RequestTimeoutException expected) {
       s.ok("a request that nobody answers times out");

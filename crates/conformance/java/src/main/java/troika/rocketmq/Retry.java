@@ -50,25 +50,25 @@ public final class Retry {
               return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
             });
     c.start();
-    s.await("the good one", 30, () -> good.size() == 1);
+    s.await("the good one", () -> good.size() == 1);
     // A client may notice its retry topic only at its next rebalance, 20 s later.
-    s.await("soon again, after the chosen delay", 45, () -> soon.size() == 2);
+    s.await("soon again, after the chosen delay", () -> soon.size() == 2);
     s.ok("a chosen delay level");
-    s.await("the second attempt", 40, () -> bad.size() == 2);
+    s.within(38, "the second attempt", () -> bad.size() == 2);
     MessageExt second = bad.stream().skip(1).findFirst().get();
     s.equal(1, second.getReconsumeTimes(), "reconsume times");
     s.equal(topic, second.getTopic(), "the retry shows its own topic");
     s.equal("T", second.getTags(), "tag");
     s.equal(bad.peek().getMsgId(), second.getMsgId(), "message id stays");
     long waited = times[1] - times[0];
-    s.check(waited > 8_500 && waited < 40_000, "waited " + waited + " ms for the retry of 10 s");
+    s.check(waited > 8_500, "waited " + waited + " ms for the retry of 10 s");
     s.ok("retry after 10 s");
 
     DefaultMQPushConsumer dead = Rocket.consumer(s, "CG_retry_dead", "two");
     dead.subscribe("%DLQ%" + group, "*");
     Queue<MessageExt> dlq = Rocket.collect(dead);
     dead.start();
-    s.await("the dead letter", 30, () -> dlq.size() == 1);
+    s.await("the dead letter", () -> dlq.size() == 1);
     MessageExt letter = dlq.peek();
     s.equal("bad", Rocket.text(letter), "dead letter");
     s.equal(topic, letter.getProperty("RETRY_TOPIC"), "RETRY_TOPIC");

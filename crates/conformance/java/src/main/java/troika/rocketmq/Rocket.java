@@ -7,9 +7,7 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
-import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
-import org.apache.rocketmq.common.MQVersion;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
@@ -17,26 +15,13 @@ import troika.Scenario;
 
 /** What the RocketMQ scenarios share. */
 final class Rocket {
-  private static final boolean IS_4_4 = MQVersion.getVersionDesc(MQVersion.CURRENT_VERSION).startsWith("V4_4");
-
   private Rocket() {}
 
   static DefaultMQProducer producer(Scenario s, String group) throws Exception {
     DefaultMQProducer p = new DefaultMQProducer(s.name(group));
     p.setNamesrvAddr(s.nameserver());
-    p.setSendMsgTimeout(30_000);
     p.start();
-    // That client waits three seconds for a route, which a JVM that has just started can exceed on a busy machine.
-    if (IS_4_4) s.await("the name server", 60, () -> findsRoute(p));
     return p;
-  }
-
-  private static boolean findsRoute(DefaultMQProducer p) {
-    try {
-      return !p.fetchPublishMessageQueues("TBW102").isEmpty();
-    } catch (MQClientException e) {
-      return false;
-    }
   }
 
   /** A consumer that reads a topic from its beginning; not started yet. */

@@ -1,5 +1,8 @@
 package troika.rocketmq;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static troika.Timeouts.ANSWER_MS;
+
 import java.util.*;
 import java.util.concurrent.*;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
@@ -43,7 +46,7 @@ public final class Sending {
             }
           });
     }
-    s.check(answered.await(30, TimeUnit.SECONDS), "asynchronous sends unanswered");
+    s.check(answered.await(ANSWER_MS, MILLISECONDS), "asynchronous sends unanswered");
     s.equal(List.of(), failures, "asynchronous sends");
     for (int i = 0; i < 3; i++) p.sendOneway(Rocket.message(topic, "TagA", "oneway" + i));
     List<Message> batch = new ArrayList<>();
@@ -60,7 +63,7 @@ public final class Sending {
     c.subscribe(topic, "*");
     Queue<MessageExt> seen = Rocket.collect(c);
     c.start();
-    s.await("18 messages", 30, () -> seen.size() >= 18);
+    s.await("18 messages", () -> seen.size() >= 18);
     Thread.sleep(300);
     s.equal(18, seen.size(), "each once");
     MessageExt got = seen.stream().filter(m -> Rocket.text(m).startsWith("sync")).findFirst().get();

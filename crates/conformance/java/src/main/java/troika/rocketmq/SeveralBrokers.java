@@ -102,7 +102,6 @@ public final class SeveralBrokers {
     }
     producer.setNamesrvAddr(NAME_SERVER);
     producer.setPollNameServerInterval(500);
-    producer.setSendMsgTimeout(15_000);
     producer.start();
     awaitRoute("TBW102", brokers);
     s.ok("all brokers have registered");
@@ -123,7 +122,7 @@ public final class SeveralBrokers {
     consumer.subscribe(TOPIC, "*");
     Queue<MessageExt> seen = Rocket.collect(consumer);
     consumer.start();
-    s.await("the first messages", 60, () -> Set.copyOf(Rocket.sortedTexts(seen)).containsAll(confirmed.keySet()));
+    s.await("the first messages", () -> Set.copyOf(Rocket.sortedTexts(seen)).containsAll(confirmed.keySet()));
 
     for (BrokerProcess broker : brokers) {
       // With its unread messages.
@@ -142,14 +141,14 @@ public final class SeveralBrokers {
       sendTo(broker);
       s.ok("sends go on while " + broker.name + " is killed, and it returns");
     }
-    s.await("all confirmed messages", 90, () -> Set.copyOf(Rocket.sortedTexts(seen)).containsAll(confirmed.keySet()));
+    s.await("all confirmed messages", () -> Set.copyOf(Rocket.sortedTexts(seen)).containsAll(confirmed.keySet()));
     s.ok("none of " + confirmed.size() + " confirmed messages is missing");
     consumer.shutdown();
 
     String everything = "{\"topic\":\"" + TOPIC + "\",\"consumerGroup\":\"CG_all\",\"clientId\":\"c\","
         + "\"strategyName\":\"AVG\",\"messageModel\":\"BROADCASTING\"}";
     for (BrokerProcess troika : brokers.subList(0, 2)) {
-      s.await("all queues in an assignment", 30, () ->
+      s.await("all queues in an assignment", () ->
           ask(troika.address(), 400, Map.of(), everything).split("brokerName").length - 1 == 4 * brokers.size());
     }
     s.ok("assignments have the queues of all brokers");
@@ -192,7 +191,7 @@ public final class SeveralBrokers {
   }
 
   private void awaitRoute(String topic, List<BrokerProcess> expected) throws Exception {
-    s.await(names(expected) + " in the route of " + topic, 60, () -> {
+    s.await(names(expected) + " in the route of " + topic, () -> {
       try {
         String route = ask(NAME_SERVER, 105, Map.of("topic", topic), "");
         return brokers.stream().filter(it -> route.contains(it.address())).toList().equals(expected);
@@ -205,7 +204,7 @@ public final class SeveralBrokers {
   /** Sends until this broker has confirmed some more messages. */
   private void sendTo(BrokerProcess broker) throws Exception {
     long wanted = confirmedBy(broker) + 10;
-    s.await("messages on " + broker.name, 60, () -> send() && confirmedBy(broker) >= wanted);
+    s.await("messages on " + broker.name, () -> send() && confirmedBy(broker) >= wanted);
   }
 
   private long confirmedBy(BrokerProcess broker) {

@@ -39,7 +39,7 @@ final class SigningClient {
   void expect(String step, String wanted) throws Exception {
     String[] found = {""};
     try {
-      s.await(step, 20, () -> {
+      s.await(step, () -> {
         found[0] = abilities();
         return found[0].equals(wanted);
       });

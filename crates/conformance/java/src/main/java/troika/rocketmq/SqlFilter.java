@@ -47,18 +47,18 @@ public final class SqlFilter {
     c.subscribe(topic, MessageSelector.bySql(FILTER));
     Queue<MessageExt> seen = Rocket.collect(c);
     c.start();
-    s.await("what was there before", 30, () -> seen.size() >= 3);
+    s.await("what was there before", () -> seen.size() >= 3);
     s.equal(List.of("m0", "m1", "m3"), Rocket.sortedTexts(seen), "filtered");
     // Sent to consumers that wait in a long poll: the first two wake nobody.
     send(p, topic, 2);
     send(p, topic, 5);
     send(p, topic, 1);
-    s.await("a late one", 30, () -> seen.size() >= 4);
+    s.await("a late one", () -> seen.size() >= 4);
     s.equal(List.of("m0", "m1", "m1", "m3"), Rocket.sortedTexts(seen), "late");
     // Another filter of the same group holds from its heartbeat on.
     c.subscribe(topic, MessageSelector.bySql("a > 100"));
     send(p, topic, 101);
-    s.await("what the new filter wants", 45, () -> seen.size() >= 5);
+    s.await("what the new filter wants", () -> seen.size() >= 5);
     s.equal("m101", Rocket.text(List.copyOf(seen).get(4)), "new filter");
     c.shutdown();
     s.ok("push consumer");
@@ -75,7 +75,6 @@ public final class SqlFilter {
     MQClientInstance client = c.getDefaultMQPullConsumerImpl().getRebalanceImpl().getmQClientFactory();
     s.await(
         "a heartbeat",
-        30,
         () -> client.findBrokerAddressInSubscribe(first.getBrokerName(), 0, false).getBrokerVersion() > 0);
     List<String> texts = new ArrayList<>();
     for (MessageQueue queue : c.fetchSubscribeMessageQueues(topic)) {
@@ -103,7 +102,6 @@ public final class SqlFilter {
     Set<String> seen = new TreeSet<>();
     s.await(
         "three of tag C",
-        30,
         () -> {
           for (MessageExt m : c.poll(500)) seen.add(Rocket.text(m));
           return seen.size() >= 3;

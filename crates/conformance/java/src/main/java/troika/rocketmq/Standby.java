@@ -23,24 +23,23 @@ public final class Standby {
   static void body(Scenario s) throws Exception {
     String topic = s.name("StandbyTest");
     DefaultMQProducer p = Rocket.producer(s, "PG_standby");
-    s.await("the producer finds a name server", 30, () -> sends(p, topic));
+    s.await("the producer finds a name server", () -> sends(p, topic));
     for (int i = 0; i < MESSAGES; i++) p.send(Rocket.message(topic, "T", "before" + i));
     Queue<MessageExt> seen = new ConcurrentLinkedQueue<>();
-    s.await("the consumer finds a name server", 30, () -> starts(s, topic, seen));
+    s.await("the consumer finds a name server", () -> starts(s, topic, seen));
     List<String> first = Rocket.numbered("before", MESSAGES);
-    s.await("everything sent before", 30, () -> Rocket.sortedTexts(seen).containsAll(first));
+    s.await("everything sent before", () -> Rocket.sortedTexts(seen).containsAll(first));
     for (int i = 0; i < MESSAGES; i++) p.send(Rocket.message(topic, "T", "between" + i));
 
     s.killServer();
 
     // The client asks for new routes every 30 s, unless it is told otherwise.
-    s.await("the producer goes on", 60, () -> sends(p, topic));
+    s.await("the producer goes on", () -> sends(p, topic));
     s.ok("the producer goes on");
     for (int i = 0; i < MESSAGES; i++) p.send(Rocket.message(topic, "T", "after" + i));
     List<String> expected = Rocket.numbered("after", MESSAGES);
     s.await(
         "the consumer goes on",
-        60,
         () -> Rocket.sortedTexts(seen).containsAll(expected));
     s.check(
         Rocket.sortedTexts(seen).containsAll(Rocket.numbered("between", MESSAGES)),

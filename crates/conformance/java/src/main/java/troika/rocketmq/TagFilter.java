@@ -26,13 +26,13 @@ public final class TagFilter {
     all.subscribe(topic, "*");
     Queue<MessageExt> every = Rocket.collect(all);
     all.start();
-    s.await("all 40", 30, () -> every.size() >= 40);
-    s.await("20 of tags A and B", 30, () -> ab.size() >= 20);
+    s.await("all 40", () -> every.size() >= 40);
+    s.await("20 of tags A and B", () -> ab.size() >= 20);
     // A message sent while the consumers wait in a long poll wakes the right one.
     p.send(Rocket.message(topic, "C", "late C"));
     p.send(Rocket.message(topic, "A", "late A"));
-    s.await("late A", 30, () -> ab.stream().anyMatch(m -> Rocket.text(m).equals("late A")));
-    s.await("both late ones", 30, () -> every.size() >= 42);
+    s.await("late A", () -> ab.stream().anyMatch(m -> Rocket.text(m).equals("late A")));
+    s.await("both late ones", () -> every.size() >= 42);
     s.equal(21, ab.size(), "only A and B");
     s.check(ab.stream().allMatch(m -> "A".equals(m.getTags()) || "B".equals(m.getTags())), "tags");
     s.equal(42, every.size(), "all");

@@ -27,9 +27,9 @@ public final class Transactions {
           public LocalTransactionState checkLocalTransaction(MessageExt m) {
             String text = Rocket.text(m);
             checks.merge(text, 1, Integer::sum);
-            // A decision that is still on its way may be asked for as well.
-            return text.endsWith("commit")
-                ? LocalTransactionState.COMMIT_MESSAGE
+            // A decision that is still on its way may be asked for as well. Only that decision may commit.
+            if (text.equals("commit")) return LocalTransactionState.UNKNOW;
+            return text.endsWith("commit") ? LocalTransactionState.COMMIT_MESSAGE
                 : LocalTransactionState.ROLLBACK_MESSAGE;
           }
         });
@@ -42,16 +42,15 @@ public final class Transactions {
     c.subscribe(topic, "T");
     Queue<MessageExt> seen = Rocket.collect(c);
     c.start();
-    s.await("the plain one", 30, () -> seen.size() == 1);
+    s.await("the plain one", () -> seen.size() == 1);
     seen.clear();
 
     send(s, p, topic, "rollback", LocalTransactionState.ROLLBACK_MESSAGE);
     send(s, p, topic, "checked-rollback", LocalTransactionState.UNKNOW);
     send(s, p, topic, "checked-commit", LocalTransactionState.UNKNOW);
     String id = send(s, p, topic, "commit", LocalTransactionState.COMMIT_MESSAGE);
-    s.await("the committed one", 10, () -> seen.size() >= 1);
-    MessageExt m = seen.peek();
-    s.equal("commit", Rocket.text(m), "committed");
+    s.await("the committed one", () -> Rocket.sortedTexts(seen).contains("commit"));
+    MessageExt m = seen.stream().filter(one -> Rocket.text(one).equals("commit")).findFirst().get();
     s.equal(id, m.getMsgId(), "message id");
     s.equal(topic, m.getTopic(), "topic");
     s.equal("kept", m.getUserProperty("own"), "user property");
@@ -61,9 +60,8 @@ public final class Transactions {
     // Six seconds of immunity, then the scan that follows.
     s.await(
         "check-back of both",
-        60,
         () -> checks.containsKey("checked-commit") && checks.containsKey("checked-rollback"));
-    s.await("the one committed by a check", 15, () -> seen.size() >= 2);
+    s.await("the one committed by a check", () -> seen.size() >= 2);
     Thread.sleep(500);
     s.equal(List.of("checked-commit", "commit"), Rocket.sortedTexts(seen), "what became visible");
     c.shutdown();

@@ -1,5 +1,7 @@
 package troika.rocketmq5;
 
+import static troika.Timeouts.ANSWER_MS;
+
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -39,14 +41,13 @@ final class Grpc {
   private static final Pattern CODE = Pattern.compile("response-code=(\\d+)");
 
   final Scenario s;
-  final DefaultMQAdminExt admin = new DefaultMQAdminExt(60_000);
+  final DefaultMQAdminExt admin = new DefaultMQAdminExt();
   final ClientConfiguration configuration;
   final Producer producer;
 
   Grpc(Scenario s) throws Exception {
     this.s = s;
     admin.setNamesrvAddr(s.nameserver());
-    admin.setMqClientApiTimeout(60_000);
     admin.start();
     configuration = configuration(s).build();
     producer = CLIENTS.newProducerBuilder().setClientConfiguration(configuration).build();
@@ -55,7 +56,7 @@ final class Grpc {
   static ClientConfigurationBuilder configuration(Scenario s) {
     return ClientConfiguration.newBuilder()
         .setEndpoints(s.host() + ":" + s.arg("grpc", "8081"))
-        .setRequestTimeout(Duration.ofSeconds(60));
+        .setRequestTimeout(Duration.ofMillis(ANSWER_MS));
   }
 
   String broker() {
@@ -67,7 +68,7 @@ final class Grpc {
     TopicConfig topic = new TopicConfig(s.name(base), queues, queues, 6);
     topic.setAttributes(Map.of("+message.type", type));
     admin.createAndUpdateTopicConfig(broker(), topic);
-    s.await("the route of " + base, 60, () -> admin.fetchAllTopicList().getTopicList().contains(s.name(base)));
+    s.await("the route of " + base, () -> admin.fetchAllTopicList().getTopicList().contains(s.name(base)));
     return s.name(base);
   }
 
@@ -132,7 +133,7 @@ final class Grpc {
   /** Receives exactly this many messages, and acknowledges none. */
   List<MessageView> receive(SimpleConsumer consumer, int count, Duration invisible) throws Exception {
     List<MessageView> got = new ArrayList<>();
-    s.await(count + " messages for " + consumer.getConsumerGroup(), 90, () -> {
+    s.await(count + " messages for " + consumer.getConsumerGroup(), () -> {
       got.addAll(consumer.receive(Math.min(32, count - got.size()), invisible));
       return got.size() >= count;
     });
@@ -143,7 +144,7 @@ final class Grpc {
   /** Receives and acknowledges messages up to the one with the text {@code last}, and returns their texts. */
   List<String> until(SimpleConsumer consumer, String last) throws Exception {
     List<String> got = new ArrayList<>();
-    s.await(last + " for " + consumer.getConsumerGroup(), 90, () -> {
+    s.await(last + " for " + consumer.getConsumerGroup(), () -> {
       for (MessageView message : consumer.receive(16, LONG)) {
         got.add(text(message));
         consumer.ack(message);
@@ -156,14 +157,12 @@ final class Grpc {
   /** Waits for the first message of a topic, and reads it over remoting. */
   @SuppressWarnings("deprecation")
   MessageExt pull(String topic) throws Exception {
-    s.await("the topic " + topic, 90, () -> admin.fetchAllTopicList().getTopicList().contains(topic));
+    s.await("the topic " + topic, () -> admin.fetchAllTopicList().getTopicList().contains(topic));
     DefaultMQPullConsumer consumer = new DefaultMQPullConsumer("pull_" + topic.replace("%", ""));
     consumer.setNamesrvAddr(s.nameserver());
-    consumer.setConsumerPullTimeoutMillis(60_000);
-    consumer.setMqClientApiTimeout(60_000);
     consumer.start();
     MessageQueue queue = new MessageQueue(topic, "broker-a", 0);
-    s.await("a message in " + topic, 60, () -> consumer.maxOffset(queue) > 0);
+    s.await("a message in " + topic, () -> consumer.maxOffset(queue) > 0);
     return consumer.pull(queue, "*", 0, 1).getMsgFoundList().get(0);
   }
 

@@ -32,7 +32,7 @@ public final class GrpcAccess {
       send(right.enableSsl(false).build(), topic, "without TLS");
       SimpleConsumer consumer = Grpc.simple(right.enableSsl(true).build(), topic, FilterExpression.SUB_ALL);
       List<String> got = new ArrayList<>();
-      s.await("three messages", 60, () -> {
+      s.await("three messages", () -> {
         for (MessageView message : consumer.receive(16, Grpc.LONG)) {
           got.add(Grpc.text(message));
           consumer.ack(message);
@@ -49,12 +49,10 @@ public final class GrpcAccess {
     AclClientRPCHook keys = new AclClientRPCHook(new SessionCredentials("ann", "signing secret"));
     DefaultMQProducer producer = new DefaultMQProducer(s.name("PG_access"), keys);
     producer.setNamesrvAddr(s.nameserver());
-    producer.setSendMsgTimeout(60_000);
     producer.setDefaultTopicQueueNums(1);
-    producer.setMqClientApiTimeout(60_000);
     producer.start();
     producer.send(new Message(topic, "first".getBytes()));
-    s.await("the route", 60, () -> Grpc.refusal(() -> producer.fetchPublishMessageQueues(topic)).equals("accepted"));
+    s.await("the route", () -> Grpc.refusal(() -> producer.fetchPublishMessageQueues(topic)).equals("accepted"));
   }
 
   private static ClientConfigurationBuilder keys(Scenario s, String access, String secret) {

@@ -127,7 +127,7 @@ final class GrpcConsuming {
       boolean fails = attempt(message).startsWith("bad") || attempt(message).equals("once 1");
       return fails ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
     });
-    g.s.await("six attempts", 90, () -> seen.size() >= 6);
+    g.s.await("six attempts", () -> seen.size() >= 6);
     deadLetter(g, topic, "bad");
     g.s.equal(List.of("bad 1", "bad 2", "bad 3", "good 1", "once 1", "once 2"), seen.stream().sorted().toList(),
         "attempts");
@@ -146,7 +146,7 @@ final class GrpcConsuming {
       seen.add(Grpc.text(message));
       return Grpc.text(message).equals("a1") ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
     });
-    g.s.await("all attempts", 90, () -> seen.size() >= 17);
+    g.s.await("all attempts", () -> seen.size() >= 17);
     for (String key : List.of("a", "b", "c")) {
       List<String> expected = key.equals("a") ? List.of("a0", "a1", "a1", "a1", "a2", "a3", "a4")
           : IntStream.range(0, 5).mapToObj(n -> key + n).toList();

@@ -130,7 +130,7 @@ final class GrpcSending {
     g.s.equal(List.of("committed"), g.until(consumer, "committed"), "messages");
     begin(producer, topic, "rolled back by a check", TransactionResolution.ROLLBACK);
     begin(producer, topic, "committed by a check", TransactionResolution.COMMIT);
-    g.s.await("both checks", 90, () -> checked.containsAll(Set.of("rolled back by a check", "committed by a check")));
+    g.s.await("both checks", () -> checked.containsAll(Set.of("rolled back by a check", "committed by a check")));
     // Apache's broker may check again before it has seen the answer, and then commits twice.
     g.s.equal(Set.of("committed by a check"), Set.copyOf(g.until(consumer, "committed by a check")), "messages");
     begin(producer, topic, "last", TransactionResolution.UNKNOWN).commit();
@@ -155,8 +155,6 @@ final class GrpcSending {
 
     DefaultMQProducer old = new DefaultMQProducer(g.s.name("PG_crossing"));
     old.setNamesrvAddr(g.s.nameserver());
-    old.setSendMsgTimeout(60_000);
-    old.setMqClientApiTimeout(60_000);
     old.start();
     Message small = new Message(topic, "B", "k3 k4", "over remoting".getBytes(StandardCharsets.UTF_8));
     small.putUserProperty("p", "2");

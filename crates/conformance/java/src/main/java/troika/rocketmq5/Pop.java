@@ -1,5 +1,6 @@
 package troika.rocketmq5;
 
+import static troika.Timeouts.ANSWER_MS;
 import static troika.rocketmq5.PopClient.handle;
 
 import java.nio.ByteBuffer;
@@ -42,8 +43,6 @@ import troika.Scenario;
 
 /** POP, with the push consumer and with single requests. It runs unchanged with Apache's broker. */
 public final class Pop {
-  private static final long TIMEOUT_MS = 30_000;
-
   private final Scenario s;
   private final PopClient client;
   /** Another connection of the same group. */
@@ -53,11 +52,10 @@ public final class Pop {
 
   private Pop(Scenario s) throws Exception {
     this.s = s;
-    client = new PopClient(s.nameserver(), s.name("CG_pop"), TIMEOUT_MS).locate();
-    other = new PopClient(s.nameserver(), client.group, TIMEOUT_MS).locate();
+    client = new PopClient(s.nameserver(), s.name("CG_pop"), ANSWER_MS).locate();
+    other = new PopClient(s.nameserver(), client.group, ANSWER_MS).locate();
     producer = new DefaultMQProducer(s.name("PG_pop"));
     producer.setNamesrvAddr(s.nameserver());
-    producer.setSendMsgTimeout((int) TIMEOUT_MS);
     producer.start();
   }
 
@@ -77,12 +75,12 @@ public final class Pop {
     badRequests();
     mqadmin(new ExportPopRecordCommand(), "-b " + client.address);
     s.ok("exportPopRecord");
-    s.await("all messages, and the failed one again", 90, () -> seen.contains("m7*1") && seen.size() >= 21);
+    s.await("all messages, and the failed one again", () -> seen.contains("m7*1") && seen.size() >= 21);
     List<String> expected = new ArrayList<>(IntStream.range(0, 20).mapToObj(n -> "m" + n).toList());
     expected.add("m7*1");
     s.equal(expected.stream().sorted().toList(), seen.stream().sorted().toList(), "what the push consumer got");
-    try (PopClient watcher = new PopClient(s.nameserver(), s.name("CG_pop_push"), TIMEOUT_MS).locate()) {
-      s.await("the push consumer has acknowledged all", 60, () -> watcher.lag(pushed) == 0);
+    try (PopClient watcher = new PopClient(s.nameserver(), s.name("CG_pop_push"), ANSWER_MS).locate()) {
+      s.await("the push consumer has acknowledged all", () -> watcher.lag(pushed) == 0);
     }
     s.ok("a push consumer pops after setConsumeMode, and gets a failed message again");
   }
@@ -90,19 +88,19 @@ public final class Pop {
   /** A new topic with messages {@code m0}, {@code m1} and so on, in turn in its queues. */
   private String topic(String base, int queues, int messages) throws Exception {
     String topic = s.name(base);
-    client.api.createTopic(client.address, "TBW102", new TopicConfig(topic, queues, queues, 6), TIMEOUT_MS);
+    client.api.createTopic(client.address, "TBW102", new TopicConfig(topic, queues, queues, 6), ANSWER_MS);
     awaitRoute(topic);
     for (int n = 0; n < messages; n++) send(topic, n % queues, n);
     // Apache puts a message into its queue after it has answered.
-    s.await("the messages are in their queues", 30, () -> {
-      var offsets = client.api.getTopicStatsInfo(client.address, topic, TIMEOUT_MS).getOffsetTable().values();
+    s.await("the messages are in their queues", () -> {
+      var offsets = client.api.getTopicStatsInfo(client.address, topic, ANSWER_MS).getOffsetTable().values();
       return offsets.stream().mapToLong(one -> one.getMaxOffset()).sum() == messages;
     });
     return topic;
   }
 
   private void awaitRoute(String topic) throws Exception {
-    s.await("a route to " + topic, 60, () -> {
+    s.await("a route to " + topic, () -> {
       try {
         return !producer.fetchPublishMessageQueues(topic).isEmpty();
       } catch (MQClientException e) {
@@ -128,7 +126,7 @@ public final class Pop {
   private List<MessageExt> awaitPop(String topic, Consumer<PopMessageRequestHeader> change) throws Exception {
     List<MessageExt> found = new ArrayList<>();
     Consumer<PopMessageRequestHeader> waits = change.andThen(h -> h.setPollTime(500));
-    s.await("a message of " + topic, 90, () -> found.addAll(client.pop(topic, waits)));
+    s.await("a message of " + topic, () -> found.addAll(client.pop(topic, waits)));
     return found;
   }
 
@@ -170,7 +168,7 @@ public final class Pop {
     s.equal("m4 m5", shown(second), "the second pop");
     s.ok("a popped message is invisible => " + client.popResult(topic, h -> {}).getPopStatus());
     OffsetWrapper offsets =
-        client.api.getConsumeStats(client.address, client.group, topic, TIMEOUT_MS).getOffsetTable().values()
+        client.api.getConsumeStats(client.address, client.group, topic, ANSWER_MS).getOffsetTable().values()
             .iterator().next();
     s.ok("offsets with messages in flight => " + offsets.getConsumerOffset() + " " + offsets.getPullOffset());
 
@@ -188,12 +186,12 @@ public final class Pop {
     s.ok("the offset of a redelivered message => " + again.get(0).getQueueOffset());
     AckResult longer = client.changeInvisibleTime(topic, handle(again.get(0)), 600_000);
     s.equal(AckStatus.OK, client.ack(topic, longer.getExtraInfo()).getStatus(), "an ack with the new handle");
-    s.await("no lag", 60, () -> client.lag(topic) == 0);
+    s.await("no lag", () -> client.lag(topic) == 0);
     s.ok("acks, batches of acks and a changed invisible time");
     AckResult dead = client.changeInvisibleTime(topic, changed.getExtraInfo(), 600_000);
     s.ok("a change with a dead handle => " + dead.getStatus());
 
-    client.api.invokeBrokerToResetOffset(client.address, topic, client.group, 0, 0, 4L, TIMEOUT_MS);
+    client.api.invokeBrokerToResetOffset(client.address, topic, client.group, 0, 0, 4L, ANSWER_MS);
     s.equal("m4 m5", shown(awaitPop(topic, h -> {})), "after a reset");
     s.ok("a reset");
   }
@@ -203,7 +201,7 @@ public final class Pop {
     s.equal("m0", shown(client.pop(topic, h -> h.setInvisibleTime(1000))), "the first delivery");
     MessageExt again = awaitPop(topic, h -> {}).get(0);
     s.equal("m0*1", shown(again), "after its expiry");
-    client.api.consumerSendMessageBack(client.address, client.brokerName, again, client.group, -1, TIMEOUT_MS, 0);
+    client.api.consumerSendMessageBack(client.address, client.brokerName, again, client.group, -1, ANSWER_MS, 0);
     s.equal(AckStatus.OK, client.ack(topic, handle(again)).getStatus(), "the ack of a dead letter");
     MessageExt dead = awaitPop(MixAll.getDLQTopic(client.group), h -> {}).get(0);
     s.equal(again.getMsgId(), dead.getMsgId(), "the dead letter");
@@ -253,7 +251,7 @@ public final class Pop {
     header.setConsumerGroup(client.group);
     header.setTopic(topic);
     header.setQueueId(-1);
-    s.equal(false, client.api.notification(client.address, header, TIMEOUT_MS).get(), "an empty topic");
+    s.equal(false, client.api.notification(client.address, header, ANSWER_MS).get(), "an empty topic");
     s.ok("a pop that waits in vain => " + client.popResult(topic, h -> h.setPollTime(200)).getPopStatus());
     CompletableFuture<String> popped = CompletableFuture.supplyAsync(() -> {
       try {
@@ -262,7 +260,7 @@ public final class Pop {
         return e.toString();
       }
     });
-    s.await("a pop waits", 30, () -> {
+    s.await("a pop waits", () -> {
       RemotingCommand info = raw(RequestCode.POLLING_INFO, topic, "queueId=-1");
       return "1".equals(info.getExtFields().get("pollingNum"));
     });
@@ -281,7 +279,7 @@ public final class Pop {
     String fields = "consumerGroup=" + client.group + ",topic=" + topic + ",queueId=0,maxMsgNums=1,invisibleTime=60000,"
         + "pollTime=0,bornTime=0,initMode=0,offset=0,extraInfo=0 1 60000 0 0 broker-a 0 0," + change;
     for (String field : fields.split(",")) request.addExtField(field.split("=")[0], field.split("=")[1]);
-    return client.api.getRemotingClient().invokeSync(client.address, request, TIMEOUT_MS);
+    return client.api.getRemotingClient().invokeSync(client.address, request, ANSWER_MS);
   }
 
   private void badRequests() throws Exception {

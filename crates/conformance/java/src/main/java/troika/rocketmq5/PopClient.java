@@ -30,6 +30,7 @@ final class PopClient implements AutoCloseable {
     this.timeoutMs = timeoutMs;
     NettyClientConfig netty = new NettyClientConfig();
     netty.setClientWorkerThreads(1);
+    netty.setConnectTimeoutMillis((int) timeoutMs);
     api = new MQClientAPIExt(new ClientConfig(), netty, new ClientRemotingProcessor(null), null);
     api.updateNameServerAddressList(nameservers);
     api.start();

@@ -10,6 +10,7 @@ import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import troika.Scenario;
+import troika.Timeouts;
 import troika.neverlose.Record;
 
 /**
@@ -24,6 +25,7 @@ public final class PopLoad {
 
   public static void main(String[] argv) {
     Scenario.run(argv, s -> {
+      Timeouts.expectFaults();
       String nameservers = s.arg("nameservers", s.nameserver());
       Map<String, Record.Role> publishers = new HashMap<>();
       Map<String, Record.Role> consumers = new HashMap<>();

@@ -27,7 +27,6 @@ public final class Recall {
     topic = s.name("RecallTest");
     producer = new DefaultMQProducer(s.name("PG_recall"));
     producer.setNamesrvAddr(s.nameserver());
-    producer.setSendMsgTimeout(30_000);
     producer.setDefaultTopicQueueNums(1);
     producer.start();
   }
@@ -60,7 +59,7 @@ public final class Recall {
     consumer.setNamesrvAddr(s.nameserver());
     consumer.start();
     MessageQueue queue = kept.getMessageQueue();
-    s.await("the message that was not recalled", 90, () -> read(consumer, queue).contains("kept"));
+    s.await("the message that was not recalled", () -> read(consumer, queue).contains("kept"));
     s.equal(expected, read(consumer, queue), "messages");
     s.ok("neither copy of a recalled message is delivered");
     if (kept.getRecallHandle() != null) {

@@ -1,5 +1,7 @@
 package troika.starter;
 
+import static troika.Timeouts.ANSWER_MS;
+
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -30,9 +32,6 @@ import troika.Scenario;
 /** A Spring Boot application with {@code rocketmq-spring-boot-starter}: its template and its listeners. */
 @SpringBootApplication
 public class RocketmqSpring {
-  private static final int SECONDS = 60;
-  private static final long TIMEOUT_MS = 60_000;
-
   /** It travels as JSON. */
   public record Order(String item, int count) {}
 
@@ -92,7 +91,7 @@ public class RocketmqSpring {
               "spring.main.banner-mode", "off",
               "rocketmq.name-server", s.nameserver(),
               "rocketmq.producer.group", s.name("spring"),
-              "rocketmq.producer.send-message-timeout", TIMEOUT_MS))
+              "rocketmq.producer.send-message-timeout", ANSWER_MS))
           .run();
       RocketMQTemplate template = context.getBean(RocketMQTemplate.class);
       List<Order> orders = context.getBean(Orders.class).seen;
@@ -108,10 +107,9 @@ public class RocketmqSpring {
   private static void createTopics(Scenario s) throws Exception {
     DefaultMQProducer producer = new DefaultMQProducer(s.name("creator"));
     producer.setNamesrvAddr(s.nameserver());
-    producer.setMqClientApiTimeout((int) TIMEOUT_MS);
     producer.start();
     for (String topic : List.of("Orders", "Steps", "Questions")) {
-      producer.send(new org.apache.rocketmq.common.message.Message(s.name(topic), "old", new byte[1]), TIMEOUT_MS);
+      producer.send(new org.apache.rocketmq.common.message.Message(s.name(topic), "old", new byte[1]), ANSWER_MS);
     }
     producer.shutdown();
   }
@@ -140,12 +138,12 @@ public class RocketmqSpring {
         sent.completeExceptionally(error);
       }
     });
-    sent.get(TIMEOUT_MS, TimeUnit.MILLISECONDS);
+    sent.get(ANSWER_MS, TimeUnit.MILLISECONDS);
     template.sendOneWay(destination, order("oneway"));
-    template.syncSend(destination, List.of(order("batch0"), order("batch1")), TIMEOUT_MS);
-    template.syncSend(destination, order("level"), TIMEOUT_MS, 1);
+    template.syncSend(destination, List.of(order("batch0"), order("batch1")), ANSWER_MS);
+    template.syncSend(destination, order("level"), ANSWER_MS, 1);
     template.syncSendDelayTimeSeconds(destination, order("timer"), 2);
-    s.await("seven orders", SECONDS, () -> orders.size() >= 7);
+    s.await("seven orders", () -> orders.size() >= 7);
     s.equal(List.of("async", "batch0", "batch1", "level", "oneway", "sync", "timer"), items(orders), "orders");
     s.check(orders.contains(new Order("sync", 7)), "the fields of an order");
     s.ok("template and listener");
@@ -154,7 +152,7 @@ public class RocketmqSpring {
   private static void ordered(Scenario s, RocketMQTemplate template, List<String> seen) throws Exception {
     List<String> steps = IntStream.range(0, 20).mapToObj(n -> "step" + n).toList();
     steps.forEach(step -> template.syncSendOrderly(s.name("Steps") + ":new", step, "one key"));
-    s.await("all steps", SECONDS, () -> seen.size() >= steps.size());
+    s.await("all steps", () -> seen.size() >= steps.size());
     s.equal(steps, seen, "steps");
     s.ok("an orderly listener");
   }
@@ -172,8 +170,8 @@ public class RocketmqSpring {
       public void onException(Throwable error) {
         answer.completeExceptionally(error);
       }
-    }, TIMEOUT_MS);
-    s.equal("re: why?", answer.get(2 * TIMEOUT_MS, TimeUnit.MILLISECONDS), "answer");
+    }, ANSWER_MS);
+    s.equal("re: why?", answer.get(2 * ANSWER_MS, TimeUnit.MILLISECONDS), "answer");
     s.ok("request and reply");
   }
 
@@ -183,7 +181,7 @@ public class RocketmqSpring {
       Message<Order> message = MessageBuilder.fromMessage(order(state.name())).setHeader("answer", answer).build();
       template.sendMessageInTransaction(s.name("Orders") + ":new", message, state);
     }
-    s.await("two commits", 2 * SECONDS, () -> items(orders).containsAll(List.of("COMMIT", "UNKNOWN")));
+    s.await("two commits", () -> items(orders).containsAll(List.of("COMMIT", "UNKNOWN")));
     s.check(!items(orders).contains("ROLLBACK"), "a rollback delivers nothing");
     s.ok("transactions, with a check");
   }

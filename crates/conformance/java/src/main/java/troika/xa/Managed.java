@@ -16,7 +16,6 @@ import troika.Scenario;
 
 /** Kills {@link Checkout} and the broker between prepare and commit. The application then starts again and recovers. */
 public final class Managed {
-  private static final int SECONDS = 30;
 
   private Managed() {}
 
@@ -38,7 +37,7 @@ public final class Managed {
       s.ok("the broker has both branches, and hides their messages");
 
       RecoveryManager recovery = recovery(broker, database);
-      s.await("the end of all branches", SECONDS, () -> {
+      s.await("the end of all branches", () -> {
         recovery.scan();
         return prepared(broker) + prepared(database) == 0;
       });
@@ -95,7 +94,7 @@ public final class Managed {
 
   /** The queue must have exactly this message. */
   private static void expect(Scenario s, Checkout checkout, String queue, String text) throws Exception {
-    s.await("a message in " + queue, SECONDS, () -> {
+    s.await("a message in " + queue, () -> {
       Object message = checkout.take(queue);
       if (message != null) s.equal(text, message, "the message in " + queue);
       return message != null;

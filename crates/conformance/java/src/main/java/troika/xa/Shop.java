@@ -1,5 +1,8 @@
 package troika.xa;
 
+import static troika.JmsTimeouts.patient;
+import static troika.Timeouts.ANSWER_MS;
+
 import com.arjuna.ats.arjuna.common.ObjectStoreEnvironmentBean;
 import com.arjuna.ats.arjuna.common.arjPropertyManager;
 import com.arjuna.ats.arjuna.common.recoveryPropertyManager;
@@ -36,7 +39,8 @@ public class Shop {
     Map<String, Object> properties = new HashMap<>();
     properties.put("logging.level.root", "error");
     properties.put("spring.main.banner-mode", "off");
-    properties.put("spring.activemq.broker-url", s.arg("url", s.openwireUrl()));
+    properties.put("spring.activemq.broker-url", patient(s.arg("url", s.openwireUrl())));
+    properties.put("spring.activemq.close-timeout", ANSWER_MS);
     properties.put("spring.activemq.user", s.arg("user", "guest"));
     properties.put("spring.activemq.password", s.arg("password", "guest"));
     properties.put("spring.jms.template.receive-timeout", "400ms");
