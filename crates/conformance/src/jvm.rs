@@ -3,6 +3,9 @@
 //! A scenario spends most of its processor time on loading the client's classes. So the first scenario with
 //! a set of jars lists the classes that it loads, and the later ones map an archive of them (class data
 //! sharing). The JVM loads other classes as usual.
+//!
+//! Scenarios do not share a JVM. That would save a third of a second for each one with JMS or AMQP, and RocketMQ's
+//! clients keep their addresses, keys and TLS settings in static fields.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,12 +17,20 @@ use crate::cache::CacheEntry;
 use crate::toolchain::{JVM_OPTIONS, ScenarioNeed, captured, quiet};
 
 /// The sets that many scenarios use. An archive costs as much as a few starts.
-const ARCHIVED: [&str; 5] = [
+const ARCHIVED: [&str; 6] = [
     "amqp-5",
     "openwire-5.15",
     "openwire-5.18",
     "rocketmq-4.9",
     "rocketmq-5.3",
+    "rocketmq-grpc",
+];
+
+/// Methods are compiled after ten times the usual calls. Most that a start makes warm are not called again.
+const LATE_COMPILATION: [&str; 3] = [
+    "-XX:Tier3InvocationThreshold=2000",
+    "-XX:Tier3MinInvocationThreshold=1000",
+    "-XX:Tier3CompileThreshold=15000",
 ];
 
 /// The file in an entry of the cache.
@@ -79,7 +90,8 @@ fn archive(set: &'static str, list: &Path) -> Result<PathBuf, String> {
 
 fn java() -> Command {
     let mut java = Command::new("java");
-    java.args(JVM_OPTIONS).arg("-Xmx384m");
+    java.args(JVM_OPTIONS).args(LATE_COMPILATION);
+    java.arg("-Xmx384m");
     java
 }
 

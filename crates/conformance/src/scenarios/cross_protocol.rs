@@ -54,21 +54,23 @@ pub fn matrix(cases: &mut Vec<Case>) {
                     let label =
                         format!("matrix {kind} {sender} to {receiver} {openwire} {rocketmq}");
                     let mut programs = Vec::new();
-                    if *kind == "rocketmq-topic" {
-                        programs.push(part("rocketmq", rocketmq, "create", kind, sender, receiver));
+                    let mut add = |world, role| {
+                        programs.push(part(world, set(world), role, kind, sender, receiver))
+                    };
+                    // RocketMQ's receiver creates its topic itself.
+                    if receiver == "rocketmq" {
+                        add(receiver, "receive");
                         if sender != receiver {
-                            programs.push(part("pika", "", "bind", kind, sender, receiver));
+                            add("pika", "bind");
                         }
+                    } else {
+                        if sender == "rocketmq" {
+                            add(sender, "create");
+                            add("pika", "bind");
+                        }
+                        add(receiver, "receive");
                     }
-                    programs.push(part(
-                        receiver,
-                        set(receiver),
-                        "receive",
-                        kind,
-                        sender,
-                        receiver,
-                    ));
-                    programs.push(part(sender, set(sender), "send", kind, sender, receiver));
+                    add(sender, "send");
                     cases.push(Case::new(label.trim_end(), CaseKind::Program(programs)));
                 }
             }
@@ -78,16 +80,14 @@ pub fn matrix(cases: &mut Vec<Case>) {
 
 /// A conversation of all three protocols, after which the server's own numbers must agree with it.
 pub fn counters(cases: &mut Vec<Case>) {
-    let rocketmq = |role| {
-        part(
-            "rocketmq",
-            "rocketmq-5.3",
-            role,
-            "rocketmq-topic",
-            "pika",
-            "rocketmq",
-        )
-    };
+    let rocketmq = part(
+        "rocketmq",
+        "rocketmq-5.3",
+        "receive",
+        "rocketmq-topic",
+        "pika",
+        "rocketmq",
+    );
     let counters = Program {
         language: ProgramLanguage::Python,
         program: "counters",
@@ -95,8 +95,7 @@ pub fn counters(cases: &mut Vec<Case>) {
         arguments: Vec::new(),
     };
     let programs = vec![
-        rocketmq("create"),
-        rocketmq("receive"),
+        rocketmq,
         part("jms", "openwire-5.18", "receive", "queue", "pika", "jms"),
         counters,
     ];

@@ -354,6 +354,8 @@ fn javac(jars: &Path, into: &Path) -> Command {
     javac
         .args(JVM_OPTIONS.map(|option| format!("-J{option}")))
         .args(["--release", "17", "-encoding", "UTF-8", "-g", "-proc:none"])
+        // Otherwise a JVM generates classes for each shape of a concatenation.
+        .arg("-XDstringConcat=inline")
         .arg("-cp")
         .arg(format!("{}:{}", jars.join("*").display(), into.display()))
         .arg("-d")
