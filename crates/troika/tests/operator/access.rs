@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
 
 use amqp::client::{AmqpClient, AmqpClientOptions, PLAIN, publish};
@@ -22,7 +22,8 @@ use remoting::{RequestCode, ResponseCode, Version};
 
 use crate::control::done;
 use crate::http::{call, send};
-use crate::server::{DEADLINE, OperatorServer};
+use crate::server::OperatorServer;
+use crate::waiting::dial;
 
 /// Names, tags, and permissions in the virtual host: to configure, write and read.
 pub const USERS: [(&str, &str, &str); 10] = [
@@ -49,19 +50,13 @@ pub fn password(user: &str) -> &'static str {
     }
 }
 
-fn connect(at: SocketAddr) -> TcpStream {
-    let stream = TcpStream::connect(at).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
-    stream
-}
-
 fn amqp(at: SocketAddr, user: &str, request: &Method<'_>) -> bool {
     amqp_with(at, [user, password(user)], request)
 }
 
 /// Opens a connection and a channel, and sends a request. Whether all of that was permitted.
 pub fn amqp_with(at: SocketAddr, [user, password]: [&str; 2], request: &Method<'_>) -> bool {
-    let (mut stream, mut out) = (connect(at), Vec::new());
+    let (mut stream, mut out) = (dial(at), Vec::new());
     let options = AmqpClientOptions {
         user: user.into(),
         password: password.into(),
@@ -129,7 +124,7 @@ pub fn openwire_with(
         cache_enabled: false,
         ..WireFormatOptions::broker("5.18.3", "access", 104_857_600)
     };
-    let (mut stream, mut out) = (connect(at), Vec::new());
+    let (mut stream, mut out) = (dial(at), Vec::new());
     let mut client = OpenwireClient::connect("ID:access-1", options, &mut out);
     let (mut last, mut outcome, mut buffer) = (None, None, vec![0; 64 << 10]);
     while outcome.is_none() {
@@ -235,7 +230,7 @@ const PULL_ROCKETMQ: &[(&str, &str)] = &[
 
 /// Sends a signed request. Whether it was permitted.
 fn rocketmq(at: SocketAddr, user: &str, code: RequestCode, fields: &[(&str, &str)]) -> bool {
-    let (mut stream, mut out) = (connect(at), Vec::new());
+    let (mut stream, mut out) = (dial(at), Vec::new());
     let mut client = RemotingClient::new(Version::V5_3_3);
     let secret = if user == STRANGER { "wrong" } else { SECRET };
     client.credentials = Some((user.to_owned(), secret.to_owned()));

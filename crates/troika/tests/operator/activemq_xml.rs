@@ -1,7 +1,6 @@
 //! Servers that start with ActiveMQ's files.
 
 use std::fs;
-use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
@@ -11,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use crate::default_passwords::troika;
 use crate::http::{call, start};
 use crate::server::{command, free_address, refusal};
+use crate::waiting::accepts;
 
 #[path = "../../../../fuzz/targets/key_store.rs"]
 mod key_store;
@@ -67,7 +67,7 @@ fn two_folders_run_beside_each_other_and_stop_alone() {
     let addresses = [(); 4].map(|()| free_address());
     let [a, b, c, d] = addresses.map(|address| address.port());
     let (first, second) = (ActivemqFolder::new(a, b), ActivemqFolder::new(c, d));
-    let listening = || addresses.map(|address| TcpStream::connect(address).is_ok());
+    let listening = || addresses.map(accepts);
     first.says("status", 1, "not running");
     first.says("start", 0, "runs as process");
     second.says("restart", 0, "runs as process");

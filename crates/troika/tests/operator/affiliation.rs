@@ -1,10 +1,9 @@
 //! What keeps `stop_app`, `reset` and a join from losing data that nobody has given up.
 
+use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use api::affiliation::{AffiliationCommand, DroppedData};
 use api::request::ControlRequest;
@@ -14,7 +13,8 @@ use store::FileDisk;
 use tempfile::TempDir;
 
 use crate::http::{GUEST, call};
-use crate::server::{DEADLINE, OperatorServer, free_address};
+use crate::server::{OperatorServer, free_address};
+use crate::waiting::Polling;
 
 struct AffiliatedNode {
     server: Option<OperatorServer>,
@@ -41,8 +41,7 @@ impl AffiliatedNode {
         )
         .unwrap();
         let config = format!(
-            "[cluster]\nadvertise = \"{}\"\nlisten = \"127.0.0.1\"\nsecret_file = \"secret\"\nrole = \"{role}\"\n\
-             election_timeout_ms = 500\n",
+            "[cluster]\nadvertise = \"{}\"\nlisten = \"127.0.0.1\"\nsecret_file = \"secret\"\nrole = \"{role}\"\n",
             node.name
         );
         fs::write(node.dir.path().join("troika.toml"), config).unwrap();
@@ -100,10 +99,9 @@ impl AffiliatedNode {
 
     #[track_caller]
     fn until(&self, holds: impl Fn() -> bool) {
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         while !holds() {
-            assert!(Instant::now() < limit, "{}", self.server().log());
-            thread::sleep(Duration::from_millis(50));
+            assert!(polling.pause(), "{}", self.server().log());
         }
     }
 

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::control::{done, fails, fields, json as shown};
 use crate::http::start;
+use crate::waiting::{Polling, until};
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap()
@@ -173,7 +174,7 @@ fn dead_letters_that_come_back_are_no_success() {
         done(dir, "send queue://orders --body x");
     }
     let dead = || shown(dir, "queue show dead")["queue"]["ready"].as_u64();
-    while dead() < Some(3) {}
+    until("all have expired", || dead() >= Some(3));
     let failed = fails(dir, "dead-letters retry dead", 1);
     assert!(
         failed.contains("3 dead letters came back at once"),
@@ -209,7 +210,9 @@ fn messages_are_followed_while_they_pass() {
     // They say nothing before the first message, so send until all have one.
     let sending = std::thread::scope(|scope| {
         let found = followers.map(|follower| scope.spawn(|| follower.wait_with_output().unwrap()));
+        let polling = Polling::start();
         while !found.iter().all(|one| one.is_finished()) {
+            assert!(polling.pause(), "not all have found a message");
             done(dir, "send queue://others --body other");
             done(dir, "send queue://orders --body needle");
             done(dir, "send prices --body 5");

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use crate::control::{bench, done, fails, json};
-use crate::server::{DEADLINE, OperatorProcess, OperatorServer};
+use crate::machine::runs_as_root;
+use crate::server::{OperatorProcess, OperatorServer};
+use crate::waiting::Polling;
 
 /// Confirmed messages before the backup begins.
 const BEFORE: u64 = 20;
@@ -45,10 +46,9 @@ fn back_up_under_load(dir: &Path) -> u64 {
     let (confirmed, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
     let before = thread::scope(|scope| {
         scope.spawn(|| send(dir, &confirmed, &is_over));
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         while confirmed.load(Ordering::Relaxed) < BEFORE {
-            assert!(Instant::now() < limit, "nothing is confirmed");
-            thread::sleep(Duration::from_millis(1));
+            assert!(polling.pause(), "nothing is confirmed");
         }
         let before = confirmed.load(Ordering::Relaxed);
         done(dir, "backup copy");
@@ -135,18 +135,18 @@ fn foreign_files(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Only if root runs this test do the directories belong to another user than the tools.
 #[test]
 fn what_a_tool_creates_belongs_to_the_owner_of_the_directory() {
+    if !runs_as_root("backup::what_a_tool_creates_belongs_to_the_owner_of_the_directory") {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let (copy, other) = (dir.join("copy"), dir.join("other"));
     let data = other.join("data");
     for owned in [&copy, &data] {
         fs::create_dir_all(owned).unwrap();
-        if owned.metadata().unwrap().uid() == 0 {
-            chown(owned, Some(10_001), Some(10_001)).unwrap();
-        }
+        chown(owned, Some(10_001), Some(10_001)).unwrap();
     }
     let mut server = OperatorServer::start(dir, "log", &[]);
     let mut fill = bench(

@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -13,8 +12,9 @@ use crate::control::{done, fails, fields, json as shown};
 use crate::holding_consumer::listener;
 use crate::http::{GUEST, Reply, call, send, start};
 use crate::rabbitmqctl::answer_of;
-use crate::server::{DEADLINE, free_address};
+use crate::server::free_address;
 use crate::verdict::finding;
+use crate::waiting::Polling;
 
 /// No output may contain it.
 const PASSWORD: &str = "planted-sesame";
@@ -30,14 +30,13 @@ pub fn shovel(source: &str, target_uri: &str, target: &str) -> Value {
 
 /// Waits until a field of a bridge has this value, and returns the bridge.
 pub fn once(dir: &Path, name: &str, field: &str, value: impl Into<Value>) -> Value {
-    let (limit, value) = (Instant::now() + DEADLINE, value.into());
+    let (polling, value) = (Polling::start(), value.into());
     loop {
         let bridge = shown(dir, &format!("bridge show {name}"));
         if bridge[field] == value {
             return bridge;
         }
-        assert!(Instant::now() < limit, "{field} is not {value}: {bridge}");
-        std::thread::sleep(Duration::from_millis(20));
+        assert!(polling.pause(), "{field} is not {value}: {bridge}");
     }
 }
 

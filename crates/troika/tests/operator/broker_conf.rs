@@ -7,8 +7,9 @@ use std::process::Command;
 
 use remoting::RequestCode;
 
-use crate::mq_scripts::{ask, own_address, send, until};
+use crate::mq_scripts::{ask, own_address, send};
 use crate::server::{OperatorServer, command, refusal};
+use crate::waiting::until;
 
 fn troika(dir: &Path, line: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_troika"));
@@ -90,8 +91,7 @@ fn two_masters_and_two_slaves_become_a_cluster_and_never_a_single_broker() {
             text.replace("\"0.0.0.0\"", &format!("\"{ip}\"")),
         )
         .unwrap();
-        let mut serve = troika(&node, &format!("serve --bind {ip} --cluster-listen {ip}"));
-        serve.env("TROIKA__CLUSTER__ELECTION_TIMEOUT_MS", "500");
+        let serve = troika(&node, &format!("serve --bind {ip} --cluster-listen {ip}"));
         servers.push(OperatorServer::of(serve, node.join("log")));
     }
     for server in &mut servers {

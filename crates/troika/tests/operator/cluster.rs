@@ -1,18 +1,18 @@
 //! `troika cluster`, and what the nodes of a cluster answer. The demo starts the nodes.
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::{self, Receiver};
-use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use serde_json::{Value, json};
 
 use crate::control::{done, fails, json};
 use crate::http::{GUEST, Reply, call, send};
-use crate::server::{DEADLINE, OperatorServer, free_address};
+use crate::server::{OperatorServer, free_address};
+use crate::waiting::{DEADLINE, Polling, accepts};
 
 struct RunningDemo {
     process: Child,
@@ -67,13 +67,12 @@ impl RunningDemo {
 
     /// Repeats the check, because a busy machine can cause an election at any time.
     fn until<T>(&self, what: &str, mut check: impl FnMut() -> Option<T>) -> T {
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         loop {
             if let Some(found) = check() {
                 return found;
             }
-            assert!(Instant::now() < limit, "{what}\n{}", self.logs());
-            thread::sleep(Duration::from_millis(50));
+            assert!(polling.pause(), "{what}\n{}", self.logs());
         }
     }
 
@@ -180,10 +179,7 @@ fn facts(demo: &RunningDemo) -> Vec<(&'static str, bool)> {
             .status
                 == 200,
         ),
-        (
-            "open port",
-            TcpStream::connect(demo.at(follower, 5672)).is_ok(),
-        ),
+        ("open port", accepts(demo.at(follower, 5672))),
         ("list", says("list queues", "orders")),
         ("apply-config", says("cluster apply-config", &named)),
         (
@@ -242,9 +238,9 @@ fn the_demo_survives_its_leader_and_followers_name_the_new_one() {
         demo.says(text);
     }
     assert!(demo.lead("queue peek orders").contains("kept"));
-    let limit = Instant::now() + DEADLINE;
+    let polling = Polling::start();
     while let Some((wrong, _)) = facts(&demo).into_iter().find(|(_, holds)| !holds) {
-        assert!(Instant::now() < limit, "{wrong}\n{}", demo.logs());
+        assert!(polling.pause(), "{wrong}\n{}", demo.logs());
     }
 
     demo.until("no handover", || {
@@ -255,7 +251,7 @@ fn the_demo_survives_its_leader_and_followers_name_the_new_one() {
 
     // SIGKILL leaves neither nodes nor files.
     demo.process.kill().unwrap();
-    let is_gone = |node| TcpStream::connect(demo.at(node, 25672)).is_err();
+    let is_gone = |node| !accepts(demo.at(node, 25672));
     demo.until("remains", || {
         ((1..=3).all(is_gone) && !demo.directory.exists()).then_some(())
     });

@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::server::{DEADLINE, OperatorProcess, OperatorServer};
+use crate::server::{OperatorProcess, OperatorServer};
+use crate::waiting::Polling;
 
 /// Runs a command for the server in this directory.
 pub fn troika(dir: &Path, words: &str) -> Output {
@@ -345,14 +345,13 @@ fn an_operator_finds_a_client_and_closes_its_connection() {
     let port = server.ready().port();
     let mut client = bench(port, "--rate 100 --time 600 --queue live --prefetch 5");
     let mut client = OperatorProcess::start(client.stderr(Stdio::null()));
-    let limit = Instant::now() + DEADLINE;
+    let polling = Polling::start();
     let consumer = loop {
         let consumers = json(dir, "list consumers");
         if consumers[0]["acknowledged"].as_u64() > Some(0) {
             break consumers[0].clone();
         }
-        assert!(Instant::now() < limit, "nothing consumed: {consumers}");
-        std::thread::sleep(Duration::from_millis(10));
+        assert!(polling.pause(), "nothing consumed: {consumers}");
     };
     assert_eq!(
         fields(&consumer, "protocol queues prefetch acknowledges"),
@@ -390,7 +389,7 @@ fn an_operator_finds_a_client_and_closes_its_connection() {
 
     // A busy machine may not send for a second.
     while json(dir, "list connections --rates --sort=-published")[0]["published"] == 0 {
-        assert!(Instant::now() < limit, "nothing is published");
+        assert!(polling.pause(), "nothing is published");
     }
     let rates = done(dir, "list queues --rates --name live");
     assert!(rates.starts_with("name  ready  growth  "), "{rates}");

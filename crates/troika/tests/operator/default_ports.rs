@@ -1,12 +1,13 @@
 //! The default ports of STOMP must not keep other servers on the machine from starting.
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::Command;
 
 use crate::http::{GUEST, call};
 use crate::server::{OperatorServer, refusal};
+use crate::waiting::try_dial;
 
 /// As in the guides of RabbitMQ and ActiveMQ for several brokers on one machine.
 const SECOND: &str = "amqp = 5674\nopenwire = 61614\nmanagement = 15674\nnameserver = 0\nremoting = 0\n\
@@ -52,7 +53,7 @@ fn a_second_server_gets_the_ports_that_it_names() {
     let overview = call((address, 15674).into(), GUEST, "GET", "/overview", "");
     assert_eq!(overview.status, 200);
     first.says(":15674, the default of listeners.web_stomp, is closed");
-    let _client = TcpStream::connect((address, 61613)).unwrap();
+    let _client = try_dial((address, 61613)).unwrap();
     for (port, expected) in [(15674, 503), (61614, 503), (61613, 200), (5672, 200)] {
         let path = format!("/health/checks/port-listener/{port}");
         let check = call((address, 15672).into(), GUEST, "GET", &path, "");

@@ -3,14 +3,15 @@
 use std::fs;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use config::ServerConfig;
+use rustix::process::Signal;
 
 use crate::control::{done, fails};
 use crate::http::{send, start};
-use crate::server::{DEADLINE, OperatorProcess, OperatorServer, command};
+use crate::server::{OperatorProcess, OperatorServer, command};
+use crate::waiting::DEADLINE;
 
 fn deployed(file: &str) -> String {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy");
@@ -47,9 +48,7 @@ fn the_health_check_of_the_image_finds_a_server_that_hangs() {
     let mut server = OperatorServer::start(dir.path(), "log", &[]);
     server.ready();
     assert!(done(dir.path(), &words[1..].join(" ")).contains("is running"));
-    let id = server.process.id().to_string();
-    let stopped = Command::new("kill").args(["-STOP", &id]).status();
-    assert!(stopped.unwrap().success());
+    server.process.signal(Signal::STOP);
     let error = fails(dir.path(), &words[1..].join(" "), 3);
     assert!(error.contains("the server does not answer"), "{error}");
 }

@@ -8,6 +8,7 @@ use crate::holding_consumer::listener;
 use crate::http::{GUEST, call, start};
 use crate::rabbitmqctl::answer_of;
 use crate::server::free_address;
+use crate::waiting::{Polling, until};
 
 #[test]
 fn links_are_listed_counted_and_restarted() {
@@ -45,13 +46,24 @@ fn links_are_listed_counted_and_restarted() {
     assert_eq!(exchange.status, 201);
     done(dir, "queue declare fq");
     ctl(r#"set_policy f ^f '{"federation-upstream-set":"all"}'"#);
-    once(dir, "up", "state", "running");
+    // Each link connects, and restarts, at its own time.
+    let since = || {
+        let mut links = Value::Null;
+        until("both links run", || {
+            links = once(dir, "up", "state", "running")["links"].take();
+            [0, 1].iter().all(|at| links[at]["state"] == "running")
+        });
+        [0, 1].map(|at| links[at]["since_ms"].as_u64().unwrap())
+    };
+    let first = since();
     let failed = |link: &Value| link["state"] == "retrying";
+    let polling = Polling::start();
     let reason = loop {
         let bridge = once(dir, "down", "state", "retrying");
         if bridge["links"].as_array().unwrap().iter().all(failed) {
             break bridge["reason"].clone();
         }
+        assert!(polling.pause(), "{bridge}");
     };
 
     let mut links = rows("/%2F");
@@ -88,13 +100,8 @@ fn links_are_listed_counted_and_restarted() {
     assert_eq!(ids_of(&rows("/%2F/state/down")), ids[..2]);
 
     // Only the named link starts again.
-    let since = || {
-        let bridge = once(dir, "up", "state", "running");
-        [0, 1].map(|at| bridge["links"][at]["since_ms"].as_u64().unwrap())
-    };
     let [exchange, queue] = [2, 3].map(|at| ids[at].as_str().unwrap());
     let restart = |id| format!("/federation-links/vhost/%2F/{id}/rabbit@localhost/restart");
-    let first = since();
     assert_eq!(
         call(api, GUEST, "DELETE", &restart(exchange), "").status,
         204

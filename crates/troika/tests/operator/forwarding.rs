@@ -8,12 +8,14 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Instant;
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
 
 use crate::console::browse;
 use crate::http::{GUEST, call, send};
-use crate::server::{DEADLINE, OperatorProcess};
+use crate::server::OperatorProcess;
+use crate::waiting::{DEADLINE, Polling};
 use members::{SeenMember, ThreeMembers, expect, require};
 
 /// `ann:secret`
@@ -130,9 +132,12 @@ fn remote_and_streaming(follower: &SeenMember) -> Result<(), String> {
     let file = follower.dir.join("traced");
     let mut trace = command("trace --follow --data-dir data");
     let _trace = OperatorProcess::start(trace.stdout(File::create(&file).unwrap()));
-    let limit = Instant::now() + DEADLINE / 4;
+    let (limit, polling) = (Instant::now() + DEADLINE / 4, Polling::start());
     while !fs::read_to_string(&file).unwrap().contains("passing") {
-        require!(Instant::now() < limit, "nothing is traced");
+        require!(
+            polling.pause() && Instant::now() < limit,
+            "nothing is traced"
+        );
         command("send queue://traced --body passing --profile b")
             .output()
             .unwrap();
@@ -273,9 +278,9 @@ fn own_state(leader: &SeenMember, follower: &SeenMember) -> Result<(), String> {
         leader.get("/health/checks/local-alarms")?;
         leader.api("GET /health/checks/alarms", "", 503)
     };
-    let limit = Instant::now() + DEADLINE / 4;
+    let (limit, polling) = (Instant::now() + DEADLINE / 4, Polling::start());
     let mut found = raised();
-    while found.is_err() && Instant::now() < limit {
+    while found.is_err() && polling.pause() && Instant::now() < limit {
         found = raised();
     }
     follower.run("rabbitmqctl set_vm_memory_high_watermark absolute 100GB")?;
@@ -392,13 +397,13 @@ fn a_request_ends_with_its_lead_and_a_session_outlasts_it() {
     // The leader hangs. The request finds the link that the last one has left.
     let hanging = loop {
         let leader = leader_is_other(&members);
-        members.signal(leader, "-STOP");
+        members.signal(leader, Signal::STOP);
         let reply = browse(api, "PUT /api/vhosts/page", &[cookie, token]);
         if reply.status == 503 && reply.body.contains("may or may not") {
             break leader;
         }
         assert!(reply.status < 300 || reply.status == 503, "{}", reply.body);
-        members.signal(leader, "-CONT");
+        members.signal(leader, Signal::CONT);
     };
     let absent = members.names[hanging].clone();
     members.step(|leader, follower| {
@@ -432,7 +437,7 @@ fn a_request_ends_with_its_lead_and_a_session_outlasts_it() {
         .copied()
         .find(|other| *other != own)
         .unwrap();
-    members.signal(last, "-KILL");
+    members.signal(last, Signal::KILL);
     members.until(|| {
         let cluster = page("GET /api/troika/cluster", 200)?;
         require!(
@@ -458,7 +463,7 @@ fn a_request_ends_with_its_lead_and_a_session_outlasts_it() {
     });
 
     // The leader checks the user of a session.
-    members.signal(hanging, "-CONT");
+    members.signal(hanging, Signal::CONT);
     leader_is_other(&members);
     members.step(|leader, _| leader.run("rabbitmqctl set_user_tags ann management"));
     members.until(|| page("GET /api/users", 401).and(page("GET /api/queues", 200)));

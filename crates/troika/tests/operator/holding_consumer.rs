@@ -8,7 +8,7 @@ use amqp::client::{AmqpClient, AmqpClientOptions, encoded};
 use amqp::{AmqpEvent, DeliveryTag, Method, TableRef};
 
 use crate::control::json;
-use crate::server::DEADLINE;
+use crate::waiting::dial;
 
 /// Its messages return to their queue when it is dropped.
 pub struct HoldingConsumer {
@@ -19,8 +19,7 @@ pub struct HoldingConsumer {
 impl HoldingConsumer {
     /// Gets so many messages of a queue from the server in this directory.
     pub fn hold(dir: &Path, queue: &str, messages: u64) -> HoldingConsumer {
-        let mut stream = TcpStream::connect(listener(dir, "amqp")).unwrap();
-        stream.set_read_timeout(Some(DEADLINE)).unwrap();
+        let mut stream = dial(listener(dir, "amqp"));
         let mut out = Vec::new();
         let mut client = AmqpClient::connect(AmqpClientOptions::default(), &mut out);
         let (mut held, mut last, mut is_consuming) = (0, DeliveryTag(0), false);

@@ -9,7 +9,8 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use crate::server::{DEADLINE, OperatorServer};
+use crate::server::OperatorServer;
+use crate::waiting::dial;
 
 /// `guest:guest` and others in Base64.
 pub const GUEST: &str = "Z3Vlc3Q6Z3Vlc3Q=";
@@ -54,8 +55,7 @@ impl Reply {
 
 /// Sends a request as it is, and reads until the server closes the connection.
 pub fn send(api: SocketAddr, request: &[u8]) -> Reply {
-    let mut socket = TcpStream::connect(api).unwrap();
-    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    let mut socket = dial(api);
     // The server may refuse a long request before it has read everything.
     let _ = socket.write_all(request);
     let mut text = Vec::new();
@@ -343,7 +343,7 @@ fn stalled_bodies_delay_no_other_client() {
     let (_server, api) = start(dir.path());
     let stalled: Vec<TcpStream> = (0..20)
         .map(|_| {
-            let mut socket = TcpStream::connect(api).unwrap();
+            let mut socket = dial(api);
             let head =
                 b"GET /api/openapi.json HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n";
             socket.write_all(head).unwrap();

@@ -9,7 +9,7 @@ use openwire::{
     Destination, Message, MessageId, MessageKind, OpenwireCommand, ProducerId, WireFormatOptions,
 };
 
-use crate::server::DEADLINE;
+use crate::waiting::dial;
 
 /// Every message with a multiple of this number waits for its response.
 const BATCH: u64 = 128;
@@ -22,8 +22,7 @@ pub fn send_scheduled(
     messages: u64,
     body_bytes: usize,
 ) {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    let mut stream = dial(([127, 0, 0, 1], port));
     let options = WireFormatOptions::broker("5.18.3", "jobs", 104_857_600);
     let mut out = Vec::new();
     let mut client = OpenwireClient::connect("ID:jobs-1", options, &mut out);

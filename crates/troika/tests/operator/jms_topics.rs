@@ -1,12 +1,13 @@
 //! JMS topics, as operators see them.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::SocketAddr;
 
 use serde_json::json;
 
 use crate::http::{GUEST, call, start};
-use crate::server::{DEADLINE, OperatorServer};
+use crate::server::OperatorServer;
+use crate::waiting::dial;
 
 #[test]
 fn a_topic_with_a_durable_subscriber_is_shown_after_a_restart() {
@@ -15,8 +16,7 @@ fn a_topic_with_a_durable_subscriber_is_shown_after_a_restart() {
     let ready = server.line();
     let mut words = ready.split_whitespace();
     let address = words.find_map(|word| word.strip_prefix("stomp="));
-    let mut client = TcpStream::connect(address.unwrap()).unwrap();
-    client.set_read_timeout(Some(DEADLINE)).unwrap();
+    let mut client = dial(address.unwrap().parse::<SocketAddr>().unwrap());
     let frames = "CONNECT\nclient-id:archive\n\n\0\
                   SUBSCRIBE\ndestination:/topic/prices\nactivemq.subscriptionName:all\nack:client\n\n\0\
                   SEND\ndestination:/topic/prices\npersistent:true\n\n7\0DISCONNECT\nreceipt:1\n\n\0";

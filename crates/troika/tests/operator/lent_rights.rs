@@ -1,7 +1,6 @@
 //! Bridges, policies and operations on messages have the rights of the user who asks for them.
 
 use std::net::SocketAddr;
-use std::time::Instant;
 
 use serde_json::{Value, json};
 
@@ -9,7 +8,7 @@ use crate::bridges::{add_user, once, put, shovel};
 use crate::control::done;
 use crate::holding_consumer::HoldingConsumer;
 use crate::http::{GUEST, Reply, call, start};
-use crate::server::DEADLINE;
+use crate::waiting::Polling;
 
 fn put_policy(api: SocketAddr, login: &str, pattern: &str, definition: Value) -> Reply {
     let body = json!({"pattern": pattern, "apply-to": "queues", "definition": definition});
@@ -147,9 +146,9 @@ fn dead_letters_are_listed_only_for_their_readers() {
     done(dir, "send queue://work --body secret");
     let mut consumer = HoldingConsumer::hold(dir, "work", 1);
     consumer.reject();
-    let end = Instant::now() + DEADLINE;
+    let polling = Polling::start();
     while call(api, GUEST, "GET", "/troika/dead-letters", "").json() == json!([]) {
-        assert!(Instant::now() < end, "no dead letter");
+        assert!(polling.pause(), "no dead letter");
     }
     let rows = |name, pattern| {
         let login = add_user(api, name, "management", pattern);

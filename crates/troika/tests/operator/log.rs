@@ -2,11 +2,12 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::process::Command;
 
 use crate::control::{done, fails};
 use crate::server::OperatorServer;
+use crate::waiting::dial;
 
 #[test]
 fn the_log_shows_the_server_and_its_clients() {
@@ -125,7 +126,7 @@ fn a_client_at_the_wrong_port_is_logged_with_what_it_speaks() {
             "\"it speaks HTTP",
         ),
     ] {
-        let mut client = TcpStream::connect(listens(&ready, listener)).unwrap();
+        let mut client = dial(listens(&ready, listener));
         client.write_all(bytes).unwrap();
         // The server closes the connection; a reset is fine, too.
         let _ = client.read_to_end(&mut Vec::new());

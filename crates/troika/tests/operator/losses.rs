@@ -1,9 +1,8 @@
 //! Messages that are lost, or about to be: operators are told, with the right numbers.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Instant;
 
 use remoting::client::RemotingClient;
 use remoting::{RequestCode, Version};
@@ -12,18 +11,18 @@ use serde_json::{Value, json};
 use crate::control::{done, fails, fields, json as shown, warnings};
 use crate::holding_consumer::HoldingConsumer;
 use crate::http::{GUEST, call, start, start_at};
-use crate::server::DEADLINE;
 use crate::verdict::finding;
+use crate::waiting::{Polling, dial};
 
 /// Waits until a field of a queue has this value, and returns the queue.
 fn queue_with(dir: &Path, queue: &str, field: &str, value: u64) -> Value {
-    let limit = Instant::now() + DEADLINE;
+    let polling = Polling::start();
     loop {
         let row = shown(dir, &format!("queue show {queue}"))["queue"].take();
         if row[field] == value {
             return row;
         }
-        assert!(Instant::now() < limit, "{field} is not {value}: {row}");
+        assert!(polling.pause(), "{field} is not {value}: {row}");
     }
 }
 
@@ -202,8 +201,7 @@ pub fn send_with_property(at: SocketAddr, topic: &str, property: &str) {
     ];
     let (mut client, mut out) = (RemotingClient::new(Version::V5_3_3), Vec::new());
     client.request_fields(RequestCode::SendMessageV2, &fields, b"x", &mut out);
-    let mut stream = TcpStream::connect(at).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    let mut stream = dial(at);
     stream.write_all(&out).unwrap();
     let (mut code, mut buffer) = (None, [0; 4096]);
     while code.is_none() {

@@ -1,14 +1,14 @@
 //! Backups of a cluster's members, and what is restored from them.
 
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use serde_json::Value;
 
 use crate::backup::numbers;
 use crate::control::{done, fails, troika, warnings};
-use crate::server::{DEADLINE, OperatorServer, free_address};
+use crate::server::{OperatorServer, free_address};
+use crate::waiting::Polling;
 
 struct BackedUpMember {
     dir: PathBuf,
@@ -31,15 +31,14 @@ impl BackedUpMember {
 
 /// Repeats the check, because a busy machine can cause an election at any time.
 fn until<T>(members: &[BackedUpMember], mut check: impl FnMut() -> Option<T>) -> T {
-    let limit = Instant::now() + DEADLINE;
+    let polling = Polling::start();
     loop {
         if let Some(found) = check() {
             return found;
         }
-        let logs = members.iter().filter_map(|member| member.server.as_ref());
-        let logs: Vec<_> = logs.map(OperatorServer::log).collect();
-        assert!(Instant::now() < limit, "{}", logs.join("\n"));
-        thread::sleep(Duration::from_millis(50));
+        let servers = members.iter().filter_map(|member| member.server.as_ref());
+        let logs = || Vec::from_iter(servers.map(OperatorServer::log)).join("\n");
+        assert!(polling.pause(), "{}", logs());
     }
 }
 

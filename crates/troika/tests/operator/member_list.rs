@@ -1,13 +1,13 @@
 //! Mistakes in the names of a cluster's nodes raise alarms.
 
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::fs;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::control::troika;
-use crate::server::{DEADLINE, OperatorServer, free_address};
+use crate::server::{OperatorServer, free_address};
+use crate::waiting::Polling;
 
 struct ListedNodes(TempDir);
 
@@ -32,15 +32,14 @@ impl ListedNodes {
 
     /// The status, once one of its fields has this text.
     fn shows(&self, folder: &str, server: &OperatorServer, field: &str, text: &str) -> Value {
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         loop {
             let output = troika(&self.0.path().join(folder), "cluster status --json");
             let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
             if status[field].to_string().contains(text) {
                 return status;
             }
-            assert!(Instant::now() < limit, "{text}\n{status}\n{}", server.log());
-            thread::sleep(Duration::from_millis(50));
+            assert!(polling.pause(), "{text}\n{status}\n{}", server.log());
         }
     }
 }

@@ -1,17 +1,17 @@
 //! `mqnamesrv`, `mqbroker` and `mqshutdown`, side by side on one machine.
 
+use std::fs;
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::symlink;
 use std::process::Command;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use remoting::client::RemotingClient;
 use remoting::{RequestCode, Version};
 use tempfile::TempDir;
 
-use crate::server::{DEADLINE, OperatorServer, refusal};
+use crate::server::{OperatorServer, refusal};
+use crate::waiting::{accepts, try_dial, until};
 
 /// A loopback address of its own for each number below 8, so the usual ports are free.
 pub fn own_address(number: u8) -> Ipv4Addr {
@@ -28,8 +28,7 @@ pub fn ask(
 ) -> Option<(i32, String)> {
     let (mut client, mut out) = (RemotingClient::new(Version::V5_3_3), Vec::new());
     client.request_fields(code, fields, body, &mut out);
-    let mut stream = TcpStream::connect(at).ok()?;
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    let mut stream = try_dial(at).ok()?;
     stream.write_all(&out).ok()?;
     let (mut answer, mut buffer) = (None, [0; 4096]);
     while answer.is_none() {
@@ -59,14 +58,6 @@ pub fn send(at: SocketAddr) -> Option<i32> {
         ("h", "0"),
     ];
     Some(ask(at, RequestCode::SendMessageV2, &fields, b"m")?.0)
-}
-
-pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let limit = Instant::now() + DEADLINE;
-    while !holds() {
-        assert!(Instant::now() < limit, "never: {what}");
-        thread::sleep(Duration::from_millis(50));
-    }
 }
 
 /// A user's home, with a link for each script.
@@ -147,7 +138,7 @@ fn a_name_server_and_two_brokers_start_in_any_order_and_are_shut_down() {
     command.env("NAMESRV_ADDR", at(9876).to_string());
     let (mut second, _) = home.start(command, "b.log");
     assert_eq!(second.line(), "rocketmq-proxy startup successfully\n");
-    TcpStream::connect(at(8081)).unwrap();
+    assert!(accepts(at(8081)));
 
     let route = || {
         ask(

@@ -2,16 +2,16 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::thread;
-use std::time::{Duration, Instant};
 
 use remoting::client::RemotingClient;
 use remoting::{RequestCode, Version};
 
 use crate::control::done;
-use crate::server::{DEADLINE, OperatorServer, free_address};
+use crate::server::{OperatorServer, free_address};
+use crate::waiting::{dial, until};
 
 fn start(dir: &Path, settings: &str, nameserver: u16) -> OperatorServer {
     fs::create_dir_all(dir).unwrap();
@@ -28,19 +28,11 @@ fn start(dir: &Path, settings: &str, nameserver: u16) -> OperatorServer {
     server
 }
 
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let limit = Instant::now() + DEADLINE;
-    while !holds() {
-        assert!(Instant::now() < limit, "{what}");
-        thread::sleep(Duration::from_millis(20));
-    }
-}
-
 fn route(name_server: SocketAddr, topic: &str) -> String {
     let (mut client, mut out) = (RemotingClient::new(Version::V5_3_3), Vec::new());
     let code = RequestCode::GetRouteInfoByTopic;
     client.request_fields(code, &[("topic", topic)], &[], &mut out);
-    let mut socket = TcpStream::connect(name_server).unwrap();
+    let mut socket = dial(name_server);
     socket.write_all(&out).unwrap();
     let (mut buffer, mut found) = ([0; 4096], None);
     while found.is_none() {

@@ -13,7 +13,7 @@ use server::{Server, ServerParts};
 use crate::control::{done, troika};
 use crate::holding_consumer::HoldingConsumer;
 use crate::http::{GUEST, call, send};
-use crate::server::DEADLINE;
+use crate::waiting::{DEADLINE, until};
 
 static HANDLE: OnceLock<ControlHandle> = OnceLock::new();
 
@@ -79,10 +79,7 @@ fn a_panic_is_an_alarm_that_blocks_only_its_user() {
         )
         .status
     };
-    let limit = std::time::Instant::now() + DEADLINE;
-    while publish(&admin) != 200 {
-        assert!(std::time::Instant::now() < limit, "no new lead");
-    }
+    until("a new lead", || publish(&admin) == 200);
     assert_ne!(publish(GUEST), 200);
     assert!(done(dir, "queue peek orders").contains("kept"));
     let status = String::from_utf8(troika(dir, "status").stdout).unwrap();

@@ -5,13 +5,13 @@ use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
 
-use crate::server::{DEADLINE, OperatorServer};
+use crate::server::OperatorServer;
+use crate::waiting::Polling;
 
 struct TestTerminal {
     keyboard: File,
@@ -49,10 +49,9 @@ impl TestTerminal {
             .stderr(self.terminal.try_clone().unwrap())
             .spawn()
             .unwrap();
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         while self.has_echo() {
-            assert!(Instant::now() < limit, "the password would be seen");
-            std::thread::sleep(Duration::from_millis(10));
+            assert!(polling.pause(), "the password would be seen");
         }
         asked
     }
@@ -63,9 +62,7 @@ fn an_interrupted_question_leaves_the_terminal_as_it_was() {
     let dir = tempfile::tempdir().unwrap();
     let terminal = TestTerminal::open();
     let mut asked = terminal.start(dir.path(), &["hash-password"]);
-    let id = asked.id().to_string();
-    let sent = Command::new("kill").args(["-INT", &id]).status().unwrap();
-    assert!(sent.success());
+    kill_process(Pid::from_child(&asked), Signal::INT).unwrap();
     let status = asked.wait().unwrap();
     assert_eq!(status.signal(), Some(Signal::INT.as_raw()));
     assert!(terminal.has_echo());
@@ -86,12 +83,11 @@ fn a_known_password_is_asked_for_once() {
 
 /// `None` if it still waits for something.
 fn ended(process: &mut Child) -> Option<ExitStatus> {
-    let limit = Instant::now() + DEADLINE;
-    while Instant::now() < limit {
+    let polling = Polling::start();
+    while polling.pause() {
         if let Some(status) = process.try_wait().unwrap() {
             return Some(status);
         }
-        std::thread::sleep(Duration::from_millis(10));
     }
     process.kill().unwrap();
     process.wait().unwrap();

@@ -1,16 +1,15 @@
 //! Several nodes on one machine, as RabbitMQ's guides start, join and reset them.
 
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::fs;
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::http::{GUEST, call};
-use crate::server::DEADLINE;
+use crate::waiting::{Polling, accepts};
 
 const COOKIE: &str = "QWERTYUIOPASDFGHJKLZ";
 
@@ -62,7 +61,7 @@ impl GuideMachine {
         command.env("RABBITMQ_NODE_PORT", (5672 + node).to_string());
         command.env("RABBITMQ_NODE_IP_ADDRESS", &address);
         command.env("TROIKA__CLUSTER__LISTEN", address);
-        command.env("TROIKA__CLUSTER__ELECTION_TIMEOUT_MS", "500");
+
         command
     }
 
@@ -114,12 +113,11 @@ impl GuideMachine {
     /// Repeats a command, because a busy machine can cause an election at any time.
     #[track_caller]
     fn says_soon(&self, node: usize, line: &str, part: &str) {
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         while !matches!(self.run(node, line), (0, text) if text.contains(part)) {
-            if Instant::now() >= limit {
+            if !polling.pause() {
                 self.says(node, line, 0, part);
             }
-            thread::sleep(Duration::from_millis(50));
         }
     }
 
@@ -143,7 +141,7 @@ impl GuideMachine {
     }
 
     fn is_open(&self, node: usize) -> bool {
-        TcpStream::connect((self.address, 5672 + node as u16)).is_ok()
+        accepts((self.address, 5672 + node as u16))
     }
 
     #[track_caller]

@@ -5,7 +5,7 @@
 //! no script matches them.
 
 use std::fs;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -15,6 +15,7 @@ use crate::holding_consumer::listener;
 use crate::http::{GUEST, call, send};
 use crate::server::{OperatorServer, command, free_address, refusal};
 use crate::verdict::finding;
+use crate::waiting::{accepts, until};
 use crate::{control, http};
 
 /// The words of a line; quoted ones can contain blanks.
@@ -164,11 +165,11 @@ fn the_server_can_be_closed_to_clients_and_stopped() {
     let address = server.ready();
     let answer = |line: &str| rendered(&run(dir, &words(line)));
     answer("rabbitmqctl suspend_listeners");
-    assert!(TcpStream::connect(address).is_err());
+    assert!(!accepts(address));
     let status = answer("rabbitmqctl status");
     assert!(status.contains(&"| Is under maintenance?: true".to_owned()));
     answer("rabbitmqctl resume_listeners");
-    assert!(TcpStream::connect(address).is_ok());
+    assert!(accepts(address));
     let id = server.process.id();
     let ready = answer(&format!("rabbitmqctl wait --pid {id}"));
     assert!(ready[0].contains("are running"), "{ready:?}");
@@ -214,7 +215,7 @@ fn a_port_that_was_taken_meanwhile_is_opened_later() {
     server.says("the server retries until the port is free");
     drop(other);
     server.process.listens_at(address);
-    assert_eq!(ready(), 200);
+    until("it is ready", || ready() == 200);
     server.process.end();
 }
 

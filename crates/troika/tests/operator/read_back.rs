@@ -2,13 +2,12 @@
 //! rely on.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::http::{self, GUEST, call};
 use crate::rabbitmqctl::answer_of;
-use crate::server::DEADLINE;
+use crate::waiting::Polling;
 
 fn get(api: SocketAddr, path: &str) -> Value {
     call(api, GUEST, "GET", path, "").json()
@@ -101,7 +100,7 @@ fn lists_and_virtual_hosts_have_counts_and_samples() {
     let range = "lengths_age=60&lengths_incr=5&msg_rates_age=60&msg_rates_incr=5";
     let (length, published) = ("/messages_details", "/message_stats/publish_details");
     let into_exchange = "/message_stats/publish_in_details";
-    let limit = Instant::now() + DEADLINE;
+
     for (path, row, counters) in [
         ("/vhosts/%2F", "", &[length, published][..]),
         ("/vhosts", "/0", &[length, published]),
@@ -114,9 +113,9 @@ fn lists_and_virtual_hosts_have_counts_and_samples() {
     ] {
         for counter in counters {
             let newest = format!("{row}{counter}/samples/0/sample");
+            let polling = Polling::start();
             while get(api, &format!("{path}?{range}")).pointer(&newest) != Some(&json!(1)) {
-                assert!(Instant::now() < limit, "{path} has no {newest} of 1");
-                std::thread::sleep(Duration::from_millis(100));
+                assert!(polling.pause(), "{path} has no {newest} of 1");
             }
         }
         assert!(!get(api, path).to_string().contains("samples"), "{path}");

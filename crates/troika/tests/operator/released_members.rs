@@ -4,13 +4,13 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::control::{fields, troika};
-use crate::server::{DEADLINE, OperatorServer};
+use crate::server::OperatorServer;
 use crate::upgrade::{copy, fixture};
+use crate::waiting::Polling;
 
 const CONFIG: &str = r#"
 access.anonymous_networks = ["127.0.0.0/8", "::1"]
@@ -28,15 +28,14 @@ const MEMBERS: [&str; 3] = [
 
 /// Repeats a command until it succeeds with such an answer: a cluster elects first, and bridges take a moment.
 fn until(dir: &Path, words: &str, holds: impl Fn(&Value) -> bool) -> Value {
-    let limit = Instant::now() + DEADLINE;
+    let polling = Polling::start();
     loop {
         let output = troika(dir, &format!("{words} --json"));
         let answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
         if output.status.success() && holds(&answer) {
             return answer;
         }
-        assert!(Instant::now() < limit, "{words}: {output:?}");
-        std::thread::sleep(Duration::from_millis(20));
+        assert!(polling.pause(), "{words}: {output:?}");
     }
 }
 

@@ -1,12 +1,14 @@
 //! SIGHUP: which settings change while the server runs, and certificates from `troika certificates`.
 
 use std::fs;
-use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use rustix::process::Signal;
+
 use crate::control::json;
 use crate::server::{OperatorServer, command, refusal};
+use crate::waiting::dial;
 
 const USER: &str = "[[users]]\nname = \"ann\"\npassword = \"sesame\"\n";
 
@@ -22,9 +24,7 @@ pub fn configure(dir: &Path, text: &str) {
 }
 
 pub fn hang_up(server: &OperatorServer) {
-    let id = server.process.id().to_string();
-    let sent = Command::new("kill").args(["-HUP", &id]).status();
-    assert!(sent.unwrap().success());
+    server.process.signal(Signal::HUP);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_signal_applies_changed_settings() {
     let users = json(dir, "list users");
     assert_eq!(users[0]["name"], "bob", "{users}");
     assert!(!server.log().contains("AMQP connection accepted"));
-    let _client = TcpStream::connect(address).unwrap();
+    let _client = dial(address);
     server.says("AMQP connection accepted");
     server.process.end();
 }

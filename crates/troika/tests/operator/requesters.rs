@@ -10,7 +10,7 @@ use amqp::{AmqpEvent, Method};
 use crate::control::{done, fails};
 use crate::http::{GUEST, call, start};
 use crate::local_client;
-use crate::server::DEADLINE;
+use crate::waiting::dial;
 
 /// The reason of a bad request.
 fn refusal(api: SocketAddr, method: &str, path: &str) -> String {
@@ -21,8 +21,7 @@ fn refusal(api: SocketAddr, method: &str, path: &str) -> String {
 
 /// A connection that has an exclusive queue.
 fn own_queue(at: SocketAddr, queue: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(at).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    let mut stream = dial(at);
     let (mut out, mut buffer, mut is_declared) = (Vec::new(), [0; 4096], false);
     let mut client = AmqpClient::connect(AmqpClientOptions::default(), &mut out);
     while !is_declared {

@@ -2,15 +2,14 @@
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use socket2::{Domain, Socket, Type};
 
-/// Anything that takes longer has failed.
-pub const DEADLINE: Duration = Duration::from_secs(60);
+use crate::waiting::{Polling, accepts};
 
 /// A server process; killed at the end of the test.
 pub struct OperatorProcess(Child);
@@ -34,20 +33,28 @@ impl OperatorProcess {
         self.0.wait().unwrap()
     }
 
+    /// After SIGSTOP, waits until all threads have stopped: on a busy machine, some run on for a while.
+    pub fn signal(&self, signal: Signal) {
+        let id = Pid::from_child(&self.0);
+        kill_process(id, signal).unwrap();
+        if signal == Signal::STOP {
+            let (_, status) = waitpid(Some(id), WaitOptions::UNTRACED).unwrap().unwrap();
+            assert!(status.stopped(), "it has ended");
+        }
+    }
+
     /// Sends SIGTERM and expects a successful exit.
     pub fn end(&mut self) {
-        let id = self.0.id().to_string();
-        assert!(Command::new("kill").arg(id).status().unwrap().success());
+        self.signal(Signal::TERM);
         assert!(self.0.wait().unwrap().success());
     }
 
     /// Waits until the server accepts connections at this address.
     pub fn listens_at(&mut self, address: SocketAddr) {
-        let limit = Instant::now() + DEADLINE;
-        while TcpStream::connect(address).is_err() {
+        let polling = Polling::start();
+        while !accepts(address) {
             assert_eq!(self.0.try_wait().unwrap(), None, "it has ended");
-            assert!(Instant::now() < limit, "nobody listens at {address}");
-            std::thread::sleep(Duration::from_millis(10));
+            assert!(polling.pause(), "nobody listens at {address}");
         }
     }
 }
@@ -115,10 +122,9 @@ impl OperatorServer {
 
     /// Waits until the log contains this text.
     pub fn says(&self, text: &str) {
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         while !self.log().contains(text) {
-            assert!(Instant::now() < limit, "{text:?} is not in {}", self.log());
-            std::thread::sleep(Duration::from_millis(10));
+            assert!(polling.pause(), "{text:?} is not in {}", self.log());
         }
     }
 }

@@ -2,13 +2,14 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::control::{done, json};
 use crate::http::{GUEST, call, send, start};
 use crate::server::{OperatorProcess, command};
+use crate::waiting::dial;
 
 #[test]
 fn unfinished_bodies_block_no_change() {
@@ -28,7 +29,7 @@ fn unfinished_bodies_block_no_change() {
     };
     assert_eq!(send(api, head(1_000_000_000).as_bytes()).status, 400);
     let begin = |bytes| {
-        let mut client = TcpStream::connect(api).unwrap();
+        let mut client = dial(api);
         client.write_all(head(bytes).as_bytes()).unwrap();
         client
     };
@@ -102,10 +103,7 @@ fn idle_connections_stop_neither_the_store_nor_a_probe() {
     let ports = ["amqp=", "metrics=", "management="]
         .map(&address)
         .repeat(110);
-    let _idle: Vec<_> = ports
-        .iter()
-        .map(|at| TcpStream::connect(at).unwrap())
-        .collect();
+    let _idle: Vec<_> = ports.iter().map(|at| dial(*at)).collect();
     let api = address("management=");
     assert_eq!(call(api, GUEST, "PUT", "/vhosts/v", "{}").status, 201);
     let probe = b"GET /health/live HTTP/1.1\r\nConnection: close\r\n\r\n";

@@ -1,17 +1,17 @@
 //! Three nodes whose files differ: which settings are in effect, and when they change.
 
+use std::fs;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::control::troika;
 use crate::reload::{configure, hang_up};
-use crate::server::{DEADLINE, OperatorServer, free_address};
+use crate::server::{OperatorServer, free_address};
+use crate::waiting::{Polling, try_dial};
 
 const DEFINITIONS: &str = r#"{"queues": [{"vhost": "/", "name": "defined", "durable": true}]}"#;
 const ANONYMOUS: &str = "access.anonymous_networks = \"127.0.0.0/8\"\n";
@@ -73,7 +73,7 @@ impl ThreeNodes {
         let (names, name) = (&self.names, &self.names[node]);
         let cluster = format!(
             "[log]\naudit_file = \"audit\"\n[cluster]\nnodes = {names:?}\nadvertise = \"{name}\"\n\
-             listen = \"127.0.0.1\"\nsecret_file = \"../secret\"\nelection_timeout_ms = 500\n"
+             listen = \"127.0.0.1\"\nsecret_file = \"../secret\"\n"
         );
         configure(&self.dir(node), &format!("{text}{cluster}"));
     }
@@ -100,7 +100,7 @@ impl ThreeNodes {
 
     /// Makes this node the leader, also again: a busy machine can cause an election at any time.
     fn on_leader<T>(&self, node: usize, what: &str, check: impl Fn() -> Result<T, String>) -> T {
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         loop {
             let status = self.ask(node, "cluster status");
             let leader = self
@@ -123,12 +123,7 @@ impl ThreeNodes {
                     .collect::<Vec<_>>()
                     .join("\n")
             };
-            assert!(
-                Instant::now() < limit,
-                "{what}: {failure}\n{status}\n{}",
-                logs()
-            );
-            thread::sleep(Duration::from_millis(50));
+            assert!(polling.pause(), "{what}: {failure}\n{status}\n{}", logs());
         }
     }
 
@@ -192,8 +187,7 @@ impl ThreeNodes {
 fn broker_settings(address: SocketAddr) -> std::io::Result<String> {
     let header = br#"{"code":26,"flag":0,"language":"JAVA","opaque":1,"version":433}"#;
     let lengths = [header.len() as u32 + 4, header.len() as u32].map(u32::to_be_bytes);
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(DEADLINE))?;
+    let mut stream = try_dial(address)?;
     stream.write_all(&[&lengths.concat()[..], header].concat())?;
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;

@@ -1,9 +1,10 @@
 //! A standby server that waits for the first one to end.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 
 use crate::server::{OperatorServer, command, free_address, refusal};
 use crate::users::done_with_password;
+use crate::waiting::accepts;
 
 #[test]
 fn a_standby_takes_over_and_has_closed_ports_until_then() {
@@ -18,10 +19,10 @@ fn a_standby_takes_over_and_has_closed_ports_until_then() {
     let port = address.port().to_string();
     let mut standby = OperatorServer::start(dir.path(), "b", &["--standby", "--amqp-port", &port]);
     assert_eq!(standby.line(), "troika standby\n");
-    assert!(TcpStream::connect(address).is_err());
+    assert!(!accepts(address));
     running.process.kill();
     assert_eq!(standby.ready(), address);
-    TcpStream::connect(address).unwrap();
+    assert!(accepts(address));
     // A standby that is stopped ends at once.
     let mut third = OperatorServer::start(dir.path(), "c", &["--standby"]);
     assert_eq!(third.line(), "troika standby\n");

@@ -15,12 +15,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::http::{GUEST, Reply, send};
-use crate::server::{DEADLINE, OperatorProcess, free_address};
+use crate::server::{OperatorProcess, free_address};
+use crate::waiting::Polling;
 
 /// Oldest first. Each list has the steps of the one before, in the same order, so one run checks them all.
 const RELEASES: [&str; 2] = ["b27e9dff", "e13c1b2e"];
@@ -86,10 +87,9 @@ impl SurfaceProbe {
         command.stdout(File::create(&out).unwrap());
         command.stderr(File::create(&log).unwrap());
         self.processes.push(OperatorProcess::start(&mut command));
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         while !self.ready.ends_with('\n') {
-            assert!(Instant::now() < limit, "{:?}", fs::read_to_string(&log));
-            sleep(Duration::from_millis(10));
+            assert!(polling.pause(), "{:?}", fs::read_to_string(&log));
             self.ready = fs::read_to_string(&out).unwrap();
         }
     }
@@ -373,10 +373,9 @@ fn everything_that_a_release_has_offered_is_there() {
         };
         // After the first loss, the others are reported without waiting.
         let is_patient = mark == "?" && gone.is_empty();
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         let mut missing = &pinned - &probe.observe(step);
-        while is_patient && !missing.is_empty() && Instant::now() < limit {
-            sleep(Duration::from_millis(100));
+        while is_patient && !missing.is_empty() && polling.pause() {
             missing = &missing - &probe.observe(step);
         }
         gone.extend(missing.iter().map(|line| format!("{step}: {line}\n")));

@@ -10,13 +10,11 @@ use serde_json::{Value, json};
 use crate::control::{done, fails, fields, json as shown};
 use crate::holding_consumer::listener;
 use crate::http::{GUEST, call, start};
-use crate::mq_scripts::until;
-use crate::server::DEADLINE;
+use crate::waiting::{dial, until};
 
 /// Sends STOMP frames as `ann`, and waits until they are done.
 fn as_ann(dir: &Path, frames: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(listener(dir, "stomp")).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    let mut stream = dial(listener(dir, "stomp"));
     let login = "CONNECT\nlogin:ann\npasscode:p\n\n\0";
     write!(
         stream,

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
 
 use openwire::client::OpenwireClient;
@@ -16,13 +15,13 @@ use serde_json::json;
 use crate::backup::numbers;
 use crate::control::{done, fails, fields, json as shown};
 use crate::holding_consumer::listener;
-use crate::server::{DEADLINE, OperatorServer};
+use crate::server::OperatorServer;
+use crate::waiting::dial;
 
 /// Prepares the branches 1 and 2 and disconnects. Each acknowledges a message of `jobs`, and sends its number to
 /// `orders`.
 fn prepare_two(dir: &Path) {
-    let mut stream = TcpStream::connect(listener(dir, "openwire")).unwrap();
-    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    let mut stream = dial(listener(dir, "openwire"));
     let options = WireFormatOptions::broker("5.18.3", "test", 104_857_600);
     let (mut out, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
     let mut client = OpenwireClient::connect("ID:xa-1", options, &mut out);

@@ -1,14 +1,14 @@
 //! Clusters on two machines: with a witness on a third, or as a leader and a learner.
 
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::control::{done, fails, troika};
-use crate::server::{DEADLINE, OperatorServer, free_address};
+use crate::server::{OperatorServer, free_address};
+use crate::waiting::Polling;
 
 struct SmallCluster {
     servers: Vec<Option<OperatorServer>>,
@@ -42,7 +42,7 @@ impl SmallCluster {
         let (nodes, own) = (&self.names[..listed], &self.names[node]);
         let text = format!(
             "{more}\n[cluster]\nnodes = {nodes:?}\nadvertise = {own:?}\nlisten = {own:?}\nrole = {role:?}\n\
-             secret_file = \"../secret\"\nelection_timeout_ms = 500"
+             secret_file = \"../secret\""
         );
         fs::write(self.dir(node).join("troika.toml"), text).unwrap();
     }
@@ -70,12 +70,12 @@ impl SmallCluster {
 
     /// Repeats the check, because a busy machine can cause an election at any time.
     fn until<T>(&self, what: &str, mut check: impl FnMut() -> Option<T>) -> T {
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         loop {
             if let Some(found) = check() {
                 return found;
             }
-            if Instant::now() >= limit {
+            if !polling.pause() {
                 let logs: Vec<_> = self
                     .servers
                     .iter()
@@ -84,7 +84,6 @@ impl SmallCluster {
                     .collect();
                 panic!("never: {what}\n{}", logs.join("\n"));
             }
-            thread::sleep(Duration::from_millis(50));
         }
     }
 

@@ -2,12 +2,12 @@
 //! configuration file and its data directory.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::{self};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::control::{done, json};
-use crate::server::{OperatorProcess, command, free_address, refusal};
+use crate::server::{OperatorServer, command, free_address, refusal};
 
 const CONFIG: &str = r#"
 [limits]
@@ -59,17 +59,14 @@ fn command_line_configuration_and_data_of_f290469_start_a_server() {
         "{text}"
     );
 
-    let (mut command, address) = (troika(), free_address());
+    let mut command = troika();
     command.args(["--data-dir", "data"]);
-    crate::ports::choose(&mut command, address.port());
-    command
-        .stdout(Stdio::null())
-        .stderr(File::create(dir.join("log")).unwrap());
-    let mut server = OperatorProcess::start(&mut command);
-    server.listens_at(address);
+    crate::ports::choose(&mut command, free_address().port());
+    let mut server = OperatorServer::of(command, dir.join("log"));
+    server.ready();
 
     let settings = json(dir, "list settings");
-    let log = fs::read_to_string(dir.join("log")).unwrap();
+    let log = server.log();
     for (earlier, key, value) in [
         ("strangers", "limits.unauthenticated_connections", 77),
         ("garbage_bytes", "compaction.garbage_bytes_min", 123_456_789),
@@ -114,7 +111,7 @@ fn command_line_configuration_and_data_of_f290469_start_a_server() {
             .len(),
         0
     );
-    server.end();
+    server.process.end();
 }
 
 fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

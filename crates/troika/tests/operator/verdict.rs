@@ -4,25 +4,28 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::time::Instant;
 
 use serde_json::{Value, json};
 
 use crate::control::{done, fails, fields, json as shown};
 use crate::http::{start, start_at};
 use crate::reload::{ANY_PORTS, certificates, configure};
-use crate::server::{DEADLINE, OperatorServer};
+use crate::server::OperatorServer;
+use crate::waiting::{Polling, dial};
 
 const TO_DEFAULT: &str = "--argument x-dead-letter-exchange= --argument x-dead-letter-routing-key";
 
-/// The finding with this code.
+/// Waits for the finding with this code.
 pub fn finding(dir: &Path, code: &str) -> Value {
-    let diagnosis = &shown(dir, "status")["diagnosis"];
-    let mut findings = diagnosis["findings"].as_array().unwrap().iter();
-    let found = findings.find(|finding| finding["code"] == code);
-    found
-        .unwrap_or_else(|| panic!("no {code} in {diagnosis}"))
-        .clone()
+    let polling = Polling::start();
+    loop {
+        let diagnosis = &shown(dir, "status")["diagnosis"];
+        let mut findings = diagnosis["findings"].as_array().unwrap().iter();
+        if let Some(found) = findings.find(|finding| finding["code"] == code) {
+            return found.clone();
+        }
+        assert!(polling.pause(), "no {code} in {diagnosis}");
+    }
 }
 
 #[test]
@@ -235,7 +238,7 @@ fn changes_of_rocketmq_clients_have_an_author() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let (mut server, address) = start_at(dir, "remoting");
-    let mut socket = TcpStream::connect(address).unwrap();
+    let mut socket = dial(address);
     let mut topic = json!({
         "topic": "prices", "defaultTopic": "TBW102", "readQueueNums": "4", "writeQueueNums": "4",
         "perm": "6", "topicFilterType": "SINGLE_TAG", "topicSysFlag": "0", "order": "false",
@@ -330,9 +333,9 @@ fn dead_letters_in_a_cycle_are_explained() {
         &format!("queue declare short {ttl}=1 {TO_DEFAULT}=short"),
     );
     done(dir, "send queue://short --body lost");
-    let limit = Instant::now() + DEADLINE;
+    let polling = Polling::start();
     while shown(dir, "queue show short")["queue"]["expired"] != 1 {
-        assert!(Instant::now() < limit, "the message does not expire");
+        assert!(polling.pause(), "the message does not expire");
     }
     assert_eq!(shown(dir, "trace lost"), json!([]));
     server.process.end();

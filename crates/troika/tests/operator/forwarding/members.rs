@@ -2,19 +2,19 @@
 //!
 //! A busy machine can cause an election at any time, so each step is repeated until it passes as a whole.
 
+use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::Command;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
+use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::console::browse;
 use crate::control::troika;
 use crate::http::{GUEST, Reply, call};
-use crate::server::{DEADLINE, OperatorServer, free_address};
+use crate::server::{OperatorServer, free_address};
+use crate::waiting::Polling;
 
 /// Fails the present attempt of a step.
 macro_rules! require {
@@ -51,7 +51,7 @@ impl ThreeMembers {
             let dir = root.path().join(number.to_string());
             let config = format!(
                 "[cluster]\nnodes = {names:?}\nadvertise = {own:?}\nlisten = {own:?}\n\
-                 secret_file = \"../secret\"\nelection_timeout_ms = 1000"
+                 secret_file = \"../secret\""
             );
             fs::create_dir(&dir).unwrap();
             fs::write(dir.join("troika.toml"), config).unwrap();
@@ -84,15 +84,15 @@ impl ThreeMembers {
     }
 
     pub fn until<T>(&self, mut attempt: impl FnMut() -> Result<T, String>) -> T {
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         loop {
             match attempt() {
                 Ok(found) => return found,
-                Err(why) if Instant::now() > limit => {
+                Err(_) if polling.pause() => {}
+                Err(why) => {
                     let logs: Vec<_> = self.servers.iter().map(OperatorServer::log).collect();
                     panic!("{}\n{why}", logs.join("\n"));
                 }
-                Err(_) => thread::sleep(Duration::from_millis(50)),
             }
         }
     }
@@ -114,17 +114,11 @@ impl ThreeMembers {
         })
     }
 
-    pub fn signal(&mut self, number: usize, signal: &str) {
-        let id = self.servers[number].process.id().to_string();
-        assert!(
-            Command::new("kill")
-                .args([signal, &id])
-                .status()
-                .unwrap()
-                .success()
-        );
+    pub fn signal(&mut self, number: usize, signal: Signal) {
+        self.servers[number].process.signal(signal);
         self.awake.retain(|other| *other != number);
-        self.awake.extend((signal == "-CONT").then_some(number));
+        self.awake
+            .extend((signal == Signal::CONT).then_some(number));
     }
 }
 

@@ -8,9 +8,9 @@ use grpc::proto::{self, SystemProperties, code};
 use super::client::GrpcCaller;
 use super::{named, order, route_of, send_to, start};
 use crate::control::done;
-use crate::relay::client::dial;
 use crate::reload::configure;
 use crate::server::OperatorServer;
+use crate::waiting::dial;
 
 /// For one message. The group `pushed` has push consumers.
 pub fn receive_request(topic: &str, group: &str, broker: &str) -> proto::ReceiveMessageRequest {
@@ -123,7 +123,7 @@ fn one_connection_serves_all_broker_groups_and_keeps_the_order() {
         .current_dir(&dir)
         .args(["serve", "--data-dir", "data"]);
     let mut server = OperatorServer::of(serve, dir.path().join("log"));
-    let at = (server.ready().ip(), 8081).into();
+    let at = (server.ready().ip(), 8081);
     done(dir.path(), "topic declare orders");
     done(dir.path(), "group declare billing --ordered true");
     let mut caller = GrpcCaller::new(dial(at));

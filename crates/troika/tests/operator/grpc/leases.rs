@@ -11,7 +11,7 @@ use super::client::{GrpcCaller, framed};
 use super::consume::{receive, receive_request};
 use super::tools::{answer, ask, send_order, start_both};
 use super::{named, order, start};
-use crate::relay::client::dial;
+use crate::waiting::{Polling, dial};
 
 #[test]
 fn a_group_without_retry_queues_has_dead_letters_and_counts_its_own_attempts() {
@@ -58,7 +58,7 @@ fn a_cancelled_receive_uses_up_no_attempt() {
     let (mut caller, mut tool) = (GrpcCaller::new(dial(at)), dial(remoting));
     let mut await_waiting = |count: u32| {
         // A poll ends by itself after 20 s.
-        let deadline = Instant::now() + Duration::from_secs(18);
+        let (deadline, polling) = (Instant::now() + Duration::from_secs(18), Polling::start());
         loop {
             let queue = [("topic", "orders"), ("queueId", "-1")];
             ask(&mut tool, RequestCode::PollingInfo, &queue);
@@ -66,8 +66,7 @@ fn a_cancelled_receive_uses_up_no_attempt() {
             if info.contains(&format!(r#""pollingNum":"{count}""#)) {
                 return;
             }
-            assert!(Instant::now() < deadline, "{info}");
-            std::thread::sleep(Duration::from_millis(10));
+            assert!(polling.pause() && Instant::now() < deadline, "{info}");
         }
     };
     caller.open(

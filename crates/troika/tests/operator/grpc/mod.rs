@@ -14,10 +14,11 @@ use ::grpc::proto::{self, HeartbeatResponse, Resource, code};
 
 use crate::control::{done, json};
 use crate::http::start_at;
-use crate::relay::client::{dial, encrypted};
+use crate::relay::client::encrypted;
 use crate::relay::nodes::RelayingNodes;
 use crate::reload::configure;
 use crate::server::OperatorServer;
+use crate::waiting::{dial, try_dial};
 use client::{GrpcCaller, framed};
 
 /// With the topic `orders`.
@@ -350,7 +351,7 @@ fn a_client_may_dial_any_node_also_after_an_election() {
     let at = nodes.at(follower, "grpc");
     nodes.processes[leader].kill();
     nodes.until("a send succeeds again", || {
-        let Ok(socket) = std::net::TcpStream::connect(at) else {
+        let Ok(socket) = try_dial(at) else {
             return false;
         };
         let sent = GrpcCaller::new(socket).try_call::<HeartbeatResponse>("SendMessage", &framed(&order()));

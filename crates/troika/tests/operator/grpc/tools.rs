@@ -12,9 +12,9 @@ use super::client::{GrpcCaller, framed};
 use super::consume::receive;
 use super::named;
 use crate::control::done;
-use crate::relay::client::dial;
 use crate::reload::configure;
 use crate::server::OperatorServer;
+use crate::waiting::dial;
 
 pub fn ask(tool: &mut TcpStream, code: RequestCode, more: &[(&str, &str)]) {
     let fields = [&[("consumerGroup", "pushed"), ("clientId", "tester")], more].concat();

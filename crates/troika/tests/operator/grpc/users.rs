@@ -12,7 +12,7 @@ use super::client::{GrpcCaller, framed};
 use super::tools::{answer, send_order, start_both};
 use super::{named, producer_settings, send_to, start};
 use crate::control::done;
-use crate::relay::client::dial;
+use crate::waiting::dial;
 
 const USERS: &str = "access.anonymous_networks = '10.9.0.0/16'\n\
     [[users]]\nname = 'ann'\npassword = 'a long password'\nsecret_key = 'a signing secret'\n\

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use amqp::client::{
     AmqpClient, AmqpClientOptions, PERSISTENT, declare, declare_with, encoded, passive, publish,
@@ -13,10 +12,10 @@ use amqp::{
     AmqpEvent, BasicProperties, ChannelNumber, DeliveryTag, Method, Table, TableRef, encode,
 };
 
+use crate::waiting::dial;
+
 /// Messages sent before waiting for their confirms.
 const BATCH: u64 = 512;
-/// Without an answer for this long, the server has failed.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub struct MemoryAmqpClient {
     stream: TcpStream,
@@ -42,9 +41,9 @@ struct ReceivedEvents {
 impl MemoryAmqpClient {
     /// Opens a connection and channel 1.
     pub fn open(port: u16) -> MemoryAmqpClient {
-        let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        let stream = dial(([127, 0, 0, 1], port));
         stream.set_nodelay(true).unwrap();
-        stream.set_read_timeout(Some(SILENCE_MAX)).unwrap();
+
         let mut out = Vec::new();
         let mut client = MemoryAmqpClient {
             stream,

@@ -2,10 +2,11 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use openwire::client::OpenwireClient;
 use openwire::{ConsumerInfo, Destination, OpenwireCommand, WireFormatOptions};
+
+use crate::waiting::dial;
 
 pub struct MemoryJmsConsumer {
     stream: TcpStream,
@@ -22,7 +23,7 @@ impl MemoryJmsConsumer {
         };
         let mut out = Vec::new();
         let mut consumer = MemoryJmsConsumer {
-            stream: TcpStream::connect(("127.0.0.1", port)).unwrap(),
+            stream: dial(([127, 0, 0, 1], port)),
             client: OpenwireClient::connect("ID:memory-1", options, &mut out),
             out,
         };
@@ -44,8 +45,7 @@ impl MemoryJmsConsumer {
     }
 
     /// Waits for one message.
-    pub fn receive(&mut self, at_most: Duration) {
-        self.stream.set_read_timeout(Some(at_most)).unwrap();
+    pub fn receive(&mut self) {
         self.read_until(|command| matches!(command, OpenwireCommand::MessageDispatch(_)));
     }
 

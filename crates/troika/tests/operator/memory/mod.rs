@@ -22,8 +22,7 @@ use server::MemoryTestServer;
 
 const MB: u64 = 1_000_000;
 const KB: usize = 1024;
-/// How long a server may take to become idle, or to find one message among many.
-const REST_MAX: Duration = Duration::from_secs(60);
+
 /// By then, a server has returned unused memory. `cargo xtask bench memory` names this time.
 const REST: Duration = Duration::from_secs(3);
 
@@ -313,7 +312,7 @@ fn a_filtered_consumer_behind_others_messages() {
     let mut consumer =
         jms_client::MemoryJmsConsumer::open(server.openwire_port(), "q", "wanted = 'yes'");
     client.publish_selected("q");
-    consumer.receive(REST_MAX);
+    consumer.receive();
     let what = format!(
         "a filtered consumer behind {} messages that do not match",
         number(messages)

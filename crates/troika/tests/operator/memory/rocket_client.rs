@@ -1,17 +1,18 @@
 //! Sends delayed messages with RocketMQ's protocol.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
 
 use remoting::client::RemotingClient;
 use remoting::{RequestCode, Version};
+
+use crate::waiting::dial;
 
 /// Sends written before reading their answers.
 const BATCH: u64 = 128;
 
 /// Sends messages with a delay of two hours and checks that all are accepted.
 pub fn delay(port: u16, messages: u64, body_bytes: usize) {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let mut stream = dial(([127, 0, 0, 1], port));
     let mut client = RemotingClient::new(Version::V5_3_3);
     let fields = [
         ("a", "PG"),

@@ -3,10 +3,10 @@
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
-use std::time::Instant;
 
+use super::MemoryScale;
 use super::amqp_client::MemoryAmqpClient;
-use super::{MemoryScale, REST_MAX};
+use crate::waiting::Polling;
 
 /// Killed on drop; its data is deleted.
 pub struct MemoryTestServer {
@@ -48,16 +48,16 @@ impl MemoryTestServer {
         self.port("remoting")
     }
 
-    /// Resident bytes: returns as soon as they are at most `wanted`, or after [`REST_MAX`].
+    /// Resident bytes: returns as soon as they are at most `wanted`, or at the deadline.
     pub fn resident(&self, wanted: u64) -> u64 {
         let wanted = wanted + MemoryScale::chosen().extra_bytes();
-        let deadline = Instant::now() + REST_MAX;
+        let polling = Polling::start();
         // A round trip per check lets the server run its periodic work.
         let mut visitor = MemoryAmqpClient::open(self.amqp_port());
         loop {
             visitor.round_trip();
             let resident = self.resident_now();
-            if resident <= wanted || Instant::now() > deadline {
+            if resident <= wanted || !polling.pause() {
                 return resident;
             }
         }

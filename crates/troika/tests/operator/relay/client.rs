@@ -11,7 +11,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::server::DEADLINE;
+use crate::waiting::dial;
 
 /// Class and method.
 pub const START: [u8; 4] = [0, 10, 0, 10];
@@ -23,13 +23,6 @@ pub const GUEST: (&str, &[u8]) = ("PLAIN", b"\0guest\0guest");
 const PROPERTIES: &[u8] = b"\x0ccapabilitiesF\0\0\0\x15\x12connection.blockedt\x01";
 
 pub struct SteppingClient<S = TcpStream>(pub S);
-
-pub fn dial(address: SocketAddr) -> TcpStream {
-    let socket = TcpStream::connect(address).unwrap();
-    socket.set_read_timeout(Some(DEADLINE)).unwrap();
-    socket.set_write_timeout(Some(DEADLINE)).unwrap();
-    socket
-}
 
 /// With the certificate of `ann`.
 pub fn encrypted(socket: TcpStream, tls: &Path) -> StreamOwned<ClientConnection, TcpStream> {
@@ -56,7 +49,8 @@ impl SteppingClient {
 
 impl<S: Read + Write> SteppingClient<S> {
     pub fn greet(mut stream: S) -> SteppingClient<S> {
-        stream.write_all(b"AMQP\0\0\x09\x01").unwrap();
+        // A refusal shows at the first read.
+        let _ = stream.write_all(b"AMQP\0\0\x09\x01");
         SteppingClient(stream)
     }
 

@@ -1,20 +1,20 @@
 //! Relayed clients while nodes fall silent, are drained, or stop.
 
-use std::net::TcpStream;
-
 use amqp::client::{declare, exclusive};
+use rustix::process::Signal;
 
-use super::client::{DECLARED, GUEST, SteppingClient, dial, encrypted};
+use super::client::{DECLARED, GUEST, SteppingClient, encrypted};
 use super::nodes::RelayingNodes;
 use super::{ask_rocketmq, connections};
 use crate::control::done;
+use crate::waiting::{accepts, dial};
 
 #[test]
 fn clients_are_held_during_an_election_and_refused_without_a_majority() {
     let nodes = RelayingNodes::start("");
     let [leader, first, second] = nodes.roles();
     let mut relayed = SteppingClient::guest(nodes.at(first, "amqp"));
-    nodes.signal(leader, "-STOP");
+    nodes.processes[leader].signal(Signal::STOP);
     // One of these nodes will serve its clients itself, and the other will relay them.
     let tls = nodes.root.path().join("tls");
     let held = [first, second].map(|node| {
@@ -33,21 +33,26 @@ fn clients_are_held_during_an_election_and_refused_without_a_majority() {
         assert!(rocketmq.join().unwrap().unwrap().contains("brokerName"));
     }
 
-    let (next, last) = match nodes.passes(first, "leader") {
-        true => (first, second),
-        false => (second, first),
-    };
-    nodes.signal(next, "-STOP");
+    let (mut next, mut last) = (first, second);
+    nodes.until("one of them leads", || {
+        (next, last) = (last, next);
+        nodes.passes(next, "leader")
+    });
+    nodes.processes[next].signal(Signal::STOP);
     let mut held = SteppingClient::greet(dial(nodes.at(last, "amqp")));
     held.frame().unwrap_err();
-    nodes.until("the ports close", || {
-        TcpStream::connect(nodes.at(last, "amqp")).is_err()
-    });
+    nodes.until("the ports close", || !accepts(nodes.at(last, "amqp")));
     assert!(!nodes.passes(last, "ready"));
     for node in [leader, next] {
-        nodes.signal(node, "-CONT");
+        nodes.processes[node].signal(Signal::CONT);
     }
-    nodes.within_one_lead(|_, follower| drop(SteppingClient::guest(nodes.at(follower, "amqp"))));
+    // Both former leaders may step down only now, and close their ports until they follow again.
+    for node in [leader, next, last] {
+        nodes.until("clients are served again", || {
+            let mut client = SteppingClient::greet(dial(nodes.at(node, "amqp")));
+            client.log_in(GUEST, 0).is_ok()
+        });
+    }
 }
 
 #[test]
@@ -60,7 +65,7 @@ fn a_node_ends_only_the_clients_that_have_dialled_it() {
 
         let mut drained = client_of(follower);
         done(&nodes.dir(follower), "rabbitmq-upgrade drain");
-        let is_refused = TcpStream::connect(nodes.at(follower, "amqp")).is_err();
+        let is_refused = !accepts(nodes.at(follower, "amqp"));
         done(&nodes.dir(follower), "rabbitmq-upgrade revive");
         assert!(is_refused);
         assert!(drained.reason().contains("maintenance mode"));
@@ -69,14 +74,14 @@ fn a_node_ends_only_the_clients_that_have_dialled_it() {
         // Without heartbeats, only the follower's silence frees the queue.
         let mut stranded = client_of(follower);
         stranded.call(exclusive("mine"), DECLARED);
-        nodes.signal(follower, "-STOP");
+        nodes.processes[follower].signal(Signal::STOP);
         nodes.until("the leader drops the client", || {
             nodes
                 .log(leader)
                 .contains("the node that relays it is silent")
                 || !nodes.passes(leader, "leader")
         });
-        nodes.signal(follower, "-CONT");
+        nodes.processes[follower].signal(Signal::CONT);
         stranded.ends();
         let rows = connections(&nodes, leader);
         assert_eq!(rows.len(), 2);

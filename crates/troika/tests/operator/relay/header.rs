@@ -24,7 +24,7 @@ use store::Rng;
 
 use super::nodes::{RelayingNodes, SECRET, TIMEOUT};
 use crate::replay;
-use crate::server::DEADLINE;
+use crate::waiting::DEADLINE;
 
 fn random_header(rng: &mut Rng) -> RelayHeader {
     let mut below = |end: usize| rng.below(end as u64) as usize;

@@ -17,7 +17,9 @@ use serde_json::{Value, json};
 
 use crate::control::{done, fields};
 use crate::http;
-use client::{BLOCKED, DECLARED, GUEST, START, SteppingClient, dial, encrypted, message};
+use crate::machine::may_open_files;
+use crate::waiting::{DEADLINE, dial};
+use client::{BLOCKED, DECLARED, GUEST, START, SteppingClient, encrypted, message};
 use nodes::RelayingNodes;
 
 /// RocketMQ's request for the settings of the broker. Returns the answer.
@@ -244,10 +246,7 @@ fn back_pressure_and_half_close_pass_through() {
 
         // All that precedes the end of the stream arrives, and then the other direction ends.
         alarm("4GB");
-        publisher
-            .0
-            .set_write_timeout(Some(crate::server::DEADLINE))
-            .unwrap();
+        publisher.0.set_write_timeout(Some(DEADLINE)).unwrap();
         let messages = sent / size + 1;
         publisher
             .0
@@ -313,12 +312,9 @@ fn the_leader_limits_the_connections_of_all_nodes() {
 /// More than a follower holds at once, and than the leader greets.
 #[test]
 fn a_storm_of_clients_is_served_and_ends_no_lane() {
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
-    let raised = rustix::process::Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    let _ = rustix::process::setrlimit(rustix::process::Resource::Nofile, raised);
+    if !may_open_files("relay::a_storm_of_clients_is_served_and_ends_no_lane", 4096) {
+        return;
+    }
     let nodes = RelayingNodes::start("limits.unauthenticated_connections = 5000");
     nodes.within_one_lead(|leader, follower| {
         let other = 3 - leader - follower;

@@ -1,18 +1,19 @@
 //! Three nodes with the same ports, each at its own loopback address.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::control::troika;
-use crate::server::{DEADLINE, OperatorProcess, free_address};
+use crate::server::{OperatorProcess, free_address};
+use crate::waiting::{Polling, accepts};
 
 pub const SECRET: &str = "the secret of three relaying nodes";
 pub const TIMEOUT: Duration = Duration::from_secs(2);
@@ -101,31 +102,18 @@ impl RelayingNodes {
         status["counters"][name].as_u64().unwrap()
     }
 
-    pub fn signal(&self, node: usize, signal: &str) {
-        let id = self.processes[node].id().to_string();
-        assert!(
-            Command::new("kill")
-                .args([signal, &id])
-                .status()
-                .unwrap()
-                .success()
-        );
-    }
-
     pub fn passes(&self, node: usize, probe: &str) -> bool {
         let (at, request) = (
             self.at(node, "metrics"),
             format!("GET /health/{probe} HTTP/1.0\r\n\r\n"),
         );
-        std::net::TcpStream::connect(at).is_ok()
-            && crate::http::send(at, request.as_bytes()).status == 200
+        accepts(at) && crate::http::send(at, request.as_bytes()).status == 200
     }
 
     pub fn until(&self, what: &str, mut is_done: impl FnMut() -> bool) {
-        let limit = Instant::now() + DEADLINE;
+        let polling = Polling::start();
         while !is_done() {
-            assert!(Instant::now() < limit, "{what}\n{}", self.logs());
-            thread::sleep(Duration::from_millis(20));
+            assert!(polling.pause(), "{what}\n{}", self.logs());
         }
     }
 

@@ -4,10 +4,11 @@ use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::process::Command;
 
-use super::client::{SteppingClient, dial, encrypted};
+use super::client::{SteppingClient, encrypted};
 use super::connections;
 use super::nodes::RelayingNodes;
 use crate::http::start_at;
+use crate::waiting::dial;
 
 const SETTINGS: &str = r#"
 listeners.proxy_protocol = "web_stomp"
