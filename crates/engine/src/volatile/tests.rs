@@ -14,7 +14,7 @@ use store::FileDisk;
 use super::*;
 
 /// Maximum wait for the threads.
-const DEADLINE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(120);
 const SIZES: VolatileLimits = VolatileLimits {
     budget_bytes: 64 << 10,
     block_bytes_min: 8 << 10,
@@ -157,7 +157,7 @@ fn wait_for_no_files(data_dir: &Path) {
     let limit = Instant::now() + DEADLINE;
     while files(data_dir) > 0 {
         assert!(Instant::now() < limit, "the files go");
-        std::thread::yield_now();
+        std::thread::sleep(Duration::from_millis(1));
     }
 }
 

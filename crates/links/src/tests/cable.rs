@@ -4,8 +4,12 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
+use socket2::{Domain, SockRef, Socket, Type};
+
 pub struct TestCable {
     listener: Option<TcpListener>,
+    /// Keeps the port from other tests when the listener is closed.
+    _reserved: Socket,
     address: SocketAddr,
     pub target: Option<SocketAddr>,
     /// Toward the node, and back. A connection that was cut stays silent for ever.
@@ -26,11 +30,17 @@ struct CableStrand {
 
 impl TestCable {
     pub fn new() -> TestCable {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let reserved = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        reserved.set_reuse_address(true).unwrap();
+        let any_port = SocketAddr::from(([127, 0, 0, 1], 0));
+        reserved.bind(&any_port.into()).unwrap();
+        let address = reserved.local_addr().unwrap().as_socket().unwrap();
+        let listener = TcpListener::bind(address).unwrap();
         listener.set_nonblocking(true).unwrap();
         TestCable {
-            address: listener.local_addr().unwrap(),
+            address,
             listener: Some(listener),
+            _reserved: reserved,
             target: None,
             is_cut: [false; 2],
             flips_bit: false,
@@ -48,7 +58,7 @@ impl TestCable {
 
     pub fn reset_all(&mut self) {
         for strand in &self.strands {
-            let socket = socket2::SockRef::from(&strand.from);
+            let socket = SockRef::from(&strand.from);
             socket.set_linger(Some(Duration::ZERO)).unwrap();
         }
         self.close_all();

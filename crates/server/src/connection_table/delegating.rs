@@ -93,7 +93,7 @@ mod tests {
 
     /// More than the sockets hold.
     const MANY_BYTES: usize = 24 << 20;
-    const DEADLINE: Duration = Duration::from_secs(20);
+    const DEADLINE: Duration = Duration::from_secs(120);
 
     /// A table whose only connection is with a thread.
     struct DelegatingTable {

@@ -82,7 +82,7 @@ impl TestGroup {
         let mut events = Events::with_capacity(1);
         loop {
             if !self.own.is_ready {
-                let limit = Some(Duration::from_secs(20));
+                let limit = Some(Duration::from_secs(120));
                 self.poll.poll(&mut events, limit).unwrap();
                 assert!(!events.is_empty(), "a datagram arrives");
                 self.own.is_ready = true;

@@ -108,6 +108,10 @@ impl Frontend for DialFrontend {
     }
 
     fn received(&mut self, session: SessionId, bytes: &[u8], cx: &mut Context<'_>) -> usize {
+        // Unlike `rposition`, this search is fast in an unoptimized build.
+        if !bytes.contains(&b'\n') {
+            return 0;
+        }
         let end = bytes.iter().rposition(|byte| *byte == b'\n');
         let whole = &bytes[..end.map_or(0, |end| end + 1)];
         for line in str::from_utf8(whole).unwrap().lines() {

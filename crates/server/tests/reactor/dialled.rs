@@ -1,7 +1,7 @@
 //! Connections that the server dials: their outcomes, the allow-list, and the limits.
 
 use std::io::{BufReader, ErrorKind, Read};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 
 use config::ServerConfig;
@@ -271,9 +271,7 @@ fn the_end_of_a_lead_ends_dials_and_connections() {
         let peers = [at.accept(), at.accept()];
         server.handle.change_lead();
         peers.into_iter().for_each(assert_ends);
-        wait_until("the port opens again", || {
-            TcpStream::connect(server.address).is_ok()
-        });
+
         client = server.connect();
     }
     server.stop();

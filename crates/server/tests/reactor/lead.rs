@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use api::client::{ControlClient, ControlClientError};
 use api::request::{ChangeRequest, ControlRequest, ListRequest, ListedObjects};
 
-use super::{DEADLINE, LineClient, TestServer, config, wait_until};
+use super::{TestServer, config, wait_until};
 
 const CHANGES: usize = 12;
 
@@ -20,18 +20,6 @@ fn ask(client: &mut BufReader<TcpStream>, line: &str) -> Option<String> {
     (bytes > 0).then(|| answer.trim_end().to_owned())
 }
 
-/// Connects as soon as the port is open.
-fn reconnect(server: &TestServer) -> BufReader<TcpStream> {
-    let mut socket = None;
-    wait_until("the port opens again", || {
-        socket = TcpStream::connect(server.address).ok();
-        socket.is_some()
-    });
-    let socket = socket.expect("it is connected");
-    socket.set_read_timeout(Some(DEADLINE)).unwrap();
-    BufReader::new(socket)
-}
-
 /// Publishes until `is_over`. Returns the texts that the server has stored, and counts them.
 fn publish(
     server: &TestServer,
@@ -40,7 +28,7 @@ fn publish(
     count: &AtomicU64,
 ) -> Vec<String> {
     let mut stored = Vec::new();
-    let mut client = reconnect(server);
+    let mut client = server.connect().lines;
     for number in 0.. {
         if is_over.load(Ordering::Acquire) {
             break;
@@ -52,7 +40,7 @@ fn publish(
                 count.fetch_add(1, Ordering::AcqRel);
             }
             Some(other) => panic!("{other}"),
-            None => client = reconnect(server),
+            None => client = server.connect().lines,
         }
     }
     stored
@@ -70,7 +58,7 @@ fn a_change_of_the_lead_loses_nothing_that_was_confirmed() {
         };
         let publishers: Vec<_> = (0..3).map(publish).collect();
         for _ in 0..CHANGES {
-            let mut idle = reconnect(&server);
+            let mut idle = server.connect().lines;
             assert_eq!(ask(&mut idle, "PING\n").as_deref(), Some("PONG"));
             let before = count.load(Ordering::Acquire);
             wait_until("a message is stored", || {
@@ -110,9 +98,7 @@ fn volatile_queues_end_with_the_lead() {
     assert_eq!(client.request("PUB quiet text"), "STORED");
     server.handle.change_lead();
     assert_eq!(client.line(), "");
-    let mut client = LineClient {
-        lines: reconnect(&server),
-    };
+    let mut client = server.connect();
     assert_eq!(client.request("COUNT vivid"), "COUNT 0");
     assert_eq!(client.request("COUNT quiet"), "COUNT 1");
     server.stop();

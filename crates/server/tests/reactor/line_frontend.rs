@@ -19,6 +19,7 @@
 //! During an alarm, a session is blocked after its first publish, as in AMQP.
 
 use std::collections::HashMap;
+use std::io::BufRead;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -95,7 +96,7 @@ impl LineFrontend {
             "FILL" => {
                 let count: usize = rest.parse().unwrap();
                 let out = cx.connections.out(session);
-                out.resize(out.len() + count, b'x');
+                out.extend_from_slice(&b"x".repeat(count));
                 out.push(b'\n');
                 self.probe
                     .unsent_max
@@ -307,14 +308,16 @@ impl Frontend for LineFrontend {
                 return consumed;
             }
             let rest = &bytes[consumed..];
-            let Some(end) = rest.iter().position(|byte| *byte == b'\n') else {
+            // Unlike `position`, this search is fast in an unoptimized build.
+            let length = { rest }.skip_until(b'\n').unwrap();
+            let Some(line) = rest[..length].strip_suffix(b"\n") else {
                 return consumed;
             };
-            let line = str::from_utf8(&rest[..end]).unwrap();
+            let line = str::from_utf8(line).unwrap();
             if !self.command(session, line, cx) {
                 return consumed;
             }
-            consumed += end + 1;
+            consumed += length;
         }
     }
 

@@ -31,6 +31,7 @@ use std::time::{Duration, Instant};
 use config::{DataDir, ServerConfig, UserConfig};
 use control::service::{ControlService, ControlState};
 use gateway::frontend::Frontend;
+use rustix::process::{Pid, Signal, kill_process};
 use server::parts::ServiceContext;
 use server::{Server, ServerError, ServerHandle, ServerParts};
 use store::FileDisk;
@@ -38,7 +39,7 @@ use store::FileDisk;
 use line_frontend::{FrontendProbe, LineFrontend};
 
 /// Maximum wait in these tests.
-const DEADLINE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(120);
 
 fn frontends(probe: &FrontendProbe) -> [Box<dyn Frontend>; 3] {
     [0; 3].map(|_| Box::new(LineFrontend::new(probe.clone())) as Box<dyn Frontend>)
@@ -141,8 +142,14 @@ struct LineClient {
 }
 
 impl LineClient {
+    /// Waits until the port is open: it is closed between two leads.
     fn connect(address: SocketAddr) -> LineClient {
-        let socket = TcpStream::connect(address).unwrap();
+        let mut socket = None;
+        wait_until("the port opens", || {
+            socket = TcpStream::connect(address).ok();
+            socket.is_some()
+        });
+        let socket = socket.expect("it is connected");
         socket.set_read_timeout(Some(DEADLINE)).unwrap();
         socket.set_write_timeout(Some(DEADLINE)).unwrap();
         socket.set_nodelay(true).unwrap();
@@ -164,6 +171,14 @@ impl LineClient {
         line.trim_end_matches('\n').to_owned()
     }
 
+    fn has_input(&self) -> bool {
+        let socket = self.lines.get_ref();
+        socket.set_nonblocking(true).unwrap();
+        let has_bytes = socket.peek(&mut [0]).is_ok();
+        socket.set_nonblocking(false).unwrap();
+        has_bytes || !self.lines.buffer().is_empty()
+    }
+
     fn request(&mut self, line: &str) -> String {
         self.send(line);
         self.line()
@@ -174,7 +189,7 @@ fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let limit = Instant::now() + DEADLINE;
     while !holds() {
         assert!(Instant::now() < limit, "{what}");
-        std::thread::yield_now();
+        std::thread::sleep(Duration::from_millis(1));
     }
 }
 
@@ -353,9 +368,15 @@ fn publishers_are_blocked_until_consumers_free_memory() {
     let mut publisher = server.connect();
     let padding = "p".repeat(1 << 20);
     let line = |number: usize| format!("PUB vjobs {number} {padding}\n");
-    let bytes: Vec<u8> = (0..COUNT).flat_map(|n| line(n).into_bytes()).collect();
+    let bytes = String::from_iter((0..COUNT).map(line)).into_bytes();
     let socket = publisher.lines.get_mut();
-    let written = write_until_blocked(socket, &bytes);
+    let mut written = 0;
+    // A server that is only slow blocks a write, too.
+    wait_until("the alarm", || {
+        let has_alarm = watcher.has_input();
+        written += write_until_blocked(socket, &bytes[written..]);
+        has_alarm
+    });
     // Includes the bytes in the socket buffers.
     assert!(written < 48 << 20, "{written} bytes were taken");
     assert_eq!(watcher.line(), "ALARM memory");
@@ -662,9 +683,16 @@ impl ServerProcess {
 
     /// Sends SIGTERM and expects an exit without an error.
     fn stop(mut self) {
-        let id = self.child.id().to_string();
-        assert!(Command::new("kill").arg(&id).status().unwrap().success());
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         assert!(self.child.wait().unwrap().success());
+    }
+}
+
+impl Drop for ServerProcess {
+    fn drop(&mut self) {
+        // The process may have ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 

@@ -93,7 +93,9 @@ fn a_torn_tail_is_cut_off() {
     let segment = killed_data_dir(dir.path());
     let mut bytes = fs::read(&segment).unwrap();
     // A torn write: only the beginning of a log entry is there.
-    let end = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
+    let last_page = bytes.chunks(4096).rposition(|page| page != [0; 4096]);
+    let written = &bytes[..(last_page.unwrap() + 1) * 4096];
+    let end = written.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     let end = end.next_multiple_of(8);
     bytes.copy_within(4096..4096 + 40, end);
     fs::write(&segment, bytes).unwrap();

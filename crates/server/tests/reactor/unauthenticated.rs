@@ -196,8 +196,8 @@ fn the_oldest_unauthenticated_connection_is_evicted() {
 fn the_oldest_large_frame_is_evicted() {
     let dir = tempfile::tempdir().unwrap();
     let server = TestServer::start_with(config(dir.path()), frontends);
-    let mut frame = b"LARGE".to_vec();
-    frame.resize(LARGE_BYTES, b'x');
+    let mut frame = vec![b'x'; LARGE_BYTES];
+    frame[..5].copy_from_slice(b"LARGE");
     let (end, most) = frame.split_last().unwrap();
     // Four incomplete frames fit. The fifth evicts the first.
     let mut peers: Vec<_> = (0..5)

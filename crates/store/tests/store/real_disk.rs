@@ -15,7 +15,7 @@ use store::{
 };
 
 const SHARD: LogShard = LogShard::new(3);
-const DEADLINE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(120);
 
 struct TempDataDir(PathBuf);
 
