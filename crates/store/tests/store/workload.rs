@@ -1,5 +1,7 @@
 //! The scripted workload of a store, and the check of what a later opening finds.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use store::{
@@ -33,6 +35,19 @@ pub const KEYS: KeyExtractor = KeyExtractor {
 
 /// The records of an entry are derived from its index, so that a wrong one is detected.
 pub fn records(index: u64) -> Vec<Vec<u8>> {
+    thread_local! {
+        /// A test checks the same entries after each of its thousands of faults.
+        static KNOWN: RefCell<BTreeMap<u64, Vec<Vec<u8>>>> = RefCell::default();
+    }
+    KNOWN.with_borrow_mut(|known| {
+        known
+            .entry(index)
+            .or_insert_with(|| new_records(index))
+            .clone()
+    })
+}
+
+fn new_records(index: u64) -> Vec<Vec<u8>> {
     let record = |n: u64| {
         let mut rng = Rng(index * 10 + n);
         let length = rng.below(if index.is_multiple_of(23) {

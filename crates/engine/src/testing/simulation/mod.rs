@@ -124,6 +124,18 @@ fn run_all(
     }
 }
 
+/// At least `count` of the seeds must fail with this bug. Once they have, the others need not run.
+fn assert_detected(
+    bug: InjectedBug,
+    count: usize,
+    seeds: Range<u64>,
+    run: fn(u64, InjectedBug) -> Result<SimCounters, String>,
+) {
+    let failing = seeds.filter(|seed| run(*seed, bug).is_err());
+    let found = Vec::from_iter(failing.take(count));
+    assert_eq!(found.len(), count, "{bug:?} is only detected by {found:?}");
+}
+
 #[test]
 fn random_scenarios() {
     run_all(SEEDS, &REGRESSION_SEEDS, &EXPECTED, "simulation", |seed| {
@@ -141,33 +153,27 @@ fn a_seed_is_deterministic() {
 
 #[test]
 fn a_disk_that_ignores_syncs_is_detected() {
-    let found = (0..8).filter(|seed| run(*seed, InjectedBug::IgnoredSyncs).is_err());
-    assert!(found.count() >= 6);
+    assert_detected(InjectedBug::IgnoredSyncs, 6, 0..8, run);
 }
 
 #[test]
 fn a_node_that_confirms_too_early_is_detected() {
-    let found = (0..8).filter(|seed| run(*seed, InjectedBug::EarlyConfirms).is_err());
-    assert!(found.count() >= 6);
+    assert_detected(InjectedBug::EarlyConfirms, 6, 0..8, run);
 }
 
 #[test]
 fn a_crash_that_loses_a_transaction_is_detected() {
-    let found = (0..8).filter(|seed| run(*seed, InjectedBug::LostTransactions).is_err());
-    assert!(found.count() >= 6);
+    assert_detected(InjectedBug::LostTransactions, 6, 0..8, run);
 }
 
 #[test]
 fn a_queue_that_stores_duplicates_is_detected() {
-    let found = (0..8).filter(|seed| run(*seed, InjectedBug::StoredDuplicates).is_err());
-    assert!(found.count() >= 6);
+    assert_detected(InjectedBug::StoredDuplicates, 6, 0..8, run);
 }
 
 #[test]
 fn a_change_of_the_lead_that_loses_or_repeats_is_detected() {
     for bug in [InjectedBug::LossyLeads, InjectedBug::RepeatingLeads] {
-        let seeds = (0..16).filter(|seed| run(*seed, bug).is_err());
-        let found: Vec<u64> = seeds.collect();
-        assert!(found.len() >= 8, "{bug:?} is only detected by {found:?}");
+        assert_detected(bug, 8, 0..16, run);
     }
 }

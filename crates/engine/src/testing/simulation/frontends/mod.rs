@@ -55,7 +55,7 @@ use std::ops::Range;
 use super::counters::SimCounters;
 use super::failure::SimResult;
 use super::node::{InjectedBug, SimSetup};
-use super::run_all;
+use super::{assert_detected, run_all};
 use scenario::FrontendScenario;
 
 /// Scenarios of a default run.
@@ -180,12 +180,10 @@ fn a_seed_is_deterministic() {
 
 #[test]
 fn a_disk_that_ignores_syncs_is_detected() {
-    let found = (0..6).filter(|seed| run(*seed, InjectedBug::IgnoredSyncs).is_err());
-    assert!(found.count() >= 4);
+    assert_detected(InjectedBug::IgnoredSyncs, 4, 0..6, run);
 }
 
 #[test]
 fn a_node_that_confirms_too_early_is_detected() {
-    let found = (0..6).filter(|seed| run(*seed, InjectedBug::EarlyConfirms).is_err());
-    assert!(found.count() >= 4);
+    assert_detected(InjectedBug::EarlyConfirms, 4, 0..6, run);
 }
