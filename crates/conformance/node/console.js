@@ -654,7 +654,8 @@ async function every_page_is_accessible() {
       await page.getByRole('heading', { level: 1 }).waitFor();
       await page.locator('main').locator('section, table, form, pre, .empty').first().waitFor();
       if (await page.evaluate(() => !globalThis.axe)) await page.evaluate(axe);
-      const { violations } = await page.evaluate(() => globalThis.axe.run());
+      // Describing the elements that pass would be a quarter of the work.
+      const { violations } = await page.evaluate(() => globalThis.axe.run({ resultTypes: ['violations'] }));
       const found = violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(' ')}`);
       assert.deepEqual(found, [], `${language} ${theme} ${at(...path)}`);
       assert.equal(await page.locator('img[src="x"]').count(), 0, at(...path));

@@ -23,6 +23,7 @@ async function open_every_page() {
   const executablePath = execFileSync('which', ['chromium']).toString().trim();
   const browser = await chromium.launch({ executablePath, timeout: 0 });
   const page = await patientPage(browser, { viewport });
+  await page.addInitScript(axe);
   const errors = [];
   page.on('pageerror', (error) => errors.push(String(error)));
   page.on('console', (line) => line.type() === 'error' && errors.push(line.text()));
@@ -36,8 +37,8 @@ async function open_every_page() {
     assert.equal(response.status(), 200, address);
     const width = await page.evaluate(() => document.documentElement.scrollWidth);
     assert.ok(width <= viewport.width, `${address} is ${width} wide`);
-    await page.evaluate(axe);
-    const { violations } = await page.evaluate(() => globalThis.axe.run());
+    // Describing the elements that pass would be a quarter of the work.
+    const { violations } = await page.evaluate(() => globalThis.axe.run({ resultTypes: ['violations'] }));
     const found = violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`);
     assert.deepEqual(found, [], address);
     next.push(...(await linked(page)));
