@@ -2,7 +2,8 @@
 //!
 //! The Debian package is installed in a system of its own: systemd starts from a copy of this machine's
 //! files that exists only in memory, so that the unit runs with all its restrictions. The container has
-//! a read-only root and no network.
+//! a read-only root and no network. The scripts' time limits are a quarter of an hour, for steps that take
+//! seconds: they only end a hang.
 //!
 //! An emulator runs the packages for another processor. Caveat: it needs more memory than the server, and
 //! it must generate code, so the memory is not measured, and the unit's restriction against that is lifted.

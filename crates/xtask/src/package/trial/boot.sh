@@ -28,7 +28,8 @@ if [ $# -gt 3 ]; then
     } > system/etc/systemd/system/troika.service.d/emulator.conf
 fi
 if ! systemd-nspawn --quiet --directory system --machine "trial-$$" --register=no --keep-unit \
-    --private-network --boot systemd.unit=trial.service < /dev/null > memory/boot.log 2>&1
+    --private-network --boot systemd.unit=trial.service systemd.default_timeout_start_sec=900 \
+    < /dev/null > memory/boot.log 2>&1
 then
     cat memory/boot.log system/trial.log
     exit 1

@@ -20,18 +20,18 @@ import base64, socket, time, urllib.request
 
 login = "Basic " + base64.b64encode("ops:…".encode()).decode()
 request = urllib.request.Request("http://127.0.0.1:15672/api/whoami", headers={"Authorization": login})
-deadline = time.monotonic() + 180
+deadline = time.monotonic() + 900
 while True:
     try:
-        assert b"administrator" in urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=5).read()
+        assert b"administrator" in urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=900).read()
         break
     except OSError:
         if time.monotonic() > deadline:
             raise
         time.sleep(0.2)
-with socket.create_connection(("127.0.0.1", 5672), 30) as amqp:
+with socket.create_connection(("127.0.0.1", 5672), 900) as amqp:
     amqp.sendall(b"AMQP\0\0\x09\x01")
     assert amqp.recv(1) == b"\x01", "no frame of AMQP"
-with socket.create_connection(("127.0.0.1", 61616), 30) as openwire:
+with socket.create_connection(("127.0.0.1", 61616), 900) as openwire:
     assert b"ActiveMQ" in openwire.recv(13, socket.MSG_WAITALL), "no greeting of OpenWire"
 END

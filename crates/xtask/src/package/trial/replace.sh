@@ -21,11 +21,10 @@ podman run --detach --name "$name" --read-only --network none --ulimit nofile=10
     --env RABBITMQ_DEFAULT_USER=app --env RABBITMQ_DEFAULT_PASS=sesame --env RABBITMQ_DEFAULT_VHOST=shop \
     --health-cmd 'rabbitmq-diagnostics -q ping && rabbitmq-diagnostics -q check_port_connectivity' \
     "$image" bash -c 'rabbitmq-server'
-for _ in $(seq 600); do
-    podman healthcheck run "$name" && break
+until podman healthcheck run "$name"; do
+    test "$SECONDS" -lt 900
     sleep 0.2
 done
-podman healthcheck run "$name"
 podman exec "$name" rabbitmqctl authenticate_user app sesame
 podman exec "$name" sh -c 'rabbitmqctl -p shop list_queues | grep orders'
 test -f volume/troika/node
