@@ -156,14 +156,14 @@ impl Case {
                 .collect(),
             CaseKind::Suite(suite) => suite.prerequisites(),
             CaseKind::Guide(page) => guides::prerequisites(page),
-            CaseKind::Hostile => [system::PYTHON, system::IP].map(ScenarioNeed::Tool).into(),
+            CaseKind::Hostile => vec![ScenarioNeed::Tool(system::PYTHON), ScenarioNeed::Namespaces],
             CaseKind::NeverLose(load) => load.prerequisites(),
             CaseKind::Full(scarce) => full::prerequisites(*scarce),
             CaseKind::Cluster(scenario) => scenario.prerequisites(),
         };
         all.extend(self.needs);
         if self.client_location != ClientLocation::Local {
-            all.push(ScenarioNeed::Tool(system::IP));
+            all.push(ScenarioNeed::Namespaces);
         }
         all
     }

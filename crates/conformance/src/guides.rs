@@ -12,7 +12,7 @@
 //! - `python`: a program.
 //! - `toml`: is added to `troika.toml`.
 //!
-//! `cargo xtask test` executes `sh package` and `sh container` with the packages. `text` is no code.
+//! `cargo xtask test --all` executes `sh package` and `sh container` with the packages. `text` is no code.
 //! `sh checkout` installs tools, or builds and tests the project, as each run of the tests has done before.
 //! A scenario of the cluster executes `sh node1` on that machine and `sh nodes` on several, and reads files such as
 //! `toml nodes` and `text haproxy`.
@@ -40,7 +40,7 @@ use crate::toolchain::{JVM_OPTIONS, ScenarioNeed, system};
 
 /// What a page needs if it has this text.
 const NEEDS: [(&str, ScenarioNeed); 7] = [
-    ("```sh", ScenarioNeed::Tool(system::IP)),
+    ("```sh", ScenarioNeed::Namespaces),
     ("```sh rabbitmq", ScenarioNeed::Rabbitmq),
     ("python", ScenarioNeed::PythonPackages),
     ("rabbitmqadmin", ScenarioNeed::PythonPackages),
@@ -49,8 +49,8 @@ const NEEDS: [(&str, ScenarioNeed); 7] = [
     ("jq ", ScenarioNeed::Tool(system::JQ)),
 ];
 
-/// Erlang with one scheduler, which does not spin while it waits.
-const ERLANG_OPTIONS: &str = "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none";
+/// Erlang with one scheduler, which does not spin while it waits, and which RabbitMQ must not bind to the first core.
+const ERLANG_OPTIONS: &str = "+S 1 +stbt u +sbwt none +sbwtdcpu none +sbwtdio none";
 
 /// The shell's variables and directory survive in this file from one command to the next.
 const STATE: &str = ".state";

@@ -10,8 +10,8 @@
 //!   parallel.
 //! - Every wait is limited by its lack of progress ([`stall`]); a program that hangs is killed and
 //!   counts as failed.
-//! - Nothing is skipped silently: a missing toolchain is installed, or the run ends with the
-//!   command to install it.
+//! - Nothing is skipped silently. Root installs missing tools. A scenario for which the machine lacks a tool or a
+//!   right prints the command that provides it, and counts neither as passed nor as failed.
 //! - Only what the chosen scenarios need is installed: under `target/conformance`, or the code of
 //!   others in the directory that `TROIKA_TEST_CACHE` names ([`cache`]).
 //!

@@ -23,7 +23,7 @@ fn main() -> ExitCode {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(totals)) => {
             println!("{} passed, {} failed", totals.passed, totals.failed);
-            if totals.failed == 0 && totals.passed > 0 {
+            if totals.failed == 0 {
                 ExitCode::SUCCESS
             } else {
                 ExitCode::FAILURE
@@ -38,8 +38,7 @@ fn main() -> ExitCode {
 
 /// The packages to build for the chosen scenarios; none if no scenario is chosen.
 fn servers(options: &ConformanceOptions) -> impl Iterator<Item = &'static str> {
-    let mut cases = conformance::scenarios::cases();
-    cases.retain(|case| case.name.contains(options.filter.as_deref().unwrap_or("")));
+    let cases = run::chosen(options);
     let setups = [ServerSetup::Forgetful, ServerSetup::IgnoresSyncs];
     // In a cluster, a killed node returns as that server.
     let forgets = (cases.iter())

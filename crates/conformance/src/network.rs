@@ -1,24 +1,24 @@
 //! Simulates machines with network namespaces: two on a cable, so that clients have another address than
 //! the server, or several on a bridge. None is reachable from outside.
 //!
-//! Needs root and `ip`. The namespaces are removed on drop.
+//! Needs [`crate::toolchain::ScenarioNeed::Namespaces`]. A process holds each namespace, and ends with the harness.
 
 mod slow_link;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::fd::AsFd;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use crate::process;
+use crate::process::{self, ChildProcess};
+use crate::toolchain;
 use slow_link::{DELAY_MIN, SlowLink};
 
 /// The server's address for its clients.
@@ -46,9 +46,8 @@ impl NamespacePair {
             server: NetworkNamespace::new()?,
             client: NetworkNamespace::new()?,
         };
-        let (server, client) = (&network.server.name, &network.client.name);
-        let cable = ["link", "add", "cable", "netns", server, "type", "veth"];
-        ip(&[&cable[..], &["peer", "name", "cable", "netns", client]].concat())?;
+        let other_end = format!("peer name cable netns {}", network.client.id());
+        (network.server).ip(&format!("link add cable type veth {other_end}"))?;
         network.server.connect(SERVER)?;
         network.client.connect(CLIENT)?;
         Ok(network)
@@ -88,7 +87,7 @@ impl BridgedNetwork {
 
     pub fn attach(&mut self, number: usize) -> Result<(), String> {
         let machine = NetworkNamespace::new()?;
-        let cable = format!("type veth peer name cable netns {}", machine.name);
+        let cable = format!("type veth peer name cable netns {}", machine.id());
         self.bridge
             .ip(&format!("link add port{number} up master switch {cable}"))?;
         machine.connect(&BridgedNetwork::address(number))?;
@@ -148,16 +147,26 @@ impl BridgedNetwork {
 }
 
 struct NetworkNamespace {
-    name: String,
+    /// Runs in the namespace until its input ends. `ip netns add` needs root, and outlasts a killed harness.
+    holder: ChildProcess,
 }
 
 impl NetworkNamespace {
     fn new() -> Result<NetworkNamespace, String> {
-        static NAMESPACES: AtomicU32 = AtomicU32::new(0);
-        let number = NAMESPACES.fetch_add(1, Ordering::Relaxed);
-        let name = format!("troika-{}-{number}", std::process::id());
-        ip(&["netns", "add", &name])?;
-        Ok(NetworkNamespace { name })
+        let mut command = Command::new("unshare");
+        command.args(["--net", "sh", "-c", "echo; exec cat"]);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut holder = ChildProcess::spawn(&mut command)?;
+        let said = holder.child.stdout.as_mut().expect("piped");
+        match said.read_exact(&mut [0]) {
+            Ok(()) => Ok(NetworkNamespace { holder }),
+            Err(_) => Err("unshare cannot create a network namespace".into()),
+        }
+    }
+
+    /// The process id of its holder.
+    fn id(&self) -> String {
+        self.holder.child.id().to_string()
     }
 
     /// Gives the end of the cable its address.
@@ -168,24 +177,27 @@ impl NetworkNamespace {
     }
 
     fn ip(&self, words: &str) -> Result<(), String> {
-        let inside = ["-n", &self.name].into_iter();
-        ip(&Vec::from_iter(inside.chain(words.split(' '))))
+        let mut ip = Command::new("nsenter");
+        ip.args(["--net", "--target", &self.id(), "ip"]);
+        toolchain::quiet(ip.args(words.split(' ')))
     }
 
-    /// `ip` replaces itself with the program, so killing the child kills the program.
+    /// The program gets mounts of its own. It replaces its launchers, so killing the child kills the program.
     fn run(&self, program: Command) -> Command {
-        process::through(&["ip", "netns", "exec", &self.name], &program)
+        let id = self.id();
+        let launcher = ["nsenter", "--net", "--target", &id, "unshare", "--mount"];
+        process::through(&launcher, &program)
     }
 
     /// Does the work on a thread in this namespace.
     fn enter<T: Send>(&self, work: impl FnOnce() -> Result<T, String> + Send) -> Result<T, String> {
         let enter = || -> io::Result<()> {
-            let namespace = File::open(format!("/run/netns/{}", self.name))?;
+            let namespace = File::open(format!("/proc/{}/ns/net", self.id()))?;
             let kind = Some(LinkNameSpaceType::Network);
             Ok(move_into_link_name_space(namespace.as_fd(), kind)?)
         };
         let inside = || {
-            enter().map_err(|error| format!("{}: {error}", self.name))?;
+            enter().map_err(|error| format!("entering a network namespace: {error}"))?;
             work()
         };
         thread::scope(|scope| scope.spawn(inside).join().expect("no panic"))
@@ -216,26 +228,4 @@ fn probe(port: u16, path: &str) -> Result<u16, String> {
     let line = ask().map_err(|error| format!("{path}: {error}"))?;
     let status = line.split(' ').nth(1).and_then(|word| word.parse().ok());
     status.ok_or_else(|| format!("{path}: the answer is \"{line}\""))
-}
-
-impl Drop for NetworkNamespace {
-    fn drop(&mut self) {
-        let _ = ip(&["netns", "delete", &self.name]);
-    }
-}
-
-fn ip(words: &[&str]) -> Result<(), String> {
-    let shown = format!("ip {}", words.join(" "));
-    let output = Command::new("ip")
-        .args(words)
-        .output()
-        .map_err(|error| format!("{shown}: {error}; it is in the package iproute2"))?;
-    if output.status.success() {
-        return Ok(());
-    }
-    let said = String::from_utf8_lossy(&output.stderr);
-    let said = said.trim_end();
-    Err(format!(
-        "{shown}: {said}; clients of another machine need network namespaces, and these need root"
-    ))
 }

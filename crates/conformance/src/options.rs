@@ -14,6 +14,7 @@ pub struct ConformanceOptions {
     pub peer: Option<PeerBroker>,
     /// Only scenarios whose name contains this.
     pub filter: Option<String>,
+    pub extent: RunExtent,
     /// The most scenarios that run in parallel; fewer do on a busy machine.
     pub jobs: usize,
     /// Also the scenarios that only `--long` runs.
@@ -40,6 +41,15 @@ pub struct ConformanceOptions {
     pub install: bool,
 }
 
+/// Divides the scenarios by [`crate::scenarios::SHORT_RUN`].
+#[derive(Clone, Copy)]
+pub enum RunExtent {
+    All,
+    Short,
+    /// Those that the short run lacks.
+    Rest,
+}
+
 /// Many scenarios wait most of their time.
 const JOBS_PER_CORE: usize = 4;
 
@@ -57,7 +67,7 @@ const ROUNDS_CLUSTER: u32 = 1000;
 
 pub const USAGE: &str =
     "usage: conformance [--troika PATH] [--filter TEXT] [--jobs N] [--long] [--rounds N] [--list]
-                   [--install] [--servers]
+                   [--short | --rest] [--install] [--servers]
                    [--peer amqp=PORT,openwire=PORT,nameserver=PORT] [--peer-restart COMMAND]";
 
 impl ConformanceOptions {
@@ -66,6 +76,7 @@ impl ConformanceOptions {
             troika: std::env::var_os("TROIKA").map(PathBuf::from),
             peer: None,
             filter: None,
+            extent: RunExtent::All,
             jobs: JOBS_PER_CORE * stall::cores(),
             is_long: false,
             rounds: ROUNDS,
@@ -103,6 +114,8 @@ impl ConformanceOptions {
                     options.rounds_full = ROUNDS_FULL_LONG;
                     options.hostile = hostile::LONG;
                 }
+                "--short" => options.extent = RunExtent::Short,
+                "--rest" => options.extent = RunExtent::Rest,
                 "--list" => options.list = true,
                 "--servers" => options.servers = true,
                 "--install" => options.install = true,

@@ -15,72 +15,90 @@ use crate::guides;
 use crate::hostile;
 use crate::jvm;
 use crate::never_lose;
-use crate::options::ConformanceOptions;
+use crate::options::{ConformanceOptions, RunExtent};
 use crate::paths;
 use crate::process;
 use crate::program::{ProgramEvent, ProgramLaunch, RunningProgram};
 use crate::scenarios;
 use crate::server::{self, ServerUnderTest, TroikaProcess};
 use crate::stall;
+use crate::suites::Authorities;
 use crate::suites::memory_dir::MemoryDir;
-use crate::suites::{Authorities, PackageSuite};
-use crate::toolchain::{self, ScenarioNeed};
+use crate::toolchain::{self, PrerequisiteError, ScenarioNeed, rights};
 
 #[derive(Default)]
 pub struct CaseTotals {
     pub passed: u32,
     pub failed: u32,
+    /// Those that this machine cannot run.
+    pub prevented: u32,
 }
 
 /// The number of scenarios with kills and full resources that run in parallel. Each needs less than
 /// one core.
 const LOADED_JOBS: usize = 2;
 
-fn chosen(options: &ConformanceOptions) -> Result<VecDeque<Case>, String> {
-    let cases: VecDeque<Case> = scenarios::cases()
-        .into_iter()
-        .filter(|case| {
-            options
-                .filter
-                .as_ref()
-                .is_none_or(|text| case.name.contains(text))
+/// The scenarios that the options select.
+pub fn chosen(options: &ConformanceOptions) -> VecDeque<Case> {
+    let is_short = |case: &Case| scenarios::SHORT_RUN.contains(&case.name.as_str());
+    let filter = options.filter.as_deref().unwrap_or_default();
+    let cases = scenarios::cases().into_iter();
+    cases
+        .filter(|case| case.name.contains(filter))
+        .filter(|case| match options.extent {
+            RunExtent::All => true,
+            RunExtent::Short => is_short(case),
+            RunExtent::Rest => !is_short(case),
         })
         .filter(|case| options.is_long || !case.is_long)
         .filter(|case| options.peer.is_none() || case.suits_peers())
-        .collect();
-    if cases.is_empty() {
-        return Err("no scenario has such a name; --list shows them".into());
-    }
-    Ok(cases)
+        .collect()
 }
 
-fn prerequisites(cases: &VecDeque<Case>) -> BTreeSet<ScenarioNeed> {
-    cases.iter().flat_map(Case::prerequisites).collect()
+/// Gets the rights and the tools for these scenarios. It may start this program again: see [`rights::acquire`].
+fn prepare_machine(cases: &VecDeque<Case>) -> Result<(), String> {
+    let needed: BTreeSet<ScenarioNeed> = cases.iter().flat_map(Case::prerequisites).collect();
+    if needed.contains(&ScenarioNeed::Namespaces) {
+        rights::acquire()?;
+    }
+    unless_obstacle(toolchain::install_tools(&needed))
+}
+
+/// Each scenario reports its obstacle when it is due.
+fn unless_obstacle(outcome: Result<(), PrerequisiteError>) -> Result<(), String> {
+    match outcome {
+        Ok(()) | Err(PrerequisiteError::Obstacle(_)) => Ok(()),
+        Err(PrerequisiteError::Failed(reason)) => Err(reason),
+    }
 }
 
 /// Installs what the selected scenarios need, except for the packages of suites.
 pub fn install(options: &ConformanceOptions) -> Result<(), String> {
-    let needed = prerequisites(&chosen(options)?);
-    toolchain::install_tools(&needed)?;
-    needed.iter().try_for_each(|one| one.installed().map(drop))
+    let cases = chosen(options);
+    prepare_machine(&cases)?;
+    let mut needs = cases.iter().map(Case::prerequisites);
+    needs.try_for_each(|needed| unless_obstacle(toolchain::prepare(&needed)))
 }
 
 /// Runs all scenarios that the options select.
 pub fn all(options: &ConformanceOptions) -> Result<CaseTotals, String> {
-    let cases = chosen(options)?;
+    let cases = chosen(options);
+    if cases.is_empty() {
+        return Err("no scenario has such a name; --list shows them, and --long has more".into());
+    }
     if options.list {
         for case in &cases {
             println!("{}", case.name);
         }
         return Ok(CaseTotals {
             passed: cases.len() as u32,
-            failed: 0,
+            ..CaseTotals::default()
         });
     }
+    prepare_machine(&cases)?;
     if options.is_long && cases.iter().any(|case| case.is_through_follower) {
         println!("{}", scenarios::follower::left_out());
     }
-    toolchain::install_tools(&prerequisites(&cases))?;
     let binary = match &options.peer {
         Some(_) => PathBuf::new(),
         None => server::binary(options.troika.as_deref())?,
@@ -98,7 +116,12 @@ pub fn all(options: &ConformanceOptions) -> Result<CaseTotals, String> {
         // The suites are large builds. They get the processor time that the other scenarios leave.
         scope.spawn(|| {
             toolchain::give_precedence();
-            runner.install(suites, ready, |suite| suite.install().map(drop));
+            runner.install(suites, ready, |case| {
+                toolchain::prepare(&case.prerequisites())?;
+                Ok(case
+                    .suite()
+                    .map_or(Ok(()), |suite| suite.install().map(drop))?)
+            });
         });
         // Their tests mostly wait.
         let runner = &runner;
@@ -161,12 +184,12 @@ impl CaseRunner<'_> {
     }
 
     fn run(&self, case: &Case) {
-        let mut needed = case.prerequisites().into_iter();
-        let installed = needed.try_for_each(|one| one.installed().map(drop));
+        if let Err(error) = toolchain::prepare(&case.prerequisites()) {
+            return self.count_unprepared(case, error);
+        }
         self.admission.run(|| {
             let began = Instant::now();
-            let verdict =
-                installed.and_then(|()| one(self.options, &self.binary, &self.dir(case), case));
+            let verdict = one(self.options, &self.binary, &self.dir(case), case);
             if verdict.is_ok() {
                 jvm::archive_classes(&self.dir(case));
             }
@@ -174,19 +197,18 @@ impl CaseRunner<'_> {
         });
     }
 
-    /// Installs the package of each suite, and sends those that can run. The others have failed.
+    /// Installs the package of each suite, and sends those that can run. It counts the others.
     fn install(
         &self,
         suites: VecDeque<Case>,
         ready: mpsc::Sender<Case>,
-        install: impl Fn(&PackageSuite) -> Result<(), String>,
+        install: impl Fn(&Case) -> Result<(), PrerequisiteError>,
     ) {
         for case in suites {
-            let began = Instant::now();
-            match case.suite().map_or(Ok(()), &install) {
+            match install(&case) {
                 // The receiver exists until all are sent.
                 Ok(()) => drop(ready.send(case)),
-                Err(reason) => self.count(&case, began, Err(reason)),
+                Err(error) => self.count_unprepared(&case, error),
             }
         }
     }
@@ -195,13 +217,25 @@ impl CaseRunner<'_> {
         self.dir.join(case.name.replace([' ', '/', ':'], "_"))
     }
 
+    fn count_unprepared(&self, case: &Case, error: PrerequisiteError) {
+        match error {
+            PrerequisiteError::Failed(reason) => self.count(case, Instant::now(), Err(reason)),
+            PrerequisiteError::Obstacle(obstacle) => {
+                if let Ok(mut totals) = self.totals.lock() {
+                    totals.prevented += 1;
+                    obstacle.report(&case.name);
+                }
+            }
+        }
+    }
+
     /// Shows and counts the result of a case.
     fn count(&self, case: &Case, began: Instant, verdict: Result<String, String>) {
         let Ok(mut totals) = self.totals.lock() else {
             return;
         };
         let (name, total, dir) = (&case.name, self.total, self.dir(case));
-        let done = totals.passed + totals.failed + 1;
+        let done = totals.passed + totals.failed + totals.prevented + 1;
         let seconds = began.elapsed().as_secs_f32();
         let cpu = process::take_cpu_time().as_secs_f32();
         match verdict {
@@ -429,7 +463,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_suite_that_cannot_be_installed_has_failed() {
+    fn a_suite_that_cannot_be_installed_has_failed_unless_the_machine_lacks_a_tool() {
         let options = ConformanceOptions::parse(std::iter::empty()).unwrap();
         let suites: VecDeque<Case> = scenarios::cases()
             .into_iter()
@@ -437,15 +471,17 @@ mod tests {
                 case.suite().is_some() && !case.is_through_follower && !case.has_io_threads
             })
             .collect();
-        let (total, first) = (suites.len(), suites[0].suite().unwrap().package);
+        let total = suites.len();
+        let [offline, prevented] = [0, 1].map(|at| suites[at].name.clone());
         let runner = CaseRunner::new(&options, PathBuf::new(), total);
         let (ready, installed) = mpsc::channel();
-        runner.install(suites, ready, |suite| match suite.package == first {
-            true => Err("no connection to the registry".into()),
-            false => Ok(()),
+        runner.install(suites, ready, |case| match &case.name {
+            name if *name == offline => Err(PrerequisiteError::Failed("no registry".into())),
+            name if *name == prevented => Err(PrerequisiteError::obstacle("no Go", "install it")),
+            _ => Ok(()),
         });
-        assert_eq!(installed.iter().count(), total - 1);
+        assert_eq!(installed.iter().count(), total - 2);
         let totals = runner.finish().unwrap();
-        assert_eq!((totals.passed, totals.failed), (0, 1));
+        assert_eq!((totals.passed, totals.failed, totals.prevented), (0, 1, 1));
     }
 }

@@ -135,7 +135,7 @@ const AMQP: LoadClient = LoadClient {
     ],
 };
 
-const PIKA: LoadClient = LoadClient {
+pub const PIKA: LoadClient = LoadClient {
     language: ProgramLanguage::Python,
     program: "cluster_load",
     set: "",

@@ -32,7 +32,7 @@ const DISK_MEGABYTES: u32 = 120;
 
 /// Mounts the disk, and keeps the namespaces until its input ends. `libfaketime` leaves files in `/dev/shm`.
 const HOLDER: &str = r#"mount -t tmpfs -o "size=$1m" disk "$0"; mount -t tmpfs shm /dev/shm
-mount --bind "$2" /etc/hosts; echo "$3" > /proc/sys/kernel/hostname; echo READY; exec cat"#;
+mount --bind "$2" /etc/hosts; hostname "$3"; echo READY; exec cat"#;
 
 const CONFIGURATION: &str = r#"
 [listeners]

@@ -105,9 +105,8 @@ impl ClusterCase {
     }
 
     pub fn prerequisites(&self) -> Vec<ScenarioNeed> {
-        let tools = [system::IP, system::NSENTER, system::MOUNT, system::CURL];
-        let mut all = Vec::from(tools.map(ScenarioNeed::Tool));
-        all.push(ScenarioNeed::Faketime);
+        let mut all = Vec::from([system::HOSTNAME, system::CURL].map(ScenarioNeed::Tool));
+        all.extend([ScenarioNeed::Namespaces, ScenarioNeed::Faketime]);
         all.extend(self.needs);
         if self.ways.contains(&ClientWay::Proxy) {
             all.push(ScenarioNeed::Haproxy);

@@ -85,7 +85,7 @@ impl TestCluster {
 
     /// Runs a program on the clients' machine, where it resolves the nodes' host names.
     pub fn at_clients(&self, program: &Command) -> Command {
-        // `ip netns exec` gives it mounts of its own.
+        // The network gives it mounts of its own.
         let script = r#"mount --bind "$0" /etc/hosts && exec "$@""#;
         let hosts = self.dir.join(HOSTS_FILE).display().to_string();
         let program = process::through(&["sh", "-c", script, &hosts], program);

@@ -47,6 +47,14 @@ pub const SCENARIOS: &[ClusterCase] = &[
         ..ClusterCase::new("no node gives other routes than the leader", routes)
     },
     at_all_nodes("confirms resume after a kill of the leader", kills),
+    // For the short run, which needs no Go.
+    ClusterCase {
+        clients: &[load::PIKA],
+        ..ClusterCase::new(
+            "keeps the confirmed messages of pika after kills of the leader",
+            kills,
+        )
+    },
     at_all_nodes("one full or dead follower blocks nobody", weak_follower),
     at_all_nodes(
         "with all disks full there is a leader, and consumers drain it",

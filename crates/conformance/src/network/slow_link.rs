@@ -33,7 +33,7 @@ pub(super) struct SlowLink {
 
 impl SlowLink {
     pub(super) fn new(bridge: Arc<NetworkNamespace>, machine: usize) -> Result<SlowLink, String> {
-        let sockets = std::env::temp_dir().join(format!("{}-{machine}", bridge.name));
+        let sockets = std::env::temp_dir().join(format!("troika-{}-{machine}", bridge.id()));
         fs::create_dir(&sockets).map_err(|error| format!("{}: {error}", sockets.display()))?;
         let mut link = SlowLink {
             bridge,

@@ -8,6 +8,7 @@ pub mod compared_rocketmq;
 mod cross_protocol;
 pub mod follower;
 mod rocketmq_clients;
+mod short;
 mod stomp;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,8 @@ use crate::never_lose::BrokerLoad;
 use crate::suites::{self, PackageSuite};
 use crate::toolchain::JAKARTA;
 use crate::toolchain::{ScenarioNeed, system};
+
+pub use short::SHORT_RUN;
 
 /// Documents whose commands are executed.
 const GUIDES: &[&str] = &[

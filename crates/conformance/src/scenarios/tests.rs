@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::{guides, paths};
+use crate::options::ConformanceOptions;
+use crate::{guides, paths, run};
 
 /// How a program makes a client, and what it must have as often: the use of its language's time-outs. Java's clients of
 /// RocketMQ and pika get theirs without that.
@@ -234,6 +235,20 @@ fn a_case_needs_only_its_own_clients() {
     assert_eq!(needs("amqp.Basics amqp-5"), java);
     assert!(needs("guide docs/from-rabbitmq.md").contains(&ScenarioNeed::Rabbitmq));
     assert!(!needs("guide docs/backup.md").contains(&ScenarioNeed::Rabbitmq));
+}
+
+#[test]
+fn the_short_run_and_the_rest_have_each_scenario_once() {
+    let names = |words: &[&str]| {
+        let options = ConformanceOptions::parse(words.iter().map(|word| word.to_string()));
+        let chosen = run::chosen(&options.unwrap());
+        BTreeSet::from_iter(chosen.into_iter().map(|case| case.name))
+    };
+    let (short, rest) = (names(&["--short"]), names(&["--rest"]));
+    let listed = BTreeSet::from_iter(SHORT_RUN.iter().map(|name| name.to_string()));
+    assert_eq!(short, listed);
+    assert!(short.is_disjoint(&rest));
+    assert_eq!(&short | &rest, names(&[]));
 }
 
 #[test]

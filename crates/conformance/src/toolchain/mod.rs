@@ -1,6 +1,8 @@
 //! Installs what the scenarios need, each as an entry of the [`crate::cache`].
 
 mod download;
+mod error;
+pub mod rights;
 pub mod system;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +14,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use crate::cache::CacheEntry;
 use crate::paths;
 pub use download::download;
+pub use error::{CANNOT_RUN, MachineObstacle, PrerequisiteError};
 use system::SystemTool;
 
 /// Python packages with fixed versions.
@@ -82,10 +85,19 @@ const JAKARTA_SOURCES: [&str; 6] = [
     "XaReplay",
 ];
 
-/// Something that a scenario needs besides the server.
+const ROCKETMQ5_SOURCES: &str = "java/src/main/java/troika/rocketmq5";
+
+/// Something that a scenario needs besides the server. What a machine can refuse comes before the downloads.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ScenarioNeed {
     Tool(SystemTool),
+    /// The right to simulate machines, with networks and mounts of their own.
+    Namespaces,
+    /// Access to tap devices, and the files of Debian's packages with `vde_switch` and `wirefilter`.
+    Vde,
+    /// Root, and the files of Debian's package `keepalived`. It runs its checks as `nobody`, whom a user
+    /// namespace lacks.
+    Keepalived,
     PythonPackages,
     /// The Python packages of Ansible, and `ansible_collections` with that for RabbitMQ.
     Ansible,
@@ -97,8 +109,10 @@ pub enum ScenarioNeed {
     GoPrograms,
     /// One set of client versions: a profile of the Maven project.
     Jars(&'static str),
-    /// The compiled Java scenarios.
+    /// The compiled Java scenarios, except for package `rocketmq5`.
     JavaClasses,
+    /// Those with that package, which compiles only with the large jars of the gRPC client.
+    Rocketmq5Classes,
     /// Those in [`JAKARTA_SOURCES`], compiled with `jakarta.jms` in place of `javax.jms`.
     JakartaClasses,
     /// The files of Debian's package `prometheus`.
@@ -107,27 +121,28 @@ pub enum ScenarioNeed {
     Rabbitmq,
     /// The files of Debian's package `haproxy`.
     Haproxy,
-    /// The files of Debian's package `keepalived`.
-    Keepalived,
     /// A directory with `libfaketime.so`, which moves the clock of a process.
     Faketime,
-    /// The files of Debian's packages with `vde_switch` and `wirefilter`.
-    Vde,
 }
 
-type Installation = Arc<OnceLock<Result<PathBuf, String>>>;
+type Installation = Arc<OnceLock<Result<PathBuf, PrerequisiteError>>>;
 
 impl ScenarioNeed {
     /// The compiled scenarios for a set of jars.
     pub fn classes_for(set: &str) -> ScenarioNeed {
         match set {
             JAKARTA => ScenarioNeed::JakartaClasses,
+            "rocketmq-grpc" | "rocketmq-5.5" => ScenarioNeed::Rocketmq5Classes,
             _ => ScenarioNeed::JavaClasses,
         }
     }
 
     /// Its directory, which is empty for a tool. The first call of a run installs what is missing.
     pub fn installed(self) -> Result<PathBuf, String> {
+        Ok(self.prepared()?)
+    }
+
+    fn prepared(self) -> Result<PathBuf, PrerequisiteError> {
         static ALL: Mutex<BTreeMap<ScenarioNeed, Installation>> = Mutex::new(BTreeMap::new());
         let installation = (ALL.lock().expect("no panic while it is locked"))
             .entry(self)
@@ -139,12 +154,16 @@ impl ScenarioNeed {
     fn tools(self) -> Vec<SystemTool> {
         match self {
             ScenarioNeed::Tool(tool) => vec![tool],
+            ScenarioNeed::Namespaces => vec![system::IP, system::NSENTER, system::MOUNT],
             ScenarioNeed::PythonPackages | ScenarioNeed::Ansible | ScenarioNeed::Yaml => {
                 vec![system::PYTHON]
             }
             ScenarioNeed::NodePackages => vec![system::NODE, system::NPM],
             ScenarioNeed::GoPrograms => vec![system::GO],
-            ScenarioNeed::Jars(_) | ScenarioNeed::JavaClasses | ScenarioNeed::JakartaClasses => {
+            ScenarioNeed::Jars(_)
+            | ScenarioNeed::JavaClasses
+            | ScenarioNeed::Rocketmq5Classes
+            | ScenarioNeed::JakartaClasses => {
                 vec![system::JAVA, system::MAVEN]
             }
             ScenarioNeed::Prometheus
@@ -156,33 +175,46 @@ impl ScenarioNeed {
         }
     }
 
-    fn install(self) -> Result<PathBuf, String> {
+    fn install(self) -> Result<PathBuf, PrerequisiteError> {
         system::install(&self.tools())?;
         let ours = paths::crate_dir();
-        match self {
-            ScenarioNeed::Tool(_) => Ok(PathBuf::new()),
-            ScenarioNeed::PythonPackages => python_packages("python", &PYTHON),
-            ScenarioNeed::Ansible => ansible(),
-            ScenarioNeed::Yaml => python_packages("yaml", &["pyyaml==6.0.3"]),
-            ScenarioNeed::NodePackages => node_packages("node", &ours.join("node")),
-            ScenarioNeed::GoPrograms => go_programs(&ours.join("go")),
-            ScenarioNeed::Jars(set) => jars(&ours.join("java/pom.xml"), set),
-            ScenarioNeed::JavaClasses => java_classes(&ours.join("java/src")),
-            ScenarioNeed::JakartaClasses => jakarta_classes(&ours.join("java/src/main/java")),
-            ScenarioNeed::Prometheus => debian_packages("prometheus", PROMETHEUS),
-            ScenarioNeed::Rabbitmq => debian_packages("rabbitmq", RABBITMQ),
-            ScenarioNeed::Haproxy => debian_packages("haproxy", HAPROXY),
-            ScenarioNeed::Keepalived => debian_packages("keepalived", KEEPALIVED),
-            ScenarioNeed::Faketime => debian_packages("faketime", FAKETIME),
-            ScenarioNeed::Vde => debian_packages("vde", VDE),
-        }
+        let debian = |name, script| debian_packages(name, script).map_err(system::unpack_error);
+        Ok(match self {
+            ScenarioNeed::Tool(_) => PathBuf::new(),
+            ScenarioNeed::Namespaces => rights::check_namespaces().map(|()| PathBuf::new())?,
+            ScenarioNeed::PythonPackages => python_packages("python", &PYTHON)?,
+            ScenarioNeed::Ansible => ansible()?,
+            ScenarioNeed::Yaml => python_packages("yaml", &["pyyaml==6.0.3"])?,
+            ScenarioNeed::NodePackages => node_packages("node", &ours.join("node"))?,
+            ScenarioNeed::GoPrograms => go_programs(&ours.join("go"))?,
+            ScenarioNeed::Jars(set) => jars(&ours.join("java/pom.xml"), set)?,
+            ScenarioNeed::JavaClasses => java_classes(&ours.join("java/src"))?,
+            ScenarioNeed::Rocketmq5Classes => rocketmq5_classes(&ours.join(ROCKETMQ5_SOURCES))?,
+            ScenarioNeed::JakartaClasses => jakarta_classes(&ours.join("java/src/main/java"))?,
+            ScenarioNeed::Prometheus => debian("prometheus", PROMETHEUS)?,
+            ScenarioNeed::Rabbitmq => debian("rabbitmq", RABBITMQ)?,
+            ScenarioNeed::Haproxy => debian("haproxy", HAPROXY)?,
+            ScenarioNeed::Keepalived => {
+                rights::check_root("recipe of RabbitMQ")?;
+                debian("keepalived", KEEPALIVED)?
+            }
+            ScenarioNeed::Faketime => debian("faketime", FAKETIME)?,
+            ScenarioNeed::Vde => rights::check_tap_devices().and_then(|()| debian("vde", VDE))?,
+        })
     }
 }
 
 /// Installs the tools of all of them with one command, or returns the command that the user must run.
-pub fn install_tools(needed: &BTreeSet<ScenarioNeed>) -> Result<(), String> {
+pub fn install_tools(needed: &BTreeSet<ScenarioNeed>) -> Result<(), PrerequisiteError> {
     let tools: BTreeSet<SystemTool> = needed.iter().flat_map(|one| one.tools()).collect();
     system::install(&Vec::from_iter(tools))
+}
+
+/// Installs all that one test needs.
+pub fn prepare(needed: &[ScenarioNeed]) -> Result<(), PrerequisiteError> {
+    let needed = needed.iter().copied().collect();
+    install_tools(&needed)?;
+    needed.iter().try_for_each(|one| one.prepared().map(drop))
 }
 
 /// From now on, other programs have precedence over those of this thread.
@@ -318,16 +350,19 @@ pub fn jars(pom: &Path, profile: &str) -> Result<PathBuf, String> {
 }
 
 fn java_classes(source: &Path) -> Result<PathBuf, String> {
-    let (jars, sources) = (ScenarioNeed::Jars("compile").installed()?, sources(source)?);
-    let newer_jars = ScenarioNeed::Jars("rocketmq-grpc").installed()?;
-    let (newer, common): (Vec<_>, Vec<_>) = (sources.keys())
-        .partition(|path| path.parent().is_some_and(|it| it.ends_with("rocketmq5")));
-    CacheEntry::own("java", (&jars, &newer_jars, &sources)).fill(|into| {
-        quiet(javac(&jars, into).args(common))?;
-        match newer.is_empty() {
-            true => Ok(()),
-            false => quiet(javac(&newer_jars, into).args(newer)),
-        }
+    let (jars, mut sources) = (ScenarioNeed::Jars("compile").installed()?, sources(source)?);
+    sources.retain(|path, _| !path.starts_with(paths::crate_dir().join(ROCKETMQ5_SOURCES)));
+    CacheEntry::own("java", (&jars, &sources))
+        .fill(|into| quiet(javac(&jars, into).args(sources.keys())))
+}
+
+fn rocketmq5_classes(source: &Path) -> Result<PathBuf, String> {
+    let common = ScenarioNeed::JavaClasses.installed()?;
+    let jars = ScenarioNeed::Jars("rocketmq-grpc").installed()?;
+    let sources = sources(source)?;
+    CacheEntry::own("rocketmq5", (&common, &jars, &sources)).fill(|into| {
+        quiet(Command::new("cp").arg("-r").arg(common.join(".")).arg(into))?;
+        quiet(javac(&jars, into).args(sources.keys()))
     })
 }
 

@@ -1,10 +1,12 @@
 //! The tools that come from the packages of the system: interpreters, compilers, and the libraries for
 //! Ruby, PHP and C.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Mutex;
 
-use super::quiet;
+use super::{PrerequisiteError, quiet};
 use crate::{cache, paths};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -28,6 +30,8 @@ pub const GO: SystemTool = tool(&["go"], "golang-go");
 pub const IP: SystemTool = tool(&["ip"], "iproute2");
 pub const NSENTER: SystemTool = tool(&["nsenter"], "util-linux");
 pub const MOUNT: SystemTool = tool(&["mount"], "mount");
+pub const HOSTNAME: SystemTool = tool(&["hostname"], "hostname");
+pub const VALGRIND: SystemTool = tool(&["valgrind"], "valgrind");
 pub const CURL: SystemTool = tool(&["curl"], "curl");
 pub const JQ: SystemTool = tool(&["jq"], "jq");
 pub const BUNNY: SystemTool = tool(&["ruby", "-e", "require 'bunny'"], "ruby-bunny");
@@ -46,14 +50,16 @@ const fn tool(check: &'static [&'static str], packages: &'static str) -> SystemT
 
 impl SystemTool {
     fn is_installed(self) -> bool {
+        static FOUND: Mutex<BTreeSet<SystemTool>> = Mutex::new(BTreeSet::new());
+        let mut found = FOUND.lock().expect("no panic while it is locked");
         let (program, words) = (self.check[0], &self.check[1..]);
-        is_in_path(program)
-            && (words.is_empty() || quiet(Command::new(program).args(words)).is_ok())
+        let works = || words.is_empty() || quiet(Command::new(program).args(words)).is_ok();
+        found.contains(&self) || (is_in_path(program) && works() && found.insert(self))
     }
 }
 
 /// Installs the missing ones, or returns the command that the user must run.
-pub fn install(tools: &[SystemTool]) -> Result<(), String> {
+pub fn install(tools: &[SystemTool]) -> Result<(), PrerequisiteError> {
     if missing_packages(tools).is_empty() {
         return Ok(());
     }
@@ -64,7 +70,8 @@ pub fn install(tools: &[SystemTool]) -> Result<(), String> {
     }
     let install = format!("apt-get install -y --no-install-recommends {missing}");
     if !is_root() || !is_in_path("apt-get") {
-        return Err(format!("tools are missing; type: sudo {install}"));
+        let remedy = format!("sudo {install}");
+        return Err(PrerequisiteError::obstacle("tools are missing", remedy));
     }
     println!("tools are missing; {install}");
     // Other parts of a test run install packages, too.
@@ -72,7 +79,7 @@ pub fn install(tools: &[SystemTool]) -> Result<(), String> {
     with_current_lists(|| quiet(Command::new("apt-get").args(waiting.split(' ').skip(1))))?;
     match missing_packages(tools).as_str() {
         "" => Ok(()),
-        missing => Err(format!("still missing after {install}: {missing}")),
+        missing => Err(format!("still missing after {install}: {missing}").into()),
     }
 }
 
@@ -98,6 +105,21 @@ pub fn unpack(script: &str, into: &Path) -> Result<(), String> {
     with_current_lists(|| quiet(shell.current_dir(into)))
 }
 
+/// Classifies a failure of [`unpack`]. Only root can update the lists of packages, without which downloads fail.
+pub fn unpack_error(reason: String) -> PrerequisiteError {
+    if !is_in_path("apt-get") {
+        let reason = "it uses Debian's packages, and this system has no apt-get";
+        return PrerequisiteError::obstacle(reason, "docker run --privileged debian …");
+    }
+    match reason.lines().find_map(|line| line.strip_prefix("E: ")) {
+        Some(complaint) if !is_root() => PrerequisiteError::obstacle(
+            format!("apt-get download fails ({complaint})"),
+            "sudo apt-get update",
+        ),
+        _ => PrerequisiteError::Failed(reason),
+    }
+}
+
 /// If `work` fails, updates the lists of packages and repeats it.
 fn with_current_lists(mut work: impl FnMut() -> Result<(), String>) -> Result<(), String> {
     match work() {
@@ -109,7 +131,7 @@ fn with_current_lists(mut work: impl FnMut() -> Result<(), String>) -> Result<()
     }
 }
 
-fn is_root() -> bool {
+pub(super) fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 
