@@ -1,11 +1,11 @@
 //! The project's own commands: `cargo xtask check`, `test`, `ci`, `bench`, `differential` and `dist`.
 //!
-//! `check` runs no tests: format, lints and tidy. `test` runs all tests side by side: the Rust
-//! tests of the workspace, the scenarios of crate `conformance` with real clients, and the checks of the
-//! console's sources and of the packages. `ci` does both. What fails does not end the run. Its last lines
-//! are the slowest tests, the times of its phases and the totals.
-//! Nothing is skipped silently: a missing toolchain is installed (as root, from Debian packages), or
-//! the run ends with the command to install it.
+//! `check` runs no tests: format, lints and tidy. `test` runs the Rust tests of the workspace beside a few
+//! scenarios of crate `conformance` with real clients; `--all` adds the other scenarios, and the checks of the
+//! console's sources and of the packages. `ci` does all of that. What fails does not end the run. Its last
+//! lines are the slowest tests, the times of its phases and the totals.
+//! Nothing is skipped silently: root installs missing tools from Debian packages, and the run lists each
+//! test that the machine cannot run, with the command that mends it. Such a test fails `ci`.
 //! `bench` compares the speed with the original brokers, `differential` the answers. `dist` makes the
 //! packages of a release. `hot-functions` updates a list for the linker.
 
@@ -29,17 +29,18 @@ use std::process::{Command, ExitCode};
 use test::TestScope;
 
 const USAGE: &str = "usage: cargo xtask check|lint
-       cargo xtask test|ci [--long] [--filter TEXT] [--jobs N]
+       cargo xtask test|ci [--all] [--long] [--filter TEXT] [--jobs N]
        cargo xtask hot-functions
 
 check   cargo fmt --check, clippy with warnings denied, tidy, lint
 lint    the linters of the other languages, and cargo doc with warnings denied
-test    the Rust tests, the console, the packages, and the scenarios with foreign clients
-        --long       against a release build, with more kill rounds, thousands of simulated nodes,
+test    the short run: the Rust tests, and a few scenarios with foreign clients
+        --all        every scenario, the console and the packages, too
+        --long       all, against a release build, with more kill rounds, thousands of simulated nodes,
                      \"instructions per message\", \"hot functions\" and \"cargo install\"
-        --filter X   only what has X in its name: tests, scenarios, \"console build\", \"packages\"
+        --filter X   of all, what has X in its name: tests, scenarios, \"console build\", \"packages\"
         --jobs N     scenarios side by side
-ci      check and test, side by side
+ci      check and test --all, side by side; a test that this machine cannot run fails it
 hot-functions   lists the functions of a busy server, which are linked next to each other";
 
 fn main() -> ExitCode {

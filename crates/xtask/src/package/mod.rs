@@ -2,7 +2,7 @@
 //! binary in an archive, a Debian package and a container image, with checksums. The sources of these
 //! packages are in `deploy`.
 //!
-//! `cargo xtask test` makes package and image from the binary that it has built anyway, installs them
+//! `cargo xtask test --all` makes package and image from the binary that it has built anyway, installs them
 //! and uses the servers: see [`trial`]. `dist` does so with the static binaries, and real clients of all
 //! protocols send messages through them. Those for another processor run in an emulator.
 

@@ -1,15 +1,17 @@
 //! `cargo xtask test` builds what the chosen tests need, runs them, and adds up the results.
 //!
 //! ```text
-//! harness ─┬─ server ──────────┬─ scenarios
+//! harness ─┬─ server ──────────┬─ scenarios of the short run ── other scenarios
 //!          │                   ├─ build of the Rust tests ─┬─ Rust tests
 //!          │                   │                           └─ format and lints (`ci` only)
 //!          └─ foreign clients ─┴─ parts: console, packages
 //! ```
 //!
-//! Scenarios mostly wait, so they start first, and compilers get the time that they leave. All tests use
-//! the same unoptimized server. With `--long`, scenarios and packages use a release build.
+//! The short run lacks the other scenarios and the parts. Scenarios mostly wait, so they start first, and
+//! more of them run side by side once the Rust tests have ended. The lints get the time that they leave.
+//! All tests use the same unoptimized server. With `--long`, scenarios and packages use a release build.
 
+mod options;
 mod parts;
 mod phases;
 mod rust_tests;
@@ -20,60 +22,16 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::thread;
 
-use crate::{CLIPPY, FORMAT, USAGE, target, tidy};
+use crate::{CLIPPY, FORMAT, target, tidy};
+use options::TestOptions;
 use parts::TestPart;
-use phases::PhasePriority::{Idle, Low, Normal};
+use phases::PhasePriority::{Low, Normal};
 use phases::{TestPhase, TestPhases};
 use rust_tests::{RustTests, RustTotals};
 use slowest::TestTimes;
 
+pub use options::TestScope;
 pub use parts::run_part;
-
-/// What a run includes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum TestScope {
-    Tests,
-    /// Format and lints, too.
-    Everything,
-}
-
-struct TestOptions<'a> {
-    filter: Option<&'a str>,
-    is_long: bool,
-    /// The arguments for the harness.
-    scenario_words: &'a [&'a str],
-}
-
-impl<'a> TestOptions<'a> {
-    fn parse(words: &'a [&'a str]) -> Result<TestOptions<'a>, String> {
-        let mut options = TestOptions {
-            filter: None,
-            is_long: false,
-            scenario_words: words,
-        };
-        let mut rest = words.iter().copied();
-        while let Some(word) = rest.next() {
-            let mut value = || rest.next().ok_or(format!("{word} needs a value\n{USAGE}"));
-            match word {
-                "--long" => options.is_long = true,
-                "--filter" => options.filter = Some(value()?),
-                "--jobs" => _ = value()?,
-                other => return Err(format!("unknown argument \"{other}\"\n{USAGE}")),
-            }
-        }
-        Ok(options)
-    }
-
-    fn chooses(&self, name: &str) -> bool {
-        self.filter.is_none_or(|text| name.contains(text))
-    }
-
-    /// The server of scenarios and packages.
-    fn troika(&self) -> PathBuf {
-        let profile = if self.is_long { "release" } else { "debug" };
-        target().join(profile).join("troika")
-    }
-}
 
 /// One run, and its results so far.
 struct TestRun<'a> {
@@ -81,12 +39,12 @@ struct TestRun<'a> {
     phases: TestPhases,
     rust: Mutex<RustTotals>,
     times: Mutex<TestTimes>,
-    /// The last line of the harness.
-    scenario_totals: Mutex<Option<String>>,
+    /// The passed and the failed scenarios, once the harness has told some.
+    scenario_totals: Mutex<Option<(u32, u32)>>,
 }
 
 pub fn run(words: &[&str], scope: TestScope) -> Result<(), String> {
-    let options = TestOptions::parse(words)?;
+    let options = TestOptions::parse(words, scope)?;
     tidy()?;
     let run = TestRun {
         options,
@@ -95,13 +53,13 @@ pub fn run(words: &[&str], scope: TestScope) -> Result<(), String> {
         times: Mutex::default(),
         scenario_totals: Mutex::default(),
     };
-    let has_others = run.all_phases(scope)?;
+    let has_others = run.all_phases()?;
     run.finish(has_others)
 }
 
 impl TestRun<'_> {
     /// Returns whether anything but Rust tests was chosen.
-    fn all_phases(&self, scope: TestScope) -> Result<bool, String> {
+    fn all_phases(&self) -> Result<bool, String> {
         let (options, phases) = (&self.options, &self.phases);
         let rust = RustTests::choose(options.filter)?;
         let servers = phases.run("build the harness", Normal, |phase| self.servers(phase));
@@ -109,7 +67,7 @@ impl TestRun<'_> {
         let has_scenarios = !servers.is_empty();
         let (last_parts, parts): (Vec<&TestPart>, _) = parts::ALL
             .iter()
-            .filter(|part| options.chooses(part.name) && (options.is_long || !part.is_long))
+            .filter(|part| options.chooses(part))
             .partition(|part| part.runs_alone);
         if parts.iter().any(|part| part.needs_server) {
             servers.push("troika".into());
@@ -117,7 +75,8 @@ impl TestRun<'_> {
         thread::scope(|threads| {
             let clients = threads.spawn(|| {
                 if options.filter.is_none() {
-                    let install = |phase: &TestPhase| phase.show(harness(), &["--install"]);
+                    let words = [&options.harness_words()[..], &["--install"]].concat();
+                    let install = |phase: &TestPhase| phase.show(harness(), &words);
                     phases.run("install foreign clients", Normal, install);
                 }
             });
@@ -126,9 +85,13 @@ impl TestRun<'_> {
                 return;
             }
             if has_scenarios {
-                threads.spawn(|| phases.run("scenarios", Normal, |phase| self.scenarios(phase)));
+                threads.spawn(|| {
+                    for (name, words) in options.scenario_phases() {
+                        phases.run(name, Normal, |phase| self.scenarios(phase, &words));
+                    }
+                });
             }
-            threads.spawn(|| self.rust_tests_and_lints(&rust, scope));
+            threads.spawn(|| self.rust_tests_and_lints(&rust));
             // Parts install Debian packages, too, and only one program at a time can do so.
             clients.join().expect("no panic");
             self.parts(&parts);
@@ -141,7 +104,7 @@ impl TestRun<'_> {
     fn servers(&self, phase: &TestPhase) -> Result<Vec<String>, String> {
         phase.show("cargo", &["build", "--quiet", "--package=conformance"])?;
         let mut harness = phase.command(harness());
-        harness.args(self.options.scenario_words).arg("--servers");
+        harness.args(self.options.harness_words()).arg("--servers");
         let mut lines = Vec::new();
         match phase.read(&mut harness, |line| lines.push(line.to_owned())) {
             Ok(()) => Ok(lines),
@@ -163,37 +126,37 @@ impl TestRun<'_> {
     }
 
     /// Shows the output of the harness, except its totals.
-    fn scenarios(&self, phase: &TestPhase) -> Result<(), String> {
+    fn scenarios(&self, phase: &TestPhase, words: &[&str]) -> Result<(), String> {
         let mut harness = phase.command(harness());
-        harness.args(self.options.scenario_words);
+        harness.args(words);
         harness.arg("--troika").arg(self.options.troika());
         phase.read(&mut harness, |line| {
             self.times.lock().expect("no panic").read_scenario(line);
-            match line.split(' ').collect::<Vec<_>>()[..] {
-                [number, "passed,", _, "failed"] if number.parse::<u32>().is_ok() => {
-                    *self.scenario_totals.lock().expect("no panic") = Some(line.to_owned());
-                }
-                _ => println!("{line}"),
-            }
+            let Some((passed, failed)) = read_totals(line) else {
+                return println!("{line}");
+            };
+            let mut totals = self.scenario_totals.lock().expect("no panic");
+            let before = totals.unwrap_or_default();
+            *totals = Some((before.0 + passed, before.1 + failed));
         })
     }
 
-    fn rust_tests_and_lints(&self, rust: &RustTests, scope: TestScope) {
+    fn rust_tests_and_lints(&self, rust: &RustTests) {
         let phases = &self.phases;
         let programs = match rust.is_empty() {
             true => None,
-            false => phases.run("build the Rust tests", Low, |phase| rust.build(phase)),
+            false => phases.run("build the Rust tests", Normal, |phase| rust.build(phase)),
         };
         thread::scope(|threads| {
             if let Some(programs) = programs {
                 let run = |phase: &TestPhase| rust.run(phase, programs, &self.rust);
                 threads.spawn(|| phases.run("Rust tests", Normal, run));
             }
-            if scope == TestScope::Everything {
-                phases.run("format", Idle, |phase| phase.show("cargo", FORMAT));
-                phases.run("clippy", Idle, |phase| phase.show("cargo", CLIPPY));
+            if self.options.scope == TestScope::Everything {
+                phases.run("format", Low, |phase| phase.show("cargo", FORMAT));
+                phases.run("clippy", Low, |phase| phase.show("cargo", CLIPPY));
                 let xtask = target().join("debug").join("xtask");
-                phases.run("other lints", Idle, |phase| phase.show(xtask, &["lint"]));
+                phases.run("other lints", Low, |phase| phase.show(xtask, &["lint"]));
             }
         });
     }
@@ -209,26 +172,40 @@ impl TestRun<'_> {
     /// Prints the summary. Its last lines are the totals.
     fn finish(self, has_others: bool) -> Result<(), String> {
         let rust = self.rust.into_inner().expect("no panic");
-        let failed = self.phases.failed();
+        let (failed, prevented) = (self.phases.failed(), self.phases.prevented());
         if let Some(text) = self.options.filter
             && failed.is_empty()
+            && prevented.is_empty()
             && rust.passed == 0
             && !has_others
         {
-            return Err(format!("no test is named like \"{text}\""));
+            return Err(format!(
+                "no test is named like \"{text}\"; some run only with --long"
+            ));
         }
         let times = self.times.into_inner().expect("no panic");
         times.with(rust.times).print();
         self.phases.print();
+        if !prevented.is_empty() {
+            println!("not run, each with the reason and the command that mends it:");
+            prevented.iter().for_each(|test| println!("    {test}"));
+        }
+        let failed = self.options.scope.failures(failed, &prevented);
         if !failed.is_empty() {
             println!("FAILED, see above: {}", failed.join(", "));
         }
-        if let Some(totals) = self.scenario_totals.into_inner().expect("no panic") {
-            println!("{totals}");
+        if let Some((passed, failed)) = self.scenario_totals.into_inner().expect("no panic") {
+            println!("{passed} passed, {failed} failed");
         }
         println!("rust tests: {} passed, {} failed", rust.passed, rust.failed);
         failed.is_empty().then_some(()).ok_or_else(String::new)
     }
+}
+
+/// Reads the last line of the harness: `3 passed, 0 failed`.
+fn read_totals(line: &str) -> Option<(u32, u32)> {
+    let (passed, failed) = line.strip_suffix(" failed")?.split_once(" passed, ")?;
+    passed.parse().ok().zip(failed.parse().ok())
 }
 
 /// The program of crate `conformance`.

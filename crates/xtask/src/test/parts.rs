@@ -4,6 +4,9 @@
 use std::path::Path;
 use std::process::Command;
 
+use conformance::toolchain::ScenarioNeed::{self, Namespaces, Tool};
+use conformance::toolchain::{self, PrerequisiteError, rights, system};
+
 use super::phases::{PhasePriority, TestPhase};
 use crate::{bench, console, hot_functions, lint, package, root};
 
@@ -14,6 +17,8 @@ pub struct TestPart {
     check: fn(&Path) -> Result<(), String>,
     pub priority: PhasePriority,
     pub needs_server: bool,
+    needs: &'static [ScenarioNeed],
+    needs_root: bool,
     /// Only with `--long`.
     pub is_long: bool,
     /// After all other phases.
@@ -25,8 +30,10 @@ impl TestPart {
         TestPart {
             name,
             check,
-            priority: PhasePriority::Idle,
+            priority: PhasePriority::Low,
             needs_server: false,
+            needs: &[],
+            needs_root: false,
             is_long: false,
             runs_alone: false,
         }
@@ -37,21 +44,32 @@ impl TestPart {
         let xtask = crate::target().join("debug").join("xtask");
         phase.show(xtask, &["part", self.name, &troika.to_string_lossy()])
     }
+
+    fn prepare(&self) -> Result<(), PrerequisiteError> {
+        if self.needs_root {
+            rights::check_root(self.name)?;
+        }
+        toolchain::prepare(self.needs)
+    }
 }
 
 pub static ALL: [TestPart; 8] = [
     // A registry closes the connections of a download that gets too little processor time.
     TestPart {
         priority: PhasePriority::Normal,
+        needs: &[Tool(system::NODE), Tool(system::NPM)],
         ..TestPart::new("console build", |_| console::check())
     },
     TestPart {
         priority: PhasePriority::Normal,
         needs_server: true,
+        needs: &[Namespaces],
+        needs_root: true,
         ..TestPart::new("packages", package::check)
     },
     TestPart {
         is_long: true,
+        needs: &[Tool(system::VALGRIND)],
         ..TestPart::new("instructions per message", |_| {
             bench::instructions_line().map(|line| println!("{line}"))
         })
@@ -59,6 +77,7 @@ pub static ALL: [TestPart; 8] = [
     TestPart {
         needs_server: true,
         is_long: true,
+        needs: &[Tool(system::VALGRIND)],
         ..TestPart::new("hot functions", hot_functions::check)
     },
     TestPart {
@@ -71,6 +90,14 @@ pub static ALL: [TestPart; 8] = [
     },
     TestPart {
         is_long: true,
+        needs: &[
+            Tool(system::PYTHON),
+            Tool(system::JAVA),
+            Tool(system::MAVEN),
+            Tool(system::NODE),
+            Tool(system::NPM),
+            Tool(system::GO),
+        ],
         ..TestPart::new("lint canaries", |_| lint::canaries())
     },
     // It takes the release build out of the target directory.
@@ -84,7 +111,14 @@ pub static ALL: [TestPart; 8] = [
 pub fn run_part(name: &str, troika: &str) -> Result<(), String> {
     let part = ALL.iter().find(|part| part.name == name);
     let part = part.ok_or(format!("no part is named \"{name}\""))?;
-    (part.check)(Path::new(troika))
+    match part.prepare() {
+        Ok(()) => (part.check)(Path::new(troika)),
+        Err(PrerequisiteError::Obstacle(obstacle)) => {
+            obstacle.report(name);
+            Ok(())
+        }
+        Err(PrerequisiteError::Failed(reason)) => Err(reason),
+    }
 }
 
 /// Randomized simulations: of a whole node on a simulated disk, of clients at its front ends, of the members

@@ -5,11 +5,14 @@
 //!
 //! Caveat: a process that outlives its parent is not counted.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use conformance::toolchain::CANNOT_RUN;
 
 use crate::root;
 
@@ -19,18 +22,18 @@ const MARK: &str = "times of the command:";
 /// Who gets the processor when phases compete for it.
 #[derive(Clone, Copy)]
 pub enum PhasePriority {
-    /// Tests, which have deadlines, and what they wait for first.
+    /// Tests, and what they wait for.
     Normal,
-    /// Builds that later tests wait for.
+    /// Work that nothing waits for. It gets the time in which tests wait, and a third of another program's share.
+    /// With less, it would hardly advance on a machine that has other work.
     Low,
-    /// Work that nothing waits for. It gets the time in which tests wait.
-    Idle,
 }
 
 /// One running phase.
 pub struct TestPhase {
     priority: PhasePriority,
     cpu: Mutex<Duration>,
+    prevented: Mutex<BTreeSet<String>>,
 }
 
 impl TestPhase {
@@ -38,8 +41,7 @@ impl TestPhase {
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let niceness = match self.priority {
             PhasePriority::Normal => 0,
-            PhasePriority::Low => 10,
-            PhasePriority::Idle => 19,
+            PhasePriority::Low => 5,
         };
         let script =
             format!("nice -n {niceness} \"$@\" 2>&1; ended=$?; echo '{MARK}'; times; exit $ended");
@@ -68,6 +70,9 @@ impl TestPhase {
         let lines = output.split(b'\n').map_while(Result::ok);
         let mut lines = lines.map(|line| String::from_utf8_lossy(&line).into_owned());
         for line in lines.by_ref() {
+            let mut prevented = self.prevented.lock().expect("no panic");
+            prevented.extend(prevented_test(&line).map(str::to_owned));
+            drop(prevented);
             match line.strip_suffix(MARK) {
                 None => each(&line),
                 Some("") => break,
@@ -87,6 +92,11 @@ impl TestPhase {
     }
 }
 
+/// `NAME: REASON; REMEDY` of a test that this machine cannot run. Output of the Rust runner can precede it.
+pub fn prevented_test(line: &str) -> Option<&str> {
+    line.split_once(CANNOT_RUN).map(|(_, test)| test)
+}
+
 /// Adds user and system time: `1m2.50s 0m0.25s`.
 fn cpu_time(line: &str) -> Duration {
     let seconds = |word: &str| {
@@ -103,6 +113,7 @@ struct EndedPhase {
     wall: Duration,
     cpu: Duration,
     has_passed: bool,
+    prevented: BTreeSet<String>,
 }
 
 /// The phases of a run that have ended. After a failed one, the others run nevertheless.
@@ -131,6 +142,7 @@ impl TestPhases {
         let phase = TestPhase {
             priority,
             cpu: Mutex::default(),
+            prevented: Mutex::default(),
         };
         let outcome = work(&phase).inspect_err(|reason| println!("FAILED {name}: {reason}"));
         self.ended.lock().expect("no panic").push(EndedPhase {
@@ -139,6 +151,7 @@ impl TestPhases {
             wall: self.start.elapsed() - start,
             cpu: phase.cpu.into_inner().expect("no panic"),
             has_passed: outcome.is_ok(),
+            prevented: phase.prevented.into_inner().expect("no panic"),
         });
         outcome.ok()
     }
@@ -163,6 +176,15 @@ impl TestPhases {
         let failed = ended.iter().filter(|phase| !phase.has_passed);
         failed.map(|phase| phase.name).collect()
     }
+
+    /// See [`prevented_test`].
+    pub fn prevented(&self) -> Vec<String> {
+        let ended = self.ended.lock().expect("no panic");
+        ended
+            .iter()
+            .flat_map(|phase| phase.prevented.clone())
+            .collect()
+    }
 }
 
 #[cfg(test)]
@@ -173,11 +195,22 @@ mod tests {
     fn a_failed_phase_counts_and_others_follow() {
         let phases = TestPhases::new();
         let run =
-            |name, program| phases.run(name, PhasePriority::Idle, |phase| phase.show(program, &[]));
+            |name, program| phases.run(name, PhasePriority::Low, |phase| phase.show(program, &[]));
         assert_eq!(run("packages", "false"), None);
         assert_eq!(run("lints", "no-such-program"), None);
         assert_eq!(run("scenarios", "true"), Some(()));
         assert_eq!(phases.failed(), ["packages", "lints"]);
+    }
+
+    #[test]
+    fn tests_that_cannot_run_are_collected() {
+        let said = "echo 'test a ... CANNOT RUN a: no Go; install it' >&2; echo 'test b ... ok'";
+        let phases = TestPhases::new();
+        phases.run("tests", PhasePriority::Normal, |phase| {
+            phase.read(phase.command("sh").args(["-c", said]), |_| ())
+        });
+        assert_eq!(phases.prevented(), ["a: no Go; install it"]);
+        assert!(phases.failed().is_empty());
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Builds the programs of Rust tests and runs them side by side, which `cargo test` does not.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -8,7 +8,7 @@ use std::thread;
 
 use serde_json::Value;
 
-use super::phases::TestPhase;
+use super::phases::{TestPhase, prevented_test};
 use super::selection::CargoTarget;
 use super::slowest::TestTimes;
 
@@ -143,7 +143,10 @@ impl RustTotals {
                 .map(|result| count(result, word))
                 .sum::<u64>()
         };
-        self.passed += sum("passed");
+        // The runner takes a test that cannot run for passed.
+        let prevented = lines.iter().filter_map(|line| prevented_test(line));
+        let names = prevented.map(|test| test.split(": ").next());
+        self.passed += sum("passed").saturating_sub(BTreeSet::from_iter(names).len() as u64);
         let others = lines.iter().filter(|line| !self.times.read_rust(line));
         let others: Vec<&str> = others.map(String::as_str).collect();
         if let Err(reason) = outcome {
@@ -174,6 +177,18 @@ mod tests {
         totals.count(&[line.into()], Err("status 101".into()));
         totals.count(&["test result: ok. 5 passed; 0 failed".into()], Ok(()));
         assert_eq!((totals.passed, totals.failed), (17, 3));
+    }
+
+    #[test]
+    fn a_test_that_cannot_run_has_not_passed() {
+        let mut totals = RustTotals::default();
+        let lines = [
+            "CANNOT RUN disk::fills: no mounts; permit them",
+            "CANNOT RUN disk::fills: no tool; install it",
+            "test result: ok. 5 passed; 0 failed",
+        ];
+        totals.count(&lines.map(String::from), Ok(()));
+        assert_eq!((totals.passed, totals.failed), (4, 0));
     }
 
     #[test]
