@@ -1,6 +1,6 @@
 //! What a client sends before its protocol, and the frames of WebSocket.
 
-use server::transport::{DETECTION_BYTES_MAX, DetectedProtocol, detect};
+use gateway::first_bytes::{DETECTION_BYTES_MAX, DetectedProtocol, detect};
 use server::websocket::WebSocketStream;
 use server::websocket::handshake::{REQUEST_BYTES_MAX, UpgradeOutcome, upgrade};
 

@@ -2,6 +2,8 @@
 //! takes bytes and events, and produces bytes for connections and commands for the broker. It opens
 //! no socket, reads no clock, and never blocks.
 
+mod protocol;
+
 use std::any::Any;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -21,66 +23,7 @@ use crate::guard::{Exception, GuardedCommands};
 use crate::operated::OperatedFrontend;
 use crate::refused_change::RefusedChange;
 use crate::serving::ServingNodes;
-
-/// The protocol of a session.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum Protocol {
-    Amqp,
-    Openwire,
-    Rocketmq,
-    /// Served by the OpenWire front end, which translates it.
-    Stomp,
-}
-
-/// The original broker whose rules for logins and rights the clients of a protocol expect.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ProtocolFamily {
-    Rabbitmq,
-    Activemq,
-    Rocketmq,
-}
-
-impl Protocol {
-    pub fn family(self) -> ProtocolFamily {
-        match self {
-            Protocol::Amqp => ProtocolFamily::Rabbitmq,
-            Protocol::Openwire | Protocol::Stomp => ProtocolFamily::Activemq,
-            Protocol::Rocketmq => ProtocolFamily::Rocketmq,
-        }
-    }
-
-    /// The protocol's usual name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Protocol::Amqp => "AMQP",
-            Protocol::Openwire => "OpenWire",
-            Protocol::Rocketmq => "RocketMQ",
-            Protocol::Stomp => "STOMP",
-        }
-    }
-
-    /// The session of connection `number` of this protocol. Each connection is one session.
-    pub const fn session(self, number: u64) -> SessionId {
-        let protocol = match self {
-            Protocol::Amqp => 1,
-            Protocol::Openwire => 2,
-            Protocol::Rocketmq => 3,
-            Protocol::Stomp => 4,
-        };
-        SessionId::new(protocol, ReactorId::SINGLE, number)
-    }
-
-    /// `None` for the broker's internal sessions, and for those of bridges.
-    pub fn of(session: SessionId) -> Option<Protocol> {
-        match session.protocol() {
-            1 => Some(Protocol::Amqp),
-            2 => Some(Protocol::Openwire),
-            3 => Some(Protocol::Rocketmq),
-            4 => Some(Protocol::Stomp),
-            _ => None,
-        }
-    }
-}
+pub use protocol::{FrontendKind, Protocol, ProtocolFamily};
 
 /// Whose behaviour a STOMP client gets where ActiveMQ and RabbitMQ differ.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]

@@ -2,17 +2,7 @@
 
 use broker::id::SessionId;
 
-use crate::dial::is_bridge_session;
-use crate::frontend::Protocol;
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum FrontendKind {
-    Amqp,
-    /// It also serves STOMP.
-    Openwire,
-    Rocketmq,
-    Bridges,
-}
+use crate::frontend::FrontendKind;
 
 /// A call of a front end that has not returned.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,41 +19,6 @@ pub(crate) enum BatchSenders {
     Nobody,
     One(SessionId),
     Several,
-}
-
-impl FrontendKind {
-    pub const ALL: [FrontendKind; 4] = [
-        FrontendKind::Amqp,
-        FrontendKind::Openwire,
-        FrontendKind::Rocketmq,
-        FrontendKind::Bridges,
-    ];
-
-    #[inline]
-    pub fn of_protocol(protocol: Protocol) -> FrontendKind {
-        match protocol {
-            Protocol::Amqp => FrontendKind::Amqp,
-            Protocol::Openwire | Protocol::Stomp => FrontendKind::Openwire,
-            Protocol::Rocketmq => FrontendKind::Rocketmq,
-        }
-    }
-
-    /// `None` if the session belongs to the server itself.
-    #[inline]
-    pub fn of_session(session: SessionId) -> Option<FrontendKind> {
-        let of_client = Protocol::of(session).map(FrontendKind::of_protocol);
-        of_client.or_else(|| is_bridge_session(session).then_some(FrontendKind::Bridges))
-    }
-
-    /// What it serves. The members of a cluster exchange these names.
-    pub fn name(self) -> &'static str {
-        match self {
-            FrontendKind::Amqp => "AMQP",
-            FrontendKind::Openwire => "OpenWire and STOMP",
-            FrontendKind::Rocketmq => "RocketMQ",
-            FrontendKind::Bridges => "bridges",
-        }
-    }
 }
 
 impl BatchSenders {

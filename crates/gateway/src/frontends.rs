@@ -5,8 +5,8 @@ use std::cell::Cell;
 use broker::counters::ClientCounters;
 use broker::id::{Millis, NamespaceId, SessionId};
 
-use crate::frontend::{Context, Frontend, Protocol};
-use crate::frontend_call::{BatchSenders, FrontendCall, FrontendKind};
+use crate::frontend::{Context, Frontend, FrontendKind, Protocol};
+use crate::frontend_call::{BatchSenders, FrontendCall};
 use crate::report::TrafficReport;
 
 /// Servers have all front ends. Tests may have fewer.

@@ -21,8 +21,7 @@ use std::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
 
 use broker::id::Millis;
-use gateway::frontend::Peer;
-use gateway::frontend_call::FrontendKind;
+use gateway::frontend::{FrontendKind, Peer};
 
 use crate::throttle::network;
 

@@ -41,7 +41,6 @@ pub mod engine_settings;
 mod entropy;
 pub mod error;
 pub mod fair_queue;
-mod foreign;
 pub mod forwarding;
 pub mod frontend_panics;
 pub mod grpc_clients;

@@ -477,7 +477,7 @@ fn missing_in_properties(protocols: &str, interfaces: &str) -> Vec<String> {
 /// The properties themselves check that each interface has delivered and refused something.
 #[test]
 fn every_protocol_is_in_the_properties_of_rights_and_cost() {
-    let protocols = source("gateway/src/frontend.rs");
+    let protocols = source("gateway/src/frontend/protocol.rs");
     let interfaces = source("properties/src/interface.rs");
     assert_eq!(missing_in_properties(&protocols, &interfaces), [""; 0]);
     let with_new = |text: &str| text.replacen("    Amqp,\n", "    Amqp,\n    Pigeon,\n", 1);

@@ -13,8 +13,8 @@ use std::time::Duration;
 use broker::id::SessionId;
 use cluster::{NOTE_BYTES_MAX, NoteTag};
 use engine::clock::since_boot;
-use gateway::frontend::Connections;
-use gateway::frontend_call::{FrontendCall, FrontendKind};
+use gateway::frontend::{Connections, FrontendKind};
+use gateway::frontend_call::FrontendCall;
 use gateway::frontends::Frontends;
 use gateway::internal_event::RecordReaders;
 

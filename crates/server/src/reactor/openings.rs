@@ -4,10 +4,11 @@
 use std::net::Ipv4Addr;
 
 use broker::id::SessionId;
+use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{CloseMode, Connections, Peer, UNAUTHENTICATED_BYTES_MAX};
 
 use super::Reactor;
-use crate::transport::{self, DetectedProtocol, TransportOpening};
+use crate::transport::TransportOpening;
 use crate::websocket::WebSocketStream;
 use crate::websocket::handshake::{self, REQUEST_BYTES_MAX, UpgradeOutcome};
 
@@ -36,7 +37,7 @@ impl Reactor {
     }
 
     fn detect(&mut self, session: SessionId, peer: Peer, bytes: Vec<u8>) {
-        match transport::detect(&bytes) {
+        match first_bytes::detect(&bytes) {
             DetectedProtocol::Incomplete => self.keep_for_later(session, bytes),
             DetectedProtocol::Served(protocol) => {
                 self.keep_for_later(session, bytes);

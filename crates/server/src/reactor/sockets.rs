@@ -10,12 +10,12 @@ use mio::{Interest, Token};
 
 use broker::id::SessionId;
 use config::ListenerName;
+use gateway::first_bytes;
 use gateway::frontend::{CloseMode, Peer, Protocol};
 
 use super::{DISCOVERY, LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TurnWork, WAKER};
 use crate::connection::{Connection, SocketRead};
 use crate::connection_table::ConnectionSlot;
-use crate::foreign;
 use crate::linger::WriteSide;
 use crate::tls::TlsMode;
 
@@ -438,7 +438,7 @@ impl Reactor {
     /// Logs the reason if the front end has closed a connection because of a client at the wrong
     /// port.
     fn explain_refusal(&self, peer: &Peer, bytes: &[u8]) {
-        if let Some(reason) = foreign::explain(bytes, peer)
+        if let Some(reason) = first_bytes::explain(bytes, peer)
             && let Some(suppressed) = self.foreign.next_line(self.event_loop.now, peer)
         {
             let (address, protocol) = (peer.remote, peer.protocol.name());
