@@ -1,12 +1,18 @@
 //! What a client sends before its protocol, and the frames of WebSocket.
 
 use gateway::first_bytes::{DETECTION_BYTES_MAX, DetectedProtocol, detect};
-use server::websocket::WebSocketStream;
 use server::websocket::handshake::{REQUEST_BYTES_MAX, UpgradeOutcome, upgrade};
+use server::websocket::{WebSocketBinding, WebSocketStream};
+
+const BINDING: WebSocketBinding = WebSocketBinding {
+    subprotocols: &["v12.stomp", "stomp"],
+    listed: "v12.stomp",
+    frame_length: |_| None,
+};
 
 pub fn run(data: &[u8]) {
     assert!(detect(data) != DetectedProtocol::Incomplete || data.len() < DETECTION_BYTES_MAX);
-    let frames = match upgrade(data, &[]) {
+    let frames = match upgrade(data, "STOMP", &BINDING, &[]) {
         UpgradeOutcome::Accepted { request_bytes, .. } => &data[request_bytes..],
         UpgradeOutcome::Refused { .. } => data,
         UpgradeOutcome::Incomplete => return assert!(data.len() < REQUEST_BYTES_MAX),

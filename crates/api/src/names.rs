@@ -1,5 +1,7 @@
 //! Names that the server and the command lines share.
 
+use config::ListenerName;
+
 pub const DEFAULT_VHOST: &str = "/";
 
 /// Clients parse the versions of Erlang.
@@ -27,21 +29,9 @@ pub const NOT_ADMINISTRATOR: &str = "Not administrator user";
 
 /// RabbitMQ's name for the protocol of a listener.
 pub fn protocol_of_listener(listener: &str) -> &str {
-    match listener {
-        "amqps" => "amqp/ssl",
-        "management" => "http",
-        "activemq_api" => "http/activemq",
-        "management_tls" => "https",
-        "metrics" => "http/prometheus",
-        "openwires" => "openwire/ssl",
-        "stomps" => "stomp/ssl",
-        "stomp_ws" => "http/stomp",
-        "stomp_wss" => "https/stomp",
-        "web_stomp" => "http/web-stomp",
-        "web_stomp_tls" => "https/web-stomp",
-        "auto_tls" => "auto/ssl",
-        other => other,
-    }
+    let name = listener.parse::<ListenerName>().ok();
+    let known = name.and_then(|name| name.spec().rabbitmq_name);
+    known.unwrap_or(listener)
 }
 
 /// The protocol that a health check asks for, by any of its names.

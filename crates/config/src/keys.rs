@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use toml::{Table, Value};
 
 use super::activemq::TABLE_KEYS;
-use super::{ConfigError, ConfigOrigin};
+use super::{ConfigError, ConfigOrigin, ListenerName};
 
 /// All keys, dotted, except those of `users` and `vhosts`.
 pub(super) const KEYS: [&str; 135] = [
@@ -322,6 +322,11 @@ enum ConfigValueKind {
 
 impl ConfigValueKind {
     fn of(key: &str) -> ConfigValueKind {
+        match ListenerName::of_key(key) {
+            Some(name) if name.spec().is_optional => return ConfigValueKind::PortOrFalse,
+            Some(_) => return ConfigValueKind::Port,
+            None => {}
+        }
         match key {
             "standby"
             | "access.default_users"
@@ -356,26 +361,6 @@ impl ConfigValueKind {
             "amqp.version" | "amqp.anonymous_login_user" => ConfigValueKind::Text,
             "access.loopback_users" | "access.remote_users" => ConfigValueKind::Users,
             "amqp.auth_mechanisms" => ConfigValueKind::Mechanisms,
-            "listeners.amqp"
-            | "listeners.openwire"
-            | "listeners.nameserver"
-            | "listeners.remoting"
-            | "listeners.remoting_vip"
-            | "listeners.management"
-            | "listeners.metrics"
-            | "listeners.activemq_api"
-            | "listeners.management_tls"
-            | "listeners.amqps"
-            | "listeners.openwires" => ConfigValueKind::Port,
-            "listeners.stomp"
-            | "listeners.stomps"
-            | "listeners.stomp_ws"
-            | "listeners.stomp_wss"
-            | "listeners.web_stomp"
-            | "listeners.web_stomp_tls"
-            | "listeners.grpc"
-            | "listeners.auto"
-            | "listeners.auto_tls" => ConfigValueKind::PortOrFalse,
             "listeners.web_origins" => ConfigValueKind::Origins,
             "io_threads"
             | "tls.cert_login_san_index"

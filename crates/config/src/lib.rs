@@ -51,7 +51,10 @@ pub use error::{ConfigError, ConfigOrigin};
 pub use flags::ConfigOverride;
 pub use foreign::rabbitmq::RabbitmqConfig;
 pub use limits::LimitsConfig;
-pub use listeners::{ConfiguredDialect, ListenHost, ListenerName, ListenersConfig, OptionalPort};
+pub use listeners::{
+    ConfiguredDialect, ListenHost, ListenerName, ListenerSpec, ListenersConfig, OptionalPort,
+    TlsMode, TransportOpening,
+};
 pub use mistake::toml_mistake;
 pub use openwire::OpenwireConfig;
 pub use rabbitmq_node::{RabbitmqNode, host_name};

@@ -380,18 +380,11 @@ impl Overview {
     }
 }
 
-const PROTOCOLS: [Protocol; 4] = [
-    Protocol::Amqp,
-    Protocol::Openwire,
-    Protocol::Rocketmq,
-    Protocol::Stomp,
-];
-
 impl LoopQuery for TakeOverview {
     type Answer = Overview;
 
     fn answer(self, view: &mut LoopView<'_>) -> Overview {
-        let counters = PROTOCOLS.map(|protocol| view.event_loop.frontends.counters(protocol).0);
+        let counters = Protocol::ALL.map(|protocol| view.event_loop.frontends.counters(protocol).0);
         Overview {
             identity: view.event_loop.engine.identity(),
             alarms: view.event_loop.alarms(),
@@ -404,7 +397,7 @@ impl LoopQuery for TakeOverview {
             connections_opened: view.event_loop.connections.opened(),
             churn: frontends::rabbitmq(view)
                 .map_or_else(ChurnCounters::default, |frontend| frontend.churn()),
-            protocols: PROTOCOLS.into_iter().zip(counters).collect(),
+            protocols: Protocol::ALL.into_iter().zip(counters).collect(),
         }
     }
 }
@@ -471,10 +464,10 @@ impl LoopQuery for CountGone {
 pub struct ReportTraffic;
 
 impl LoopQuery for ReportTraffic {
-    type Answer = [TrafficReport; 4];
+    type Answer = [TrafficReport; Protocol::ALL.len()];
 
-    fn answer(self, view: &mut LoopView<'_>) -> [TrafficReport; 4] {
-        PROTOCOLS.map(|protocol| view.event_loop.frontends.counters(protocol).1)
+    fn answer(self, view: &mut LoopView<'_>) -> [TrafficReport; Protocol::ALL.len()] {
+        Protocol::ALL.map(|protocol| view.event_loop.frontends.counters(protocol).1)
     }
 }
 

@@ -128,7 +128,7 @@ impl RocketmqConnection {
     ) -> RocketmqConnection {
         let access: &dyn Access = cx.access;
         let mut identity = ClientIdentity::new(session, peer, access);
-        identity.is_grpc = cx.connections.is_grpc(session);
+        identity.is_grpc = cx.connections.listener(session).is_grpc;
         // The first request of a producer may be a message of any size, with a signature over all
         // of it. If no user can sign requests, unauthenticated peers need only small frames.
         let takes_large_frames = identity.is_authenticated() || access.has_signing_users();

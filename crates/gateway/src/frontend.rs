@@ -23,7 +23,7 @@ use crate::guard::{Exception, GuardedCommands};
 use crate::operated::OperatedFrontend;
 use crate::refused_change::RefusedChange;
 use crate::serving::ServingNodes;
-pub use protocol::{FrontendKind, Protocol, ProtocolFamily};
+pub use protocol::{FrontendKind, Protocol, ProtocolFamily, ProtocolSpec};
 
 /// Whose behaviour a STOMP client gets where ActiveMQ and RabbitMQ differ.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
@@ -31,6 +31,14 @@ pub enum StompDialect {
     #[default]
     Activemq,
     Rabbitmq,
+}
+
+/// What a connection has from the listener that has accepted it, also if that is on another node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ListenerTraits {
+    pub stomp_dialect: StompDialect,
+    /// The requests are translated from gRPC.
+    pub is_grpc: bool,
 }
 
 /// Resource alarms. While one is raised, publishers are blocked and consumers continue.
@@ -296,13 +304,9 @@ pub trait Connections {
     fn tls_identity(&self, _session: SessionId) -> TlsIdentity {
         TlsIdentity::Plain
     }
-    /// The dialect of the listener that has accepted a STOMP connection.
-    fn stomp_dialect(&self, _session: SessionId) -> StompDialect {
-        StompDialect::default()
-    }
-    /// Whether the requests of a RocketMQ connection are translated from gRPC.
-    fn is_grpc(&self, _session: SessionId) -> bool {
-        false
+    /// What the connection has from its listener.
+    fn listener(&self, _session: SessionId) -> ListenerTraits {
+        ListenerTraits::default()
     }
     /// The user for whom the server has opened this connection to itself. The server has checked
     /// the credentials, so the login needs none. Always `None` for a connection from the network.
@@ -348,7 +352,7 @@ pub trait Frontend: OperatedFrontend + Any {
     /// The end of a [`Connections::dial`] that has not connected. No `closed` follows.
     fn dial_failed(&mut self, _session: SessionId, _failure: DialFailure, _cx: &mut Context<'_>) {}
 
-    /// The groups that the server must join for this lead. Only the OpenWire front end is asked.
+    /// The groups that the server must join for this lead.
     fn multicast_groups(&self) -> Vec<(MulticastGroup, DiscoveryRole)> {
         Vec::new()
     }

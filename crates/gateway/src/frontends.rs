@@ -13,8 +13,8 @@ use crate::report::TrafficReport;
 #[derive(Default)]
 pub struct Frontends {
     /// In the order of [`FrontendKind`].
-    frontends: [Option<Box<dyn Frontend>>; 4],
-    namespaces: [NamespaceId; 4],
+    frontends: [Option<Box<dyn Frontend>>; FrontendKind::ALL.len()],
+    namespaces: [NamespaceId; FrontendKind::ALL.len()],
     call: Cell<Option<FrontendCall>>,
     /// A front end that is handed out counts as called: see `EventLoop::lend_frontends`.
     pub(crate) is_lending: bool,
@@ -28,10 +28,15 @@ fn number(protocol: Protocol) -> usize {
 }
 
 impl Frontends {
-    /// Sets the front end of the sessions for which [`is_bridge_session`](crate::dial::is_bridge_session) holds.
-    /// It is called with the names of the default namespace, and chooses its own.
-    pub fn set_bridges(&mut self, frontend: Box<dyn Frontend>) {
-        self.frontends[FrontendKind::Bridges as usize] = Some(frontend);
+    /// Adds a front end. It is called with the names of `namespace`, unless it chooses its own.
+    pub fn insert(
+        &mut self,
+        kind: FrontendKind,
+        frontend: Box<dyn Frontend>,
+        namespace: NamespaceId,
+    ) {
+        self.frontends[kind as usize] = Some(frontend);
+        self.namespaces[kind as usize] = namespace;
     }
 
     pub fn bridges(&mut self) -> Option<&mut dyn Frontend> {
@@ -171,17 +176,6 @@ impl Frontends {
 fn for_all_sessions(frontend: FrontendKind) -> Option<FrontendCall> {
     let session = None;
     Some(FrontendCall { frontend, session })
-}
-
-/// Those of all protocols, in the order of [`Protocol`].
-impl From<[Box<dyn Frontend>; 3]> for Frontends {
-    fn from(frontends: [Box<dyn Frontend>; 3]) -> Frontends {
-        let [amqp, openwire, rocketmq] = frontends.map(Some);
-        Frontends {
-            frontends: [amqp, openwire, rocketmq, None],
-            ..Frontends::default()
-        }
-    }
 }
 
 impl FromIterator<(Protocol, Box<dyn Frontend>)> for Frontends {

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use api::answer::ServerStatus;
 use api::names::protocol_of_listener;
+use config::ListenerName;
 use serde::Serialize;
 
 use super::call::Call;
@@ -17,24 +18,10 @@ pub(super) struct ListenerRow<'a> {
     purpose: &'static str,
 }
 
+/// A server of a later version may have listeners that the table lacks.
 fn purpose(listener: &str) -> &'static str {
-    match listener {
-        "amqp" => "AMQP 0-9-1",
-        "amqps" => "AMQP 0-9-1 over TLS",
-        "management" => "HTTP API",
-        "activemq_api" => "ActiveMQ HTTP API",
-        "management_tls" => "HTTP API over TLS (HTTPS)",
-        "metrics" => "Prometheus exporter API over HTTP",
-        "openwire" => "ActiveMQ clients",
-        "openwires" => "ActiveMQ clients over TLS",
-        "stomp" => "STOMP",
-        "stomps" => "STOMP over TLS",
-        "stomp_ws" | "web_stomp" => "STOMP over WebSockets",
-        "stomp_wss" | "web_stomp_tls" => "STOMP over WebSockets with TLS",
-        "auto" => "OpenWire, STOMP and AMQP 0-9-1",
-        "auto_tls" => "OpenWire, STOMP and AMQP 0-9-1 over TLS",
-        _ => "RocketMQ clients",
-    }
+    let name = listener.parse::<ListenerName>();
+    name.map_or("unknown", |name| name.spec().purpose)
 }
 
 pub(super) fn listeners<'a>(call: &'a Call, status: &'a ServerStatus) -> Vec<ListenerRow<'a>> {

@@ -15,7 +15,7 @@ use config::networks::Network;
 use config::{AccessConfig, password};
 use gateway::access::{ANONYMOUS, Access, Credentials, Denied, Login, User};
 use gateway::event_loop::AccessControl;
-use gateway::frontend::{Peer, Protocol, ProtocolFamily};
+use gateway::frontend::{Peer, ProtocolFamily};
 
 use crate::frontend_panics::{CAUSED_A_PANIC, FrontendPanics};
 use crate::login_throttle::{LoginThrottle, TOO_MANY_FAILURES};
@@ -29,7 +29,7 @@ pub const DISABLED: &str = "the user is disabled";
 /// Characters of a refused user name that are logged.
 const NAME_SHOWN_MAX: usize = 128;
 
-/// Which OpenWire and RocketMQ clients need no credentials.
+/// Which clients need no credentials, if their protocol has anonymous clients.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Anonymous {
     /// Clients from these networks need no credentials.
@@ -196,18 +196,13 @@ struct Authenticator<'a> {
 }
 
 impl Authenticator<'_> {
-    /// Whether a peer needs no credentials. AMQP clients always send some, because RabbitMQ
-    /// requires them.
+    /// Whether a peer needs no credentials.
     fn admits_anonymous(&self, peer: &Peer) -> bool {
-        let has_anonymous_clients = match peer.protocol {
-            Protocol::Amqp => false,
-            Protocol::Openwire | Protocol::Rocketmq | Protocol::Stomp => true,
-        };
-        let address = peer.remote.ip();
+        let (protocol, address) = (peer.protocol.spec(), peer.remote.ip());
         let mut networks = self.rules.anonymous.networks.iter();
         // A foreign web page has this address, which even `0.0.0.0/0` must not admit.
-        let is_foreign_page = peer.protocol == Protocol::Stomp && address.is_unspecified();
-        has_anonymous_clients
+        let is_foreign_page = protocol.has_browser_clients && address.is_unspecified();
+        protocol.has_anonymous_clients
             && !is_foreign_page
             && networks.any(|network| network.contains(address))
     }
@@ -432,6 +427,7 @@ fn is_of_activemq(peer: &Peer) -> bool {
 #[cfg(test)]
 mod tests {
     use broker::topology::{NamespaceAccess, SigningSecret, TopologyFact, TopologyLimits};
+    use gateway::frontend::Protocol;
 
     use super::*;
 

@@ -2,12 +2,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs, UdpSocket};
 
-use config::{ListenHost, ListenerName, ListenersConfig, NodeAddress, ServerConfig};
+use config::{ListenHost, ListenerName, ListenersConfig, NodeAddress, ServerConfig, TlsMode};
 use gateway::serving::NodeAddresses;
 use serde::{Deserialize, Serialize};
 
 use crate::listeners::ReservedPort;
-use crate::tls::TlsMode;
 
 /// The form of [`NodeAddresses`] in a note. A new field needs a default.
 #[derive(Serialize, Deserialize)]
@@ -52,7 +51,7 @@ pub(crate) fn of_ports(config: &ServerConfig, ports: &[ReservedPort]) -> NodeAdd
     let advertised_ip = config.broker.advertised_host;
     let openwire = |tls: Option<TlsMode>| {
         let mut all = named(ListenerName::Openwires).chain(named(ListenerName::Openwire));
-        let found = all.find(|port| port.tls == tls)?;
+        let found = all.find(|port| port.rules.tls == tls)?;
         // Only a proxy can use a port that expects a PROXY header.
         let is_direct = !config.listeners.expects_proxy_header(found.name);
         (is_direct || advertised_ip.is_some()).then_some(found.at.port())

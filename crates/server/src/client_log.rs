@@ -75,11 +75,11 @@ impl ClientLog {
         let KnownClient {
             user, name: client, ..
         } = known;
-        let reason = known.end_reason.as_deref().unwrap_or(match protocol {
-            Protocol::Amqp | Protocol::Openwire | Protocol::Stomp => "connection lost",
-            // RocketMQ clients close the connection without a closing command.
-            Protocol::Rocketmq => CLOSED_BY_CLIENT,
-        });
+        let reason = match &known.end_reason {
+            Some(reason) => reason,
+            None if protocol.spec().has_closing_command => "connection lost",
+            None => CLOSED_BY_CLIENT,
+        };
         let (protocol, address) = (protocol.name(), peer.remote);
         let seconds = known.connected_at.elapsed().as_secs();
         tracing::info!(

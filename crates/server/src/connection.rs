@@ -10,7 +10,7 @@ use std::time::Instant;
 use mio::net::TcpStream;
 
 use broker::id::{NamespaceId, SessionId};
-use config::LimitsConfig;
+use config::{LimitsConfig, TlsMode};
 use gateway::dial::Endpoint;
 use gateway::frontend::{CloseMode, Peer, TlsIdentity, UNAUTHENTICATED_BYTES_MAX};
 
@@ -18,7 +18,6 @@ use crate::client_log::KnownClient;
 use crate::grpc_clients::GrpcOrigin;
 use crate::relay::RelayOrigin;
 use crate::relay::header::ClientTls;
-use crate::tls::TlsMode;
 use crate::tls::stream::TlsStream;
 use crate::transport::ClientTransport;
 use crate::websocket::WebSocketStream;

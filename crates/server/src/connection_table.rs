@@ -16,7 +16,7 @@ use broker::id::{Millis, NamespaceId, SessionId};
 use config::LimitsConfig;
 use gateway::dial::{DialFailure, Dialler, Endpoint};
 use gateway::event_loop::ConnectionBuffers;
-use gateway::frontend::{CloseMode, Connections, Peer, Protocol, StompDialect, TlsIdentity};
+use gateway::frontend::{CloseMode, Connections, ListenerTraits, Peer, Protocol, TlsIdentity};
 use gateway::limited_counts::LimitedCounts;
 use gateway::refused_change::RefusedChange;
 
@@ -69,7 +69,7 @@ pub struct ConnectionTable {
     slots: Vec<SlotState>,
     free: Vec<ConnectionSlot>,
     count: usize,
-    /// Further descriptors of those of which this process has the other end, too.
+    /// The further descriptors of connections whose other end is in this process.
     local_count: usize,
     /// Connections since the start.
     opened: u64,
@@ -95,14 +95,14 @@ pub struct ConnectionTable {
     /// The time of this turn.
     pub now: Millis,
     client_log: ClientLog,
-    /// Of all closed connections.
+    /// The bytes of all closed connections.
     pub closed_bytes: TransferredBytes,
     /// For the audit log, which takes them in each turn.
     pub refused_changes: RefusedChanges,
     pub(crate) dial_rules: DialRules,
     /// For the reactor, which takes them in each turn.
     pub(crate) dial_orders: Vec<DialOrder>,
-    /// Of the dialled connection that was closed last.
+    /// Why the last dialled connection was closed.
     pub(crate) last_loss: Option<(SessionId, String)>,
 }
 
@@ -170,14 +170,9 @@ impl ConnectionTable {
         self.opened
     }
 
-    pub fn insert(
-        &mut self,
-        protocol: Protocol,
-        peer: Peer,
-        socket: TcpStream,
-    ) -> (ConnectionSlot, SessionId) {
+    pub fn insert(&mut self, peer: Peer, socket: TcpStream) -> (ConnectionSlot, SessionId) {
         let (slot, generation) = self.reserve();
-        let session = protocol.session(session_number(slot, generation));
+        let session = peer.protocol.session(session_number(slot, generation));
         self.slots[slot.0 as usize].connection = Some(Connection::new(session, peer, socket));
         self.count += 1;
         self.opened += 1;
@@ -273,9 +268,7 @@ impl ConnectionTable {
     }
 
     fn is_unauthenticated(&self, session: SessionId) -> bool {
-        let slot = self.find(session).map(|slot| &self.slots[slot.0 as usize]);
-        let connection = slot.and_then(|slot_state| slot_state.connection.as_ref());
-        connection.is_some_and(|connection| !connection.authenticated)
+        self.get(session).is_some_and(|it| !it.authenticated)
     }
 
     pub fn remove(&mut self, slot: ConnectionSlot) -> Option<Connection> {
@@ -330,6 +323,11 @@ impl ConnectionTable {
         let slot = slot_of(session);
         let connection = self.slots.get(slot.0 as usize)?.connection.as_ref()?;
         (connection.session == session).then_some(slot)
+    }
+
+    fn get(&self, session: SessionId) -> Option<&Connection> {
+        let slot = self.slots.get(slot_of(session).0 as usize)?;
+        slot.connection.as_ref().filter(|it| it.session == session)
     }
 
     pub fn of(&mut self, session: SessionId) -> Option<&mut Connection> {
@@ -579,27 +577,20 @@ impl Connections for ConnectionTable {
     }
 
     fn tls_identity(&self, session: SessionId) -> TlsIdentity {
-        let connection = self
-            .find(session)
-            .and_then(|slot| self.slots[slot.0 as usize].connection.as_ref());
+        let connection = self.get(session);
         connection.map_or(TlsIdentity::Plain, Connection::tls_identity)
     }
 
-    fn stomp_dialect(&self, session: SessionId) -> StompDialect {
-        let slot = self.find(session).map(|slot| &self.slots[slot.0 as usize]);
-        let connection = slot.and_then(|slot_state| slot_state.connection.as_ref());
-        connection.map_or_else(StompDialect::default, |it| it.transport.dialect)
-    }
-
-    fn is_grpc(&self, session: SessionId) -> bool {
-        let slot = self.find(session).map(|slot| &self.slots[slot.0 as usize]);
-        let connection = slot.and_then(|slot_state| slot_state.connection.as_ref());
-        connection.is_some_and(|connection| connection.grpc.is_some())
+    fn listener(&self, session: SessionId) -> ListenerTraits {
+        let traits = |connection: &Connection| ListenerTraits {
+            stomp_dialect: connection.transport.dialect,
+            is_grpc: connection.grpc.is_some(),
+        };
+        self.get(session).map(traits).unwrap_or_default()
     }
 
     fn local_user(&self, session: SessionId) -> Option<Arc<str>> {
-        let slot = &self.slots[self.find(session)?.0 as usize];
-        slot.connection.as_ref()?.local_user.clone()
+        self.get(session)?.local_user.clone()
     }
 
     fn expect_frame(&mut self, session: SessionId, bytes: usize) {
@@ -614,9 +605,7 @@ impl Connections for ConnectionTable {
     }
 
     fn unsent(&self, session: SessionId) -> usize {
-        let connection = self
-            .find(session)
-            .and_then(|slot| self.slots[slot.0 as usize].connection.as_ref());
+        let connection = self.get(session);
         connection.map_or(0, Connection::unsent)
     }
 
@@ -718,12 +707,12 @@ mod tests {
         let listener = mio::net::TcpListener::bind(any).unwrap();
         let mut table = ConnectionTable::default();
         let (socket, peer) = connect(&listener);
-        let (slot, first) = table.insert(Protocol::Amqp, peer, socket);
+        let (slot, first) = table.insert(peer, socket);
         table.out(first).extend_from_slice(b"abc");
         assert_eq!((table.unsent(first), table.take_dirty()), (3, vec![slot]));
         table.remove(slot).unwrap();
         let (socket, peer) = connect(&listener);
-        let (again, second) = table.insert(Protocol::Amqp, peer, socket);
+        let (again, second) = table.insert(peer, socket);
         assert!(again == slot && first != second && Protocol::of(second) == Some(Protocol::Amqp));
         table.out(first).extend_from_slice(b"lost");
         table.close(first, CloseMode::Now);
@@ -741,7 +730,7 @@ mod tests {
         let listener = mio::net::TcpListener::bind(any).unwrap();
         let mut table = ConnectionTable::default();
         let (socket, peer) = connect(&listener);
-        let (slot, session) = table.insert(Protocol::Openwire, peer, socket);
+        let (slot, session) = table.insert(peer, socket);
         table.set_authenticated(session);
         table.at(slot).unwrap().delivery_paused = true;
         table.set_authenticated(session);
@@ -756,7 +745,7 @@ mod tests {
         // All come through one proxy.
         let [_, first, second, known] = [1, 2, 2, 2].map(|host| {
             let (socket, proxy) = connect(&listener);
-            let (slot, session) = table.insert(Protocol::Amqp, proxy, socket);
+            let (slot, session) = table.insert(proxy, socket);
             let remote = ([10, 0, 0, host], 50_000).into();
             table.set_peer(session, Peer { remote, ..proxy });
             (slot, session)

@@ -127,8 +127,8 @@ impl ServerError {
 
 /// Remedy for a port that cannot be used.
 fn port_remedy(name: ListenerName, error: &io::Error) -> String {
-    let flag = name.as_str().replace('_', "-");
-    let another = format!("choose another port with --{flag}-port or listeners.{name}");
+    let flag = name.flag();
+    let another = format!("choose another port with --{flag} or listeners.{name}");
     match error.kind() {
         io::ErrorKind::AddrInUse => {
             format!("; stop the process that has it (`ss -ltnp` shows it), or {another}")

@@ -11,12 +11,11 @@ use mio::net::TcpListener;
 use rustix::io::Errno;
 use socket2::{Domain, SockRef, Socket, Type};
 
-use config::{ListenHost, ListenerName, ListenersConfig, ServerConfig};
+use config::{ListenHost, ListenerName, ListenersConfig, ServerConfig, TlsMode};
 use gateway::frontend::Protocol;
 
 use crate::error::ServerError;
 use crate::port_offer::{self, PortOffer};
-use crate::tls::TlsMode;
 use crate::transport::ClientTransport;
 
 /// Connections that wait to be accepted. The system may lower it to its own limit.
@@ -25,14 +24,22 @@ const BACKLOG: i32 = 4096;
 /// Attempts to find a port that is free at every address, if the system chooses it.
 const CHOSEN_PORTS_MAX: usize = 16;
 
+/// What the configuration says about a port.
+#[derive(Clone, Copy)]
+pub(crate) struct PortRules {
+    /// Every connection begins with a PROXY header.
+    pub expects_proxy_header: bool,
+    pub tls: Option<TlsMode>,
+    pub transport: ClientTransport,
+    /// The port is only a default, so the server can do without it.
+    pub is_usual: bool,
+}
+
 /// A bound socket that does not listen yet: connections are refused as if the port were closed.
 pub(crate) struct ReservedPort {
     pub name: ListenerName,
     pub at: SocketAddr,
-    expects_proxy_header: bool,
-    pub tls: Option<TlsMode>,
-    transport: ClientTransport,
-    is_usual: bool,
+    pub rules: PortRules,
     socket: Socket,
 }
 
@@ -40,11 +47,7 @@ pub(crate) struct ReservedPort {
 pub(crate) struct ClosedPort {
     name: ListenerName,
     pub at: SocketAddr,
-    expects_proxy_header: bool,
-    tls: Option<TlsMode>,
-    transport: ClientTransport,
-    /// Nobody has asked for it, so the server can do without it.
-    pub is_usual: bool,
+    pub rules: PortRules,
     only_v6: bool,
     /// The bound socket, if the port was still free.
     reserved: Option<Socket>,
@@ -56,11 +59,7 @@ pub(crate) struct ClosedPort {
 pub(crate) struct Listener {
     pub name: ListenerName,
     pub at: SocketAddr,
-    /// Every connection begins with a PROXY header.
-    pub expects_proxy_header: bool,
-    pub tls: Option<TlsMode>,
-    pub transport: ClientTransport,
-    is_usual: bool,
+    pub rules: PortRules,
     pub socket: TcpListener,
     /// Only at a default port.
     pub offer: Option<PortOffer>,
@@ -98,11 +97,7 @@ pub(crate) fn reserve_with_groups(config: &ServerConfig) -> Result<Vec<ReservedP
     let mut all = reserve(listeners)?;
     let ports = broker.further_ports(listeners.remoting);
     for (group, port) in broker.further_groups().iter().zip(ports) {
-        let vip = ListenersConfig::vip_beside(port);
-        for (name, port) in [
-            (ListenerName::Remoting, port),
-            (ListenerName::RemotingVip, vip),
-        ] {
+        for (name, port) in ListenersConfig::group_ports(port) {
             let addresses = resolve(listeners.hosts(name))?;
             match reserve_port(name, port, listeners, &addresses) {
                 Ok(reserved) => {
@@ -175,34 +170,18 @@ fn reserve_port(
     }
     let bound =
         bound.map_err(|BindError { at, source }| ServerError::Listen { name, at, source })?;
-    let expects_proxy_header = config.expects_proxy_header(name);
-    let (transport, is_usual) = (
-        ClientTransport::of_listener(name, config),
-        config.is_usual(name),
-    );
-    let tls = tls_mode(name, config);
+    let rules = PortRules {
+        expects_proxy_header: config.expects_proxy_header(name),
+        tls: config.tls_mode(name),
+        transport: ClientTransport::of_listener(name, config),
+        is_usual: config.is_usual(name),
+    };
     Ok(bound.into_iter().map(move |(at, socket)| ReservedPort {
         name,
         at,
-        expects_proxy_header,
-        tls,
-        transport,
-        is_usual,
+        rules,
         socket,
     }))
-}
-
-fn tls_mode(name: ListenerName, config: &ListenersConfig) -> Option<TlsMode> {
-    if name.is_tls() || config.requires_tls(name) {
-        return Some(TlsMode::Required);
-    }
-    let rocketmq = [
-        ListenerName::Nameserver,
-        ListenerName::Remoting,
-        ListenerName::RemotingVip,
-        ListenerName::Grpc,
-    ];
-    rocketmq.contains(&name).then_some(TlsMode::Optional)
 }
 
 fn is_taken(error: &io::Error) -> bool {
@@ -235,10 +214,7 @@ impl From<ReservedPort> for ClosedPort {
         ClosedPort {
             name: port.name,
             at: port.at,
-            expects_proxy_header: port.expects_proxy_header,
-            tls: port.tls,
-            transport: port.transport,
-            is_usual: port.is_usual,
+            rules: port.rules,
             only_v6: port.at.is_ipv6() && port.socket.only_v6().unwrap_or(false),
             reserved: Some(port.socket),
             is_reported: false,
@@ -260,7 +236,7 @@ impl ClosedPort {
             }
         };
         // Offered first: another server may find the port taken at once.
-        let offer = self.is_usual.then(|| PortOffer::at(at)).flatten();
+        let offer = self.rules.is_usual.then(|| PortOffer::at(at)).flatten();
         // A request can block, so it is not repeated.
         let listening = match self.is_reported {
             true => socket.listen(BACKLOG),
@@ -274,10 +250,7 @@ impl ClosedPort {
         Ok(Listener {
             name,
             at,
-            expects_proxy_header: self.expects_proxy_header,
-            tls: self.tls,
-            transport: self.transport,
-            is_usual: self.is_usual,
+            rules: self.rules,
             socket: TcpListener::from_std(socket.into()),
             offer,
         })
@@ -288,56 +261,23 @@ impl Listener {
     /// Stops listening, and reserves the port again if possible. Connections that were not accepted are
     /// reset.
     pub fn close(self) -> ClosedPort {
-        let Listener {
-            name,
-            at,
-            expects_proxy_header,
-            tls,
-            transport,
-            is_usual,
-            socket,
-            offer: _,
-        } = self;
-        let only_v6 = at.is_ipv6() && SockRef::from(&socket).only_v6().unwrap_or(false);
-        drop(socket);
+        let (name, at, rules) = (self.name, self.at, self.rules);
+        let only_v6 = at.is_ipv6() && SockRef::from(&self.socket).only_v6().unwrap_or(false);
+        drop(self.socket);
         ClosedPort {
             name,
             at,
-            expects_proxy_header,
-            tls,
-            transport,
-            is_usual,
+            rules,
             only_v6,
             reserved: bind(at, only_v6).ok().map(|(_, socket)| socket),
             is_reported: false,
         }
     }
 
-    /// Of a listener that detects the protocol: the one that is assumed until then.
+    /// The protocol that the listener's row names.
     pub fn protocol(&self) -> Protocol {
-        match self.name {
-            ListenerName::Amqp | ListenerName::Amqps => Protocol::Amqp,
-            ListenerName::Openwire
-            | ListenerName::Openwires
-            | ListenerName::Auto
-            | ListenerName::AutoTls => Protocol::Openwire,
-            ListenerName::Stomp
-            | ListenerName::Stomps
-            | ListenerName::StompWs
-            | ListenerName::StompWss
-            | ListenerName::WebStomp
-            | ListenerName::WebStompTls => Protocol::Stomp,
-            ListenerName::Nameserver
-            | ListenerName::Remoting
-            | ListenerName::RemotingVip
-            | ListenerName::Grpc => Protocol::Rocketmq,
-            ListenerName::Management
-            | ListenerName::ManagementTls
-            | ListenerName::Metrics
-            | ListenerName::ActivemqApi => {
-                unreachable!("`http` accepts these connections")
-            }
-        }
+        let protocol = self.name.spec().protocol.and_then(Protocol::named);
+        protocol.expect("`http` accepts the connections of the other listeners")
     }
 }
 

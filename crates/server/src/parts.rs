@@ -9,7 +9,8 @@ use std::sync::Arc;
 use api::node::NodeIdentity;
 use broker::topology::Topology;
 use config::{ListenerName, ServerConfig};
-use gateway::frontend::Frontend;
+use gateway::frontend::Protocol;
+use gateway::frontends::Frontends;
 
 use crate::audit::RecentChanges;
 use crate::error::ServerError;
@@ -18,20 +19,36 @@ use crate::grpc_clients::GrpcTranslation;
 use crate::lead_setup::LoadDefinitions;
 use crate::mailbox::ControlHandle;
 use crate::password_checker::PasswordChecker;
-use crate::reactor::CreateFrontends;
 use crate::remote_logins::RemoteLogins;
 use crate::server_log::ServerLog;
 use crate::tls::ServerTls;
+use crate::websocket::WebSocketBinding;
 
 #[derive(Clone)]
 pub struct ServerParts {
     pub create_frontends: CreateFrontends,
+    pub find_websocket: FindWebSocket,
     pub check_definitions: CheckDefinitions,
     pub read_definitions: ReadDefinitions,
     pub load_definitions: LoadDefinitions,
     pub start_services: StartServices,
     pub serve_grpc: fn() -> GrpcTranslation,
 }
+
+/// Creates the front ends of a lead.
+pub type CreateFrontends = Rc<dyn Fn(&FrontendSetup<'_>) -> Frontends>;
+
+pub struct FrontendSetup<'a> {
+    /// In a cluster, this has the shared settings that are in effect.
+    pub config: &'a ServerConfig,
+    pub node: &'a NodeIdentity,
+    /// The identity of the data directory, which never changes.
+    pub identity: u128,
+    pub topology: &'a Topology,
+}
+
+/// `None` if the protocol is not served over WebSocket.
+pub type FindWebSocket = fn(Protocol) -> Option<&'static WebSocketBinding>;
 
 /// Fails if the definitions file of the configuration cannot be imported. Adds its users to a topology.
 pub type CheckDefinitions = fn(&ServerConfig, Option<&mut Topology>) -> Result<(), ServerError>;
@@ -43,7 +60,7 @@ pub type ReadDefinitions =
 
 pub struct DefinitionsFile {
     pub sha256: String,
-    /// It is the last one that a single node has imported into the data directory.
+    /// The file is the last one that a single node has imported into the data directory.
     pub was_imported: bool,
 }
 
@@ -53,7 +70,7 @@ pub type StartServices = fn(ServiceContext<'_>) -> Result<Box<dyn Any>, ServerEr
 /// What the services for operators share with the server.
 pub struct ServiceContext<'a> {
     pub config: &'a ServerConfig,
-    /// Of all listeners.
+    /// The addresses of all listeners.
     pub addresses: &'a [(ListenerName, SocketAddr)],
     pub http_ports: Vec<HttpPort>,
     pub handle: ControlHandle,
@@ -64,7 +81,7 @@ pub struct ServiceContext<'a> {
     pub tls: Arc<ServerTls>,
     pub passwords: Arc<PasswordChecker>,
     pub remote_logins: Arc<RemoteLogins>,
-    /// At each of `http_ports`.
+    /// The limit at each of `http_ports`.
     pub http_connections_max: usize,
 }
 
@@ -79,10 +96,11 @@ pub struct HttpPort {
 impl ServerParts {
     /// The message path alone: no definitions file is read, and no operator is answered.
     pub fn without_services(
-        frontends: impl Fn(&ServerConfig, &NodeIdentity, u128) -> [Box<dyn Frontend>; 3] + 'static,
+        frontends: impl Fn(&FrontendSetup<'_>) -> Frontends + 'static,
     ) -> ServerParts {
         ServerParts {
             create_frontends: Rc::new(frontends),
+            find_websocket: |_| None,
             check_definitions: |_, _| Ok(()),
             read_definitions: |_, _| Ok(None),
             load_definitions: |_, _| Ok(Vec::new()),

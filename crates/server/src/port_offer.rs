@@ -7,7 +7,7 @@
 //!
 //! Invariants:
 //! - Only root and the server's own user get a port. Others could collect the passwords of its clients.
-//! - No listener for STOMP or gRPC asks. The clients of the first server would reach the second one without an error.
+//! - No optional listener asks. The clients of the first server would reach the second one without an error.
 //!
 //! Caveat: a server that listens at all addresses finds only offers at all addresses and at loopback.
 
@@ -52,7 +52,7 @@ impl PortOffer {
 
 /// Asks for a port that is taken. Returns whether a server has offered it, so that another attempt makes sense.
 pub(crate) fn ask_for(name: ListenerName, at: SocketAddr) -> bool {
-    if name.serves_stomp() || name == ListenerName::Grpc {
+    if name.spec().is_optional {
         return false;
     }
     let mut holders: Vec<IpAddr> = vec![Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];

@@ -92,7 +92,7 @@ pub(crate) use operated::OperatedState;
 pub use ports::PortClosures;
 use routing::ClientRouting;
 
-pub(crate) use lead::{CreateFrontends, LeadSettings};
+pub(crate) use lead::LeadSettings;
 
 /// Wakes the reactor. Connections use the number of their slot as token.
 pub(crate) const WAKER: Token = Token(usize::MAX);

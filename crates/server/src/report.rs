@@ -104,18 +104,9 @@ pub(crate) fn listening(config: &ListenersConfig, addresses: &[(ListenerName, So
         }
     }
     tracing::info!("listening at {}", joined(&ips));
-    let (protocols, keys) = match config.left_defaults() {
-        (true, true) => (
-            "STOMP and gRPC",
-            "listeners.stomp, listeners.stomp_ws and listeners.grpc open",
-        ),
-        (true, false) => ("STOMP", "listeners.stomp and listeners.stomp_ws open"),
-        (false, true) => ("gRPC", "listeners.grpc opens"),
-        (false, false) => return,
-    };
-    tracing::info!(
-        "the default ports of {protocols} stay closed, because AMQP or OpenWire is not at its own; {keys} them"
-    );
+    if let Some(notice) = config.left_defaults_notice() {
+        tracing::info!("{notice}");
+    }
 }
 
 /// Logs the ports of a standby that another process uses. The active server uses all of them if it

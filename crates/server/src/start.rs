@@ -217,6 +217,7 @@ impl Server {
         let addresses: Vec<_> = ports.iter().map(|port| (port.name, port.at)).collect();
         let lead = LeadSettings {
             create_frontends: parts.create_frontends,
+            find_websocket: parts.find_websocket,
             load_definitions: parts.load_definitions,
             grpc: (parts.serve_grpc)(),
             config: config.clone(),
@@ -256,7 +257,7 @@ impl Server {
         }
         report::listening(&config.listeners, &addresses);
         let http_ports = http_ports.into_iter().map(|port| {
-            let (name, tls) = (port.name, port.tls.map(|_| Arc::clone(&tls)));
+            let (name, tls) = (port.name, port.rules.tls.map(|_| Arc::clone(&tls)));
             let listener = port.listen_alone()?;
             Ok(HttpPort {
                 name,

@@ -48,14 +48,6 @@ pub struct TlsFileError {
     reason: String,
 }
 
-/// What a listener accepts, if it accepts TLS. The first byte of a connection decides.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum TlsMode {
-    /// Also plain connections, as all ports of RocketMQ.
-    Optional,
-    Required,
-}
-
 /// The TLS settings of a running server.
 pub struct ServerTls {
     config: TlsConfig,

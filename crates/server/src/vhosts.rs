@@ -13,8 +13,7 @@ use config::{DefaultQueueType, ServerConfig, VhostConfig};
 /// too.
 pub fn changes(topology: &Topology, config: &ServerConfig) -> Vec<TopologyChange> {
     let is_listed = |name: &str| config.vhosts.iter().any(|vhost| vhost.name == name);
-    let listeners = &config.listeners;
-    let mut used = vec![&*listeners.openwire_vhost, &*listeners.remoting_vhost];
+    let mut used = config.listeners.vhosts().to_vec();
     used.dedup();
     let missing = used
         .into_iter()

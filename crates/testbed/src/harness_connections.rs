@@ -6,7 +6,7 @@ use std::sync::Arc;
 use broker::id::{NamespaceId, SessionId};
 use gateway::dial::{Dialler, Endpoint, RecordedDials};
 use gateway::event_loop::ConnectionBuffers;
-use gateway::frontend::{CloseMode, Connections, StompDialect, TlsIdentity};
+use gateway::frontend::{CloseMode, Connections, ListenerTraits, StompDialect, TlsIdentity};
 use gateway::refused_change::RefusedChange;
 
 /// The connections of all sessions, a buffer for the output to closed ones, and new dials. A dial has
@@ -104,8 +104,12 @@ impl Connections for HarnessConnections {
         session
     }
 
-    fn stomp_dialect(&self, session: SessionId) -> StompDialect {
-        self.0[&session].stomp_dialect
+    fn listener(&self, session: SessionId) -> ListenerTraits {
+        let connection = self.0.get(&session);
+        ListenerTraits {
+            stomp_dialect: connection.map(|it| it.stomp_dialect).unwrap_or_default(),
+            is_grpc: false,
+        }
     }
 
     fn tls_identity(&self, session: SessionId) -> TlsIdentity {

@@ -1,16 +1,78 @@
-//! Creates the three front ends.
+//! The table of front ends. No other part of the server creates one, or depends on its crate.
 
 use api::node::NodeIdentity;
+use bridge::BridgeFrontend;
+use broker::id::NamespaceId;
 use config::networks::Network;
-use config::{AmqpConfig, ServerConfig};
+use config::{AmqpConfig, ListenersConfig, ServerConfig};
 use declarations::activemq::names::ACTIVEMQ_VERSION;
 use front_amqp::{AmqpFrontend, AmqpSettings};
-use front_openwire::OpenwireFrontend;
+use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use front_rocketmq::RocketmqFrontend;
-use gateway::frontend::Frontend;
+use gateway::frontend::{Frontend, FrontendKind, Protocol};
+use gateway::frontends::Frontends;
 use server::engine_settings::retention_hours;
+use server::parts::FrontendSetup;
+use server::vhosts;
+use server::websocket::WebSocketBinding;
 
 use crate::activemq_settings::activemq_settings;
+
+/// One row of the table of front ends.
+struct FrontendSpec {
+    create: fn(&FrontendSetup<'_>) -> Box<dyn Frontend>,
+    /// The virtual host of all clients. `None`: each client or bridge chooses its own.
+    vhost: Option<fn(&ListenersConfig) -> &str>,
+    websocket: Option<(Protocol, &'static WebSocketBinding)>,
+}
+
+fn spec(kind: FrontendKind) -> FrontendSpec {
+    match kind {
+        FrontendKind::Amqp => FrontendSpec {
+            create: |it| Box::new(AmqpFrontend::new(amqp_settings(&it.config.amqp, it.node))),
+            vhost: None,
+            websocket: None,
+        },
+        FrontendKind::Openwire => FrontendSpec {
+            create: |it| Box::new(OpenwireFrontend::new(openwire_settings(it))),
+            vhost: Some(|listeners| &listeners.openwire_vhost),
+            websocket: Some((Protocol::Stomp, &STOMP_OVER_WEBSOCKET)),
+        },
+        FrontendKind::Rocketmq => FrontendSpec {
+            create: |it| Box::new(RocketmqFrontend::new(rocketmq_settings(it.config))),
+            vhost: Some(|listeners| &listeners.remoting_vhost),
+            websocket: None,
+        },
+        FrontendKind::Bridges => FrontendSpec {
+            create: |it| Box::new(BridgeFrontend::new(it.config.amqp.max_message_size)),
+            vhost: None,
+            websocket: None,
+        },
+    }
+}
+
+const STOMP_OVER_WEBSOCKET: WebSocketBinding = WebSocketBinding {
+    subprotocols: &["v12.stomp", "v11.stomp", "v10.stomp", "stomp"],
+    listed: "v10.stomp, v11.stomp and v12.stomp",
+    frame_length: stomp::frame_length,
+};
+
+pub fn create(setup: &FrontendSetup<'_>) -> Frontends {
+    let mut frontends = Frontends::default();
+    for kind in FrontendKind::ALL {
+        let FrontendSpec { create, vhost, .. } = spec(kind);
+        let namespace = vhost.map_or(NamespaceId::DEFAULT, |name| {
+            vhosts::find(setup.topology, name(&setup.config.listeners))
+        });
+        frontends.insert(kind, create(setup), namespace);
+    }
+    frontends
+}
+
+pub fn find_websocket(protocol: Protocol) -> Option<&'static WebSocketBinding> {
+    let (served, binding) = spec(FrontendKind::of_protocol(protocol)).websocket?;
+    (served == protocol).then_some(binding)
+}
 
 /// Settings of the AMQP front end. The configuration has checked that all values fit their types.
 fn amqp_settings(config: &AmqpConfig, node: &NodeIdentity) -> AmqpSettings {
@@ -77,19 +139,16 @@ pub(crate) fn rocketmq_settings(config: &ServerConfig) -> front_rocketmq::Rocket
     }
 }
 
-/// Creates the front ends, in the order of [`Protocol`](gateway::frontend::Protocol). `identity` is
-/// the data directory's.
-pub fn frontends(
-    config: &ServerConfig,
-    node: &NodeIdentity,
-    identity: u128,
-) -> [Box<dyn Frontend>; 3] {
-    let amqp = AmqpFrontend::new(amqp_settings(&config.amqp, node));
-    let openwire = OpenwireFrontend::new(front_openwire::OpenwireSettings {
+fn openwire_settings(
+    &FrontendSetup {
+        config, identity, ..
+    }: &FrontendSetup<'_>,
+) -> OpenwireSettings {
+    OpenwireSettings {
         broker_name: config.activemq.broker_name.clone(),
         broker_id: format!("ID:troika-{identity:032x}"),
         advertised_ip: config.broker.advertised_host,
-        frame_bytes_max: front_openwire::OpenwireSettings::FRAME_BYTES_MAX,
+        frame_bytes_max: OpenwireSettings::FRAME_BYTES_MAX,
         provider_version: ACTIVEMQ_VERSION.into(),
         cluster_clients: front_openwire::ClusterClientOptions {
             update: config.openwire.update_cluster_clients,
@@ -97,14 +156,27 @@ pub fn frontends(
             rebalance: config.openwire.rebalance_cluster_clients,
         },
         activemq: activemq_settings(&config.activemq),
-    });
-    let remoting = RocketmqFrontend::new(rocketmq_settings(config));
-    [Box::new(amqp), Box::new(openwire), Box::new(remoting)]
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use config::{ListenerName, TransportOpening};
+
     use super::*;
+
+    #[test]
+    fn a_protocol_has_browser_clients_and_a_binding_if_it_has_a_websocket_listener() {
+        for protocol in Protocol::ALL {
+            let mut rows = ListenerName::ALL.into_iter().map(ListenerName::spec);
+            let has_listener = rows.any(|row| {
+                row.protocol == Some(protocol.name()) && row.opening == TransportOpening::WebSocket
+            });
+            let has_binding = find_websocket(protocol).is_some();
+            let found = (has_binding, protocol.spec().has_browser_clients);
+            assert_eq!(found, (has_listener, has_listener), "{protocol:?}");
+        }
+    }
 
     #[test]
     fn the_configuration_has_the_defaults_of_the_front_end() {

@@ -1,4 +1,4 @@
-//! Puts a whole server together: the three front ends, gRPC, the control socket and the HTTP API.
+//! Puts a whole server together: the front ends, gRPC, the control socket and the HTTP API.
 
 mod activemq_settings;
 mod frontends;
@@ -12,12 +12,11 @@ use http::service::{HttpService, WebPages};
 use server::error::ServerError;
 use server::parts::{ServerParts, ServiceContext};
 
-use frontends::frontends;
-
 /// The parts of the server that `troika serve` runs.
 pub fn server_parts() -> ServerParts {
     ServerParts {
-        create_frontends: Rc::new(frontends),
+        create_frontends: Rc::new(frontends::create),
+        find_websocket: frontends::find_websocket,
         check_definitions: check,
         read_definitions: read,
         load_definitions: load,

@@ -14,6 +14,7 @@ mod documents;
 mod import;
 mod inspect;
 mod memory;
+mod port_options;
 mod rabbitmq_server;
 #[cfg(test)]
 mod reference;

@@ -17,6 +17,7 @@ use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::memory;
+use crate::port_options::PortOptions;
 
 /// A flag overrides its environment variable (TROIKA__SECTION__KEY), which overrides the file.
 #[derive(Args, Default)]
@@ -46,66 +47,8 @@ pub struct ServeOptions {
     /// 127.0.0.1 and ::1]
     #[arg(long, value_name = "ADDRESS")]
     bind: Option<String>,
-    /// Port for AMQP 0-9-1: RabbitMQ clients [default: 5672]
-    #[arg(long, value_name = "PORT")]
-    amqp_port: Option<u16>,
-    /// Port for OpenWire: ActiveMQ and JMS clients [default: 61616]
-    #[arg(long, value_name = "PORT")]
-    openwire_port: Option<u16>,
-    /// Port of the RocketMQ name server [default: 9876]
-    #[arg(long, value_name = "PORT")]
-    nameserver_port: Option<u16>,
-    /// Port of the RocketMQ broker [default: 10911]
-    #[arg(long, value_name = "PORT")]
-    remoting_port: Option<u16>,
-    /// Second port of the RocketMQ broker, its VIP channel [default: the broker's port minus 2]
-    #[arg(long, value_name = "PORT")]
-    remoting_vip_port: Option<u16>,
-    /// Port for RocketMQ's gRPC clients [default: 8081]
-    #[arg(long, value_name = "PORT")]
-    grpc_port: Option<u16>,
-    /// Port of RabbitMQ's management HTTP API [default: 15672]
-    #[arg(long, value_name = "PORT")]
-    management_port: Option<u16>,
-    /// Port of the metrics for Prometheus [default: 15692]
-    #[arg(long, value_name = "PORT")]
-    metrics_port: Option<u16>,
-    /// Port of ActiveMQ's HTTP API, with Jolokia [default: 8161]
-    #[arg(long, value_name = "PORT")]
-    activemq_api_port: Option<u16>,
-    /// Port for AMQP over TLS [default: 5671, if tls.certificate is set]
-    #[arg(long, value_name = "PORT")]
-    amqps_port: Option<u16>,
-    /// Port for OpenWire over TLS [default: 61617, if tls.certificate is set]
-    #[arg(long, value_name = "PORT")]
-    openwires_port: Option<u16>,
-    /// Port for the HTTP API over TLS [default: 15671, if tls.certificate is set]
-    #[arg(long, value_name = "PORT")]
-    management_tls_port: Option<u16>,
-    /// Port for STOMP [default: 61613]
-    #[arg(long, value_name = "PORT")]
-    stomp_port: Option<u16>,
-    /// Port for STOMP over TLS [default: 61612, if tls.certificate is set]
-    #[arg(long, value_name = "PORT")]
-    stomps_port: Option<u16>,
-    /// Port for STOMP over WebSocket [default: 61614]
-    #[arg(long, value_name = "PORT")]
-    stomp_ws_port: Option<u16>,
-    /// Port for STOMP over WebSocket with TLS
-    #[arg(long, value_name = "PORT")]
-    stomp_wss_port: Option<u16>,
-    /// Port for RabbitMQ's Web STOMP [default: 15674]
-    #[arg(long, value_name = "PORT")]
-    web_stomp_port: Option<u16>,
-    /// Port for RabbitMQ's Web STOMP with TLS
-    #[arg(long, value_name = "PORT")]
-    web_stomp_tls_port: Option<u16>,
-    /// Port for OpenWire, STOMP and AMQP together
-    #[arg(long, value_name = "PORT")]
-    auto_port: Option<u16>,
-    /// Port for OpenWire, STOMP and AMQP together, over TLS
-    #[arg(long, value_name = "PORT")]
-    auto_tls_port: Option<u16>,
+    #[command(flatten)]
+    ports: PortOptions,
     /// off, error, warn, info, debug or trace [default: info]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
@@ -120,28 +63,6 @@ impl ServeOptions {
     }
 
     pub fn overrides(&self) -> Result<Vec<ConfigOverride>, String> {
-        let ports = [
-            ("listeners.amqp", self.amqp_port),
-            ("listeners.openwire", self.openwire_port),
-            ("listeners.nameserver", self.nameserver_port),
-            ("listeners.remoting", self.remoting_port),
-            ("listeners.remoting_vip", self.remoting_vip_port),
-            ("listeners.grpc", self.grpc_port),
-            ("listeners.management", self.management_port),
-            ("listeners.metrics", self.metrics_port),
-            ("listeners.activemq_api", self.activemq_api_port),
-            ("listeners.amqps", self.amqps_port),
-            ("listeners.openwires", self.openwires_port),
-            ("listeners.management_tls", self.management_tls_port),
-            ("listeners.stomp", self.stomp_port),
-            ("listeners.stomps", self.stomps_port),
-            ("listeners.stomp_ws", self.stomp_ws_port),
-            ("listeners.stomp_wss", self.stomp_wss_port),
-            ("listeners.web_stomp", self.web_stomp_port),
-            ("listeners.web_stomp_tls", self.web_stomp_tls_port),
-            ("listeners.auto", self.auto_port),
-            ("listeners.auto_tls", self.auto_tls_port),
-        ];
         let data_dir = match &self.data_dir {
             None => None,
             Some(path) => match path.to_str() {
@@ -158,12 +79,7 @@ impl ServeOptions {
             ("listeners.bind", self.bind.clone()),
             ("log.level", self.log_level.clone()),
         ];
-        let ports = ports.into_iter().filter_map(|(key, port)| {
-            Some(ConfigOverride {
-                key,
-                value: Value::Integer(port?.into()),
-            })
-        });
+        let ports = self.ports.0.iter().cloned();
         let texts = texts.into_iter().filter_map(|(key, text)| {
             Some(ConfigOverride {
                 key,

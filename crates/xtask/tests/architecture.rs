@@ -83,7 +83,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "server",
         &[
             "api",
-            "bridge",
             "broker",
             "cluster",
             "config",
@@ -94,7 +93,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "gateway",
             "joining",
             "links",
-            "stomp",
             "store",
             "terminal",
         ],
@@ -150,6 +148,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "api",
             "bench",
+            "bridge",
+            "broker",
             "cli",
             "config",
             "control",
@@ -166,6 +166,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "pages",
             "rabbitmqctl",
             "server",
+            "stomp",
             "store",
             "terminal",
         ],
@@ -439,6 +440,45 @@ fn the_command_lines_compile_without_the_broker() {
 fn the_domain_has_no_protocol_word() {
     check(&["broker"], PROTOCOL_WORDS);
     check(&["store"], PROTOCOL_WORDS);
+}
+
+/// The files of `server` that may name a protocol or a listener.
+const NAMING_PROTOCOLS: &[&str] = &[
+    // Members exchange the ports of OpenWire and RocketMQ, in fields that have these names.
+    "client_addresses.rs",
+    // ActiveMQ's multicast format announces only OpenWire ports.
+    "discovery/announcement.rs",
+    // It registers at RocketMQ's name servers.
+    "reactor/registering.rs",
+];
+
+/// The lines before a file's tests that name a particular protocol, front end or listener.
+fn named_rows(text: &str) -> Vec<&str> {
+    let names_row = |path: &str| {
+        let mut segments = path.rsplit("::");
+        let (last, parent) = (segments.next().unwrap_or_default(), segments.next());
+        let is_table = matches!(parent, Some("Protocol" | "FrontendKind" | "ListenerName"));
+        is_table && last != "ALL" && !last.starts_with(char::is_lowercase)
+    };
+    let is_separator = |c: char| !c.is_alphanumeric() && c != ':' && c != '_';
+    let product = text.split("#[cfg(test)]\nmod tests {").next();
+    let lines = product.unwrap_or_default().lines();
+    let named = lines.filter(|line| line.split(is_separator).any(names_row));
+    named.collect()
+}
+
+#[test]
+fn the_server_knows_protocols_and_listeners_only_by_their_rows() {
+    for (path, text) in sources("server") {
+        let is_exempt = NAMING_PROTOCOLS.iter().any(|file| path.ends_with(file));
+        if !is_exempt && !path.ends_with("tests.rs") {
+            assert_eq!(named_rows(&text), [""; 0], "{}", path.display());
+        }
+    }
+    let canaries = "Protocol::Amqp => 1,\nit == config::ListenerName::Grpc\nuse FrontendKind::*;";
+    assert_eq!(named_rows(canaries).len(), 3);
+    let allowed = "Protocol::of(session), ListenerName::ALL, DetectedProtocol::Incomplete";
+    assert_eq!(named_rows(allowed), [""; 0]);
 }
 
 fn source(path: &str) -> String {

@@ -9,21 +9,12 @@ use super::{AMQP_PORT, ListenerName, ListenersConfig, OPENWIRE_PORT};
 /// A port, or `false`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OptionalPort {
-    /// Nobody has asked for it. It is skipped if it is not available.
+    /// A default, which is skipped if the port is not available.
     Usual(u16),
     Chosen(u16),
     /// Not set, and without a default.
     Unset,
     Closed,
-}
-
-/// Whose behaviour STOMP clients get where the brokers differ.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ConfiguredDialect {
-    #[default]
-    Activemq,
-    Rabbitmq,
 }
 
 impl OptionalPort {
@@ -33,12 +24,45 @@ impl OptionalPort {
             OptionalPort::Unset | OptionalPort::Closed => None,
         }
     }
+}
 
-    pub(super) fn chosen_mut(&mut self) -> Option<&mut u16> {
-        match self {
-            OptionalPort::Chosen(port) => Some(port),
-            OptionalPort::Usual(_) | OptionalPort::Unset | OptionalPort::Closed => None,
-        }
+/// The type of a port in [`ListenersConfig`].
+pub(super) trait PortField {
+    const IS_OPTIONAL: bool = false;
+
+    fn into_port(self) -> OptionalPort;
+    fn from_port(port: OptionalPort) -> Self;
+}
+
+impl PortField for u16 {
+    fn into_port(self) -> OptionalPort {
+        OptionalPort::Chosen(self)
+    }
+
+    fn from_port(port: OptionalPort) -> u16 {
+        port.number().expect("only an optional port is closed")
+    }
+}
+
+impl PortField for Option<u16> {
+    fn into_port(self) -> OptionalPort {
+        self.map_or(OptionalPort::Unset, OptionalPort::Chosen)
+    }
+
+    fn from_port(port: OptionalPort) -> Option<u16> {
+        port.number()
+    }
+}
+
+impl PortField for OptionalPort {
+    const IS_OPTIONAL: bool = true;
+
+    fn into_port(self) -> OptionalPort {
+        self
+    }
+
+    fn from_port(port: OptionalPort) -> OptionalPort {
+        port
     }
 }
 
@@ -65,34 +89,10 @@ impl Serialize for OptionalPort {
     }
 }
 
-impl ListenerName {
-    pub fn serves_stomp(self) -> bool {
-        matches!(
-            self,
-            ListenerName::Stomp
-                | ListenerName::Stomps
-                | ListenerName::StompWs
-                | ListenerName::StompWss
-                | ListenerName::WebStomp
-                | ListenerName::WebStompTls
-                | ListenerName::Auto
-                | ListenerName::AutoTls
-        )
-    }
-}
-
 impl ListenersConfig {
     /// Whether a listener is open only by default.
     pub fn is_usual(&self, name: ListenerName) -> bool {
-        let with_defaults = [
-            (ListenerName::Stomp, self.stomp),
-            (ListenerName::Stomps, self.stomps),
-            (ListenerName::StompWs, self.stomp_ws),
-            (ListenerName::WebStomp, self.web_stomp),
-            (ListenerName::Grpc, self.grpc),
-        ];
-        let mut all = with_defaults.into_iter();
-        all.any(|(known, port)| known == name && matches!(port, OptionalPort::Usual(_)))
+        matches!(self.setting(name), OptionalPort::Usual(_))
     }
 
     /// The listeners without which the server does not start, with their ports.
@@ -108,11 +108,27 @@ impl ListenersConfig {
     }
 
     /// The protocols that have no port only because the defaults are left to another broker: STOMP, and gRPC.
-    pub fn left_defaults(&self) -> (bool, bool) {
+    fn left_defaults(&self) -> (bool, bool) {
         let is_left = |name| self.is_beside_another() && self.is_usual(name);
         let has_stomp = self.open().any(|(name, _)| name.serves_stomp());
         let stomp = is_left(ListenerName::Stomp) && !has_stomp;
         (stomp, is_left(ListenerName::Grpc))
+    }
+
+    /// The line for the log if defaults are left to another broker.
+    pub fn left_defaults_notice(&self) -> Option<String> {
+        let (protocols, keys) = match self.left_defaults() {
+            (true, true) => (
+                "STOMP and gRPC",
+                "listeners.stomp, listeners.stomp_ws and listeners.grpc open",
+            ),
+            (true, false) => ("STOMP", "listeners.stomp and listeners.stomp_ws open"),
+            (false, true) => ("gRPC", "listeners.grpc opens"),
+            (false, false) => return None,
+        };
+        Some(format!(
+            "the default ports of {protocols} stay closed, because AMQP or OpenWire is not at its own; {keys} them"
+        ))
     }
 
     /// A default gives way to any other listener, and to another broker.
@@ -126,36 +142,18 @@ impl ListenersConfig {
 
     /// Closes the defaults that give way, so that the settings say what is open.
     pub fn close_unused_defaults(&mut self) {
-        let ports = [
-            self.stomp,
-            self.stomps,
-            self.stomp_ws,
-            self.web_stomp,
-            self.grpc,
-        ];
-        [
-            self.stomp,
-            self.stomps,
-            self.stomp_ws,
-            self.web_stomp,
-            self.grpc,
-        ] = ports.map(|port| match (port, self.optional(port)) {
-            (OptionalPort::Usual(_), None) => OptionalPort::Closed,
-            _ => port,
-        });
+        for name in ListenerName::ALL {
+            if self.is_usual(name) && self.optional(self.setting(name)).is_none() {
+                self.set(name, OptionalPort::Closed);
+            }
+        }
     }
 
     /// Closes a default, because the server needs its port for something that is no listener.
     pub(crate) fn close_default_at(&mut self, needed: u16) {
-        for port in [
-            &mut self.stomp,
-            &mut self.stomps,
-            &mut self.stomp_ws,
-            &mut self.web_stomp,
-            &mut self.grpc,
-        ] {
-            if *port == OptionalPort::Usual(needed) {
-                *port = OptionalPort::Closed;
+        for name in ListenerName::ALL {
+            if self.setting(name) == OptionalPort::Usual(needed) {
+                self.set(name, OptionalPort::Closed);
             }
         }
     }
@@ -183,7 +181,7 @@ impl ListenersConfig {
     }
 
     /// Whether a listener finds the protocol from a client's first bytes.
-    pub fn detects_protocol(&self, name: ListenerName) -> bool {
+    pub(crate) fn detects_protocol(&self, name: ListenerName) -> bool {
         self.is_among(&[ListenerName::Auto, ListenerName::AutoTls], name)
     }
 
@@ -192,7 +190,7 @@ impl ListenersConfig {
     }
 
     /// An operator who requires TLS somewhere gets no plain port by default.
-    pub fn requires_tls(&self, name: ListenerName) -> bool {
+    pub(super) fn requires_tls(&self, name: ListenerName) -> bool {
         self.is_among(&self.tls_required, name)
             || (self.is_usual(name) && !self.tls_required.is_empty())
     }

@@ -34,7 +34,7 @@ impl OpenwireConnection {
         let beats = StompHeartBeats::parse(asked)
             .ok_or_else(|| OpenwireError::jms(format!("Invalid heart-beat header:{asked}")))?
             .answer(HEART_BEAT_MS_MIN);
-        let dialect = scope.cx.connections.stomp_dialect(self.session);
+        let dialect = scope.cx.connections.listener(self.session).stomp_dialect;
         check_host(frame.header("host"), dialect, scope.cx)?;
         let stomp = self.stomp();
         if stomp.id.is_empty() {

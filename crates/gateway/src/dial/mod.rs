@@ -28,13 +28,13 @@ pub use endpoint::{Endpoint, EndpointTls};
 pub use recorded::RecordedDials;
 
 /// The kinds of sessions that follow those of [`Protocol::session`].
-const BRIDGE_CONNECTION: u8 = 5;
-const BRIDGE_LOCAL: u8 = 6;
+pub(crate) const BRIDGE_CONNECTION: u8 = 5;
+pub(crate) const BRIDGE_LOCAL: u8 = 6;
 
 /// The front end that gets a dialled connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Dialler {
-    /// See [`Frontends::set_bridges`](crate::frontends::Frontends::set_bridges).
+    /// The front end of the sessions for which [`is_bridge_session`] holds.
     Bridges,
     /// The front end that also serves this protocol's clients.
     Frontend(Protocol),

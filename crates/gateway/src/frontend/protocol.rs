@@ -1,8 +1,8 @@
-//! The protocols, and the front ends that serve them.
+//! The table of protocols, and the front ends that serve them. The server knows a protocol only by its row.
 
 use broker::id::{ReactorId, SessionId};
 
-use crate::dial::is_bridge_session;
+use crate::dial::{BRIDGE_CONNECTION, BRIDGE_LOCAL};
 
 /// The protocol of a session.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -14,6 +14,24 @@ pub enum Protocol {
     Stomp,
 }
 
+/// One row of the table of protocols.
+pub struct ProtocolSpec {
+    /// The usual name, for logs and operators. The table of listeners in `config` refers to it.
+    pub name: &'static str,
+    /// The label in RabbitMQ's metrics.
+    pub metric_label: &'static str,
+    /// The number in a [`SessionId`] and in the header of a relay, from 1 to 15. Bridges have 5 and 6.
+    pub number: u8,
+    pub frontend: FrontendKind,
+    pub family: ProtocolFamily,
+    /// Clients from `access.anonymous_networks` need no credentials.
+    pub has_anonymous_clients: bool,
+    /// Web pages can connect, over WebSocket.
+    pub has_browser_clients: bool,
+    /// Clients announce their end, so a connection that ends without that is lost.
+    pub has_closing_command: bool,
+}
+
 /// The original broker whose rules for logins and rights the clients of a protocol expect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ProtocolFamily {
@@ -22,58 +40,115 @@ pub enum ProtocolFamily {
     Rocketmq,
 }
 
-impl Protocol {
-    pub fn family(self) -> ProtocolFamily {
-        match self {
-            Protocol::Amqp => ProtocolFamily::Rabbitmq,
-            Protocol::Openwire | Protocol::Stomp => ProtocolFamily::Activemq,
-            Protocol::Rocketmq => ProtocolFamily::Rocketmq,
-        }
-    }
-
-    /// The protocol's usual name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Protocol::Amqp => "AMQP",
-            Protocol::Openwire => "OpenWire",
-            Protocol::Rocketmq => "RocketMQ",
-            Protocol::Stomp => "STOMP",
-        }
-    }
-
-    /// The session of connection `number` of this protocol. Each connection is one session.
-    pub const fn session(self, number: u64) -> SessionId {
-        let protocol = match self {
-            Protocol::Amqp => 1,
-            Protocol::Openwire => 2,
-            Protocol::Rocketmq => 3,
-            Protocol::Stomp => 4,
-        };
-        SessionId::new(protocol, ReactorId::SINGLE, number)
-    }
-
-    /// `None` for the broker's internal sessions, and for those of bridges.
-    pub fn of(session: SessionId) -> Option<Protocol> {
-        match session.protocol() {
-            1 => Some(Protocol::Amqp),
-            2 => Some(Protocol::Openwire),
-            3 => Some(Protocol::Rocketmq),
-            4 => Some(Protocol::Stomp),
-            _ => None,
-        }
-    }
-}
-
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FrontendKind {
     Amqp,
-    /// It also serves STOMP.
     Openwire,
     Rocketmq,
     Bridges,
 }
 
+impl Protocol {
+    pub const ALL: [Protocol; 4] = [
+        Protocol::Amqp,
+        Protocol::Openwire,
+        Protocol::Rocketmq,
+        Protocol::Stomp,
+    ];
+
+    #[inline]
+    pub const fn spec(self) -> &'static ProtocolSpec {
+        match self {
+            Protocol::Amqp => &ProtocolSpec {
+                name: "AMQP",
+                metric_label: "amqp091",
+                number: 1,
+                frontend: FrontendKind::Amqp,
+                family: ProtocolFamily::Rabbitmq,
+                has_anonymous_clients: false,
+                has_browser_clients: false,
+                has_closing_command: true,
+            },
+            Protocol::Openwire => &ProtocolSpec {
+                name: "OpenWire",
+                metric_label: "openwire",
+                number: 2,
+                frontend: FrontendKind::Openwire,
+                family: ProtocolFamily::Activemq,
+                has_anonymous_clients: true,
+                has_browser_clients: false,
+                has_closing_command: true,
+            },
+            Protocol::Rocketmq => &ProtocolSpec {
+                name: "RocketMQ",
+                metric_label: "rocketmq",
+                number: 3,
+                frontend: FrontendKind::Rocketmq,
+                family: ProtocolFamily::Rocketmq,
+                has_anonymous_clients: true,
+                has_browser_clients: false,
+                has_closing_command: false,
+            },
+            Protocol::Stomp => &ProtocolSpec {
+                name: "STOMP",
+                metric_label: "stomp",
+                number: 4,
+                frontend: FrontendKind::Openwire,
+                family: ProtocolFamily::Activemq,
+                has_anonymous_clients: true,
+                has_browser_clients: true,
+                has_closing_command: true,
+            },
+        }
+    }
+
+    pub fn family(self) -> ProtocolFamily {
+        self.spec().family
+    }
+
+    pub fn name(self) -> &'static str {
+        self.spec().name
+    }
+
+    pub fn named(name: &str) -> Option<Protocol> {
+        Protocol::ALL.into_iter().find(|it| it.name() == name)
+    }
+
+    #[inline]
+    pub fn numbered(number: u8) -> Option<Protocol> {
+        let mut all = Protocol::ALL.into_iter();
+        all.find(|it| it.spec().number == number)
+    }
+
+    /// The session of connection `number` of this protocol. Each connection is one session.
+    pub const fn session(self, number: u64) -> SessionId {
+        SessionId::new(self.spec().number, ReactorId::SINGLE, number)
+    }
+
+    /// `None` for the broker's internal sessions, and for those of bridges.
+    #[inline]
+    pub fn of(session: SessionId) -> Option<Protocol> {
+        Protocol::numbered(session.protocol())
+    }
+}
+
+/// The front end for each number of a protocol. A number that is used twice does not compile.
+const FRONTEND_BY_NUMBER: [Option<FrontendKind>; 16] = {
+    let mut all = [None; 16];
+    all[BRIDGE_CONNECTION as usize] = Some(FrontendKind::Bridges);
+    all[BRIDGE_LOCAL as usize] = Some(FrontendKind::Bridges);
+    let mut index = 0;
+    while index < Protocol::ALL.len() {
+        let spec = Protocol::ALL[index].spec();
+        assert!(spec.number != 0 && all[spec.number as usize].is_none());
+        all[spec.number as usize] = Some(spec.frontend);
+        index += 1;
+    }
+    all
+};
+
 impl FrontendKind {
+    /// In the order of the variants, in which the event loop calls them.
     pub const ALL: [FrontendKind; 4] = [
         FrontendKind::Amqp,
         FrontendKind::Openwire,
@@ -83,21 +158,16 @@ impl FrontendKind {
 
     #[inline]
     pub fn of_protocol(protocol: Protocol) -> FrontendKind {
-        match protocol {
-            Protocol::Amqp => FrontendKind::Amqp,
-            Protocol::Openwire | Protocol::Stomp => FrontendKind::Openwire,
-            Protocol::Rocketmq => FrontendKind::Rocketmq,
-        }
+        protocol.spec().frontend
     }
 
     /// `None` if the session belongs to the server itself.
     #[inline]
     pub fn of_session(session: SessionId) -> Option<FrontendKind> {
-        let of_client = Protocol::of(session).map(FrontendKind::of_protocol);
-        of_client.or_else(|| is_bridge_session(session).then_some(FrontendKind::Bridges))
+        FRONTEND_BY_NUMBER[usize::from(session.protocol())]
     }
 
-    /// What it serves. The members of a cluster exchange these names.
+    /// What the front end serves. The members of a cluster exchange these names.
     pub fn name(self) -> &'static str {
         match self {
             FrontendKind::Amqp => "AMQP",

@@ -186,7 +186,7 @@ impl<'a> Scrape<'a> {
             // The other consumers are reported by their connections.
             consumers: match protocol {
                 Protocol::Rocketmq => groups.iter().map(|group| group.members.len()).sum(),
-                Protocol::Amqp | Protocol::Openwire | Protocol::Stomp => 0,
+                _ => 0,
             },
         });
         Ok(ConnectionTotals {
@@ -205,9 +205,7 @@ impl ConnectionTotals {
                 let channels = report.channels.iter();
                 channels.filter(|one| one.counters.published > 0).count()
             }
-            Protocol::Openwire | Protocol::Rocketmq | Protocol::Stomp => {
-                usize::from(report.counters.published > 0)
-            }
+            _ => usize::from(report.counters.published > 0),
         };
         let protocol = connection.peer.protocol;
         let mut protocols = self.protocols.iter_mut();

@@ -10,7 +10,6 @@ use broker::exhaustion::MatcherKind;
 use broker::topology::QueueType;
 use control::queries::{CountDeadLetters, CountDrops};
 use control::rabbitmq::parameters;
-use gateway::frontend::Protocol;
 
 use super::catalog::{DELIVERIES, PROTOCOLS};
 use super::family::{Labelled, write_each};
@@ -58,7 +57,7 @@ pub(super) fn write_totals(
     out.begin((PREFIX, "message_size_bytes"), MetricKind::Histogram, help);
     for reading in &totals.protocols {
         write_sizes(
-            protocol_label(reading.protocol),
+            reading.protocol.spec().metric_label,
             &reading.traffic.producers,
             out,
         )?;
@@ -233,7 +232,7 @@ fn write_log(scrape: &Scrape<'_>, out: &mut MetricsText<'_>) -> ScrapeResult {
 fn write_protocols(protocols: &[ProtocolReading], out: &mut MetricsText<'_>) -> ScrapeResult {
     let (mut readings, mut deliveries) = (Vec::new(), Vec::new());
     for reading in protocols {
-        let protocol = protocol_label(reading.protocol);
+        let protocol = reading.protocol.spec().metric_label;
         readings.push(Labelled::new("protocol", protocol, reading));
         if reading.traffic.deliveries.is_empty() {
             deliveries.push(Labelled::new("protocol", protocol, &reading.clients));
@@ -247,16 +246,6 @@ fn write_protocols(protocols: &[ProtocolReading], out: &mut MetricsText<'_>) -> 
     }
     write_each(GLOBAL, PROTOCOLS.iter(), &readings, out)?;
     write_each(GLOBAL, DELIVERIES.iter(), &deliveries, out)
-}
-
-/// RabbitMQ's name for AMQP 0-9-1; it does not have the others.
-fn protocol_label(protocol: Protocol) -> &'static str {
-    match protocol {
-        Protocol::Amqp => "amqp091",
-        Protocol::Openwire => "openwire",
-        Protocol::Rocketmq => "rocketmq",
-        Protocol::Stomp => "stomp",
-    }
 }
 
 pub(super) fn queue_type_label(queue_type: QueueType) -> &'static str {

@@ -103,14 +103,9 @@ fn group_count(topology: &Topology) -> usize {
 }
 
 fn has_objects(topology: &Topology, config: &ServerConfig) -> bool {
-    let listeners = &config.listeners;
     let is_configured = |name: &str| {
-        [
-            Topology::DEFAULT_NAMESPACE,
-            &listeners.openwire_vhost,
-            &listeners.remoting_vhost,
-        ]
-        .contains(&name)
+        name == Topology::DEFAULT_NAMESPACE
+            || config.listeners.vhosts().contains(&name)
             || config.vhosts.iter().any(|vhost| vhost.name == name)
     };
     topology.queue_count() + group_count(topology) + topology.binding_count() > 0

@@ -124,7 +124,7 @@ mod tests {
             registry
                 .register(&mut ours, Token(0), Interest::READABLE)
                 .unwrap();
-            let (slot, session) = table.insert(Protocol::Amqp, peer, ours);
+            let (slot, session) = table.insert(peer, ours);
             table.at(slot).unwrap().is_opened = true;
             for is_authenticated in [false, true] {
                 table.at(slot).unwrap().authenticated = is_authenticated;

@@ -19,7 +19,7 @@ use mio::net::UdpSocket;
 use mio::{Interest, Registry, Token};
 use socket2::{Domain, Socket, Type};
 
-use config::{ListenerName, ServerConfig};
+use config::ServerConfig;
 use gateway::dial::{DiscoveryRole, Endpoint, EndpointTls, MulticastGroup};
 
 use crate::client_addresses;
@@ -206,9 +206,8 @@ impl OwnPort {
             Some(port) => (port, None),
             None => (own.openwire_tls_port?, Some(EndpointTls::default())),
         };
-        let is_openwire = |name| matches!(name, ListenerName::Openwire | ListenerName::Openwires);
-        let ports = ports.iter().filter(|it| is_openwire(it.name));
-        let bound = ports.filter(|it| it.at.port() == port).map(|it| it.at.ip());
+        let bound = ports.iter().map(|it| it.at);
+        let bound = bound.filter(|at| at.port() == port).map(|at| at.ip());
         let best = bound.min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6()));
         let ip = own.advertised_ip.or(best)?;
         Some(OwnPort { ip, port, tls })

@@ -19,6 +19,19 @@ fn config(bind: &[&str]) -> ListenersConfig {
 }
 
 #[test]
+fn the_rows_of_the_listeners_name_all_protocols_and_no_others() {
+    let names = ListenerName::ALL.map(|name| name.spec().protocol);
+    assert!(
+        Protocol::ALL
+            .iter()
+            .all(|it| names.contains(&Some(it.name())))
+    );
+    for name in names.into_iter().flatten() {
+        assert!(Protocol::named(name).is_some(), "{name}");
+    }
+}
+
+#[test]
 fn a_name_stands_for_all_its_addresses() {
     let ips = |hosts: &[&str]| -> Vec<String> {
         let addresses = resolve(&config(hosts).bind).unwrap();
@@ -74,7 +87,12 @@ fn a_default_port_that_is_taken_is_skipped_and_a_chosen_one_is_not() {
     config.grpc = OptionalPort::Closed;
     let first = reserve(&config).unwrap();
     let usual = |ports: &[ReservedPort]| {
-        Vec::from_iter(ports.iter().filter(|it| it.is_usual).map(|it| it.name))
+        Vec::from_iter(
+            ports
+                .iter()
+                .filter(|it| it.rules.is_usual)
+                .map(|it| it.name),
+        )
     };
     assert_eq!(usual(&first), [ListenerName::StompWs]);
     config.stomp = OptionalPort::Chosen(taken);

@@ -1,8 +1,6 @@
-//! Connects the OpenWire front end with [`Discovery`](crate::discovery::Discovery).
+//! Connects the front ends with [`Discovery`](crate::discovery::Discovery).
 
 use std::time::Instant;
-
-use gateway::frontend::Protocol;
 
 use super::{DISCOVERY, Reactor};
 
@@ -10,10 +8,10 @@ impl Reactor {
     /// Must be called whenever the front ends have been replaced.
     pub(super) fn join_multicast_groups(&mut self) {
         let groups = self.event_loop.lend_frontends(|event_loop| {
-            let frontend = event_loop.frontends.at(Protocol::Openwire);
-            frontend.map(|frontend| frontend.multicast_groups())
+            let frontends = event_loop.frontends.each();
+            Vec::from_iter(frontends.flat_map(|frontend| frontend.multicast_groups()))
         });
-        self.discovery.set_groups(&groups.unwrap_or_default());
+        self.discovery.set_groups(&groups);
     }
 
     /// Once per turn.
@@ -24,8 +22,7 @@ impl Reactor {
         let poll = (self.poll.registry(), DISCOVERY);
         let rules = &self.event_loop.connections.dial_rules;
         for (group, peers) in self.discovery.advance(Instant::now(), poll, rules) {
-            let session = Protocol::Openwire.session(0);
-            self.event_loop.with_frontend(session, |frontend, cx| {
+            self.event_loop.for_each_frontend(|frontend, cx| {
                 frontend.peers_discovered(&group, &peers, cx);
             });
             self.event_loop.must_advance = true;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::id::SessionId;
+use config::{TlsMode, TransportOpening};
 use gateway::frontend::{CloseMode, Connections};
 
 use super::Reactor;
 use crate::connection_table::ConnectionSlot;
+use crate::tls::client;
 use crate::tls::stream::{HANDSHAKE_RECORD, TlsStream};
-use crate::tls::{TlsMode, client};
-use crate::transport::TransportOpening;
 
 /// For a PROXY header and a TLS handshake together.
 pub(super) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);

@@ -2,7 +2,6 @@
 //!
 //! Each [`LeadPhase`] is a state of the ordinary turn, and a lead can end in any of them.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use api::node::NodeIdentity;
@@ -10,7 +9,6 @@ use config::ServerConfig;
 use engine::EngineRole;
 use engine::clock::since_boot;
 use gateway::event_loop::Engine;
-use gateway::frontend::{Frontend, Protocol};
 use gateway::frontends::Frontends;
 
 use super::Reactor;
@@ -19,17 +17,15 @@ use crate::dialling::Dials;
 use crate::error::ServerError;
 use crate::lead_setup::{self, LoadDefinitions, PreparedLead};
 use crate::mailbox::{ControlHandle, NodeRole};
+use crate::parts::{CreateFrontends, FindWebSocket, FrontendSetup};
 use crate::routing_rules::routing_rules;
 use crate::shared_settings::SharedValues;
 use crate::vhosts;
 
-/// Creates the front ends in the order of [`Protocol`]. The number is
-/// the identity of the data directory, which never changes.
-pub type CreateFrontends = Rc<dyn Fn(&ServerConfig, &NodeIdentity, u128) -> [Box<dyn Frontend>; 3]>;
-
 /// What every lead begins with.
 pub(crate) struct LeadSettings {
     pub create_frontends: CreateFrontends,
+    pub find_websocket: FindWebSocket,
     pub load_definitions: LoadDefinitions,
     pub grpc: crate::grpc_clients::GrpcTranslation,
     pub config: ServerConfig,
@@ -164,27 +160,18 @@ impl Reactor {
     }
 
     fn create_frontends(&mut self) -> Frontends {
-        let LeadSettings {
-            create_frontends,
-            config,
-            node,
-            ..
-        } = &self.lead;
+        let config = &self.lead.config;
         let cluster = self.cluster.as_mut();
         let in_effect = cluster.map(|cluster| cluster.settings.begin_serving(config));
         let config = in_effect.as_ref().unwrap_or(config);
         let connections = &mut self.event_loop.connections;
         connections.set_bridges_config(&config.bridges);
-        let identity = self.event_loop.engine.identity();
-        let mut frontends = Frontends::from(create_frontends(config, node, identity));
-        let bridges = bridge::BridgeFrontend::new(config.amqp.max_message_size);
-        frontends.set_bridges(Box::new(bridges));
-        for (protocol, vhost) in [
-            (Protocol::Openwire, &config.listeners.openwire_vhost),
-            (Protocol::Rocketmq, &config.listeners.remoting_vhost),
-        ] {
-            frontends.set_namespace(protocol, vhosts::find(self.topology(), vhost));
-        }
+        let mut frontends = (self.lead.create_frontends)(&FrontendSetup {
+            config,
+            node: &self.lead.node,
+            identity: self.event_loop.engine.identity(),
+            topology: self.topology(),
+        });
         self.leave_out_refused(&mut frontends);
         frontends
     }

@@ -4,11 +4,11 @@
 use std::net::Ipv4Addr;
 
 use broker::id::SessionId;
+use config::TransportOpening;
 use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{CloseMode, Connections, Peer, UNAUTHENTICATED_BYTES_MAX};
 
 use super::Reactor;
-use crate::transport::TransportOpening;
 use crate::websocket::WebSocketStream;
 use crate::websocket::handshake::{self, REQUEST_BYTES_MAX, UpgradeOutcome};
 
@@ -51,7 +51,13 @@ impl Reactor {
     }
 
     fn upgrade(&mut self, session: SessionId, peer: Peer, mut bytes: Vec<u8>) {
-        match handshake::upgrade(&bytes, &self.lead.config.listeners.web_origins) {
+        // A member of a later version may relay such a client.
+        let Some(binding) = (self.lead.find_websocket)(peer.protocol) else {
+            let reason = "its protocol is not served over WebSocket";
+            return self.refuse_opening(session, peer, reason, b"");
+        };
+        let origins = &self.lead.config.listeners.web_origins;
+        match handshake::upgrade(&bytes, peer.protocol.name(), binding, origins) {
             UpgradeOutcome::Incomplete => {
                 if bytes.len() >= UNAUTHENTICATED_BYTES_MAX {
                     let connections = &mut self.event_loop.connections;
@@ -72,7 +78,7 @@ impl Reactor {
                     let remote = (Ipv4Addr::UNSPECIFIED, peer.remote.port()).into();
                     connections.set_peer(session, Peer { remote, ..peer });
                 }
-                let mut stream = WebSocketStream::new(is_foreign_page, answer.len());
+                let mut stream = WebSocketStream::new(binding, is_foreign_page, answer.len());
                 let mut early = bytes.split_off(request_bytes);
                 let length = stream.decode(&mut early);
                 early.truncate(length);
@@ -84,7 +90,7 @@ impl Reactor {
                 self.finish_opening(session);
             }
             UpgradeOutcome::Refused { reason, answer } => {
-                self.refuse_opening(session, peer, reason, answer.as_bytes());
+                self.refuse_opening(session, peer, &reason, answer.as_bytes());
             }
         }
     }

@@ -155,7 +155,7 @@ impl Reactor {
             return None;
         }
         match port.open() {
-            Err(error) if port.is_usual => {
+            Err(error) if port.rules.is_usual => {
                 listeners::report_skipped(&error);
                 self.closures.skipped.insert(port.at.port());
                 None

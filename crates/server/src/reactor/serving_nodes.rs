@@ -7,7 +7,6 @@ use std::time::Duration;
 use cluster::{MACHINE_VERSION_SECOND, MemberStatus, NoteTag, ReplicaStatus};
 use config::ServerConfig;
 use engine::clock::since_boot;
-use gateway::frontend::Protocol;
 use gateway::serving::{NodeAddresses, ServingNode, ServingNodes};
 use mio::Waker;
 
@@ -117,8 +116,8 @@ impl Reactor {
     fn hand_over_if_wanted(&mut self) {
         let event_loop = &mut self.event_loop;
         let wanted = event_loop.lend_frontends(|event_loop| {
-            let frontend = event_loop.frontends.at(Protocol::Rocketmq);
-            frontend.and_then(|it| it.take_wanted_leader(event_loop.now))
+            let mut frontends = event_loop.frontends.each();
+            frontends.find_map(|it| it.take_wanted_leader(event_loop.now))
         });
         let Some(name) = wanted else {
             return;

@@ -9,7 +9,7 @@ use mio::net::TcpStream;
 use mio::{Interest, Token};
 
 use broker::id::SessionId;
-use config::ListenerName;
+use config::{ListenerName, TlsMode};
 use gateway::first_bytes;
 use gateway::frontend::{CloseMode, Peer, Protocol};
 
@@ -17,7 +17,6 @@ use super::{DISCOVERY, LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TurnWork, WAKER
 use crate::connection::{Connection, SocketRead};
 use crate::connection_table::ConnectionSlot;
 use crate::linger::WriteSide;
-use crate::tls::TlsMode;
 
 /// Maximum number of accepted connections per turn and listener.
 const ACCEPTS_MAX: usize = 256;
@@ -97,21 +96,19 @@ impl Reactor {
                 let listening = &mut self.listeners[number];
                 match listening.listener.socket.accept() {
                     Ok((socket, remote)) => {
-                        let protocol = listening.listener.protocol();
-                        let has_proxy = listening.listener.expects_proxy_header;
-                        let (tls, transport) =
-                            (listening.listener.tls, listening.listener.transport);
-                        let name = listening.listener.name;
+                        let listener = &listening.listener;
+                        let (name, rules) = (listener.name, listener.rules);
+                        let protocol = listener.protocol();
                         if self.has_room_at(name, remote)
                             && let Some((session, peer)) =
-                                self.register(protocol, tls, socket, remote)
+                                self.register(protocol, rules.tls, socket, remote)
                         {
                             if let Some(connection) = self.event_loop.connections.of(session) {
                                 connection.listener_place =
                                     self.listener_places.get(&name).cloned();
-                                connection.transport = transport;
+                                connection.transport = rules.transport;
                             }
-                            if has_proxy {
+                            if rules.expects_proxy_header {
                                 self.await_proxy_header(session, peer);
                             } else {
                                 self.open(session);
@@ -200,7 +197,7 @@ impl Reactor {
         let Peer {
             protocol, remote, ..
         } = peer;
-        let (slot, session) = self.event_loop.connections.insert(protocol, peer, socket);
+        let (slot, session) = self.event_loop.connections.insert(peer, socket);
         let connection = self.event_loop.connections.at(slot)?;
         connection.awaits_tls = tls;
         let both = Interest::READABLE | Interest::WRITABLE;

@@ -12,11 +12,12 @@
 use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::Arc;
 
+use config::TransportOpening;
 use gateway::frontend::{Peer, Protocol, StompDialect};
 use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 
 use crate::tls::details::TlsDetails;
-use crate::transport::{ClientTransport, TransportOpening};
+use crate::transport::ClientTransport;
 
 /// A certificate with a longer name names no user, and a longer reason is cut.
 const TEXT_BYTES_MAX: usize = 1024;
@@ -58,12 +59,7 @@ impl RelayHeader {
                 transport,
                 tls,
             } => {
-                let protocol = match peer.protocol {
-                    Protocol::Amqp => 1,
-                    Protocol::Openwire => 2,
-                    Protocol::Rocketmq => 3,
-                    Protocol::Stomp => 4,
-                };
+                let protocol = peer.protocol.spec().number;
                 let opening = match transport.opening {
                     TransportOpening::Nothing => 0,
                     TransportOpening::WebSocket => 1,
@@ -165,17 +161,11 @@ impl<'a> RelayHeaderReader<'a> {
         self.take().map(u16::from_le_bytes)
     }
 
-    /// They share a byte, so that an older leader refuses a transport that it does not know.
+    /// Protocol and transport share a byte, so that an older leader refuses a transport that it lacks.
     fn protocol(&mut self) -> Result<(Protocol, ClientTransport), DamagedRelayHeader> {
         const UNKNOWN: DamagedRelayHeader = DamagedRelayHeader("its protocol is unknown");
         let [byte] = self.take()?;
-        let protocol = match byte & 15 {
-            1 => Protocol::Amqp,
-            2 => Protocol::Openwire,
-            3 => Protocol::Rocketmq,
-            4 => Protocol::Stomp,
-            _ => return Err(UNKNOWN),
-        };
+        let protocol = Protocol::numbered(byte & 15).ok_or(UNKNOWN)?;
         let opening = match byte >> 4 & 3 {
             0 => TransportOpening::Nothing,
             1 => TransportOpening::WebSocket,

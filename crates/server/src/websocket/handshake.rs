@@ -7,13 +7,13 @@ use base64::engine::general_purpose::STANDARD;
 use httparse::{EMPTY_HEADER, Request, Status};
 use sha1::{Digest, Sha1};
 
+use super::WebSocketBinding;
+
 /// Browsers send the cookies of all ports of a host.
 pub const REQUEST_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 100;
 /// RFC 6455, section 1.3.
 const KEY_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/// The preferred one first.
-const SUBPROTOCOLS: [&str; 4] = ["v12.stomp", "v11.stomp", "v10.stomp", "stomp"];
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum UpgradeOutcome {
@@ -25,13 +25,18 @@ pub enum UpgradeOutcome {
         is_foreign_page: bool,
     },
     Refused {
-        reason: &'static str,
+        reason: String,
         answer: String,
     },
 }
 
-/// Reads the first bytes of a connection.
-pub fn upgrade(bytes: &[u8], trusted_origins: &[String]) -> UpgradeOutcome {
+/// Reads the first bytes of a connection. `protocol` is the name for refusals.
+pub fn upgrade(
+    bytes: &[u8],
+    protocol: &str,
+    binding: &WebSocketBinding,
+    trusted_origins: &[String],
+) -> UpgradeOutcome {
     const TOO_LARGE: &str = "431 Request Header Fields Too Large";
     let mut headers = [EMPTY_HEADER; HEADERS_MAX];
     let mut request = Request::new(&mut headers);
@@ -46,7 +51,7 @@ pub fn upgrade(bytes: &[u8], trusted_origins: &[String]) -> UpgradeOutcome {
         Err(_) => {
             return refuse(
                 "400 Bad Request",
-                "this port is for STOMP over WebSocket, and the request is no HTTP",
+                &format!("this port is for {protocol} over WebSocket, and the request is no HTTP"),
             );
         }
     };
@@ -56,7 +61,7 @@ pub fn upgrade(bytes: &[u8], trusted_origins: &[String]) -> UpgradeOutcome {
     if request.method != Some("GET") || !is_upgrade || !has("sec-websocket-version", "13") {
         return refuse(
             "426 Upgrade Required",
-            "this port is for STOMP over WebSocket, version 13",
+            &format!("this port is for {protocol} over WebSocket, version 13"),
         );
     }
     let is_key = |key: &&str| STANDARD.decode(key).is_ok_and(|nonce| nonce.len() == 16);
@@ -72,17 +77,13 @@ pub fn upgrade(bytes: &[u8], trusted_origins: &[String]) -> UpgradeOutcome {
          Sec-WebSocket-Accept: {proof}\r\n"
     );
     let offered = || words(&request, "sec-websocket-protocol");
-    match SUBPROTOCOLS
-        .iter()
-        .find(|ours| offered().any(|it| it == **ours))
-    {
+    let mut ours = binding.subprotocols.iter();
+    match ours.find(|ours| offered().any(|it| it == **ours)) {
         Some(chosen) => answer += &format!("Sec-WebSocket-Protocol: {chosen}\r\n"),
         None if offered().all(str::is_empty) => {}
         None => {
-            return refuse(
-                "400 Bad Request",
-                "the only subprotocols are v10.stomp, v11.stomp and v12.stomp",
-            );
+            let reason = format!("the only subprotocols are {}", binding.listed);
+            return refuse("400 Bad Request", &reason);
         }
     }
     let is_trusted = |origin: &str| {
@@ -120,11 +121,12 @@ fn is_local(origin: &str) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
-fn refuse(status: &str, reason: &'static str) -> UpgradeOutcome {
+fn refuse(status: &str, reason: &str) -> UpgradeOutcome {
     let answer = format!(
         "HTTP/1.1 {status}\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nConnection: close\r\n\
          Content-Type: text/plain\r\nContent-Length: {}\r\n\r\n{reason}\n",
         reason.len() + 1
     );
+    let reason = reason.into();
     UpgradeOutcome::Refused { reason, answer }
 }

@@ -1,8 +1,8 @@
-//! WebSocket (RFC 6455) below the STOMP front end, which sees a plain stream of bytes. This module does no I/O.
+//! WebSocket (RFC 6455) below a front end, which sees a plain stream of bytes. This module does no I/O.
 //!
 //! Input is unmasked in place and passed on as it arrives. No frame or message is collected, so the length that
-//! a frame announces costs nothing, and the limits of STOMP apply. The libraries for WebSocket collect whole
-//! messages. Output is one message for each STOMP frame: text if it is UTF-8, else binary.
+//! a frame announces costs nothing, and the protocol's limits apply. The libraries for WebSocket collect whole
+//! messages. Output is one message for each frame of the protocol: text if it is UTF-8, else binary.
 //!
 //! Caveats: there are no extensions, so no compression. Text messages of a client are not checked for UTF-8.
 
@@ -24,20 +24,32 @@ const CONTROL_BYTES_MAX: u64 = 125;
 const NORMAL_CLOSURE: u16 = 1000;
 const PROTOCOL_ERROR: u16 = 1002;
 
+/// How a protocol uses WebSocket.
+pub struct WebSocketBinding {
+    /// The preferred one is the first.
+    pub subprotocols: &'static [&'static str],
+    /// The subprotocols as a refusal lists them.
+    pub listed: &'static str,
+    /// The length of the first frame in the output of the front end. `None`: all bytes are one message.
+    pub frame_length: fn(&[u8]) -> Option<usize>,
+}
+
 /// The state of one connection after its handshake.
 #[derive(Default)]
 pub struct WebSocketStream {
+    /// Without a binding, all output of a flush is one message.
+    binding: Option<&'static WebSocketBinding>,
     /// The client is a web page that may not use the rights of the browser's machine or certificate.
     pub is_foreign_page: bool,
     /// Bytes at the front of the unsent ones that are frames already.
     pub(crate) framed_bytes: usize,
-    /// Of the frame that is being read. Incomplete while `frame` is `None`.
+    /// The header of the frame that is being read. Incomplete while `frame` is `None`.
     header: [u8; HEADER_BYTES_MAX],
     header_bytes: usize,
     frame: Option<WebSocketFrame>,
     /// A message is begun, and its last frame is not.
     is_fragmented: bool,
-    /// Of the control frame that is being read.
+    /// The payload of the control frame that is being read.
     control: Vec<u8>,
     /// Only the latest ping is answered.
     pong: Option<Vec<u8>>,
@@ -54,8 +66,13 @@ struct WebSocketFrame {
 
 impl WebSocketStream {
     /// `framed_bytes` are unsent bytes of the handshake.
-    pub fn new(is_foreign_page: bool, framed_bytes: usize) -> WebSocketStream {
+    pub fn new(
+        binding: &'static WebSocketBinding,
+        is_foreign_page: bool,
+        framed_bytes: usize,
+    ) -> WebSocketStream {
         WebSocketStream {
+            binding: Some(binding),
             is_foreign_page,
             framed_bytes,
             ..WebSocketStream::default()
@@ -152,7 +169,7 @@ impl WebSocketStream {
         }
     }
 
-    /// Replaces the STOMP frames from `start` on with messages, and adds the answer to a ping.
+    /// Replaces the protocol's frames from `start` on with messages, and adds the answer to a ping.
     pub fn encode(&mut self, out: &mut Vec<u8>, start: usize) {
         let plain = out.split_off(start);
         if let Some(payload) = self.pong.take() {
@@ -160,7 +177,8 @@ impl WebSocketStream {
         }
         let mut rest = &plain[..];
         while !rest.is_empty() {
-            let (frame, later) = rest.split_at(stomp::frame_length(rest).unwrap_or(rest.len()));
+            let length = self.binding.and_then(|it| (it.frame_length)(rest));
+            let (frame, later) = rest.split_at(length.unwrap_or(rest.len()));
             let opcode = str::from_utf8(frame).map_or(BINARY, |_| TEXT);
             write_frame(opcode, frame, out);
             rest = later;

@@ -1,7 +1,17 @@
 use store::Rng;
 
-use super::handshake::{REQUEST_BYTES_MAX, UpgradeOutcome, upgrade};
+use super::handshake::{REQUEST_BYTES_MAX, UpgradeOutcome};
 use super::*;
+
+const STOMP: WebSocketBinding = WebSocketBinding {
+    subprotocols: &["v12.stomp", "v10.stomp", "stomp"],
+    listed: "v10.stomp and v12.stomp",
+    frame_length: stomp::frame_length,
+};
+
+fn upgrade(bytes: &[u8], trusted_origins: &[String]) -> UpgradeOutcome {
+    handshake::upgrade(bytes, "STOMP", &STOMP, trusted_origins)
+}
 
 /// With the key of the example in RFC 6455.
 fn request(headers: &str) -> String {
@@ -139,7 +149,7 @@ fn each_stomp_frame_is_one_message() {
         b"RECEIPT\n\n\0\n",
         b"MESSAGE\ncontent-length:2\n\n\0\xff\0\n",
     );
-    let mut stream = WebSocketStream::default();
+    let mut stream = WebSocketStream::new(&STOMP, false, 0);
     stream.decode(&mut masked(FINAL | PING, b"hi", [9; 4]));
     let mut out = [&b"sent"[..], text, binary, b"\n"].concat();
     stream.encode(&mut out, 4);

@@ -30,7 +30,8 @@ use std::time::{Duration, Instant};
 
 use config::{DataDir, ServerConfig, UserConfig};
 use control::service::{ControlService, ControlState};
-use gateway::frontend::Frontend;
+use gateway::frontend::{Frontend, Protocol};
+use gateway::frontends::Frontends;
 use rustix::process::{Pid, Signal, kill_process};
 use server::parts::ServiceContext;
 use server::{Server, ServerError, ServerHandle, ServerParts};
@@ -45,8 +46,13 @@ fn frontends(probe: &FrontendProbe) -> [Box<dyn Frontend>; 3] {
     [0; 3].map(|_| Box::new(LineFrontend::new(probe.clone())) as Box<dyn Frontend>)
 }
 
+/// Gives the front ends to AMQP, OpenWire and RocketMQ.
+fn served(frontends: [Box<dyn Frontend>; 3]) -> Frontends {
+    Protocol::ALL.into_iter().zip(frontends).collect()
+}
+
 fn line_parts() -> ServerParts {
-    ServerParts::without_services(|_, _, _| frontends(&FrontendProbe::default()))
+    ServerParts::without_services(|_| served(frontends(&FrontendProbe::default())))
 }
 
 fn start_control(context: ServiceContext<'_>) -> Result<Box<dyn Any>, ServerError> {
@@ -104,7 +110,7 @@ impl TestServer {
             let server = Server::open(
                 &config,
                 ServerParts {
-                    create_frontends: Rc::new(move |_, _, _| frontends(&its_probe)),
+                    create_frontends: Rc::new(move |_| served(frontends(&its_probe))),
                     start_services: start_control,
                     ..line_parts()
                 },

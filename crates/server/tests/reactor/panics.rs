@@ -186,7 +186,7 @@ fn serve_as_a_planted_member() {
     };
     let parts = ServerParts {
         start_services: start_control,
-        ..ServerParts::without_services(|_, _, _| planted(&FrontendProbe::default()))
+        ..ServerParts::without_services(|_| crate::served(planted(&FrontendProbe::default())))
     };
     let disk = Arc::new(FileDisk::new(&data_dir));
     server::serve(disk, &config, parts, Arc::default()).unwrap();

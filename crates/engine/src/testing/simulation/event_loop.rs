@@ -11,7 +11,7 @@ use front_amqp::{AmqpFrontend, AmqpSettings};
 use front_openwire::{OpenwireFrontend, OpenwireSettings};
 use front_rocketmq::{RocketmqFrontend, RocketmqSettings};
 use gateway::event_loop::{Engine, EventLoop};
-use gateway::frontend::Frontend;
+use gateway::frontend::{Frontend, Protocol};
 use gateway::frontends::Frontends;
 use store::{LogIndex, Rng};
 
@@ -42,12 +42,21 @@ pub(crate) fn frontends(identity: u128) -> Frontends {
         cluster_clients: Default::default(),
         activemq: Default::default(),
     };
-    let frontends: [Box<dyn Frontend>; 3] = [
-        Box::new(AmqpFrontend::new(AmqpSettings::default())),
-        Box::new(OpenwireFrontend::new(openwire)),
-        Box::new(RocketmqFrontend::new(RocketmqSettings::default())),
+    let frontends: [(Protocol, Box<dyn Frontend>); 3] = [
+        (
+            Protocol::Amqp,
+            Box::new(AmqpFrontend::new(AmqpSettings::default())),
+        ),
+        (
+            Protocol::Openwire,
+            Box::new(OpenwireFrontend::new(openwire)),
+        ),
+        (
+            Protocol::Rocketmq,
+            Box::new(RocketmqFrontend::new(RocketmqSettings::default())),
+        ),
     ];
-    frontends.into()
+    Frontends::from_iter(frontends)
 }
 
 /// An event loop without faults. Random numbers are counters.

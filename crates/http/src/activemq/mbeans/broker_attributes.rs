@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use broker::counters::QueueReport;
-use config::ListenerName;
 use declarations::activemq::names::ACTIVEMQ_VERSION;
 use gateway::frontend::{Alarms, DiskUsage};
 use gateway::report::UsedBytes;
@@ -123,26 +122,7 @@ fn printed(duration: Duration) -> String {
 fn connectors(server: &MbeanServer<'_>) -> Value {
     let listeners = server.user.node.control.listeners.iter();
     let urls = listeners.filter_map(|(name, address)| {
-        let scheme = match name {
-            ListenerName::Openwire => "tcp",
-            ListenerName::Openwires => "ssl",
-            ListenerName::Amqp => "amqp",
-            ListenerName::Amqps => "amqp+ssl",
-            ListenerName::Stomp => "stomp",
-            ListenerName::Stomps => "stomp+ssl",
-            ListenerName::StompWs | ListenerName::WebStomp => "ws",
-            ListenerName::StompWss | ListenerName::WebStompTls => "wss",
-            ListenerName::Auto => "auto",
-            ListenerName::AutoTls => "auto+ssl",
-            ListenerName::Nameserver
-            | ListenerName::Remoting
-            | ListenerName::RemotingVip
-            | ListenerName::Grpc
-            | ListenerName::Management
-            | ListenerName::ManagementTls
-            | ListenerName::Metrics
-            | ListenerName::ActivemqApi => return None,
-        };
+        let scheme = name.spec().activemq_scheme?;
         Some((name.as_str(), format!("{scheme}://{address}")))
     });
     let urls: BTreeMap<_, _> = urls.collect();

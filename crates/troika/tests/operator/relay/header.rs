@@ -9,6 +9,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use config::TransportOpening;
 use gateway::frontend::{Peer, Protocol, StompDialect};
 use links::{
     LINK_TOKENS, LinkError, LinkErrorKind, LinkEvent, LinkIdentity, LinkLane, LinkSecret,
@@ -19,7 +20,7 @@ use rustls::ProtocolVersion;
 use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 use server::relay::header::{ClientTls, RelayHeader};
 use server::tls::details::TlsDetails;
-use server::transport::{ClientTransport, TransportOpening};
+use server::transport::ClientTransport;
 use store::Rng;
 
 use super::nodes::{RelayingNodes, SECRET, TIMEOUT};

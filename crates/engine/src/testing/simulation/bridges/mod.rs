@@ -21,6 +21,7 @@ use broker::command_batch::Command;
 use broker::id::{NamespaceId, Token};
 use broker::topology::{ComponentChange, ComponentParameter, TopologyChange, UserSpec};
 use gateway::bridges::{LinkOrder, LinkState, LinkStatus, SHOVEL};
+use gateway::frontend::FrontendKind;
 use gateway::frontends::Frontends;
 use store::Rng;
 
@@ -92,7 +93,8 @@ struct BridgeScenario {
 
 fn frontends(identity: u128) -> Frontends {
     let mut frontends = super::event_loop::frontends(identity);
-    frontends.set_bridges(Box::new(BridgeFrontend::new(1 << 20)));
+    let bridges = Box::new(BridgeFrontend::new(1 << 20));
+    frontends.insert(FrontendKind::Bridges, bridges, NamespaceId::DEFAULT);
     frontends
 }
 

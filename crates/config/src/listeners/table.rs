@@ -1,0 +1,117 @@
+//! The table of listeners, in the order of the ready line.
+//!
+//! A row has the name, the key with its type and default, the protocol, and the fields of [`ListenerSpec`] that differ
+//! from those of a plain TCP port. The key of a new row must also be in `keys.rs`, whose order is that of the flags.
+
+use serde::{Deserialize, Serialize};
+
+use super::optional::OptionalPort::{self, Unset, Usual};
+use super::optional::PortField;
+use super::per_listener::{ListenHosts, PerListener};
+use super::spec::TlsMode::{Optional, Required};
+use super::spec::TransportOpening::{Detection, Grpc, WebSocket};
+use super::spec::{ConfiguredDialect, ListenerSpec};
+use super::{AMQP_PORT, ListenHost, OPENWIRE_PORT};
+use crate::list::{one_or_more, texts};
+use crate::networks::Network;
+
+const AMQP: Option<&str> = Some("AMQP");
+pub(super) const OPENWIRE: Option<&str> = Some("OpenWire");
+const ROCKETMQ: Option<&str> = Some("RocketMQ");
+pub(super) const STOMP: Option<&str> = Some("STOMP");
+const HTTP: Option<&str> = None;
+
+listeners! {
+    Amqp(amqp: u16 = AMQP_PORT, AMQP) {
+        help: "Port for AMQP 0-9-1: RabbitMQ clients",
+        purpose: "AMQP 0-9-1", activemq_scheme: Some("amqp"),
+    }
+    Openwire(openwire: u16 = OPENWIRE_PORT, OPENWIRE) {
+        help: "Port for OpenWire: ActiveMQ and JMS clients",
+        purpose: "ActiveMQ clients", activemq_scheme: Some("tcp"),
+    }
+    Nameserver(nameserver: u16 = 9876, ROCKETMQ) {
+        tls: Some(Optional),
+        help: "Port of the RocketMQ name server", purpose: "RocketMQ clients",
+    }
+    Remoting(remoting: u16 = 10911, ROCKETMQ) {
+        tls: Some(Optional),
+        help: "Port of the RocketMQ broker", purpose: "RocketMQ clients",
+    }
+    RemotingVip(remoting_vip: Option<u16> = None, ROCKETMQ) {
+        tls: Some(Optional),
+        help: "Second port of the RocketMQ broker, its VIP channel [default: the broker's port minus 2]",
+        purpose: "RocketMQ clients",
+    }
+    Management(management: u16 = 15672, HTTP) {
+        help: "Port of RabbitMQ's management HTTP API",
+        purpose: "HTTP API", rabbitmq_name: Some("http"),
+    }
+    Metrics(metrics: u16 = 15692, HTTP) {
+        help: "Port of the metrics for Prometheus",
+        purpose: "Prometheus exporter API over HTTP", rabbitmq_name: Some("http/prometheus"),
+    }
+    ActivemqApi(activemq_api: u16 = 8161, HTTP) {
+        help: "Port of ActiveMQ's HTTP API, with Jolokia",
+        purpose: "ActiveMQ HTTP API", rabbitmq_name: Some("http/activemq"),
+    }
+    Amqps(amqps: Option<u16> = None, AMQP) {
+        tls: Some(Required), port_with_certificate: Some(5671),
+        help: "Port for AMQP over TLS",
+        purpose: "AMQP 0-9-1 over TLS", rabbitmq_name: Some("amqp/ssl"), activemq_scheme: Some("amqp+ssl"),
+    }
+    Openwires(openwires: Option<u16> = None, OPENWIRE) {
+        tls: Some(Required), port_with_certificate: Some(61617),
+        help: "Port for OpenWire over TLS",
+        purpose: "ActiveMQ clients over TLS", rabbitmq_name: Some("openwire/ssl"), activemq_scheme: Some("ssl"),
+    }
+    ManagementTls(management_tls: Option<u16> = None, HTTP) {
+        tls: Some(Required), port_with_certificate: Some(15671),
+        help: "Port for the HTTP API over TLS",
+        purpose: "HTTP API over TLS (HTTPS)", rabbitmq_name: Some("https"),
+    }
+    Stomp(stomp: OptionalPort = Usual(61613), STOMP) {
+        help: "Port for STOMP",
+        purpose: "STOMP", activemq_scheme: Some("stomp"),
+    }
+    Stomps(stomps: OptionalPort = Unset, STOMP) {
+        tls: Some(Required), port_with_certificate: Some(61612),
+        help: "Port for STOMP over TLS",
+        purpose: "STOMP over TLS", rabbitmq_name: Some("stomp/ssl"), activemq_scheme: Some("stomp+ssl"),
+    }
+    StompWs(stomp_ws: OptionalPort = Usual(61614), STOMP) {
+        opening: WebSocket,
+        help: "Port for STOMP over WebSocket",
+        purpose: "STOMP over WebSockets", rabbitmq_name: Some("http/stomp"), activemq_scheme: Some("ws"),
+    }
+    StompWss(stomp_wss: OptionalPort = Unset, STOMP) {
+        tls: Some(Required), opening: WebSocket,
+        help: "Port for STOMP over WebSocket with TLS",
+        purpose: "STOMP over WebSockets with TLS", rabbitmq_name: Some("https/stomp"), activemq_scheme: Some("wss"),
+    }
+    WebStomp(web_stomp: OptionalPort = Usual(15674), STOMP) {
+        opening: WebSocket, dialect: Some(ConfiguredDialect::Rabbitmq),
+        help: "Port for RabbitMQ's Web STOMP",
+        purpose: "STOMP over WebSockets", rabbitmq_name: Some("http/web-stomp"), activemq_scheme: Some("ws"),
+    }
+    WebStompTls(web_stomp_tls: OptionalPort = Unset, STOMP) {
+        tls: Some(Required), opening: WebSocket, dialect: Some(ConfiguredDialect::Rabbitmq),
+        help: "Port for RabbitMQ's Web STOMP with TLS",
+        purpose: "STOMP over WebSockets with TLS", rabbitmq_name: Some("https/web-stomp"), activemq_scheme: Some("wss"),
+    }
+    Auto(auto: OptionalPort = Unset, OPENWIRE) {
+        opening: Detection,
+        help: "Port for OpenWire, STOMP and AMQP together",
+        purpose: "OpenWire, STOMP and AMQP 0-9-1", activemq_scheme: Some("auto"),
+    }
+    AutoTls(auto_tls: OptionalPort = Unset, OPENWIRE) {
+        tls: Some(Required), opening: Detection,
+        help: "Port for OpenWire, STOMP and AMQP together, over TLS",
+        purpose: "OpenWire, STOMP and AMQP 0-9-1 over TLS",
+        rabbitmq_name: Some("auto/ssl"), activemq_scheme: Some("auto+ssl"),
+    }
+    Grpc(grpc: OptionalPort = Usual(8081), ROCKETMQ) {
+        tls: Some(Optional), opening: Grpc,
+        help: "Port for RocketMQ's gRPC clients", purpose: "RocketMQ clients",
+    }
+}
