@@ -2,6 +2,7 @@
 
 mod delegated;
 mod framed;
+mod stage;
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use std::time::Instant;
 use mio::net::TcpStream;
 
 use broker::id::{NamespaceId, SessionId};
-use config::{LimitsConfig, TlsMode};
+use config::LimitsConfig;
 use gateway::dial::Endpoint;
 use gateway::frontend::{CloseMode, Peer, TlsIdentity, UNAUTHENTICATED_BYTES_MAX};
 
@@ -22,6 +23,7 @@ use crate::tls::stream::TlsStream;
 use crate::transport::ClientTransport;
 use crate::websocket::WebSocketStream;
 use delegated::Delegation;
+pub use stage::ConnectionStage;
 
 /// Bytes per read from a socket. Large, because reading is the most expensive system call.
 pub(crate) const READ_BYTES: usize = 256 << 10;
@@ -82,19 +84,10 @@ pub struct Connection {
     pub sent_bytes: u64,
     /// Limit of `unread` until the peer is authenticated; see `Connections::expect_frame`.
     unauthenticated_bytes_max: usize,
-    /// The front end knows the connection.
-    pub is_opened: bool,
-    /// It has had to wait for a lead, or for its link to the leader.
-    pub is_held: bool,
-    /// The PROXY header is not complete yet.
-    pub awaits_proxy_header: bool,
-    /// The client's first byte decides whether it uses TLS.
-    pub awaits_tls: Option<TlsMode>,
-    /// Of the socket. For the client's, see [`Connection::client_tls`].
+    pub stage: ConnectionStage,
+    /// The TLS of the socket. For the client's, see [`Connection::client_tls`].
     pub tls: Option<Box<TlsStream>>,
     pub transport: ClientTransport,
-    /// The unread bytes belong to the opening of the transport.
-    pub awaits_opening: bool,
     /// Between TLS and the front end.
     pub websocket: Option<Box<WebSocketStream>>,
     /// The socket is a link from the member that the client has dialled.
@@ -176,13 +169,9 @@ impl Connection {
             received_bytes: 0,
             sent_bytes: 0,
             unauthenticated_bytes_max: UNAUTHENTICATED_BYTES_MAX,
-            is_opened: false,
-            is_held: false,
-            awaits_proxy_header: false,
-            awaits_tls: None,
+            stage: ConnectionStage::Accepted,
             tls: None,
             transport: ClientTransport::default(),
-            awaits_opening: false,
             websocket: None,
             relayed: None,
             grpc: None,
@@ -383,7 +372,7 @@ impl Connection {
 
     /// Leaves the client's bytes in the socket until a front end or the relay takes the connection.
     pub fn hold(&mut self) {
-        (self.is_held, self.read_paused) = (true, true);
+        (self.stage, self.read_paused) = (ConnectionStage::Held, true);
     }
 
     /// Whether the client has not finished its TLS handshake.
@@ -393,7 +382,7 @@ impl Connection {
 
     /// Whether the next bytes cost a signature or a key exchange.
     pub fn is_expensive_to_read(&self) -> bool {
-        self.awaits_tls.is_some() || self.is_handshaking()
+        self.stage.awaited_tls().is_some() || self.is_handshaking()
     }
 
     /// Raises the limit of unread bytes for an unauthenticated peer.

@@ -664,7 +664,7 @@ impl ConnectionBuffers for ConnectionTable {
     }
 
     fn take_unread(&mut self, session: SessionId) -> Vec<u8> {
-        let connection = self.of(session).filter(|it| it.is_opened);
+        let connection = self.of(session).filter(|it| it.stage.is_open());
         connection.map_or_else(Vec::new, Connection::take_unread)
     }
 

@@ -51,7 +51,7 @@ impl Connection {
             || self.grpc.is_some()
             || self.local_user.is_some()
             || self.dialled.is_some();
-        self.is_opened
+        self.stage.is_open()
             && self.authenticated
             && self.pending_close.is_none()
             && !self.is_expensive_to_read()

@@ -125,7 +125,9 @@ mod tests {
                 .register(&mut ours, Token(0), Interest::READABLE)
                 .unwrap();
             let (slot, session) = table.insert(peer, ours);
-            table.at(slot).unwrap().is_opened = true;
+            table.at(slot).unwrap().stage = crate::connection::ConnectionStage::Open {
+                may_begin_tls: false,
+            };
             for is_authenticated in [false, true] {
                 table.at(slot).unwrap().authenticated = is_authenticated;
                 table.mark_dirty(slot);

@@ -6,7 +6,7 @@ use gateway::dial::{Dialler, Endpoint};
 use gateway::frontend::{CloseMode, Connections};
 
 use super::{ConnectionTable, session_number, slot_of};
-use crate::connection::{Connection, DialOrigin};
+use crate::connection::{Connection, ConnectionStage, DialOrigin};
 use crate::dialling::{DialRequest, DialledSocket};
 use crate::tls::stream::TlsStream;
 
@@ -50,8 +50,10 @@ impl ConnectionTable {
             endpoint: request.endpoint,
             loss_reason: None,
         }));
-        (connection.authenticated, connection.is_opened) = (true, true);
-        connection.is_duplex = true;
+        (connection.authenticated, connection.is_duplex) = (true, true);
+        connection.stage = ConnectionStage::Open {
+            may_begin_tls: false,
+        };
         // The attempt may have read the peer's first bytes.
         connection.readable = true;
         self.slots[request.slot.0 as usize].connection = Some(connection);

@@ -176,7 +176,7 @@ impl Reactor {
         for slot in self.event_loop.connections.slots() {
             let event_loop = &mut self.event_loop;
             if let Some(connection) = event_loop.connections.at(slot)
-                && connection.is_opened
+                && connection.stage.is_open()
                 && let Some(client) = client_of(connection)
                 && let (peer, user) = (&connection.peer, client.user.as_deref())
                 && (event_loop.access.panics).refuses_connection(peer, user, event_loop.now)

@@ -11,6 +11,7 @@ use config::{TlsMode, TransportOpening};
 use gateway::frontend::{CloseMode, Connections};
 
 use super::Reactor;
+use crate::connection::ConnectionStage;
 use crate::connection_table::ConnectionSlot;
 use crate::tls::client;
 use crate::tls::stream::{HANDSHAKE_RECORD, TlsStream};
@@ -21,6 +22,8 @@ pub(super) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 /// Connections that are read at once during their handshake. A signature with an RSA key takes up to
 /// a millisecond, in which no other client is served.
 const HANDSHAKES_AT_ONCE: usize = 4;
+
+const UNFINISHED_TLS: &str = "connection closed: its TLS handshake was not finished in time";
 
 /// The time limits of unfinished handshakes.
 #[derive(Default)]
@@ -50,21 +53,23 @@ impl Reactor {
             return;
         };
         let opens = opens || connection.local_user.is_some();
-        match connection.awaits_tls {
-            Some(TlsMode::Required) => return self.handshakes.limit(session),
-            Some(TlsMode::Optional) if !opens => return self.handshakes.limit(session),
-            None if !opens => return self.hold(session),
-            Some(TlsMode::Optional) | None => {}
-        }
+        let may_begin_tls = match connection.stage {
+            ConnectionStage::Tls(TlsMode::Optional) if opens => true,
+            ConnectionStage::Tls(_) => return self.handshakes.limit(session),
+            ConnectionStage::Accepted | ConnectionStage::Held if opens => false,
+            ConnectionStage::Accepted => return self.hold(session),
+            ConnectionStage::ProxyHeader(_)
+            | ConnectionStage::Held
+            | ConnectionStage::Opening { .. }
+            | ConnectionStage::Open { .. } => return,
+        };
         if connection.transport.opening != TransportOpening::Nothing {
-            if !std::mem::replace(&mut connection.awaits_opening, true) {
-                self.handshakes.limit(session);
-            }
-        } else if !connection.is_opened
-            && !self.refuses_after_panic(session)
+            connection.stage = ConnectionStage::Opening { may_begin_tls };
+            self.handshakes.limit(session);
+        } else if !self.refuses_after_panic(session)
             && let Some(connection) = self.event_loop.connections.of(session)
         {
-            connection.is_opened = true;
+            connection.stage = ConnectionStage::Open { may_begin_tls };
             let peer = connection.peer;
             self.event_loop.opened(session, peer);
         }
@@ -78,7 +83,7 @@ impl Reactor {
         else {
             return false;
         };
-        let Some(mode) = connection.awaits_tls.take() else {
+        let Some(mode) = connection.stage.take_awaited_tls() else {
             return false;
         };
         let remote = connection.peer.remote;
@@ -129,8 +134,8 @@ impl Reactor {
         let Some(connection) = connections.at(slot) else {
             return;
         };
-        let is_waiting = connection.is_held || connection.awaits_opening;
-        let is_ready = !connection.is_opened && !is_waiting && !connection.is_handshaking();
+        let is_ready =
+            connection.stage == ConnectionStage::Accepted && !connection.is_handshaking();
         if let Some(stream) = &mut connection.tls
             && is_ready
         {
@@ -178,21 +183,24 @@ impl Reactor {
                 continue;
             };
             let remote = connection.peer.remote;
-            let reason = if connection.awaits_proxy_header {
-                "connection closed: its proxy has sent no PROXY header"
-            } else if connection.awaits_tls == Some(TlsMode::Required)
-                || connection.is_handshaking()
-            {
-                "connection closed: its TLS handshake was not finished in time"
-            } else if connection.awaits_opening {
-                "connection closed: it has not begun its protocol in time"
-            } else {
-                if connection.awaits_tls.is_some() && !connection.is_opened {
-                    // A silent client counts as a plain one.
-                    connection.awaits_tls = None;
-                    self.open(session);
+            let reason = match connection.stage {
+                ConnectionStage::ProxyHeader(_) => {
+                    "connection closed: its proxy has sent no PROXY header"
                 }
-                continue;
+                ConnectionStage::Tls(TlsMode::Required) => UNFINISHED_TLS,
+                _ if connection.is_handshaking() => UNFINISHED_TLS,
+                ConnectionStage::Opening { .. } => {
+                    "connection closed: it has not begun its protocol in time"
+                }
+                ConnectionStage::Tls(TlsMode::Optional) => {
+                    // A silent client counts as a plain one.
+                    connection.stage = ConnectionStage::Accepted;
+                    self.open(session);
+                    continue;
+                }
+                ConnectionStage::Accepted
+                | ConnectionStage::Held
+                | ConnectionStage::Open { .. } => continue,
             };
             self.reject(session, remote, reason);
         }

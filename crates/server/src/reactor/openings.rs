@@ -9,6 +9,7 @@ use gateway::first_bytes::{self, DetectedProtocol};
 use gateway::frontend::{CloseMode, Connections, Peer, UNAUTHENTICATED_BYTES_MAX};
 
 use super::Reactor;
+use crate::connection::ConnectionStage;
 use crate::websocket::WebSocketStream;
 use crate::websocket::handshake::{self, REQUEST_BYTES_MAX, UpgradeOutcome};
 
@@ -20,7 +21,8 @@ impl Reactor {
         let Some(connection) = connections.of(session) else {
             return;
         };
-        if !connection.awaits_opening || connection.pending_close.is_some() {
+        let is_opening = matches!(connection.stage, ConnectionStage::Opening { .. });
+        if !is_opening || connection.pending_close.is_some() {
             return;
         }
         if !opens {
@@ -103,7 +105,7 @@ impl Reactor {
 
     pub(super) fn finish_opening(&mut self, session: SessionId) {
         if let Some(connection) = self.event_loop.connections.of(session) {
-            connection.awaits_opening = false;
+            connection.stage = ConnectionStage::Accepted;
             connection.transport.opening = TransportOpening::Nothing;
         }
         self.open(session);

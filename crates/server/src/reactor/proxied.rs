@@ -7,13 +7,14 @@ use broker::id::SessionId;
 use gateway::frontend::{CloseMode, Connections, Peer};
 
 use super::Reactor;
+use crate::connection::ConnectionStage;
 use crate::proxy::{self, ProxyAnnouncement};
 
 impl Reactor {
     /// Handles a new connection of a listener that expects PROXY headers.
     pub(super) fn await_proxy_header(&mut self, session: SessionId, peer: Peer) {
         if let Some(connection) = self.event_loop.connections.of(session) {
-            connection.awaits_proxy_header = true;
+            connection.stage = ConnectionStage::ProxyHeader(connection.stage.awaited_tls());
         }
         let address = peer.remote.ip();
         let mut proxies = self.lead.config.listeners.proxies.iter();
@@ -37,7 +38,7 @@ impl Reactor {
             }
             ProxyAnnouncement::Client(peer, length) => {
                 let connection = self.event_loop.connections.of(session)?;
-                connection.awaits_proxy_header = false;
+                connection.stage = ConnectionStage::before_tls(connection.stage.awaited_tls());
                 self.event_loop.connections.set_peer(session, peer);
                 self.open(session);
                 Some(length)

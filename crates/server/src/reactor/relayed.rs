@@ -4,7 +4,7 @@ use gateway::frontend::{Connections, Peer};
 use links::{LinkErrorKind, RelayOffer};
 
 use super::Reactor;
-use crate::connection::Connection;
+use crate::connection::{Connection, ConnectionStage};
 use crate::connection_table::ConnectionSlot;
 use crate::relay::RelayOrigin;
 use crate::relay::header::{ClientTls, RelayHeader};
@@ -78,7 +78,7 @@ impl Reactor {
             match self.event_loop.connections.at(slot) {
                 Some(&mut Connection {
                     session,
-                    is_opened: true,
+                    stage: ConnectionStage::Open { .. },
                     ..
                 }) => self.event_loop.with_frontend(session, |frontend, cx| {
                     frontend.disconnect(session, reason, cx)

@@ -64,9 +64,7 @@ impl Reactor {
     }
 
     pub(super) fn hold(&mut self, session: SessionId) {
-        if let Some(connection) = self.event_loop.connections.of(session)
-            && !connection.is_held
-        {
+        if let Some(connection) = self.event_loop.connections.of(session) {
             connection.hold();
             self.routing.held.push_back((session, Instant::now()));
         }

@@ -14,7 +14,7 @@ use gateway::first_bytes;
 use gateway::frontend::{CloseMode, Peer, Protocol};
 
 use super::{DISCOVERY, LISTENERS, PORT_REQUEST, Reactor, SIGNAL, TurnWork, WAKER};
-use crate::connection::{Connection, SocketRead};
+use crate::connection::{Connection, ConnectionStage, SocketRead};
 use crate::connection_table::ConnectionSlot;
 use crate::linger::WriteSide;
 
@@ -199,7 +199,7 @@ impl Reactor {
         } = peer;
         let (slot, session) = self.event_loop.connections.insert(peer, socket);
         let connection = self.event_loop.connections.at(slot)?;
-        connection.awaits_tls = tls;
+        connection.stage = ConnectionStage::before_tls(tls);
         let both = Interest::READABLE | Interest::WRITABLE;
         let token = Token(slot.0 as usize);
         if let Err(error) = self
@@ -287,7 +287,7 @@ impl Reactor {
         if !connection.may_read(&self.lead.config.limits) {
             return 0;
         }
-        let (session, is_opened) = (connection.session, connection.is_opened);
+        let (session, is_opened) = (connection.session, connection.stage.is_open());
         let bytes_max = match is_opened {
             true => self.event_loop.read_bytes_max(session),
             false => Some(usize::MAX),
@@ -390,10 +390,11 @@ impl Reactor {
             return 0;
         };
         let was_open = connection.pending_close.is_none();
-        let (awaits_tls, is_known) = (connection.awaits_tls.is_some(), connection.is_opened);
-        let header = match connection.awaits_proxy_header {
-            true => self.read_proxy_header(session, bytes),
-            false => Some(0),
+        let stage = connection.stage;
+        let (awaits_tls, is_known) = (stage.awaited_tls().is_some(), stage.is_open());
+        let header = match stage {
+            ConnectionStage::ProxyHeader(_) => self.read_proxy_header(session, bytes),
+            _ => Some(0),
         };
         let Some(header) = header else { return 0 };
         let rest = &bytes[header..];
@@ -420,16 +421,12 @@ impl Reactor {
 
     /// Opens a connection whose first bytes have arrived. `false`: it is held.
     fn opens_now(&mut self, session: SessionId) -> bool {
-        if self
-            .event_loop
-            .connections
-            .of(session)
-            .is_some_and(|it| !it.is_held)
-        {
+        let connection = self.event_loop.connections.of(session);
+        if connection.is_some_and(|it| it.stage != ConnectionStage::Held) {
             self.open(session);
         }
         let connection = self.event_loop.connections.of(session);
-        connection.is_some_and(|connection| connection.is_opened)
+        connection.is_some_and(|connection| connection.stage.is_open())
     }
 
     /// Logs the reason if the front end has closed a connection because of a client at the wrong
@@ -505,7 +502,7 @@ impl Reactor {
             // The front end may write to other connections, and this turn has flushed already.
             self.event_loop.must_advance = true;
         }
-        if connection.is_opened {
+        if connection.stage.is_open() {
             self.containment.closed(connection);
             self.event_loop.closed(session);
         }
