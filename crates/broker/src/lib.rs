@@ -33,7 +33,6 @@
 
 pub mod band;
 pub mod bookmark;
-pub mod budget;
 pub mod bytes;
 pub mod command_batch;
 pub mod counters;
@@ -60,3 +59,5 @@ pub mod shared_table;
 mod state_slice;
 pub mod topology;
 pub mod user_shares;
+
+pub use patterns::budget;

@@ -19,7 +19,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("openwire", &[]),
     ("remoting", &[]),
     ("stomp", &[]),
-    ("broker", &[]),
+    ("patterns", &[]),
+    ("broker", &["patterns"]),
     ("store", &[]),
     ("formats", &["amqp", "broker", "openwire", "remoting"]),
     (
@@ -229,9 +230,10 @@ const PURE_MAY_USE: &[(&str, &[&str])] = &[
             "sha1",
         ],
     ),
+    ("patterns", &["regex-syntax"]),
     (
         "broker",
-        &["digest", "regex-syntax", "rpds", "sha2", "smallvec"],
+        &["digest", "patterns", "rpds", "sha2", "smallvec"],
     ),
 ];
 
@@ -240,6 +242,7 @@ const WITHOUT_IO: &[&str] = &[
     "openwire",
     "remoting",
     "stomp",
+    "patterns",
     "broker",
     "formats",
     "declarations",

@@ -2,7 +2,8 @@
 //!
 //! Caveat: only the usual forms are compared. For any other, the answer is no.
 
-use super::name_pattern::NamePattern;
+use patterns::NamePattern;
+
 use crate::budget::StepBudget;
 
 /// The patterns that are known to match every name.

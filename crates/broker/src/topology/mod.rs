@@ -45,7 +45,6 @@ mod exhausted;
 mod explain;
 mod grants;
 mod machine_version;
-mod name_pattern;
 mod namespace;
 mod newer_option;
 mod options;
@@ -105,11 +104,11 @@ pub use component::{
 pub use coverage::covers_pattern;
 pub use deduplication::{DeduplicationSpec, KeyRetention, KeyWindowSpec};
 pub use explain::{AddressArrival, AddressVisit, BindingVerdict};
-pub use name_pattern::{InvalidPattern, ListMatcher, NamePattern, compile_pattern};
 pub use namespace::{Namespace, NamespaceSpec};
 pub use newer_option::NewerOption;
 pub use options::UnknownOption;
 pub use pattern::Pattern;
+pub use patterns::{InvalidPattern, ListMatcher, NamePattern, compile_pattern};
 pub use permission::{
     Action, NamespaceAccess, Permission, PermissionSpec, TopicPermission, TopicPermissionSpec,
 };

@@ -10,8 +10,9 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
+use patterns::{NamePattern, with_literal};
+
 use super::access_rule::{ACCESS_RULES_MAX, AccessRule};
-use super::name_pattern::{NamePattern, with_literal};
 use super::options::UnknownOption;
 use super::plan::{TopologyAnswer, TopologyPlan, check_room, missing};
 use super::spec::TopologyFact;

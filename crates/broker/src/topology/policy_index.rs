@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use patterns::NamePattern;
 use rpds::RedBlackTreeMapSync;
 
-use super::name_pattern::NamePattern;
 use super::policy::{PolicyLayer, PolicySpec};
 use crate::budget::{OutOfSteps, StepBudget};
 use crate::exhaustion::{Exhaustions, MatcherKind};

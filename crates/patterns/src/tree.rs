@@ -1,8 +1,8 @@
 //! The syntax tree of a pattern.
 
-use super::set::UnitSet;
+use crate::set::UnitSet;
 
-pub(super) struct PatternTree {
+pub(crate) struct PatternTree {
     pub root: PatternNode,
     pub sets: Vec<UnitSet>,
     pub group_count: usize,
@@ -13,12 +13,12 @@ pub(super) struct PatternTree {
 
 /// What a set matches one of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum PatternUnit {
+pub(crate) enum PatternUnit {
     Byte,
     Character,
 }
 
-pub(super) enum PatternNode {
+pub(crate) enum PatternNode {
     Byte(u8),
     /// An index of [`PatternTree::sets`].
     Set(usize),
@@ -48,7 +48,7 @@ pub(super) enum PatternNode {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum PatternAnchor {
+pub(crate) enum PatternAnchor {
     Start,
     LineStart,
     End,
@@ -60,20 +60,20 @@ pub(super) enum PatternAnchor {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Quantifier {
+pub(crate) struct Quantifier {
     pub min: u32,
     pub max: Option<u32>,
     pub is_greedy: bool,
 }
 
-pub(super) struct LookAround {
+pub(crate) struct LookAround {
     pub is_behind: bool,
     pub is_negated: bool,
     pub node: Box<PatternNode>,
 }
 
 /// The condition of a conditional group.
-pub(super) enum GroupTest {
+pub(crate) enum GroupTest {
     Captured { reference: usize },
     Look(LookAround),
     Never,

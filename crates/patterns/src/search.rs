@@ -3,10 +3,10 @@
 //! After some backtracking, the search notes at which positions it has tried each split, and tries none
 //! twice. So `(a+)+$` is no slower than `a+$`. Most searches end before they need that table.
 
-use super::compile::{GROUP_SLOTS, PatternInstruction, PatternProgram, Subprogram, SubprogramKind};
-use super::set::{WORD, is_within};
-use super::tree::{PatternAnchor, Quantifier};
 use crate::budget::{OutOfSteps, StepBudget};
+use crate::compile::{GROUP_SLOTS, PatternInstruction, PatternProgram, Subprogram, SubprogramKind};
+use crate::set::{WORD, is_within};
+use crate::tree::{PatternAnchor, Quantifier};
 
 /// The entries of the stack: 1.5 MB.
 const STACK_MAX: usize = 1 << 16;
@@ -17,7 +17,7 @@ const DEPTH_MAX: usize = 256;
 const BACKTRACKS_WITHOUT_TABLE: usize = 128;
 const UNSET: usize = usize::MAX;
 
-pub(super) fn is_found(
+pub(crate) fn is_found(
     program: &PatternProgram,
     text: &str,
     budget: &mut StepBudget,

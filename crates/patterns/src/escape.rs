@@ -1,13 +1,13 @@
 //! Parses what follows a backslash. `\d`, `\w`, `\s` and `\b` know only ASCII, so that a permission does
 //! not cover more names than its author has meant.
 
-use super::class::ClassMember;
-use super::parse::{GroupReference, Parsed, PatternParser};
-use super::set::{
+use crate::class::ClassMember;
+use crate::parse::{GroupReference, Parsed, PatternParser};
+use crate::set::{
     DIGITS, HORIZONTAL_SPACES, LINE_FEED, SPACES, UnicodeProperty, UnitSet, VERTICAL_SPACES, WORD,
     unicode_property,
 };
-use super::tree::{PatternAnchor, PatternNode};
+use crate::tree::{PatternAnchor, PatternNode};
 
 impl PatternParser<'_> {
     /// An escape outside of a class.

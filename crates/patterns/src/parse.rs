@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::InvalidPattern;
-use super::set::{LINE_FEED, UnitRange, UnitSet, other_case};
-use super::tree::{PatternAnchor, PatternNode, PatternTree, PatternUnit, Quantifier};
+use crate::InvalidPattern;
+use crate::set::{LINE_FEED, UnitRange, UnitSet, other_case};
+use crate::tree::{PatternAnchor, PatternNode, PatternTree, PatternUnit, Quantifier};
 
 /// The maximum nesting of groups.
 const NESTING_MAX: usize = 64;
 
 #[derive(Clone, Copy)]
-pub(super) struct PatternLimits {
+pub(crate) struct PatternLimits {
     /// The largest number in a quantifier.
     pub count_max: u32,
     /// The number of different Unicode properties. Each needs up to 7 KB.
@@ -36,7 +36,7 @@ impl PatternLimits {
 
 /// The options that `(?i)` and the like set.
 #[derive(Clone, Copy, Default)]
-pub(super) struct PatternFlags {
+pub(crate) struct PatternFlags {
     pub ignores_case: bool,
     pub is_multiline: bool,
     pub dot_matches_all: bool,
@@ -46,14 +46,14 @@ pub(super) struct PatternFlags {
 }
 
 /// A group, which may follow the reference to it.
-pub(super) enum GroupReference<'p> {
+pub(crate) enum GroupReference<'p> {
     Number(usize),
     Name(&'p str),
 }
 
-pub(super) type Parsed<T> = Result<T, InvalidPattern>;
+pub(crate) type Parsed<T> = Result<T, InvalidPattern>;
 
-pub(super) struct PatternParser<'p> {
+pub(crate) struct PatternParser<'p> {
     pub text: &'p str,
     pub at: usize,
     pub flags: PatternFlags,
@@ -72,7 +72,7 @@ pub(super) struct PatternParser<'p> {
     sets: Vec<UnitSet>,
 }
 
-pub(super) fn parse(text: &str, flags: PatternFlags, limits: PatternLimits) -> Parsed<PatternTree> {
+pub(crate) fn parse(text: &str, flags: PatternFlags, limits: PatternLimits) -> Parsed<PatternTree> {
     let mut bytes = PatternParser::new(text, flags, limits, PatternUnit::Byte);
     let root = bytes.pattern();
     if !bytes.needs_characters {
@@ -358,7 +358,7 @@ impl<'p> PatternParser<'p> {
     }
 }
 
-pub(super) fn choice_of(mut alternatives: Vec<PatternNode>) -> PatternNode {
+pub(crate) fn choice_of(mut alternatives: Vec<PatternNode>) -> PatternNode {
     match alternatives.len() {
         1 => alternatives.remove(0),
         _ => PatternNode::Choice(alternatives),

@@ -17,6 +17,7 @@
 //! with `(*UTF)`. Unlike in PCRE, it also does if it has a Unicode property or a code above 255. A call of
 //! a group is atomic. `\X`, callouts and the verbs other than `(*FAIL)` are refused.
 
+pub mod budget;
 mod class;
 mod compile;
 mod escape;
@@ -31,7 +32,7 @@ mod tests;
 
 use std::fmt;
 
-use crate::budget::{OutOfSteps, StepBudget};
+use budget::{OutOfSteps, StepBudget};
 use compile::PatternProgram;
 use parse::{PatternFlags, PatternLimits};
 
@@ -89,17 +90,18 @@ impl NamePattern {
     }
 
     /// Compiles a pattern that was accepted before; `None` if this version cannot read it.
-    pub(super) fn stored(pattern: &str) -> Option<NamePattern> {
+    pub fn stored(pattern: &str) -> Option<NamePattern> {
         NamePattern::new(pattern, PatternFlags::default(), PatternLimits::STORED).ok()
     }
 
     /// Whether the name matches, if the budget suffices to find out.
+    #[inline]
     pub fn search(&self, name: &str, budget: &mut StepBudget) -> Result<bool, OutOfSteps> {
         search::is_found(&self.0, name, budget)
     }
 
     /// A text with which every matching name begins.
-    pub(super) fn prefix(&self) -> String {
+    pub fn prefix(&self) -> String {
         match self.0.is_anchored() {
             true => self.part(),
             false => String::new(),
@@ -107,7 +109,7 @@ impl NamePattern {
     }
 
     /// A text that every matching name contains.
-    pub(super) fn part(&self) -> String {
+    pub fn part(&self) -> String {
         let bytes = self.0.first_bytes();
         let first = bytes.utf8_chunks().next();
         first.map_or_else(String::new, |chunk| chunk.valid().to_owned())
@@ -139,7 +141,7 @@ impl ListMatcher {
 
 /// Replaces a placeholder in a pattern by what matches exactly this text. Stops as soon as the result is
 /// too long for a pattern.
-pub(super) fn with_literal(pattern: &str, placeholder: &str, text: &str) -> String {
+pub fn with_literal(pattern: &str, placeholder: &str, text: &str) -> String {
     let mut escaped = String::new();
     for character in text.chars() {
         if character.is_ascii() && !character.is_ascii_alphanumeric() && character != '_' {

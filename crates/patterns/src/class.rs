@@ -1,12 +1,12 @@
 //! Parses a class in brackets. Classes do not nest and have no operators: `[`, `&&` and `--` are ordinary
 //! characters in them.
 
-use super::parse::{Parsed, PatternParser};
-use super::set::{UnitSet, posix_class};
-use super::tree::PatternNode;
+use crate::parse::{Parsed, PatternParser};
+use crate::set::{UnitSet, posix_class};
+use crate::tree::PatternNode;
 
 /// What a class consists of, and what most escapes mean.
-pub(super) enum ClassMember {
+pub(crate) enum ClassMember {
     Unit(u32),
     Set(UnitSet),
 }

@@ -1,7 +1,7 @@
 //! Parses what begins with a parenthesis.
 
-use super::parse::{GroupReference, Parsed, PatternFlags, PatternParser, choice_of};
-use super::tree::{GroupTest, LookAround, PatternNode};
+use crate::parse::{GroupReference, Parsed, PatternFlags, PatternParser, choice_of};
+use crate::tree::{GroupTest, LookAround, PatternNode};
 
 impl<'p> PatternParser<'p> {
     /// Parses what follows `(`. Returns `None` if it only sets flags.

@@ -2,18 +2,18 @@
 
 use std::ops::Range;
 
-use super::set::UnitSet;
-use super::tree::{
+use crate::set::UnitSet;
+use crate::tree::{
     GroupTest, LookAround, PatternAnchor, PatternNode, PatternTree, PatternUnit, Quantifier,
 };
 
 /// How many instructions the copies of repeated operands may add. Further repetitions get a counter.
-pub(super) const UNROLLED_MAX: usize = 2048;
+pub(crate) const UNROLLED_MAX: usize = 2048;
 /// A group has these slots: its start and its end, and its start while it is open.
-pub(super) const GROUP_SLOTS: usize = 3;
+pub(crate) const GROUP_SLOTS: usize = 3;
 
 #[derive(Clone, Debug)]
-pub(super) struct PatternProgram {
+pub(crate) struct PatternProgram {
     pub instructions: Box<[PatternInstruction]>,
     pub sets: Box<[UnitSet]>,
     /// The first instruction of each group; empty if the pattern refers to none.
@@ -26,7 +26,7 @@ pub(super) struct PatternProgram {
 
 /// Unless it says otherwise, an instruction continues with the next one or fails.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum PatternInstruction {
+pub(crate) enum PatternInstruction {
     Byte(u8),
     Set(u32),
     Anchor(PatternAnchor),
@@ -77,7 +77,7 @@ pub(super) enum PatternInstruction {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Subprogram {
+pub(crate) struct Subprogram {
     pub kind: SubprogramKind,
     pub is_negated: bool,
     /// The rows of its splits.
@@ -88,7 +88,7 @@ pub(super) struct Subprogram {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum SubprogramKind {
+pub(crate) enum SubprogramKind {
     Atomic,
     Ahead,
     Behind { bytes_min: usize, bytes_max: usize },
@@ -110,7 +110,7 @@ impl PatternProgram {
     }
 }
 
-pub(super) fn compile(mut tree: PatternTree) -> PatternProgram {
+pub(crate) fn compile(mut tree: PatternTree) -> PatternProgram {
     let has_references = !tree.references.is_empty();
     if !has_references && let PatternNode::Sequence(nodes) = &mut tree.root {
         // An optional end, such as `.*`, does not decide whether a name matches.

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use regex_syntax::hir::{Class, HirKind};
 
-use super::tree::PatternUnit;
+use crate::tree::PatternUnit;
 
 /// The first and the last member.
-pub(super) type UnitRange = (u32, u32);
+pub(crate) type UnitRange = (u32, u32);
 
-pub(super) const DIGITS: &[UnitRange] = &[(0x30, 0x39)];
-pub(super) const WORD: &[UnitRange] = &[(0x30, 0x39), (0x41, 0x5a), (0x5f, 0x5f), (0x61, 0x7a)];
-pub(super) const SPACES: &[UnitRange] = &[(0x09, 0x0d), (0x20, 0x20)];
-pub(super) const LINE_FEED: &[UnitRange] = &[(0x0a, 0x0a)];
-pub(super) const VERTICAL_SPACES: &[UnitRange] = &[(0x0a, 0x0d), (0x85, 0x85), (0x2028, 0x2029)];
-pub(super) const HORIZONTAL_SPACES: &[UnitRange] = &[
+pub(crate) const DIGITS: &[UnitRange] = &[(0x30, 0x39)];
+pub(crate) const WORD: &[UnitRange] = &[(0x30, 0x39), (0x41, 0x5a), (0x5f, 0x5f), (0x61, 0x7a)];
+pub(crate) const SPACES: &[UnitRange] = &[(0x09, 0x0d), (0x20, 0x20)];
+pub(crate) const LINE_FEED: &[UnitRange] = &[(0x0a, 0x0a)];
+pub(crate) const VERTICAL_SPACES: &[UnitRange] = &[(0x0a, 0x0d), (0x85, 0x85), (0x2028, 0x2029)];
+pub(crate) const HORIZONTAL_SPACES: &[UnitRange] = &[
     (0x09, 0x09),
     (0x20, 0x20),
     (0xa0, 0xa0),
@@ -27,7 +27,7 @@ pub(super) const HORIZONTAL_SPACES: &[UnitRange] = &[
 ];
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct UnitSet {
+pub(crate) struct UnitSet {
     /// Sorted and disjoint after [`UnitSet::finish`].
     ranges: Vec<UnitRange>,
     properties: Vec<UnicodeProperty>,
@@ -37,7 +37,7 @@ pub(super) struct UnitSet {
 
 /// The characters with a property, or without it. The sets of one pattern share the ranges.
 #[derive(Clone, Debug)]
-pub(super) struct UnicodeProperty {
+pub(crate) struct UnicodeProperty {
     pub ranges: Arc<[UnitRange]>,
     pub is_negated: bool,
 }
@@ -107,13 +107,13 @@ impl UnitSet {
     }
 }
 
-pub(super) fn is_within(ranges: &[UnitRange], code: u32) -> bool {
+pub(crate) fn is_within(ranges: &[UnitRange], code: u32) -> bool {
     let place = ranges.partition_point(|range| range.1 < code);
     ranges.get(place).is_some_and(|range| range.0 <= code)
 }
 
 /// The letter in the other case. Of bytes, only ASCII letters have one.
-pub(super) fn other_case(code: u32, unit: PatternUnit) -> Option<u32> {
+pub(crate) fn other_case(code: u32, unit: PatternUnit) -> Option<u32> {
     let letter = char::from_u32(code)?;
     if letter.is_ascii() || unit == PatternUnit::Byte {
         return letter.is_ascii_alphabetic().then_some(code ^ 0x20);
@@ -129,7 +129,7 @@ pub(super) fn other_case(code: u32, unit: PatternUnit) -> Option<u32> {
 }
 
 /// The members of `[:name:]`.
-pub(super) fn posix_class(name: &[u8]) -> Option<&'static [UnitRange]> {
+pub(crate) fn posix_class(name: &[u8]) -> Option<&'static [UnitRange]> {
     Some(match name {
         b"alnum" => &[(0x30, 0x39), (0x41, 0x5a), (0x61, 0x7a)],
         b"alpha" => &[(0x41, 0x5a), (0x61, 0x7a)],
@@ -150,7 +150,7 @@ pub(super) fn posix_class(name: &[u8]) -> Option<&'static [UnitRange]> {
 }
 
 /// The members of `\p{name}`. The name contains no `}`.
-pub(super) fn unicode_property(name: &str) -> Option<Arc<[UnitRange]>> {
+pub(crate) fn unicode_property(name: &str) -> Option<Arc<[UnitRange]>> {
     let class = match name {
         "L&" => r"\p{LC}",
         "word" => r"\w",
