@@ -324,7 +324,7 @@ impl PatternCompiler<'_> {
         let was_atomic = std::mem::replace(&mut self.is_atomic, kind == SubprogramKind::Atomic);
         match kind {
             SubprogramKind::Atomic | SubprogramKind::Ahead => self.node(node),
-            // It must end where it was entered.
+            // A look-behind must end where it was entered.
             SubprogramKind::Behind { .. } => self.node_with_state(node),
         }
         self.is_atomic = was_atomic;

@@ -12,6 +12,11 @@ use crate::tree::{PatternAnchor, PatternNode};
 impl PatternParser<'_> {
     /// An escape outside of a class.
     pub fn escape(&mut self) -> Parsed<PatternNode> {
+        if self.limits.is_argument
+            && let Some(edge) = self.word_edge()
+        {
+            return Ok(edge);
+        }
         let start = self.at;
         let anchor = PatternNode::Anchor;
         Ok(match u8::try_from(self.unit()?) {
@@ -20,7 +25,7 @@ impl PatternParser<'_> {
             Ok(b'Z') => anchor(PatternAnchor::LastLineEnd),
             Ok(b'b') => anchor(PatternAnchor::WordBoundary),
             Ok(b'B') => anchor(PatternAnchor::NoWordBoundary),
-            // It moves the start of the match, which nobody asks for.
+            // `\K` moves the start of the match, which no caller needs.
             Ok(b'K') => PatternNode::Sequence(Vec::new()),
             Ok(b'N') => self.set(UnitSet::except(LINE_FEED)),
             Ok(b'C') => self.set(UnitSet::except(&[])),
@@ -55,6 +60,7 @@ impl PatternParser<'_> {
             b'w' | b'W' => WORD,
             b's' | b'S' => SPACES,
             b'h' | b'H' => HORIZONTAL_SPACES,
+            b'v' if self.limits.is_argument => return Ok(ClassMember::Unit(0x0b)),
             b'v' | b'V' => VERTICAL_SPACES,
             b'p' | b'P' => return self.property(letter),
             _ => return self.escaped_code(letter),

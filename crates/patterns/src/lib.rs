@@ -1,4 +1,4 @@
-//! The regular expressions of policies, permissions and list filters, as PCRE reads them.
+//! The regular expressions of policies, permissions, list filters and commands, as PCRE reads them.
 //!
 //! A pattern is parsed into a tree (`parse`), compiled into a program (`compile`) and run by a
 //! backtracking search (`search`). The regular expression crates have another syntax, and none of them
@@ -16,7 +16,9 @@
 //! Patterns match bytes, as in RabbitMQ: `.` is a third of `订`. A pattern matches characters if it begins
 //! with `(*UTF)`. Unlike in PCRE, it also does if it has a Unicode property or a code above 255. A call of
 //! a group is atomic. `\X`, callouts and the verbs other than `(*FAIL)` are refused.
+//! [`NamePattern::of_argument`] lists what differs on a command line.
 
+mod argument;
 pub mod budget;
 mod class;
 mod compile;
@@ -70,7 +72,7 @@ impl NamePattern {
         flags: PatternFlags,
         limits: PatternLimits,
     ) -> Result<NamePattern, InvalidPattern> {
-        if pattern.len() > NamePattern::BYTES_MAX {
+        if pattern.len() > NamePattern::BYTES_MAX && !limits.is_argument {
             return Err(InvalidPattern {
                 reason: "the pattern is longer than 4096 bytes",
                 at: NamePattern::BYTES_MAX,
@@ -92,6 +94,17 @@ impl NamePattern {
     /// Compiles a pattern that was accepted before; `None` if this version cannot read it.
     pub fn stored(pattern: &str) -> Option<NamePattern> {
         NamePattern::new(pattern, PatternFlags::default(), PatternLimits::STORED).ok()
+    }
+
+    /// Compiles a pattern from a command line. It has any length, and matches characters. As in the `regex`
+    /// crates, `\<` and `\>` are the edges of a word, `a++` repeats `a+`, and `(?R)` is a flag.
+    pub fn of_argument(pattern: &str) -> Result<NamePattern, InvalidPattern> {
+        NamePattern::new(pattern, PatternFlags::default(), PatternLimits::ARGUMENT)
+    }
+
+    /// Whether the name matches, for a command that can wait some seconds.
+    pub fn matches(&self, name: &str) -> Result<bool, OutOfSteps> {
+        self.search(name, &mut StepBudget::new(256 * NamePattern::STEPS_MAX))
     }
 
     /// Whether the name matches, if the budget suffices to find out.

@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-use regex_lite::Regex;
+use patterns::NamePattern;
 
 use super::call::Call;
 use super::failure::{CtlError, ExitStatus, UsageError};
@@ -216,16 +216,21 @@ fn named(plugins: &[String]) -> String {
 }
 
 fn list(call: &Call) -> Result<Answer, CtlError> {
-    let pattern = Regex::new(call.argument(0)).map_err(|error| {
-        let text = format!("The pattern is no regular expression: {error}");
-        CtlError::new(ExitStatus::Data, &text)
-    })?;
+    let wrong = |text: String| CtlError::new(ExitStatus::Data, &text);
+    let pattern = NamePattern::of_argument(call.argument(0))
+        .map_err(|error| wrong(format!("The pattern is no regular expression: {error}")))?;
     let implicit = implicit(call);
     let only_explicit =
         call.options.is_set("enabled") && !call.options.is_set("implicitly_enabled");
-    let mut plugins = BUILT_IN.to_vec();
-    plugins
-        .retain(|plugin| pattern.is_match(plugin) && !(only_explicit && implicit.contains(plugin)));
+    let mut plugins = Vec::new();
+    for &plugin in BUILT_IN.iter() {
+        let found = pattern
+            .matches(plugin)
+            .map_err(|error| wrong(format!("The pattern fails: {error}")))?;
+        if found && !(only_explicit && implicit.contains(&plugin)) {
+            plugins.push(plugin);
+        }
+    }
     if call.format.is_machine_readable() {
         let row = |plugin: &&str| vec![Cell::of(plugin)];
         return Ok(Answer::Rows {

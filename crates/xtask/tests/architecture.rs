@@ -134,8 +134,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
         ],
     ),
     ("grpc", &["remoting", "server"]),
-    ("cli", &["api", "config", "remoting", "terminal"]),
-    ("rabbitmqctl", &["api", "cli", "config", "terminal"]),
+    (
+        "cli",
+        &["api", "config", "patterns", "remoting", "terminal"],
+    ),
+    (
+        "rabbitmqctl",
+        &["api", "cli", "config", "patterns", "terminal"],
+    ),
     // The load generator is a client.
     (
         "bench",

@@ -189,17 +189,19 @@ fn check_complete(
         .into_iter()
         .map(QueueSelection::new);
     let selections = selections.collect::<Result<Vec<_>, _>>()?;
-    let unmoved = queues.iter().filter(|(name, queue)| {
-        !migration.moves.contains_key(name)
-            && queue.is_movable
-            && selections.iter().any(|it| it.contains(name))
-    });
+    let mut unmoved = Vec::new();
+    for (name, queue) in queues {
+        if migration.moves.contains_key(name) || !queue.is_movable {
+            continue;
+        }
+        let selected = selections.iter().map(|it| it.contains(name));
+        if selected.collect::<Result<Vec<_>, _>>()?.contains(&true) {
+            unmoved.push(name.to_string());
+        }
+    }
     let headline =
         "these queues are not being moved; repeat `troika migrate start`, or give --partial";
-    refuse_if_any(
-        headline,
-        &Vec::from_iter(unmoved.map(|(name, _)| name.to_string())),
-    )
+    refuse_if_any(headline, &unmoved)
 }
 
 fn print_counts(checked: &[CheckedQueue<'_>], left: &[LeftQueue<'_>]) {

@@ -29,7 +29,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use regex_lite::Regex;
+use patterns::NamePattern;
 
 use crate::ServerOptions;
 use crate::failure::CommandFailure;
@@ -76,17 +76,24 @@ impl Brokers {
 }
 
 /// The queues that `--only` selects.
-struct QueueSelection(Option<Regex>);
+struct QueueSelection(Option<NamePattern>);
 
 impl QueueSelection {
     fn new(pattern: Option<&str>) -> Result<QueueSelection, CommandFailure> {
         let wrong = |error| usage(format!("--only is not a regular expression: {error}"));
-        let pattern = pattern.map(Regex::new).transpose().map_err(wrong)?;
+        let pattern = pattern
+            .map(NamePattern::of_argument)
+            .transpose()
+            .map_err(wrong)?;
         Ok(QueueSelection(pattern))
     }
 
-    fn contains(&self, queue: &MoveName) -> bool {
-        self.0.as_ref().is_none_or(|it| it.is_match(&queue.name))
+    fn contains(&self, queue: &MoveName) -> Result<bool, CommandFailure> {
+        let found = self
+            .0
+            .as_ref()
+            .map_or(Ok(true), |it| it.matches(&queue.name));
+        found.map_err(|error| usage(format!("--only fails for {queue}: {error}")))
     }
 }
 
@@ -104,5 +111,24 @@ fn refuse_if_any(headline: &str, problems: &[String]) -> Result<(), CommandFailu
     match problems {
         [] => Ok(()),
         _ => Err(format!("{headline}:\n  {}", problems.join("\n  ")).into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_takes_the_patterns_of_policies() {
+        let selects = |pattern, name: &str| {
+            let (vhost, name) = ("/".into(), name.into());
+            QueueSelection::new(Some(pattern))
+                .and_then(|it| it.contains(&MoveName { vhost, name }))
+                .ok()
+        };
+        assert_eq!(selects(r"^(?!amq\.)", "orders"), Some(true));
+        assert_eq!(selects(r"^(?!amq\.)", "amq.gen-1"), Some(false));
+        assert_eq!(selects("^订.$", "订单"), Some(true));
+        assert_eq!(selects("(", "orders"), None);
     }
 }

@@ -108,7 +108,7 @@ pub(super) fn start(options: &StartOptions) -> Result<(), CommandFailure> {
     })?;
     let mut import = server.ask(&definitions::preview(None, survey.definitions.clone()))?;
     import.rows.extend(survey.notes.iter().cloned());
-    let planned = planned_queues(&survey, &selection, earlier.as_ref(), &import.rows);
+    let planned = planned_queues(&survey, &selection, earlier.as_ref(), &import.rows)?;
     let checked = check_plan(options, &planned, &import.rows, &own);
     if checked.is_ok() && !options.dry_run {
         import = server.ask(&definitions::import(None, survey.definitions.clone()))?;
@@ -166,7 +166,7 @@ fn planned_queues<'a>(
     selection: &QueueSelection,
     earlier: Option<&Migration>,
     notes: &[DefinitionNote],
-) -> Vec<PlannedQueue<'a>> {
+) -> Result<Vec<PlannedQueue<'a>>, CommandFailure> {
     let refused = notes
         .iter()
         .filter(|it| it.outcome == DefinitionOutcome::Refused);
@@ -180,16 +180,16 @@ fn planned_queues<'a>(
         let left = match &surveyed.shovel {
             Err(reason) => Some(&**reason),
             Ok(_) if is_known => None,
-            Ok(_) if !selection.contains(queue) => Some("--only excludes it"),
+            Ok(_) if !selection.contains(queue)? => Some("--only excludes it"),
             Ok(_) => is_refused.then_some("its definition is refused"),
         };
-        PlannedQueue {
+        Ok(PlannedQueue {
             queue,
             backlog: surveyed.gauge.backlog,
             consumers: surveyed.gauge.consumers,
             left,
             surveyed,
-        }
+        })
     });
     planned.collect()
 }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::bridge::{BridgeKind, BridgeRow};
-use regex_lite::Regex;
+use patterns::budget::StepBudget;
+use patterns::{NamePattern, compile_pattern};
 use serde_json::Value;
 
 use super::management::{SampledQueue, SampledQueues};
@@ -87,7 +88,7 @@ pub(super) fn adapt(
 }
 
 /// The patterns of one user at the source, by action and virtual host. One that only RabbitMQ understands is `None`.
-pub(super) struct SourceRights<'a>(BTreeMap<(&'a str, &'a str), Option<Regex>>);
+pub(super) struct SourceRights<'a>(BTreeMap<(&'a str, &'a str), Option<NamePattern>>);
 
 impl<'a> SourceRights<'a> {
     pub fn of(definitions: &'a Value, user: &str) -> SourceRights<'a> {
@@ -95,16 +96,22 @@ impl<'a> SourceRights<'a> {
         let patterns = permissions.filter(|it| it["user"] == user).flat_map(|it| {
             ["configure", "write", "read"].map(|action| {
                 let pattern = it[action].as_str().filter(|pattern| !pattern.is_empty())?;
-                Some(((action, it["vhost"].as_str()?), Regex::new(pattern).ok()))
+                Some((
+                    (action, it["vhost"].as_str()?),
+                    compile_pattern(pattern).ok(),
+                ))
             })
         });
         SourceRights(patterns.flatten().collect())
     }
 
-    /// It is false only if the source certainly refuses.
+    /// Returns false only if the source certainly refuses.
     pub fn permit(&self, action: &str, vhost: &str, name: &str) -> bool {
         let pattern = self.0.get(&(action, vhost));
-        pattern.is_some_and(|it| it.as_ref().is_none_or(|it| it.is_match(name)))
+        let may_match = |it: &NamePattern| {
+            it.search(name, &mut StepBudget::new(NamePattern::STEPS_MAX)) != Ok(false)
+        };
+        pattern.is_some_and(|it| it.as_ref().is_none_or(may_match))
     }
 }
 
@@ -121,6 +128,7 @@ mod tests {
             permission("some", "u", "^a"),
             permission("none", "u", ""),
             permission("pcre", "u", "^(?!b)"),
+            permission("verb", "u", "(*COMMIT)b"),
             permission("other", "v", ".*"),
         ]});
         for (vhost, name, may_read) in [
@@ -128,6 +136,8 @@ mod tests {
             ("some", "ba", false),
             ("none", "a", false),
             ("pcre", "a", true),
+            ("pcre", "b", false),
+            ("verb", "a", true),
             ("other", "a", false),
         ] {
             let rights = SourceRights::of(&definitions, "u");
