@@ -43,6 +43,7 @@ mod deleted_targets;
 mod digest;
 mod disk_full;
 mod entry_size;
+mod execute;
 mod full_queues;
 mod handle;
 mod history;

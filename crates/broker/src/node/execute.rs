@@ -1,0 +1,309 @@
+//! The table of commands, and the commands that have no module of their own.
+
+use std::sync::Arc;
+
+use super::Node;
+use super::batch_context::{BatchContext, BatchTransaction};
+use super::pending_barriers::AfterRemovals;
+use super::queues::no_queue;
+use crate::band::Frontier;
+use crate::command_batch::{
+    AckMode, Command, ConsumerOptions, DeleteCondition, MessageCopies, Positions,
+};
+use crate::dispatch::{DemandWatch, Dispatch, PendingGet};
+use crate::drops::DropReason;
+use crate::event::{CommandAnswer, Event, ReportedAction, ReportedChange};
+use crate::id::{
+    ConsumerGroupId, ConsumerId, MessageRef, NamespaceId, PartitionId, Position, QueueId,
+    SessionId, ShardId, Token,
+};
+use crate::refusal::Refusal;
+use crate::shard_state::{Fact, ShardState};
+use crate::topology::{TopologyAnswer, TopologyChange};
+
+impl Node {
+    // Formatted as a table: rustfmt would give each field a line.
+    #[rustfmt::skip]
+    pub(super) fn execute(&mut self, session: SessionId, command: Command, cx: &mut BatchContext<'_>) {
+        use Command::*;
+        match command {
+            // Publishing and transactions.
+            Publish { token, copies, producer, if_deleted } =>
+                self.publish(session, token, copies, producer, if_deleted, cx),
+            PublishTooLarge { token: Some(token) } => cx.answer(session, token, Err(MessageCopies::refusal())),
+            PublishTooLarge { token: None } => self.count_drops(DropReason::Refused, 1),
+            BeginTooLarge => unreachable!("the transaction was refused"),
+            Barrier { token } => self.barrier_after_removals(session, token, cx),
+            Begin => cx.transaction = Some(BatchTransaction::default()),
+            Commit { token } => self.commit(session, token, cx),
+            Branch(command) => self.execute_branch(session, *command, cx),
+
+            // Queues and the topology.
+            Change { token, namespace, change, requester, creator } =>
+                self.execute_change(session, token, namespace, change, requester, creator, cx),
+            DeleteQueue { token, namespace, name, condition } =>
+                self.execute_deletion(session, token, namespace, name, condition, cx),
+            Purge { token, queue } => self.execute_purge(session, token, queue, cx),
+            Status { token, queue } => self.answer_status(session, token, queue, cx),
+            Measure { token, queue } => cx.answer(session, token, self.measure(queue).ok_or_else(no_queue)),
+            AwaitDemand { token, queue, has_demand } =>
+                self.await_demand(queue, DemandWatch { session, token, has_demand }, cx),
+            WatchRemovals(namespace) => self.removal_watcher = namespace.map(|namespace| (session, namespace)),
+            WatchJobs { token, namespace } => self.job_watcher = Some((session, token, namespace)),
+            GuardJobs(guard) => self.job_guard = Some(guard),
+
+            // Consumers.
+            Attach { token, consumer, queue, options } =>
+                self.execute_attach(session, token, consumer, queue, options, cx),
+            Detach { token, consumer } => self.execute_detach(session, token, consumer, cx),
+            Credit { consumer, credit } => self.in_all_shards(|it, state| it.credit(consumer, credit, state)),
+            Fetch { consumer, count } => self.in_all_shards(|it, state| it.fetch(consumer, count, state)),
+            Get { token, queue, holder, ack_mode, ack_timeout_ms } =>
+                self.execute_get(session, token, queue, holder, ack_mode, ack_timeout_ms, cx),
+            Settle { queue, positions, outcome } => match positions {
+                Positions::Many(positions) if cx.transaction.is_none() && self.needs_slicing(&positions) =>
+                    self.defer_settlement(session, queue, positions, outcome),
+                positions => self.settle(session, queue, positions.as_slice(), &outcome, cx),
+            },
+
+            // Partitions and their cursors.
+            Read { token, read } => self.reads().read(session, token, read),
+            Bounds { token, partition } => self.reads().request_bounds(session, token, partition),
+            StartPartition { token, partition, at } => self.start_partition((session, token), partition, at, cx),
+            OffsetAt { token, partition, time, boundary } =>
+                self.in_log_shard(|it, state| it.reads.offset_at(session, token, partition, time, boundary, state)),
+            Cursor { token, group, partition } => {
+                let cursor = self.shards[ShardId::LOG].cursor(group, partition);
+                cx.answer(session, token, Ok(CommandAnswer::Offset(cursor)));
+            }
+            SetCursor { group, partition, offset } => self.log_cursor(group, partition, offset, cx),
+            ListCursors { token, after } =>
+                cx.answer(session, token, Ok(CommandAnswer::Cursors(self.shards[ShardId::LOG].list_cursors(after)))),
+            Lease(command) => self.execute_lease(session, *command, cx),
+            OldestTime { token } => cx.answer(session, token, Ok(self.oldest_time())),
+
+            // Stored and delayed messages.
+            Find { token, message } if self.is_logged(message) => self.reads().find(session, token, message),
+            Find { token, message: _ } => cx.answer(session, token, Err(Refusal::NoMessage)),
+            Locate { token, message } => self.reads().locate(session, token, message),
+            Search { token, search } => self.in_log_shard(|it, state| it.reads.search(session, token, search, state)),
+            ListDelayed { token, from, messages_max } => self.reads().list_delayed(session, token, from, messages_max),
+            ScanDelayed { token, selection, action } => self.request_scan(session, token, *selection, *action)
+                .unwrap_or_else(|refusal| cx.answer(session, token, Err(refusal))),
+            Recall { token, mark, user } => self.recall((session, token), mark, user, cx),
+
+            // Bookmarks, counters and the session.
+            Bookmark(change) => self.log_bookmark(change, cx),
+            ReadBookmark { token, owner } => self.read_bookmark(session, token, &owner, cx),
+            CountDrop(reason) => self.count_drops(reason, 1),
+            Pause => self.in_all_shards(|it, _| it.pause_session(session)),
+            Resume => self.in_all_shards(|it, state| it.resume_session(session, state)),
+            End { token } => {
+                self.paced.ended(session);
+                self.end_session(session, token);
+            }
+        }
+    }
+
+    fn in_all_shards(&mut self, mut act: impl FnMut(&mut Dispatch, &ShardState)) {
+        for shard in self.shards.values_mut() {
+            act(&mut shard.dispatch, &shard.state);
+        }
+    }
+
+    fn in_log_shard(&mut self, act: impl FnOnce(&mut Dispatch, &ShardState)) {
+        let shard = &mut self.shards[ShardId::LOG];
+        act(&mut shard.dispatch, &shard.state);
+    }
+
+    fn execute_change(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        namespace: NamespaceId,
+        change: Box<TopologyChange>,
+        requester: Option<SessionId>,
+        creator: Option<Arc<str>>,
+        cx: &mut BatchContext<'_>,
+    ) {
+        let is_temporary = self.is_temporary(namespace, &change);
+        let replaced_user = match &*change {
+            TopologyChange::SetUser(spec) => self.planned.user(&spec.name).cloned(),
+            _ => None,
+        };
+        let result = self.change_for(creator.as_ref(), namespace, &change, cx);
+        // Redeclaring a queue counts as a use.
+        if let Ok(TopologyAnswer::QueueDeclared { id, .. }) = result {
+            self.watch_idle(id, cx.now);
+        }
+        let sets_policies = change.sets_policies();
+        cx.effects.changes.push(ReportedChange {
+            session: Some(requester.unwrap_or(session)),
+            namespace,
+            action: ReportedAction::Change(*change),
+            is_temporary,
+            messages: 0,
+            replaced_user,
+            result: result.as_ref().map(|_| ()).map_err(Refusal::clone),
+        });
+        match result {
+            Ok(answer) if sets_policies => {
+                self.apply_policies(namespace, Some((session, token, answer)));
+            }
+            // Answered when the messages are copied.
+            Ok(answer) if self.copy_history(session, token, answer) => {}
+            result => cx.answer_when_applied(session, token, result.map(CommandAnswer::Topology)),
+        }
+    }
+
+    fn execute_deletion(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        namespace: NamespaceId,
+        name: Arc<str>,
+        condition: DeleteCondition,
+        cx: &mut BatchContext<'_>,
+    ) {
+        if condition.if_empty || self.is_forwarding_from_named(namespace, &name) {
+            let next = AfterRemovals::DeleteQueue {
+                namespace,
+                name,
+                condition,
+            };
+            self.run_after_removals(session, token, next, cx);
+        } else {
+            self.delete_on_request(session, token, namespace, name, condition, cx);
+        }
+    }
+
+    fn execute_purge(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        queue: QueueId,
+        cx: &mut BatchContext<'_>,
+    ) {
+        let messages = self.purge(queue);
+        self.take_facts(cx);
+        let (by, action) = (Some(session), ReportedAction::Purge);
+        self.report_deletion(by, queue, messages, action, cx.effects);
+        cx.answer_when_applied(session, token, Ok(CommandAnswer::Purged { messages }));
+        cx.log_draft().must_sync = true;
+    }
+
+    fn answer_status(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        queue: QueueId,
+        cx: &mut BatchContext<'_>,
+    ) {
+        self.watch_idle(queue, cx.now);
+        let shard = self.shard(queue);
+        let status = shard.dispatch.status(queue, &shard.state);
+        let result = status.map(CommandAnswer::Status).ok_or_else(no_queue);
+        cx.answer(session, token, result);
+    }
+
+    fn await_demand(&mut self, queue: QueueId, watch: DemandWatch, cx: &mut BatchContext<'_>) {
+        let (session, token, shard) = (watch.session, watch.token, self.shard(queue));
+        if !shard.dispatch.await_demand(queue, watch, &shard.state) {
+            cx.answer(session, token, Err(no_queue()));
+        }
+    }
+
+    fn execute_attach(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        consumer: ConsumerId,
+        queue: QueueId,
+        options: ConsumerOptions,
+        cx: &mut BatchContext<'_>,
+    ) {
+        // Browsing does not count as a use, or an operator who looks at an idle queue would keep it.
+        let is_use = !options.ack_mode.browses();
+        let result = self.attach(session, consumer, queue, options);
+        if is_use {
+            self.watch_idle(queue, cx.now);
+        }
+        cx.answer(session, token, result);
+    }
+
+    fn execute_detach(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        consumer: ConsumerId,
+        cx: &mut BatchContext<'_>,
+    ) {
+        let idle =
+            (self.shards.values_mut()).find_map(|it| it.dispatch.detach(consumer, &it.state));
+        self.detached(idle, session, token, cx);
+    }
+
+    fn execute_get(
+        &mut self,
+        session: SessionId,
+        token: Token,
+        queue: QueueId,
+        holder: ConsumerId,
+        mode: AckMode,
+        ack_timeout_ms: Option<u64>,
+        cx: &mut BatchContext<'_>,
+    ) {
+        self.watch_idle(queue, cx.now);
+        let shard = self.shard(queue);
+        let get = PendingGet {
+            session,
+            token,
+            mode,
+            holder,
+            ack_timeout_ms,
+            scan: Frontier::default(),
+            after_returns: 0,
+        };
+        if !shard.dispatch.get(queue, get, &shard.state) {
+            cx.effects.events.push(Event::Got {
+                session,
+                token,
+                delivery: None,
+                ready: 0,
+            });
+        }
+    }
+
+    fn log_cursor(
+        &mut self,
+        group: ConsumerGroupId,
+        partition: PartitionId,
+        offset: Position,
+        cx: &mut BatchContext<'_>,
+    ) {
+        if !self.has_partition(partition) {
+            return;
+        }
+        // In a transaction, the cursor is valid only after the commit.
+        if cx.transaction.is_none() {
+            self.shards[ShardId::LOG].set_cursor(group, partition, offset);
+        }
+        let fact = Fact::Cursor {
+            group,
+            partition,
+            offset,
+        };
+        cx.fact(ShardId::LOG, fact);
+    }
+
+    fn oldest_time(&self) -> CommandAnswer {
+        let partitions = self.shards[ShardId::LOG].state.partitions_after(None);
+        CommandAnswer::OldestTime(partitions.filter_map(|(_, pages)| pages.first_time()).min())
+    }
+
+    /// Whether the reference points into the applied part of the log.
+    fn is_logged(&self, message: MessageRef) -> bool {
+        let applied = self.shards[ShardId::LOG].state.applied();
+        message.shard() == ShardId::LOG && message.index().0 > 0 && message.index() <= applied
+    }
+}
