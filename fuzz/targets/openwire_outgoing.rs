@@ -1,10 +1,10 @@
 //! A broker's bytes, as a client that dialled it reads them. They cannot make the client send without bound.
 
-use openwire::outgoing::{OpenWireClient, OutgoingLogin};
+use openwire::outgoing::{OutgoingLogin, OutgoingSession};
 
 pub fn run(mut data: &[u8]) {
     let mut out = Vec::new();
-    let mut connection = OpenWireClient::open(OutgoingLogin::default(), 1 << 20, 0, &mut out);
+    let mut connection = OutgoingSession::open(OutgoingLogin::default(), 1 << 20, 0, &mut out);
     loop {
         match connection.read(data, 0, &mut out) {
             Ok(Some((consumed, _))) => data = &data[consumed..],

@@ -12,7 +12,7 @@
 //! The crate has a decoder ([`frame`], [`method`], [`properties`], [`table`], [`value`]), an
 //! encoder ([`encode`]), the rules of tuning ([`tune`]), and a state machine
 //! ([`connection::AmqpMachine`]) that turns the octets of a socket into whole events. Server and
-//! client use the same types; [`client`] adds a client's handshake.
+//! client use the same types; [`client`] has the handshake of all clients.
 //!
 //! The crate opens no socket, reads no clock, starts no thread and does not depend on the broker.
 //! The caller checks whether a channel is open, whether a method is allowed in the current state,

@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use amqp::client::{AmqpClient, AmqpClientOptions};
+use amqp::client::{AmqpClient, AmqpClientOptions, close};
 use amqp::{AmqpEvent, BasicProperties, ChannelNumber, Method, ReplyCode, Table, encode};
 use gateway::frontend::Peer;
 use server::local_client;
@@ -131,7 +131,7 @@ impl AmqpSession {
             client.receive(&chunk[..count], &mut self.out, |event, _| {
                 check_closed(event)?;
                 answer = answer.take().or_else(|| pick(event));
-                Ok(())
+                Ok::<(), AmqpFailure>(())
             })?;
             if let Some(answer) = answer {
                 return Ok(answer);
@@ -146,12 +146,14 @@ impl AmqpSession {
     }
 }
 
-const CLOSE: Method<'static> = Method::ConnectionClose {
-    reply_code: ReplyCode::ReplySuccess.code(),
-    reply_text: "done",
-    class_id: 0,
-    method_id: 0,
-};
+const CLOSE: Method<'static> = close("done");
+
+/// The handshake has failed.
+impl From<String> for AmqpFailure {
+    fn from(text: String) -> AmqpFailure {
+        AmqpFailure::NoAnswer(io::Error::new(io::ErrorKind::InvalidData, text))
+    }
+}
 
 fn check_closed(event: &AmqpEvent<'_>) -> Result<(), AmqpFailure> {
     match event {
@@ -183,8 +185,8 @@ fn check_closed(event: &AmqpEvent<'_>) -> Result<(), AmqpFailure> {
 impl Drop for AmqpSession {
     /// The server then logs no lost connection. After [`AmqpSession::finish`] it has closed already.
     fn drop(&mut self) {
-        let mut close = Vec::new();
-        encode::method(&mut close, ChannelNumber::CONNECTION, &CLOSE);
-        let _ = self.stream.write_all(&close);
+        let mut out = Vec::new();
+        encode::method(&mut out, ChannelNumber::CONNECTION, &CLOSE);
+        let _ = self.stream.write_all(&out);
     }
 }

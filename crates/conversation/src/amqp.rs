@@ -1,6 +1,5 @@
 //! AMQP: publisher confirms, a consumer with prefetch, and acknowledgements of whole batches.
 
-use std::convert::Infallible;
 use std::time::Instant;
 
 use amqp::client::{
@@ -156,7 +155,8 @@ fn open_world() -> ConversationWorld {
     while !client.is_open() {
         world.forget();
         world.send(&std::mem::take(&mut out));
-        let Ok(()) = client.receive(world.received(), &mut out, |_, _| Ok::<_, Infallible>(()));
+        let read = client.receive(world.received(), &mut out, |_, _| Ok::<_, String>(()));
+        read.expect("the handshake of the broker");
     }
     send_methods(&mut world, &[Method::ChannelOpen]);
     world

@@ -1,15 +1,19 @@
-//! A small client without I/O, for the load generator, the simulations and the tests. It negotiates
-//! the wire format, numbers the commands, and decodes what the server sends. The caller sends the
-//! output buffer. It trusts the server; [`outgoing`](crate::outgoing) does not.
+//! The client's side of a connection to a broker that is not trusted, without I/O. It negotiates the wire format,
+//! numbers the commands, and decodes what the broker sends. The caller sends the output buffer.
+//! [`outgoing`](crate::outgoing) adds the login and the time-outs of a lasting connection.
 
+use crate::outgoing::OutgoingError;
 use crate::{
-    BaseCommand, ConnectionId, ConnectionInfo, ConsumerId, JavaString, KeepAliveInfo,
-    OpenwireCommand, OpenwireDecoder, OpenwireEncoder, OpenwireLimits, ProducerId, Received,
-    SessionId, SessionInfo, WireFormatOptions, negotiate,
+    BaseCommand, ConnectionId, ConnectionInfo, ConsumerId, JavaString, KeepAliveInfo, Negotiated,
+    OpenwireCommand, OpenwireDecoder, OpenwireEncoder, OpenwireIdentity, OpenwireLimits,
+    OpenwireMalformed, ProducerId, Received, RemoveInfo, SessionId, SessionInfo, ShutdownInfo,
+    Unencodable, WireFormatOptions, negotiate,
 };
 
 /// The only session of a client.
 const SESSION: i64 = 1;
+/// What the methods without a `Result` expect of their caller.
+const FITS: &str = "names are short and bodies fit";
 
 /// One connection with one session. See the module documentation.
 pub struct OpenwireClient {
@@ -29,6 +33,8 @@ pub struct OpenwireSender {
 /// The receiving half of an [`OpenwireClient`].
 pub struct OpenwireReceiver {
     options: WireFormatOptions,
+    /// `None` until the broker's WireFormatInfo has arrived.
+    pub(crate) agreed: Option<Negotiated>,
     decoder: OpenwireDecoder,
     /// The start of an incomplete frame.
     unread: Vec<u8>,
@@ -42,9 +48,15 @@ impl OpenwireClient {
         options: WireFormatOptions,
         out: &mut Vec<u8>,
     ) -> OpenwireClient {
-        let sender = OpenwireSender::greet(id.into(), &options, out);
+        let mut sender = OpenwireSender {
+            id: id.into(),
+            last_command: 0,
+            encoder: OpenwireEncoder::new(),
+        };
+        sender.encode(&OpenwireCommand::WireFormatInfo(options.to_info()), out);
         let receiver = OpenwireReceiver {
             options,
+            agreed: None,
             decoder: OpenwireDecoder::new(OpenwireLimits::default()),
             unread: Vec::new(),
         };
@@ -97,7 +109,7 @@ impl OpenwireReceiver {
         self.unread = input;
     }
 
-    /// Decodes the next frame. Applies the server's wire format, and answers keep-alives.
+    /// Decodes the next frame. Applies the broker's wire format, and answers each keep-alive.
     pub fn next<'a>(
         &mut self,
         input: &'a [u8],
@@ -105,40 +117,64 @@ impl OpenwireReceiver {
         out: &mut Vec<u8>,
     ) -> Result<Option<Received<'a>>, String> {
         let received = self
-            .decoder
-            .feed(input)
+            .decode(input, sender)
             .map_err(|error| error.to_string())?;
-        match received.as_ref().and_then(|frame| frame.command.as_ref()) {
-            Some(OpenwireCommand::WireFormatInfo(info)) => {
-                let theirs = WireFormatOptions::parse(info).map_err(|error| error.to_string())?;
-                let agreed = negotiate(&self.options, &theirs);
-                self.decoder.switch(&agreed);
-                self.decoder.allow_frames_of(agreed.frame_bytes_max);
-                sender.encoder.switch(&agreed);
-            }
-            Some(OpenwireCommand::KeepAliveInfo(alive)) if alive.base.response_required => {
-                let base = BaseCommand::one_way(alive.base.command_id);
-                let answer = OpenwireCommand::KeepAliveInfo(KeepAliveInfo { base });
-                sender.encode(&answer, out);
-            }
-            _ => {}
+        if let Some(Received {
+            command: Some(OpenwireCommand::KeepAliveInfo(alive)),
+            ..
+        }) = &received
+            && alive.base.response_required
+        {
+            let base = BaseCommand::one_way(alive.base.command_id);
+            sender.encode(&OpenwireCommand::KeepAliveInfo(KeepAliveInfo { base }), out);
         }
         Ok(received)
+    }
+
+    /// Decodes the next frame, and applies the broker's wire format.
+    #[inline]
+    pub(crate) fn decode<'a>(
+        &mut self,
+        input: &'a [u8],
+        sender: &mut OpenwireSender,
+    ) -> Result<Option<Received<'a>>, OutgoingError> {
+        let received = self
+            .decoder
+            .feed(input)
+            .map_err(|error| match self.agreed {
+                None => OutgoingError::NotOpenwire,
+                Some(_) => OutgoingError::Malformed(error),
+            })?;
+        if let Some(OpenwireCommand::WireFormatInfo(info)) =
+            received.as_ref().and_then(|it| it.command.as_ref())
+        {
+            let theirs = WireFormatOptions::parse(info).map_err(|_| OutgoingError::NotOpenwire)?;
+            self.agree(&theirs, sender)?;
+        }
+        Ok(received)
+    }
+
+    fn agree(
+        &mut self,
+        theirs: &WireFormatOptions,
+        sender: &mut OpenwireSender,
+    ) -> Result<(), OutgoingError> {
+        if self.agreed.is_some() {
+            let repeated = OpenwireMalformed::UnexpectedType { code: 1 };
+            return Err(OutgoingError::Malformed(repeated));
+        }
+        let agreed = self.agreed.insert(negotiate(&self.options, theirs));
+        self.decoder.switch(agreed);
+        // A broker's limit is for what it receives. The broker may hold larger messages.
+        let ours = usize::try_from(self.options.max_frame_size).unwrap_or(0);
+        self.decoder
+            .allow_frames_of(ours.max(agreed.frame_bytes_max));
+        sender.encoder.switch(agreed);
+        Ok(())
     }
 }
 
 impl OpenwireSender {
-    /// Sends the first frame.
-    pub(crate) fn greet(id: JavaString, options: &WireFormatOptions, out: &mut Vec<u8>) -> Self {
-        let mut sender = OpenwireSender {
-            id,
-            last_command: 0,
-            encoder: OpenwireEncoder::new(),
-        };
-        sender.encode(&OpenwireCommand::WireFormatInfo(options.to_info()), out);
-        sender
-    }
-
     /// Registers the connection and its session. Both requests are answered. Returns the id of the
     /// last one.
     pub fn register(&mut self, user: &str, password: &str, out: &mut Vec<u8>) -> i32 {
@@ -147,8 +183,37 @@ impl OpenwireSender {
             password: Some(password.into()),
             ..self.connection_info()
         };
-        self.request(OpenwireCommand::ConnectionInfo(connection), out);
-        self.request(self.session_info(), out)
+        self.register_as(connection, out).expect(FITS)
+    }
+
+    /// Like [`OpenwireSender::register`], with any [`OpenwireSender::connection_info`].
+    pub fn register_as(
+        &mut self,
+        info: ConnectionInfo,
+        out: &mut Vec<u8>,
+    ) -> Result<i32, Unencodable> {
+        self.send(
+            OpenwireCommand::ConnectionInfo(info),
+            BaseCommand::request,
+            out,
+        )?;
+        self.send(self.session_info(), BaseCommand::request, out)
+    }
+
+    /// Removes the connection and ends it. Messages up to the sequence number count as delivered.
+    pub fn close(
+        &mut self,
+        last_delivered_sequence_id: i64,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Unencodable> {
+        let remove = OpenwireCommand::RemoveInfo(RemoveInfo {
+            object_id: Some(OpenwireIdentity::Connection(self.connection_id())),
+            last_delivered_sequence_id,
+            ..RemoveInfo::default()
+        });
+        self.send(remove, BaseCommand::one_way, out)?;
+        let shutdown = OpenwireCommand::ShutdownInfo(ShutdownInfo::default());
+        self.send(shutdown, BaseCommand::one_way, out).map(drop)
     }
 
     /// The registration of this connection. The client id is the connection id.
@@ -169,30 +234,32 @@ impl OpenwireSender {
 
     /// Sends a command that is answered. Returns its id.
     pub fn request(&mut self, command: OpenwireCommand<'_>, out: &mut Vec<u8>) -> i32 {
-        self.send(command, BaseCommand::request(self.last_command + 1), out)
+        self.send(command, BaseCommand::request, out).expect(FITS)
     }
 
     /// Sends a command that is answered only if it fails. Returns its id.
     pub fn notify(&mut self, command: OpenwireCommand<'_>, out: &mut Vec<u8>) -> i32 {
-        self.send(command, BaseCommand::one_way(self.last_command + 1), out)
+        self.send(command, BaseCommand::one_way, out).expect(FITS)
     }
 
-    fn send(
+    /// Numbers a command and sends it. After an error the connection is still usable.
+    #[inline]
+    pub(crate) fn send(
         &mut self,
         mut command: OpenwireCommand<'_>,
-        base: BaseCommand,
+        base: impl Fn(i32) -> BaseCommand,
         out: &mut Vec<u8>,
-    ) -> i32 {
-        self.last_command = base.command_id;
-        command.set_base_command(base);
-        self.encode(&command, out);
-        base.command_id
+    ) -> Result<i32, Unencodable> {
+        let id = self.last_command.checked_add(1).unwrap_or(1);
+        command.set_base_command(base(id));
+        self.encoder.encode(&command, out)?;
+        self.last_command = id;
+        Ok(id)
     }
 
     /// Sends a command unchanged.
     pub fn encode(&mut self, command: &OpenwireCommand<'_>, out: &mut Vec<u8>) {
-        let encoded = self.encoder.encode(command, out);
-        encoded.expect("names are short and bodies fit");
+        self.encoder.encode(command, out).expect(FITS);
     }
 
     pub fn connection_id(&self) -> ConnectionId {

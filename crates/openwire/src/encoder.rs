@@ -118,7 +118,7 @@ impl OpenwireEncoder {
         self.encode_structure(&message, out)
     }
 
-    fn rewrite_maps(&self, message: &mut Message<'_>) {
+    pub(crate) fn rewrite_maps(&self, message: &mut Message<'_>) {
         let (properties, content) = (&message.marshalled_properties, &message.content);
         let rewritten = self.map_text.rewrite(
             message.kind,

@@ -174,14 +174,6 @@ impl SessionId {
     }
 }
 
-impl MessageId {
-    /// Whether both ids mean the same message. Ignores the number that a broker has assigned.
-    pub fn is_same_message(&self, other: &Self) -> bool {
-        self.producer_id == other.producer_id
-            && self.producer_sequence_id == other.producer_sequence_id
-    }
-}
-
 choice! {
     /// A local or a distributed transaction.
     #[derive(Eq, Hash)]

@@ -1,5 +1,5 @@
-//! The client's side of a connection to a broker that is not trusted: negotiation, login and keep-alives, with
-//! limits and typed errors. The caller passes the time, in milliseconds, and sends the output buffer.
+//! A lasting connection of an [`OpenwireClient`]: login and keep-alives, with limits and typed errors. The caller
+//! passes the time, in milliseconds, and sends the output buffer.
 //!
 //! It asks for loose encoding without cache and stack traces, so a connection keeps nothing of what the broker
 //! has sent.
@@ -8,12 +8,11 @@
 
 use std::fmt;
 
-use crate::client::OpenwireSender;
+use crate::client::{OpenwireClient, OpenwireSender};
 use crate::{
     BaseCommand, BrokerInfo, ConnectionInfo, ConsumerInfo, JavaString, KeepAliveInfo,
-    MessageDispatch, OpenwireCommand, OpenwireDecoder, OpenwireIdentity, OpenwireLimits,
-    OpenwireMalformed, RemoveInfo, ShutdownInfo, Throwable, Unencodable, VERSION_MAX,
-    WireFormatOptions, negotiate,
+    MessageDispatch, OpenwireCommand, OpenwireMalformed, Throwable, Unencodable, VERSION_MAX,
+    WireFormatOptions,
 };
 
 /// The longest silence of the broker. It may ask for less, down to [`SILENCE_MS_MIN`].
@@ -24,7 +23,7 @@ const EXCEPTION_CHARS_MAX: usize = 300;
 /// In a RemoveInfo: no message counts as delivered.
 pub const NOTHING_DELIVERED: i64 = -1;
 
-/// It has no `Debug`, because of the password.
+/// The type has no `Debug`, because of the password.
 #[derive(Clone, Default)]
 pub struct OutgoingLogin {
     /// Unique among all connections of the broker.
@@ -74,16 +73,15 @@ pub enum Incoming<'a> {
 }
 
 enum OutgoingPhase {
-    Negotiating(Box<(WireFormatOptions, OutgoingLogin)>),
+    Negotiating(Box<OutgoingLogin>),
     /// With the id of the last request.
     LoggingIn(i32),
     Open,
 }
 
 /// One connection with one session.
-pub struct OpenWireClient {
-    sender: OpenwireSender,
-    decoder: OpenwireDecoder,
+pub struct OutgoingSession {
+    client: OpenwireClient,
     phase: OutgoingPhase,
     /// `None` if the broker sends no keep-alives.
     silence_ms_max: Option<u64>,
@@ -92,14 +90,14 @@ pub struct OpenWireClient {
     keep_alive_ms: u64,
 }
 
-impl OpenWireClient {
+impl OutgoingSession {
     /// Sends the first frame. `frame_bytes_max` limits the frames of both directions.
     pub fn open(
         login: OutgoingLogin,
         frame_bytes_max: u32,
         now_ms: u64,
         out: &mut Vec<u8>,
-    ) -> OpenWireClient {
+    ) -> OutgoingSession {
         let options = WireFormatOptions {
             version: VERSION_MAX,
             tcp_no_delay_enabled: true,
@@ -110,10 +108,9 @@ impl OpenWireClient {
             provider_name: Some("Troika".into()),
             ..WireFormatOptions::default()
         };
-        OpenWireClient {
-            sender: OpenwireSender::greet(login.connection_id.as_str().into(), &options, out),
-            decoder: OpenwireDecoder::new(OpenwireLimits::default()),
-            phase: OutgoingPhase::Negotiating(Box::new((options, login))),
+        OutgoingSession {
+            client: OpenwireClient::connect(login.connection_id.as_str(), options, out),
+            phase: OutgoingPhase::Negotiating(Box::new(login)),
             silence_ms_max: Some(SILENCE_MS_MAX),
             heard_ms: now_ms,
             keep_alive_ms: u64::MAX,
@@ -122,7 +119,7 @@ impl OpenWireClient {
 
     /// Makes the ids of consumers and producers.
     pub fn ids(&self) -> &OpenwireSender {
-        &self.sender
+        &self.client.sender
     }
 
     pub fn is_open(&self) -> bool {
@@ -137,11 +134,11 @@ impl OpenWireClient {
         out: &mut Vec<u8>,
     ) -> Result<Option<(usize, Incoming<'a>)>, OutgoingError> {
         self.excuse_silence(now_ms);
-        let received = self.decoder.feed(input).map_err(|error| match self.phase {
-            OutgoingPhase::Negotiating(_) => OutgoingError::NotOpenwire,
-            OutgoingPhase::LoggingIn(_) | OutgoingPhase::Open => OutgoingError::Malformed(error),
-        })?;
-        let Some(received) = received else {
+        let Some(received) = self
+            .client
+            .receiver
+            .decode(input, &mut self.client.sender)?
+        else {
             return Ok(None);
         };
         let incoming = match received.command {
@@ -157,10 +154,7 @@ impl OpenWireClient {
         out: &mut Vec<u8>,
     ) -> Result<Incoming<'a>, OutgoingError> {
         match command {
-            OpenwireCommand::WireFormatInfo(info) => {
-                let theirs = WireFormatOptions::parse(&info);
-                self.log_in(&theirs.map_err(|_| OutgoingError::NotOpenwire)?, out)?;
-            }
+            OpenwireCommand::WireFormatInfo(_) => self.log_in(out)?,
             OpenwireCommand::KeepAliveInfo(alive) if alive.base.response_required => {
                 // One answer for any number of requests, so that they cannot fill the output.
                 self.keep_alive_ms = self.keep_alive_ms.min(self.heard_ms);
@@ -195,23 +189,13 @@ impl OpenWireClient {
         Ok(Incoming::Nothing)
     }
 
-    fn log_in(
-        &mut self,
-        theirs: &WireFormatOptions,
-        out: &mut Vec<u8>,
-    ) -> Result<(), OutgoingError> {
+    fn log_in(&mut self, out: &mut Vec<u8>) -> Result<(), Unencodable> {
         let phase = std::mem::replace(&mut self.phase, OutgoingPhase::LoggingIn(0));
-        let OutgoingPhase::Negotiating(negotiating) = phase else {
-            let repeated = OpenwireMalformed::UnexpectedType { code: 1 };
-            return Err(OutgoingError::Malformed(repeated));
+        let (OutgoingPhase::Negotiating(login), Some(agreed)) =
+            (phase, &self.client.receiver.agreed)
+        else {
+            unreachable!("the client negotiates once");
         };
-        let (ours, login) = *negotiating;
-        let agreed = negotiate(&ours, theirs);
-        self.decoder.switch(&agreed);
-        // A broker's limit is for what it receives. It may hold larger messages.
-        let frame_bytes_max = usize::try_from(ours.max_frame_size).unwrap_or(usize::MAX);
-        self.decoder.allow_frames_of(frame_bytes_max);
-        self.sender.encoder.switch(&agreed);
         let silence_ms = agreed.inactivity_millis_max.unsigned_abs();
         self.silence_ms_max = (silence_ms > 0).then(|| silence_ms.max(SILENCE_MS_MIN));
         self.plan_keep_alive(self.heard_ms);
@@ -222,11 +206,10 @@ impl OpenWireClient {
         let mut info = ConnectionInfo {
             user_name: text(login.user),
             password: text(login.password),
-            ..self.sender.connection_info()
+            ..self.client.sender.connection_info()
         };
         info.client_id = text(login.client_id).or(info.client_id);
-        self.request(OpenwireCommand::ConnectionInfo(info), out)?;
-        self.phase = OutgoingPhase::LoggingIn(self.request(self.sender.session_info(), out)?);
+        self.phase = OutgoingPhase::LoggingIn(self.client.sender.register_as(info, out)?);
         Ok(())
     }
 
@@ -270,28 +253,16 @@ impl OpenWireClient {
         base: fn(i32) -> BaseCommand,
         out: &mut Vec<u8>,
     ) -> Result<i32, Unencodable> {
-        let id = self.sender.last_command.checked_add(1).unwrap_or(1);
-        command.set_base_command(base(id));
-        match command {
-            OpenwireCommand::Message(message) => {
-                self.sender.encoder.encode_message(message, out)?
-            }
-            other => self.sender.encoder.encode(&other, out)?,
+        if let OpenwireCommand::Message(message) = &mut command {
+            self.client.sender.encoder.rewrite_maps(message);
         }
-        self.sender.last_command = id;
-        Ok(id)
+        self.client.sender.send(command, base, out)
     }
 
-    /// Says farewell. Unacknowledged messages return to their queue without a counted delivery.
+    /// Closes the connection. Unacknowledged messages return to their queue without a counted delivery.
     pub fn close(&mut self, out: &mut Vec<u8>) -> Result<(), Unencodable> {
         if self.is_open() {
-            let remove = RemoveInfo {
-                object_id: Some(OpenwireIdentity::Connection(self.sender.connection_id())),
-                last_delivered_sequence_id: NOTHING_DELIVERED,
-                ..RemoveInfo::default()
-            };
-            self.notify(OpenwireCommand::RemoveInfo(remove), out)?;
-            self.notify(OpenwireCommand::ShutdownInfo(ShutdownInfo::default()), out)?;
+            self.client.sender.close(NOTHING_DELIVERED, out)?;
         }
         Ok(())
     }
@@ -306,7 +277,7 @@ impl OpenWireClient {
         self.heard_ms = self.heard_ms.saturating_add(ms);
     }
 
-    /// When [`OpenWireClient::tick`] is due.
+    /// When [`OutgoingSession::tick`] is due.
     pub fn deadline_ms(&self) -> u64 {
         self.keep_alive_ms.min(self.silent_ms())
     }

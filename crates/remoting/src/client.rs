@@ -1,19 +1,25 @@
-//! A small client without I/O, for the load generator, the simulations and the tests. It numbers and
+//! The client's side of a connection to a broker or name server that is not trusted, without I/O. It numbers and
 //! signs requests, and splits received bytes into commands. The caller sends the output buffer.
+//! [`outgoing`](crate::outgoing) adds the matching of responses, and time-outs.
 
 use crate::frame::RemotingLimits;
 use crate::header::Header;
+use crate::outgoing::AccessKeys;
+use crate::signature::{ACCESS_KEY, SIGNATURE};
 use crate::{
-    CommandRef, FrameWriter, Opaque, Prefix, RemotingDecoder, RequestCode, ResponseCode,
-    Serialization, Version,
+    CommandRef, FrameError, FrameWriter, Opaque, Prefix, RemotingDecoder, RequestCode,
+    ResponseCode, Serialization, Version,
 };
 
+/// What the methods without a `Result` expect of their caller.
+const FITS: &str = "a request that fits";
+
 /// One connection. See the module documentation.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct RemotingClient {
     pub version: Version,
-    /// Access key and secret key. With them, every request is signed.
-    pub credentials: Option<(String, String)>,
+    /// With keys, every frame is signed.
+    pub(crate) keys: Option<AccessKeys>,
     /// The last number of a request.
     pub last: Opaque,
     /// The start of an incomplete frame.
@@ -24,10 +30,18 @@ impl RemotingClient {
     pub fn new(version: Version) -> RemotingClient {
         RemotingClient {
             version,
-            credentials: None,
+            keys: None,
             last: Opaque(0),
             unread: Vec::new(),
         }
+    }
+
+    /// Signs all further frames.
+    pub fn sign_with(&mut self, access_key: &str, secret_key: &str) {
+        self.keys = Some(AccessKeys {
+            access_key: access_key.into(),
+            secret_key: secret_key.into(),
+        });
     }
 
     /// Appends a request with a header. Returns its number, which the response repeats.
@@ -38,11 +52,8 @@ impl RemotingClient {
         body: &[u8],
         out: &mut Vec<u8>,
     ) -> Opaque {
-        let opaque = self.next();
-        let writer = FrameWriter::begin(out, Prefix::request(code, opaque, self.version));
-        let written = writer.header(header).finish_with(body);
-        written.expect("a request that fits");
-        opaque
+        let sent = self.send(Prefix::request, code, |it| header.emit(it), body, out);
+        sent.expect(FITS)
     }
 
     /// Like [`RemotingClient::request`], with the fields as text.
@@ -53,14 +64,8 @@ impl RemotingClient {
         body: &[u8],
         out: &mut Vec<u8>,
     ) -> Opaque {
-        let opaque = self.next();
-        self.write(
-            Prefix::request(code, opaque, self.version),
-            fields,
-            body,
-            out,
-        );
-        opaque
+        let sent = self.send(Prefix::request, code, as_text(fields), body, out);
+        sent.expect(FITS)
     }
 
     /// Appends a request that has no response.
@@ -71,14 +76,14 @@ impl RemotingClient {
         body: &[u8],
         out: &mut Vec<u8>,
     ) {
-        let prefix = Prefix::oneway(code, self.next(), self.version);
-        self.write(prefix, fields, body, out);
+        let sent = self.send(Prefix::oneway, code, as_text(fields), body, out);
+        sent.expect(FITS);
     }
 
     /// Answers a request of the server.
     pub fn respond(&self, to: Opaque, code: ResponseCode, body: &[u8], out: &mut Vec<u8>) {
         let prefix = Prefix::response_to(code, to, Serialization::Json, self.version);
-        self.write(prefix, &[], body, out);
+        self.write(prefix, |_| {}, body, out).expect(FITS);
     }
 
     /// Like [`RemotingClient::read`], but keeps an incomplete frame for the next call.
@@ -117,33 +122,51 @@ impl RemotingClient {
         }
     }
 
-    fn next(&mut self) -> Opaque {
-        self.last.0 += 1;
-        self.last
+    /// Numbers a request and appends it. On an error `out` is unchanged.
+    pub(crate) fn send(
+        &mut self,
+        prefix: fn(RequestCode, Opaque, Version) -> Prefix<'static>,
+        code: RequestCode,
+        fields: impl Fn(&mut FrameWriter<'_, '_>),
+        body: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<Opaque, FrameError> {
+        let opaque = Opaque(self.last.0.checked_add(1).unwrap_or(1));
+        self.write(prefix(code, opaque, self.version), fields, body, out)?;
+        self.last = opaque;
+        Ok(opaque)
     }
 
-    fn write(&self, prefix: Prefix<'_>, fields: &[(&str, &str)], body: &[u8], out: &mut Vec<u8>) {
-        let start = out.len();
-        append(prefix, fields, body, out);
-        if let Some((access_key, secret)) = &self.credentials {
-            let mut signed = fields.to_vec();
-            signed.push(("AccessKey", access_key));
-            out.truncate(start);
-            append(prefix, &signed, body, out);
-            let decoded = RemotingDecoder::default().feed(&out[start..]);
-            let (_, command) = decoded.ok().flatten().expect("just written");
-            let signature = command.signature(secret).expect("it has fields");
-            signed.push(("Signature", &signature));
-            out.truncate(start);
-            append(prefix, &signed, body, out);
+    fn write(
+        &self,
+        prefix: Prefix<'_>,
+        fields: impl Fn(&mut FrameWriter<'_, '_>),
+        body: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<usize, FrameError> {
+        let mut writer = FrameWriter::begin(out, prefix);
+        fields(&mut writer);
+        if let Some(keys) = &self.keys {
+            // The signature covers the fields as the peer reads them, and the body, which is copied only once.
+            let mut unsigned = Vec::new();
+            let mut draft = FrameWriter::begin(&mut unsigned, prefix);
+            fields(&mut draft);
+            draft.field(ACCESS_KEY, &keys.access_key);
+            draft.finish()?;
+            let read = RemotingDecoder::default().feed(&unsigned)?;
+            let (_, read) = read.ok_or(FrameError::HeaderCut)?;
+            let signature = CommandRef { body, ..read }.signature(&keys.secret_key);
+            writer.field(ACCESS_KEY, &keys.access_key);
+            writer.field(SIGNATURE, &signature.unwrap_or_default());
         }
+        writer.finish_with(body)
     }
 }
 
-fn append(prefix: Prefix<'_>, fields: &[(&str, &str)], body: &[u8], out: &mut Vec<u8>) {
-    let mut writer = FrameWriter::begin(out, prefix);
-    for (key, value) in fields {
-        writer.field(key, value);
+fn as_text(fields: &[(&str, &str)]) -> impl Fn(&mut FrameWriter<'_, '_>) {
+    move |writer| {
+        fields
+            .iter()
+            .for_each(|(key, value)| writer.field(key, value))
     }
-    writer.finish_with(body).expect("a request that fits");
 }

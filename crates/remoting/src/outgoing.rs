@@ -1,17 +1,14 @@
-//! The client's side of a connection to a broker or name server that is not trusted. It signs requests, matches
-//! responses to them, and limits their number and their time. The caller passes the time, in milliseconds, and
-//! sends the output buffer.
+//! The open requests of a [`RemotingClient`]: matches responses to them, and limits their number and their time.
+//! The caller passes the time, in milliseconds, and sends the output buffer.
 //!
 //! Caveat: requests of the peer get no response. It sends them only to clients that have registered.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use crate::client::RemotingClient;
 use crate::header::Header;
-use crate::signature::{ACCESS_KEY, SIGNATURE};
-use crate::{
-    CommandRef, FrameError, FrameWriter, Opaque, Prefix, RemotingDecoder, RequestCode, Version,
-};
+use crate::{CommandRef, FrameError, Opaque, Prefix, RemotingDecoder, RequestCode, Version};
 
 /// Requests without a response yet.
 pub const CALLS_MAX: usize = 8192;
@@ -22,7 +19,7 @@ const REMARK_CHARS_MAX: usize = 300;
 /// Brokers of 4.9 and of 5 know it.
 const VERSION: Version = Version::V4_9_7;
 
-/// It has no `Debug`, because of the secret.
+/// The type has no `Debug`, because of the secret.
 #[derive(Clone)]
 pub struct AccessKeys {
     pub access_key: String,
@@ -49,8 +46,7 @@ pub struct ReadFrame<'a, T> {
 
 /// The requests of one connection. The caller keeps a `T` with each.
 pub struct OutgoingCalls<T> {
-    keys: Option<AccessKeys>,
-    last: Opaque,
+    client: RemotingClient,
     open: BTreeMap<Opaque, (u64, T)>,
     deadlines: BTreeSet<(u64, Opaque)>,
     /// Added to all deadlines.
@@ -60,9 +56,10 @@ pub struct OutgoingCalls<T> {
 
 impl<T> OutgoingCalls<T> {
     pub fn new(keys: Option<AccessKeys>) -> OutgoingCalls<T> {
+        let mut client = RemotingClient::new(VERSION);
+        client.keys = keys;
         OutgoingCalls {
-            keys,
-            last: Opaque(0),
+            client,
             open: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             skipped_ms: 0,
@@ -86,42 +83,14 @@ impl<T> OutgoingCalls<T> {
         if self.open.len() >= CALLS_MAX {
             return Err(RequestFailure::TooManyCalls);
         }
-        let opaque = Opaque(self.last.0.checked_add(1).unwrap_or(1));
-        let prefix = Prefix::request(code, opaque, VERSION);
-        self.write(prefix, header, body, out)
-            .map_err(RequestFailure::Unwritable)?;
-        self.last = opaque;
+        let sent = self
+            .client
+            .send(Prefix::request, code, |it| header.emit(it), body, out);
+        let opaque = sent.map_err(RequestFailure::Unwritable)?;
         let deadline_ms = (now_ms.saturating_sub(self.skipped_ms)).saturating_add(RESPONSE_MS_MAX);
         self.open.insert(opaque, (deadline_ms, purpose));
         self.deadlines.insert((deadline_ms, opaque));
         Ok(())
-    }
-
-    fn write<'h>(
-        &self,
-        prefix: Prefix<'_>,
-        header: &impl Header<'h>,
-        body: &[u8],
-        out: &mut Vec<u8>,
-    ) -> Result<usize, FrameError> {
-        let Some(keys) = &self.keys else {
-            return FrameWriter::begin(out, prefix)
-                .header(header)
-                .finish_with(body);
-        };
-        // The signature covers the fields as the peer reads them, and the body, which is copied only once.
-        let mut unsigned = Vec::new();
-        let mut writer = FrameWriter::begin(&mut unsigned, prefix).header(header);
-        writer.field(ACCESS_KEY, &keys.access_key);
-        writer.finish()?;
-        let (_, read) = RemotingDecoder::default()
-            .feed(&unsigned)?
-            .ok_or(FrameError::HeaderCut)?;
-        let signature = CommandRef { body, ..read }.signature(&keys.secret_key);
-        let mut writer = FrameWriter::begin(out, prefix).header(header);
-        writer.field(ACCESS_KEY, &keys.access_key);
-        writer.field(SIGNATURE, &signature.unwrap_or_default());
-        writer.finish_with(body)
     }
 
     /// Reads the first frame of `input`; `None` if it is incomplete.

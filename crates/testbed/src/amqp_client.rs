@@ -1,7 +1,5 @@
 //! An AMQP client for transcripts: it sends methods and formats what it receives as lines.
 
-use std::convert::Infallible;
-
 use amqp::client::{AmqpClient, AmqpClientOptions};
 use amqp::tune::Tuning;
 use amqp::{
@@ -145,9 +143,9 @@ impl AmqpTestClient {
         let bytes = world.take(self.session);
         let read = self.client.receive(&bytes, &mut answers, |event, _| {
             lines.push(line(event));
-            Ok::<_, Infallible>(())
+            Ok::<_, String>(())
         });
-        let Ok(()) = read;
+        read.unwrap();
         (lines, answers)
     }
 }

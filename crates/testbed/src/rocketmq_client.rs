@@ -124,7 +124,7 @@ impl RocketmqTestClient {
 
     /// Signs every request from now on.
     pub fn signing(mut self, access_key: &'static str, secret: &'static str) -> RocketmqTestClient {
-        self.client.credentials = Some((access_key.into(), secret.into()));
+        self.client.sign_with(access_key, secret);
         self
     }
 

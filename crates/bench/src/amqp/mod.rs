@@ -118,7 +118,7 @@ impl BenchProtocolClient for BenchAmqp {
                     matches!(method, Method::ConfirmSelectOk).then_some(())
                 })?;
             }
-            let frame_max = opened.client.machine.frame_max();
+            let frame_max = opened.client.tuning().frame_max;
             let publish =
                 |target: BenchTarget| EncodedPublish::new(&target, &self.options, frame_max);
             let producer = BenchAmqpProducer {

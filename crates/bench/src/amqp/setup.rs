@@ -1,9 +1,9 @@
 //! Connection setup, and code shared by producers and consumers.
 
-use ::amqp::client::{AmqpClient, AmqpClientOptions, bind, exchange};
+use ::amqp::client::{AmqpClient, AmqpClientOptions, bind, close, exchange};
 use ::amqp::tune::Tuning;
 use ::amqp::value::Table;
-use ::amqp::{AmqpEvent, ChannelNumber, FrameMax, Method, ReplyCode, TableRef, encode};
+use ::amqp::{AmqpEvent, ChannelNumber, FrameMax, Method, TableRef, encode};
 
 use super::CHANNEL;
 use super::workload::DeclaredQueue;
@@ -43,6 +43,7 @@ impl BenchAmqpSetup {
                 frame_max: FrameMax::DEFAULT,
                 heartbeat_s: HEARTBEAT_S,
             },
+            ..AmqpClientOptions::default()
         };
         let client = AmqpClient::connect(login, &mut socket.out);
         let mut opened = BenchAmqpSetup { socket, client };
@@ -161,13 +162,7 @@ impl BenchAmqpSetup {
 }
 
 pub fn encode_close(out: &mut Vec<u8>) {
-    let close = Method::ConnectionClose {
-        reply_code: ReplyCode::ReplySuccess.code(),
-        reply_text: "bench is done",
-        class_id: 0,
-        method_id: 0,
-    };
-    encode::method(out, ChannelNumber::CONNECTION, &close);
+    encode::method(out, ChannelNumber::CONNECTION, &close("bench is done"));
 }
 
 /// Returns the broker's reason if it closes the connection or channel.

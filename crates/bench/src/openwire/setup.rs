@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use ::openwire::client::{OpenwireClient, OpenwireSender};
 use ::openwire::{
     BaseCommand, ConnectionInfo, Destination, DestinationInfo, KeepAliveInfo, OpenwireCommand,
-    OpenwireIdentity, RemoveInfo, ShutdownInfo, Throwable, WireFormatOptions,
+    Throwable, WireFormatOptions,
 };
 
 use crate::options::BenchOptions;
@@ -21,13 +21,7 @@ pub fn encode_heartbeat(sender: &mut OpenwireSender, out: &mut Vec<u8>) {
 }
 
 pub fn encode_close(sender: &mut OpenwireSender, out: &mut Vec<u8>) {
-    let remove = OpenwireCommand::RemoveInfo(RemoveInfo {
-        object_id: Some(OpenwireIdentity::Connection(sender.connection_id())),
-        last_delivered_sequence_id: NO_SEQUENCE,
-        ..RemoveInfo::default()
-    });
-    sender.notify(remove, out);
-    sender.notify(OpenwireCommand::ShutdownInfo(ShutdownInfo::default()), out);
+    sender.close(NO_SEQUENCE, out).expect("ids are short");
 }
 
 /// The message of an exception.
@@ -82,8 +76,8 @@ impl BenchOpenwireSetup {
             manageable: true,
             ..sender.connection_info()
         };
-        sender.request(OpenwireCommand::ConnectionInfo(connection), out);
-        opened.request(opened.client.sender.session_info())?;
+        let registered = sender.register_as(connection, out);
+        opened.response(registered.map_err(|error| error.to_string())?)?;
         Ok(opened)
     }
 
@@ -95,7 +89,10 @@ impl BenchOpenwireSetup {
     /// Sends a command and waits for the response to it.
     pub fn request(&mut self, command: OpenwireCommand<'_>) -> Result<(), String> {
         self.send(command);
-        let id = self.client.sender.last_command;
+        self.response(self.client.sender.last_command)
+    }
+
+    fn response(&mut self, id: i32) -> Result<(), String> {
         self.wait_for("setup", |command| {
             matches!(command, OpenwireCommand::Response(response) if response.correlation_id == id)
         })

@@ -1,17 +1,14 @@
-//! The client's side of a connection to a peer that is not trusted: the handshake, and all else on channel 0.
+//! What the events of a peer mean for an end, which has only two channels.
 
-use amqp::tune::Tuning;
+use amqp::client::{AmqpClient, AmqpClientError};
 use amqp::{
-    AmqpEvent, AmqpLimits, AmqpMachine, AmqpStep, ChannelNumber, Content, FrameMax,
-    MessageTooLarge, Method, ReplyCode, TableRef, encode,
+    AmqpEvent, AmqpStep, ChannelNumber, Content, FrameMax, MessageTooLarge, Method, ReplyCode,
+    encode,
 };
 
 use super::{AmqpLogin, CALLS, MESSAGES};
 use crate::calls::CallError;
 use crate::end::{EndResult, LinkFault};
-
-/// Of the name that a peer gives for its cluster.
-const CLUSTER_NAME_BYTES_MAX: usize = 255;
 
 /// What an end has to act on.
 #[derive(Debug)]
@@ -31,66 +28,41 @@ pub enum PeerEvent<'a> {
     Handled,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum ClientPhase {
-    Greeting,
-    LoggingIn,
-    Opening,
-    Open,
-    Closed,
-}
-
 pub struct PeerClient {
-    machine: AmqpMachine,
-    state: ClientState,
-}
-
-/// Apart from the machine, from which events borrow.
-struct ClientState {
+    client: AmqpClient,
     login: AmqpLogin,
-    phase: ClientPhase,
-    tuning: Tuning,
-    cluster_name: Option<String>,
     blockage: Option<String>,
 }
 
 impl PeerClient {
     pub fn new(login: AmqpLogin, message_size_max: u64) -> PeerClient {
         PeerClient {
-            machine: AmqpMachine::client(AmqpLimits {
-                message_size_max,
-                ..AmqpLimits::default()
-            }),
-            state: ClientState {
-                tuning: login.wanted,
-                login,
-                phase: ClientPhase::Greeting,
-                cluster_name: None,
-                blockage: None,
-            },
+            client: AmqpClient::new(login.client_options(message_size_max)),
+            login,
+            blockage: None,
         }
     }
 
     pub fn is_open(&self) -> bool {
-        self.state.phase == ClientPhase::Open
+        self.client.is_open()
     }
 
     pub fn frame_max(&self) -> FrameMax {
-        self.state.tuning.frame_max
+        self.client.tuning().frame_max
     }
 
     /// 0 for none.
     pub fn heartbeat_ms(&self) -> u64 {
-        u64::from(self.state.tuning.heartbeat_s) * 1000
+        u64::from(self.client.tuning().heartbeat_s) * 1000
     }
 
     pub fn cluster_name(&self) -> Option<&str> {
-        self.state.cluster_name.as_deref()
+        self.client.cluster_name()
     }
 
     /// Why the peer does not read.
     pub fn blockage(&self) -> Option<&str> {
-        self.state.blockage.as_deref()
+        self.blockage.as_deref()
     }
 
     /// Reads up to the next event. Returns the consumed bytes, and `None` if more are needed. After an error
@@ -100,173 +72,114 @@ impl PeerClient {
         input: &'a [u8],
         out: &mut Vec<u8>,
     ) -> EndResult<(usize, Option<PeerEvent<'a>>)> {
-        match self.state.phase {
-            ClientPhase::Opening => self.machine.tuned(&self.state.tuning),
-            ClientPhase::Open => self.machine.opened(),
-            ClientPhase::Greeting | ClientPhase::LoggingIn | ClientPhase::Closed => {}
-        }
-        match self.machine.step(input) {
-            AmqpStep::NeedMore { consumed, .. } => Ok((consumed, None)),
-            AmqpStep::Event { consumed, event } => {
-                Ok((consumed, Some(self.state.handle(event, out)?)))
+        let is_open = self.client.is_open();
+        let (consumed, event) = match self.client.step(input, out)? {
+            AmqpStep::NeedMore { consumed, .. } => return Ok((consumed, None)),
+            AmqpStep::Event { consumed, event } => (consumed, event),
+        };
+        let event = match event {
+            AmqpEvent::Method {
+                channel: ChannelNumber::CONNECTION,
+                method,
+            } => connection_method(
+                &method,
+                &self.login,
+                is_open.then_some(&mut self.blockage),
+                out,
+            )?,
+            AmqpEvent::Method { channel, method } if [MESSAGES, CALLS].contains(&channel) => {
+                channel_method(channel, method, &self.login, out)
             }
-        }
+            AmqpEvent::Content(content) if content.channel == MESSAGES => {
+                PeerEvent::Content(content)
+            }
+            AmqpEvent::Heartbeat => PeerEvent::Handled,
+            AmqpEvent::MessageTooLarge(large) => PeerEvent::TooLarge(large),
+            AmqpEvent::ProtocolHeader(_) => return Err(AmqpClientError::NotAmqp.into()),
+            AmqpEvent::Malformed(violation) => {
+                let code = violation.code().name();
+                return Err(LinkFault(format!(
+                    "the peer has sent a malformed frame ({code})"
+                )));
+            }
+            AmqpEvent::Method { .. } | AmqpEvent::Content(_) | AmqpEvent::Suspended(_) => {
+                return Err(LinkFault::new("the peer has used a wrong channel"));
+            }
+        };
+        Ok((consumed, Some(event)))
     }
 
     /// The peer executes all earlier methods first.
     pub fn close(&mut self, out: &mut Vec<u8>) {
-        if std::mem::replace(&mut self.state.phase, ClientPhase::Closed) == ClientPhase::Open {
-            let close = Method::ConnectionClose {
-                reply_code: 200,
-                reply_text: "the link stops",
-                class_id: 0,
-                method_id: 0,
-            };
-            encode::method(out, ChannelNumber::CONNECTION, &close);
-        }
+        self.client.close("the link stops", out);
     }
 }
 
-impl ClientState {
-    fn handle<'a>(&mut self, event: AmqpEvent<'a>, out: &mut Vec<u8>) -> EndResult<PeerEvent<'a>> {
-        match event {
-            AmqpEvent::Method { channel, method } if channel == ChannelNumber::CONNECTION => {
-                self.connection_method(&method, out)
-            }
-            _ if self.phase == ClientPhase::Greeting => {
-                Err(LinkFault::new("the peer does not speak AMQP 0-9-1"))
-            }
-            AmqpEvent::Heartbeat => Ok(PeerEvent::Handled),
-            AmqpEvent::Method { channel, method } if [MESSAGES, CALLS].contains(&channel) => {
-                Ok(self.channel_method(channel, method, out))
-            }
-            AmqpEvent::Content(content) if content.channel == MESSAGES => {
-                Ok(PeerEvent::Content(content))
-            }
-            AmqpEvent::MessageTooLarge(large) => Ok(PeerEvent::TooLarge(large)),
-            AmqpEvent::Malformed(violation) => Err(LinkFault(format!(
-                "the peer has sent a malformed frame ({})",
-                violation.code().name()
-            ))),
-            AmqpEvent::Method { .. }
-            | AmqpEvent::Content(_)
-            | AmqpEvent::ProtocolHeader(_)
-            | AmqpEvent::Suspended(_) => Err(LinkFault::new("the peer has used a wrong channel")),
+fn channel_method<'a>(
+    channel: ChannelNumber,
+    method: Method<'a>,
+    login: &AmqpLogin,
+    out: &mut Vec<u8>,
+) -> PeerEvent<'a> {
+    match method {
+        Method::ChannelOpenOk => PeerEvent::Handled,
+        Method::ChannelClose {
+            reply_code,
+            reply_text,
+            ..
+        } => {
+            encode::method(out, channel, &Method::ChannelCloseOk);
+            PeerEvent::ChannelClosed(channel, call_error(reply_code, reply_text, login))
         }
+        method => PeerEvent::Method(channel, method),
     }
+}
 
-    fn channel_method<'a>(
-        &self,
-        channel: ChannelNumber,
-        method: Method<'a>,
-        out: &mut Vec<u8>,
-    ) -> PeerEvent<'a> {
-        match method {
-            Method::ChannelOpenOk => PeerEvent::Handled,
-            Method::ChannelClose {
+/// Only an open connection has a `blockage`.
+fn connection_method(
+    method: &Method<'_>,
+    login: &AmqpLogin,
+    blockage: Option<&mut Option<String>>,
+    out: &mut Vec<u8>,
+) -> EndResult<PeerEvent<'static>> {
+    match (*method, blockage) {
+        (Method::ConnectionStart { .. } | Method::ConnectionTune { .. }, _) => {}
+        (Method::ConnectionOpenOk, _) => return Ok(PeerEvent::Opened),
+        (Method::ConnectionBlocked { reason }, Some(blockage)) => {
+            *blockage = Some(format!("the peer blocks: {}", login.shown(reason)));
+        }
+        (Method::ConnectionUnblocked, Some(blockage)) => *blockage = None,
+        (
+            Method::ConnectionClose {
                 reply_code,
                 reply_text,
                 ..
-            } => {
-                encode::method(out, channel, &Method::ChannelCloseOk);
-                PeerEvent::ChannelClosed(channel, self.error(reply_code, reply_text))
-            }
-            method => PeerEvent::Method(channel, method),
+            },
+            _,
+        ) => {
+            encode::method(out, ChannelNumber::CONNECTION, &Method::ConnectionCloseOk);
+            return Ok(PeerEvent::Closed(call_error(reply_code, reply_text, login)));
         }
+        _ => return Err(unexpected(method)),
     }
+    Ok(PeerEvent::Handled)
+}
 
-    fn error(&self, code: u16, text: &str) -> CallError {
-        let text = match (text, ReplyCode::from_code(code)) {
-            ("", Some(known)) => known.name().into(),
-            ("", None) => format!("reply code {code}"),
-            _ => self.login.shown(text),
-        };
-        CallError { code, text }
-    }
-
-    fn connection_method(
-        &mut self,
-        method: &Method<'_>,
-        out: &mut Vec<u8>,
-    ) -> EndResult<PeerEvent<'static>> {
-        match (self.phase, *method) {
-            (
-                ClientPhase::Greeting,
-                Method::ConnectionStart {
-                    server_properties,
-                    mechanisms,
-                    ..
-                },
-            ) => self.log_in(server_properties, mechanisms, out)?,
-            (
-                ClientPhase::LoggingIn,
-                Method::ConnectionTune {
-                    channel_max,
-                    frame_max,
-                    ..
-                },
-            ) => self.tune(channel_max, frame_max, out)?,
-            (ClientPhase::Opening, Method::ConnectionOpenOk) => {
-                self.phase = ClientPhase::Open;
-                return Ok(PeerEvent::Opened);
-            }
-            (ClientPhase::Open, Method::ConnectionBlocked { reason }) => {
-                self.blockage = Some(format!("the peer blocks: {}", self.login.shown(reason)));
-            }
-            (ClientPhase::Open, Method::ConnectionUnblocked) => self.blockage = None,
-            (
-                _,
-                Method::ConnectionClose {
-                    reply_code,
-                    reply_text,
-                    ..
-                },
-            ) => {
-                self.phase = ClientPhase::Closed;
-                encode::method(out, ChannelNumber::CONNECTION, &Method::ConnectionCloseOk);
-                return Ok(PeerEvent::Closed(self.error(reply_code, reply_text)));
-            }
-            _ => return Err(unexpected(method)),
-        }
-        Ok(PeerEvent::Handled)
-    }
-
-    fn log_in(&mut self, server: TableRef<'_>, offered: &[u8], out: &mut Vec<u8>) -> EndResult {
-        let name = server.find("cluster_name");
-        let name = name.and_then(|it| str::from_utf8(it.as_long_string()?).ok());
-        let name = name.filter(|name| name.len() <= CLUSTER_NAME_BYTES_MAX);
-        self.cluster_name = name.map(str::to_owned);
-        let none =
-            || LinkFault::new("the peer offers no mechanism that the URI allows for a login");
-        let (mechanism, response) = self.login.response(offered).ok_or_else(none)?;
-        let properties = self.login.client_properties().to_bytes();
-        let start_ok = Method::ConnectionStartOk {
-            client_properties: TableRef::parse(&properties).expect("just encoded"),
-            mechanism: mechanism.name(),
-            response: &response,
-            locale: "en_US",
-        };
-        encode::method(out, ChannelNumber::CONNECTION, &start_ok);
-        self.phase = ClientPhase::LoggingIn;
-        Ok(())
-    }
-
-    /// The heartbeat is ours: a peer that suggests none must still be noticed when it is gone.
-    fn tune(&mut self, channel_max: u16, frame_max: u32, out: &mut Vec<u8>) -> EndResult {
-        let wanted = self.login.wanted;
-        let tuning = Tuning::answer(wanted, channel_max, frame_max, wanted.heartbeat_s);
-        let tuning = tuning.filter(|tuning| tuning.channel_max >= CALLS.0);
-        let small = || LinkFault::new("the peer's frame_max or channel_max is too small");
-        self.tuning = tuning.ok_or_else(small)?;
-        let vhost = &self.login.vhost;
-        for method in [self.tuning.tune_ok(), Method::ConnectionOpen { vhost }] {
-            encode::method(out, ChannelNumber::CONNECTION, &method);
-        }
-        self.phase = ClientPhase::Opening;
-        Ok(())
-    }
+fn call_error(code: u16, text: &str, login: &AmqpLogin) -> CallError {
+    let text = match (text, ReplyCode::from_code(code)) {
+        ("", Some(known)) => known.name().into(),
+        ("", None) => format!("reply code {code}"),
+        _ => login.shown(text),
+    };
+    CallError { code, text }
 }
 
 pub(super) fn unexpected(method: &Method<'_>) -> LinkFault {
-    LinkFault(format!("the peer has sent {} unexpectedly", method.name()))
+    AmqpClientError::Unexpected(method.name()).into()
+}
+
+impl From<AmqpClientError> for LinkFault {
+    fn from(error: AmqpClientError) -> LinkFault {
+        LinkFault(error.to_string())
+    }
 }

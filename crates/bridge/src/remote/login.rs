@@ -2,12 +2,14 @@
 
 use std::ops::RangeInclusive;
 
+use amqp::client::AmqpClientOptions;
 use amqp::error::SHORT_STRING_MAX;
 use amqp::frame::FRAME_MAX_FLOOR;
 use amqp::tune::Tuning;
-use amqp::{FrameMax, SaslMechanism, Table};
+use amqp::{AmqpLimits, FrameMax, SaslMechanism, Table};
 use gateway::bridges::{BridgeUri, Password};
 
+use super::CALLS;
 use crate::end::START_MS_MAX;
 use crate::uris::TLS_OPTIONS;
 
@@ -18,13 +20,13 @@ const GUEST: &str = "guest";
 
 #[derive(Clone, Debug)]
 pub struct AmqpLogin {
-    pub(super) vhost: String,
+    vhost: String,
     user: String,
     password: Password,
     connection_name: String,
     /// In the order of preference.
     mechanisms: Vec<SaslMechanism>,
-    pub(super) wanted: Tuning,
+    wanted: Tuning,
     /// The time until the connection is open, if the URI shortens it.
     pub(super) timeout_ms: Option<u64>,
 }
@@ -91,28 +93,25 @@ impl AmqpLogin {
         Ok(())
     }
 
-    /// The first mechanism that the server offers, and its response.
-    pub(super) fn response(&self, offered: &[u8]) -> Option<(SaslMechanism, Vec<u8>)> {
-        let is_offered = |mechanism: &&SaslMechanism| {
-            let mut names = offered.split(|octet| *octet == b' ');
-            names.any(|name| name == mechanism.name().as_bytes())
-        };
-        let mechanism = *self.mechanisms.iter().find(is_offered)?;
-        let (user, password) = (&*self.user, self.password.expose());
-        let response = match mechanism {
-            SaslMechanism::Plain => format!("\0{user}\0{password}").into_bytes(),
-            SaslMechanism::Amqplain => {
-                let table = Table::new().with("LOGIN", user).with("PASSWORD", password);
-                table.to_bytes()
-            }
-            SaslMechanism::External | SaslMechanism::Anonymous | SaslMechanism::ChallengeDemo => {
-                Vec::new()
-            }
-        };
-        Some((mechanism, response))
+    pub(super) fn client_options(&self, message_size_max: u64) -> AmqpClientOptions {
+        AmqpClientOptions {
+            user: self.user.clone(),
+            password: self.password.expose().into(),
+            vhost: self.vhost.clone(),
+            mechanisms: self.mechanisms.clone(),
+            properties: self.client_properties(),
+            tuning: self.wanted,
+            // A peer that suggests no heartbeat must still be noticed when it is gone.
+            keeps_heartbeat: true,
+            channels_min: CALLS.0,
+            limits: AmqpLimits {
+                message_size_max,
+                ..AmqpLimits::default()
+            },
+        }
     }
 
-    pub(super) fn client_properties(&self) -> Table {
+    fn client_properties(&self) -> Table {
         let capabilities = [
             "publisher_confirms",
             "exchange_exchange_bindings",
@@ -133,7 +132,7 @@ impl AmqpLogin {
     /// A text of the peer, which may repeat what it was sent.
     pub(super) fn shown(&self, text: &str) -> String {
         match self.password.expose() {
-            // It would hide the user's name, or parts of ordinary words.
+            // Masking this password would hide the user's name, or parts of ordinary words.
             password if password == self.user || password.len() < 6 => text.into(),
             password => text.replace(password, gateway::bridges::PASSWORD_MASK),
         }

@@ -1,6 +1,6 @@
 //! The client's side of a connection, against the frames of a broker.
 
-use openwire::outgoing::{Incoming, OpenWireClient, OutgoingError, OutgoingLogin};
+use openwire::outgoing::{Incoming, OutgoingError, OutgoingLogin, OutgoingSession};
 use openwire::{
     BaseCommand, BrokerInfo, BrokerSubscriptionInfo, ExceptionClass, ExceptionResponse,
     KeepAliveInfo, Message, OpenwireCommand, OpenwireEncoder, OpenwireMalformed, Response,
@@ -18,23 +18,23 @@ fn greeting() -> Vec<u8> {
     frame(OpenwireCommand::WireFormatInfo(options.to_info()))
 }
 
-fn opened() -> OpenWireClient {
+fn opened() -> OutgoingSession {
     let login = OutgoingLogin {
         connection_id: "ID:1".into(),
         ..OutgoingLogin::default()
     };
-    OpenWireClient::open(login, 10_000, 0, &mut Vec::new())
+    OutgoingSession::open(login, 10_000, 0, &mut Vec::new())
 }
 
 fn read<'a>(
-    connection: &mut OpenWireClient,
+    connection: &mut OutgoingSession,
     bytes: &'a [u8],
 ) -> Result<Option<Incoming<'a>>, OutgoingError> {
     let read = connection.read(bytes, 0, &mut Vec::new())?;
     Ok(read.map(|(_, incoming)| incoming))
 }
 
-fn logged_in() -> OpenWireClient {
+fn logged_in() -> OutgoingSession {
     let mut connection = opened();
     let response = |id| frame(OpenwireCommand::Response(Response::to(id)));
     for bytes in [greeting(), response(1)] {
@@ -66,7 +66,7 @@ fn a_bridge_announces_itself_before_its_login() {
         ..OutgoingLogin::default()
     };
     let mut out = Vec::new();
-    let mut connection = OpenWireClient::open(login, 10_000, 0, &mut out);
+    let mut connection = OutgoingSession::open(login, 10_000, 0, &mut out);
     connection.read(&greeting(), 0, &mut out).unwrap();
     let sent = String::from_utf8_lossy(&out);
     assert!(sent.find("the-bridge").unwrap() < sent.find("the-user").unwrap());

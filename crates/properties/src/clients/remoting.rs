@@ -95,7 +95,7 @@ pub struct RemotingActor {
 impl RemotingActor {
     pub fn open(server: &TestedServer, user: &str, id: &str) -> RemotingActor {
         let mut client = RemotingClient::new(Version::V5_3_3);
-        client.credentials = Some((user.into(), SECRET_KEY.into()));
+        client.sign_with(user, SECRET_KEY);
         RemotingActor {
             wire: RecordedWire::connect(server.address(Interface::Remoting)),
             client,

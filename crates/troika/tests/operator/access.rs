@@ -233,7 +233,7 @@ fn rocketmq(at: SocketAddr, user: &str, code: RequestCode, fields: &[(&str, &str
     let (mut stream, mut out) = (dial(at), Vec::new());
     let mut client = RemotingClient::new(Version::V5_3_3);
     let secret = if user == STRANGER { "wrong" } else { SECRET };
-    client.credentials = Some((user.to_owned(), secret.to_owned()));
+    client.sign_with(user, secret);
     client.request_fields(code, fields, b"x", &mut out);
     stream.write_all(&out).unwrap();
     let (mut outcome, mut buffer) = (None, vec![0; 64 << 10]);

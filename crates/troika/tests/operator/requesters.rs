@@ -1,6 +1,5 @@
 //! What an operator may do with a queue, and a user of the HTTP API, who acts as a client, may not.
 
-use std::convert::Infallible;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
@@ -29,15 +28,16 @@ fn own_queue(at: SocketAddr, queue: &str) -> TcpStream {
         out.clear();
         let count = stream.read(&mut buffer).unwrap();
         assert_ne!(count, 0, "the server has closed the connection");
-        let Ok(()) = client.receive(&buffer[..count], &mut out, |event, out| {
+        let read = client.receive(&buffer[..count], &mut out, |event, out| {
             if let AmqpEvent::Method { method, .. } = event {
                 if matches!(method, Method::ConnectionOpenOk) {
                     out.extend(encoded(&[Method::ChannelOpen, exclusive(queue)]));
                 }
                 is_declared |= matches!(method, Method::QueueDeclareOk { .. });
             }
-            Ok::<(), Infallible>(())
+            Ok::<(), String>(())
         });
+        read.unwrap();
     }
     stream
 }

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use broker::id::{Millis, SessionId};
-use openwire::outgoing::{Incoming, OpenWireClient, OutgoingLogin};
+use openwire::outgoing::{Incoming, OutgoingLogin, OutgoingSession};
 use openwire::{BrokerInfo, OpenwireCommand};
 
 use crate::end::{EndResult, LinkFault};
@@ -17,7 +17,7 @@ pub(super) struct BrokerConnection {
     peer: RemotePeer,
     pub session: SessionId,
     /// `None` until the socket is connected.
-    pub wire: Option<OpenWireClient>,
+    pub wire: Option<OutgoingSession>,
     /// Precedes each login.
     pub broker_info: Option<BrokerInfo>,
 }
@@ -47,7 +47,7 @@ impl BrokerConnection {
         let bytes_max = cx.message_bytes_max().saturating_add(FRAME_OVERHEAD_BYTES);
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
         let (now, out) = (cx.cx.now, cx.cx.connections.out(self.session));
-        self.wire = Some(OpenWireClient::open(login, bytes_max, now.0, out));
+        self.wire = Some(OutgoingSession::open(login, bytes_max, now.0, out));
     }
 
     /// The first frame and its size; `None` if it is incomplete.
@@ -64,7 +64,7 @@ impl BrokerConnection {
     }
 
     /// The connection after [`Incoming::LoggedIn`].
-    pub fn open(&mut self) -> &mut OpenWireClient {
+    pub fn open(&mut self) -> &mut OutgoingSession {
         self.wire.as_mut().expect("it has logged in")
     }
 

@@ -88,7 +88,7 @@ fn a_request_continues_as_its_own_user() {
     done(dir.path(), "rabbitmqctl set_permissions bob his his his");
     let [mut ann, mut bob] = [("ann", "a signing secret"), ("bob", "another secret")].map(|keys| {
         let mut client = RemotingClient::new(Version::V5_3_3);
-        client.credentials = Some((keys.0.into(), keys.1.into()));
+        client.sign_with(keys.0, keys.1);
         client
     });
     let mut tool = dial(remoting);
