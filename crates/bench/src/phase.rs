@@ -65,9 +65,9 @@ pub struct PhaseResult {
     /// From the start of the phase to its last confirm or delivery.
     pub total_s: f64,
     pub cpu_s: f64,
-    /// Of the whole phase.
+    /// The counts of the whole phase.
     pub counts: BenchCounts,
-    /// Of its measured part: sent, confirmed, received.
+    /// The progress in the measured part: sent, confirmed, received.
     pub measured: PhaseProgress,
     pub confirm: Latencies,
     pub delivery: Latencies,

@@ -57,10 +57,10 @@ pub type EndResult<T = ()> = Result<T, LinkFault>;
 /// What an end can do now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EndState<'a> {
-    /// It connects, logs in or declares. The link gives up after [`START_MS_MAX`].
+    /// The end connects, logs in or declares. The link gives up after [`START_MS_MAX`].
     Starting,
     Ready,
-    /// It is connected, but moves no messages for this reason.
+    /// The end is connected, but moves no messages for this reason.
     Blocked(&'a str),
 }
 

@@ -11,7 +11,7 @@ use crate::local::{LocalSource, LocalTarget};
 use crate::remote::{AmqpLogin, AmqpPeer, AmqpSource, AmqpTarget};
 use crate::route::TargetRoute;
 
-/// Of one end.
+/// The URIs of one end.
 const URIS_MAX: usize = 16;
 
 /// The options that [`endpoint`] reads. `fail_if_no_peer_cert` is usual in RabbitMQ's URIs, and always holds
@@ -107,7 +107,7 @@ pub struct EndPlace<'a> {
     pub uri: &'a BridgeUri,
     /// Replaces the path of the URI.
     pub vhost: &'a str,
-    /// Of the definition.
+    /// The user who has set the definition.
     pub creator: Option<&'a str>,
     /// What the peer shows to its operators.
     pub connection_name: &'a str,

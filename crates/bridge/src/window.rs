@@ -96,7 +96,7 @@ pub(crate) struct Window {
     first: u64,
     slots: VecDeque<Slot>,
     pub chunks: Chunks,
-    /// Of all slots.
+    /// The size of all slots.
     bytes: usize,
     /// Slots that are not done.
     open: usize,

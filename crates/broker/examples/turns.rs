@@ -209,7 +209,7 @@ fn policy(message_ttl_ms: u64) -> TopologyChange {
     })
 }
 
-/// Of a whole round, with the size that a leader asks for.
+/// The longest slice of a whole round, with the size that a leader asks for.
 fn longest_slice(node: &Node) -> Duration {
     let (mut start, size, mut longest) = ([0; 4], 1 << 15, Duration::ZERO);
     loop {

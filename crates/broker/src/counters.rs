@@ -169,11 +169,11 @@ pub struct TroublePeriod {
 /// The sizes of the messages in a queue, estimated if there are many.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct QueueSizes {
-    /// Of the bodies of all messages.
+    /// The size of the bodies of all messages.
     pub body_bytes: u64,
-    /// Of those that were delivered and are not settled.
+    /// The size of the messages that were delivered and are not settled.
     pub unsettled_bytes: u64,
-    /// Of the dead letters that wait for their targets.
+    /// The size of the dead letters that wait for their targets.
     pub undelivered_bytes: u64,
     /// Messages that their publishers marked as persistent.
     pub persistent: u64,

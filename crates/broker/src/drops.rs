@@ -18,7 +18,7 @@ pub enum DropReason {
     Rejected,
     /// Too many of its deliveries have failed, and it has no dead-letter target.
     DeliveryLimit,
-    /// It was the first one in a full queue, and it has no dead-letter target.
+    /// The message was the first in a full queue, and has no dead-letter target.
     LengthLimit,
     /// A full queue has refused a new message. A publisher that wants a confirm gets the refusal.
     Refused,
@@ -39,7 +39,7 @@ pub enum DropReason {
     DelayedUnroutable,
     /// The sender of a job may no longer write to its destination, or was deleted.
     JobForbidden,
-    /// It is an event or a copy for the firehose, and an alarm is raised.
+    /// The message is an event or a copy for the firehose, and an alarm is raised.
     Alarm,
     /// Its producer has not decided about its transaction, however often it was asked.
     TransactionUndecided,

@@ -165,7 +165,7 @@ pub struct DelayedMessages {
 pub struct DelayedMessage {
     pub message: MessageRef,
     pub due: Millis,
-    /// It was due, and waits for room in a queue.
+    /// The message was due, and waits for room in a queue.
     pub awaits_room: bool,
 }
 
@@ -189,7 +189,7 @@ pub struct BranchReport {
     pub acknowledgements: u64,
     /// The queues that it uses, sorted.
     pub queues: Arc<[QueueId]>,
-    /// It also sends to partitions, or messages that are routed after the commit or to no queue.
+    /// The branch also sends to partitions, or messages that are routed after the commit or to no queue.
     pub has_other_sends: bool,
 }
 
@@ -248,7 +248,7 @@ pub struct Delivery {
     pub queue: QueueId,
     pub position: Position,
     pub message: MessageRef,
-    /// It was delivered before.
+    /// The message was delivered before.
     pub redelivered: bool,
     pub counts: ReleaseCounts,
     pub in_message_group: InMessageGroup,

@@ -16,7 +16,7 @@ pub enum Value<'a> {
     Bytes(&'a [u8]),
     /// A table or list in the encoding of its message format; equals only the same bytes.
     Structure(&'a [u8]),
-    /// It exists, but equals no other value.
+    /// The property exists, but equals no other value.
     Other,
 }
 

@@ -88,7 +88,7 @@ impl<U, F> SharedTable<U, F> {
 }
 
 impl TableUsage {
-    /// Of a table in which each holder may take all that is free.
+    /// The usage of a table in which each holder may take all that is free.
     pub fn without_shares(
         (used, limit): (usize, usize),
         kind: HolderKind,

@@ -43,7 +43,7 @@ impl Format {
 
 /// The result of a command.
 pub(super) enum Answer {
-    /// It has none.
+    /// The command has no output.
     Done,
     Text(String),
     /// A document, as it is.

@@ -50,7 +50,7 @@ pub(super) static QUEUES: [CtlVerb; 8] = [
             match is_member(call, call.argument(1)) {
                 true if call.status()?.cluster.is_some() => Err(refused(EVERYWHERE)),
                 true => Err(refused("last_node")),
-                // It has no replica.
+                // The node has no replica.
                 false => Ok(Answer::Done),
             }
         },

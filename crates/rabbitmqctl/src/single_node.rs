@@ -136,7 +136,7 @@ struct CtlLoginAttempts<'a> {
     attempts: NoItems,
 }
 
-/// Of encrypted settings. There are none.
+/// The algorithms for encrypted settings: there are none.
 fn no_algorithms() -> Answer {
     Answer::report::<NoItems>("[]", &[])
 }

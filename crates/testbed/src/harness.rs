@@ -243,7 +243,7 @@ impl GatewayHarness {
         self.event_loop.take_log_lines().collect()
     }
 
-    /// Of a queue in the default namespace.
+    /// The status of a queue in the default namespace.
     pub fn queue_status(&self, name: &str) -> Option<QueueStatus> {
         let queue = self.topology().scope(NamespaceId::DEFAULT).queue(name)?;
         Some(self.event_loop.engine.queue_report(queue.id)?.status)

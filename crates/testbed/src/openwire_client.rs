@@ -368,7 +368,7 @@ fn statistics(content: &[u8]) -> String {
         .iter()
         .any(|(key, value)| *key == *"memoryLimit" && *value != OpenwireValue::Long(0));
     let shown = entries.iter().filter_map(|(key, value)| match value {
-        // It is the size of the broker's structures.
+        // Without a limit, the usage is the size of the broker's structures.
         _ if *key == *"memoryUsage" && !has_limit => None,
         OpenwireValue::Double(ms) if *ms >= 1000.0 => Some(format!("{key}={}s", *ms as u64 / 1000)),
         OpenwireValue::Long(number) if *number != 0 && *key != *"averageMessageSize" => {

@@ -147,7 +147,7 @@ pub(crate) fn is_of_bookmark(event: &Event) -> bool {
     matches!(event, Event::Done { token: TOKEN, .. })
 }
 
-/// It has only characters that RocketMQ allows in a group.
+/// The name has only characters that RocketMQ allows in a group.
 fn unique_name(bridge: &str, number: u64) -> String {
     let allowed = |it: char| if it.is_ascii_alphanumeric() { it } else { '-' };
     let bridge: String = bridge.chars().take(NAME_CHARS_MAX).map(allowed).collect();

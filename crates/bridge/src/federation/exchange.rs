@@ -59,7 +59,7 @@ enum CollectorPhase {
     Declaring,
     /// The collector gets all bindings.
     Binding,
-    /// It gets their changes.
+    /// The collector gets the changes of the bindings.
     Following,
     Leaving,
 }

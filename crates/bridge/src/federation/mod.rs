@@ -41,7 +41,7 @@ pub use rights::{check_policy_rights, check_set_rights};
 pub use selection::POLICY_KEYS;
 pub use upstream::{check_upstream, check_upstream_set};
 
-/// Of all virtual hosts. Each has a connection.
+/// The links of all virtual hosts together. Each link has a connection.
 const LINKS_MAX: usize = 10_000;
 /// The objects and links that one round looks at.
 const STEPS_PER_ROUND: usize = 256;
@@ -64,7 +64,7 @@ pub(crate) struct Federation {
     marked: BTreeSet<BindingTarget>,
     /// The namespaces in which a policy may federate further objects, each with the last one that was marked.
     scans: BTreeMap<NamespaceId, Option<BindingTargetName>>,
-    /// It awaits the demand of all queues.
+    /// This session awaits the demand of all queues.
     demand_session: SessionId,
     naming: ClusterNaming,
 }

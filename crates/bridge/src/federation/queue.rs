@@ -184,7 +184,7 @@ fn visited(message: &SourceMessage<'_>, uri: &str, queue: &str) -> EncodedTable 
         headers.set("x-original-exchange", text(message.exchange));
         headers.set("x-original-routing-key", text(message.key));
     }
-    // It would route the message to further queues.
+    // The header `CC` would route the message to further queues.
     if let Some(copies) = received.find("CC") {
         headers.remove("CC");
         headers.set("x-original-cc", copies);

@@ -10,7 +10,7 @@ use crate::plan::LinkAckMode;
 use crate::shovel::keys::Keys;
 use crate::uris::amqp_uris;
 
-/// Of one set, and of one exchange or queue.
+/// The upstreams of one set, and of one exchange or queue.
 pub(super) const UPSTREAMS_MAX: usize = 256;
 /// The key with which an entry of a set names its upstream.
 pub(super) const ENTRY_NAME: &str = "upstream";
@@ -48,7 +48,7 @@ pub(super) struct UpstreamOptions {
     pub keeps_buffer: bool,
 }
 
-/// Of the *buffer*: the queue in the upstream that collects the messages for a federated exchange.
+/// The options of the *buffer*: the queue in the upstream that collects the messages for a federated exchange.
 #[derive(PartialEq, Debug)]
 pub(super) struct BufferOptions {
     pub expires_ms: Option<u64>,

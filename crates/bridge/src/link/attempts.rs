@@ -18,7 +18,7 @@ pub(super) struct Attempts<E: ?Sized> {
     /// `None` between two attempts.
     pub end: Option<Box<E>>,
     pub state: AttemptState,
-    /// Of the current or the next attempt.
+    /// The number of the current or the next attempt.
     pub number: usize,
     /// Attempts that have failed at once since the last pause.
     misses: usize,
@@ -107,7 +107,7 @@ impl<E: LinkEnd + ?Sized> Attempts<E> {
         Ok(())
     }
 
-    /// Of a running attempt.
+    /// The deadline of a running attempt.
     pub fn deadline(&self) -> Option<Millis> {
         let own = self.end.as_deref()?.deadline();
         own.into_iter().chain(self.start_limit).min()

@@ -31,7 +31,7 @@ pub struct LocalSource {
     accepted: Vec<Position>,
     rejected: Vec<Position>,
     backlog: Option<u64>,
-    /// It becomes `stream` if the queue is one.
+    /// The identity moves to `stream` if the queue is a stream.
     identity: Option<SourceIdentity>,
     stream: Option<StreamOffset>,
 }

@@ -39,7 +39,7 @@ pub struct LocalTarget {
     staged: Option<StagedMessages>,
     /// Its queue is gone. It fails when nothing is in flight, and the next target declares the queue.
     has_lost_queue: bool,
-    /// Of the current message; kept to reuse its memory.
+    /// The destinations of the current message; kept to reuse their memory.
     destinations: Vec<Destination>,
     /// The route only chooses the queue. A message keeps its exchange and key, and its `CC` header adds no queue.
     pub(super) keeps_origin: bool,

@@ -22,7 +22,7 @@ use crate::route::TargetRoute;
 
 /// Beyond it, further messages wait in the window for the next confirm.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
-/// Of a content header, before its properties.
+/// The size of a content header, before its properties.
 const HEADER_BYTES: usize = 12;
 
 pub(crate) struct AmqpTarget {

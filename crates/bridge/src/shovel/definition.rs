@@ -84,7 +84,7 @@ pub(super) struct ShovelDefinition {
     pub adds_timestamp_header: bool,
     /// See [`mirror`].
     pub mirrored_brokers: Option<Vec<String>>,
-    /// It has the key `migration`, in which `troika migrate` keeps its state.
+    /// The definition has the key `migration`, in which `troika migrate` keeps its state.
     pub is_migration: bool,
     /// At the end of a mirror of ActiveMQ's topic, the source only removes its subscription.
     pub unsubscribes: bool,
@@ -220,7 +220,7 @@ impl EndDefinition {
         local.map(vhost_of)
     }
 
-    /// Of a target.
+    /// Where a target sends its messages.
     pub fn route(&self) -> TargetRoute {
         match &self.queue {
             Some(queue) => TargetRoute::to_queue(queue),

@@ -108,7 +108,7 @@ impl ShovelPlan {
         })
     }
 
-    /// Of a migration, whose target is local.
+    /// The namespace of a migration's target, which is local.
     pub(super) fn target_namespace(&self, cx: &Context<'_>) -> EndResult<NamespaceId> {
         namespace(vhost_of(self.definition.target.uri(0)), cx)
     }

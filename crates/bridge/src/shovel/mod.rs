@@ -45,7 +45,7 @@ struct RunningShovel {
 }
 
 pub(crate) struct Shovels {
-    /// It logs counts and deletions, one at a time.
+    /// This session logs counts and deletions, one at a time.
     session: SessionId,
     running: BTreeMap<LinkId, RunningShovel>,
     /// When shovels with a duration end.

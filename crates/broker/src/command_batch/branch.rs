@@ -50,7 +50,7 @@ pub struct BranchPreparation {
     pub fingerprint: Option<u64>,
     /// The client has reconnected, so the branch may be committed already.
     pub is_reconnected: bool,
-    /// It has no work, and is refused with `NoTransaction` unless this user has prepared it before.
+    /// The branch has no work, and is refused with `NoTransaction` unless this user has prepared it before.
     pub only_repeats: bool,
 }
 

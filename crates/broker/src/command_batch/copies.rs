@@ -16,7 +16,7 @@ use crate::refusal::Refusal;
 #[derive(Debug, Default)]
 pub struct MessageCopies {
     session: Option<SessionId>,
-    /// Of that session, or of the open transaction.
+    /// The bytes copied for that session, or for the open transaction.
     bytes: usize,
     batch_bytes: usize,
     /// The open transaction has exceeded the limit, and takes no more messages.
@@ -25,7 +25,7 @@ pub struct MessageCopies {
 
 impl MessageCopies {
     pub const BYTES_MAX: usize = 64 << 20;
-    /// Of one message.
+    /// The copies of one message.
     pub const COUNT_MAX: usize = 256;
     /// What a further destination counts.
     pub const DESTINATION_BYTES: usize = size_of::<Destination>();

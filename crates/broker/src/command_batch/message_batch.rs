@@ -77,7 +77,7 @@ impl IndexSummary {
         }
     }
 
-    /// Of the copy that the address of the envelope holds for this time.
+    /// The summary of the copy that the address of the envelope holds for this time.
     pub(crate) fn held(envelope: &Envelope<'_>, ms: u64) -> IndexSummary {
         let HolderKey(key) = HolderKey::of(envelope.namespace, envelope.address);
         match ms {
@@ -231,7 +231,7 @@ impl BatchSize {
 pub struct MessageBatch {
     pub records: Vec<u8>,
     pub heads: Vec<MessageHead>,
-    /// Of the messages with several.
+    /// The number of destinations of the messages that have several.
     destinations: usize,
 }
 

@@ -161,7 +161,7 @@ impl Dispatch {
         if waits_for_removals && !std::mem::replace(&mut queue.waits_for_removals, true) {
             self.backlogged.push_back(id);
         }
-        // It has requested nothing yet.
+        // A queue that waits for its turn has requested nothing yet.
         queue.reads_far = reads_far && matches!(queue.stall, Some(StallReason::Turn));
         self.set_mark_check(id, &mut queue, mark_check);
         self.set_ack_check(id, &mut queue);

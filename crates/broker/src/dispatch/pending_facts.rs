@@ -53,7 +53,7 @@ pub enum RemovalReason {
     },
     Forward {
         options: ForwardOptions,
-        /// It receives the answer.
+        /// This session receives the answer.
         session: SessionId,
         /// Whether the message counts as redelivered if it must stay.
         redelivered: bool,

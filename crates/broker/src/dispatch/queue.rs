@@ -60,7 +60,7 @@ pub(super) struct QueueDispatch {
     pub waits_for_removals: bool,
     /// What it waited for can be read in this step, and perhaps not in the next one.
     pub was_loaded: bool,
-    /// It waits for its turn to load, and has used up what was loaded before.
+    /// The queue waits for its turn to load, and has used up what was loaded before.
     pub reads_far: bool,
     /// The number of active pauses; while there are any, nothing is delivered.
     pub paused: u32,
@@ -161,7 +161,7 @@ pub struct PendingGet {
     pub ack_timeout_ms: Option<u64>,
     /// Free messages that it has passed belong to message groups of consumers.
     pub scan: Frontier,
-    /// It waits until so many counted returns have ended: a client expects what it has just returned.
+    /// The get waits until this number of counted returns have ended: a client expects what it has just returned.
     pub after_returns: u64,
 }
 

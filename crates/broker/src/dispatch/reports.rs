@@ -69,7 +69,7 @@ impl Dispatch {
         };
         match state.outstanding.get(&position) {
             None if state.is_free(position) => MessageState::Ready,
-            // It is being purged.
+            // The message is being purged.
             None => MessageState::Settled,
             Some(OutstandingState::Settling | OutstandingState::Prepared { .. }) => {
                 MessageState::Settled

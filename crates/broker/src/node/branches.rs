@@ -61,7 +61,7 @@ struct OpenBranch {
 struct BranchWork {
     sends: u64,
     acknowledged: BTreeMap<QueueId, Vec<Position>>,
-    /// Of both, until the branch is prepared.
+    /// The queues of the sends and the acknowledgements, until the branch is prepared.
     queues: BTreeSet<QueueId>,
     has_other_sends: bool,
 }
@@ -78,7 +78,7 @@ enum BranchRepetition {
     New,
     /// Nothing is logged.
     OfPrepared,
-    /// It is prepared without its messages, so that the decision can be repeated, too.
+    /// The branch is prepared without its messages, so that the decision can be repeated, too.
     OfCommitted,
 }
 

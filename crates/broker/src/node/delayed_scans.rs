@@ -74,7 +74,7 @@ struct DelayedScan {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ScanFlow {
     Continue,
-    /// It waits for a load or for the log.
+    /// The scan waits for a load or for the log.
     Wait,
 }
 
@@ -339,7 +339,7 @@ impl Node {
                 self.index_passed(scan, place, None);
                 return ScanFlow::Continue;
             }
-            // It must be in its next bucket before the scan gets there.
+            // The timer must be in its next bucket before the scan gets there.
             TimerStage::Moving => return ScanFlow::Wait,
             TimerStage::Stored => {}
         }

@@ -22,7 +22,7 @@ impl Node {
     /// Whether a user may send another job.
     pub fn has_room_for_job(&self, user: &str) -> bool {
         let (held, max) = (self.jobs_of(user) as usize, self.visible.limits().jobs);
-        // It includes the messages that addresses hold, but needs no look at each user.
+        // This total includes the messages that addresses hold, but needs no look at each user.
         let total_max = self.shards[ShardId::LOG].state.held_by_all() as usize;
         has_room((held, total_max), 1, max) || self.job_shares().has_room(user, 1, max)
     }

@@ -151,7 +151,7 @@ mod tests {
         let third = pending.pop().unwrap();
         pending.put_back(third, true);
         assert_eq!(next(&mut pending), []);
-        // It was evicted.
+        // The third message was evicted.
         let third = pending.pop().unwrap();
         pending.put_back(third, false);
         assert_eq!(next(&mut pending), [2, 3, 4, 5]);

@@ -18,7 +18,7 @@ pub enum PublisherPace {
     Ahead {
         is_shared: bool,
     },
-    /// It has published to a queue whose consumers wait for the broker and have fallen behind.
+    /// The session has published to a queue whose consumers wait for the broker and have fallen behind.
     Held,
 }
 

@@ -26,7 +26,7 @@ impl RepublishTargets {
         }
     }
 
-    /// It has a copy for each hold.
+    /// Whether the copies of the record fit: there is one for each hold.
     fn copies_fit(&self, record: &Record<'_>) -> bool {
         let count = self.holds.len() - usize::from(self.destinations.is_empty());
         MessageCopies::of_message(count, &record.envelope, &[record.native])

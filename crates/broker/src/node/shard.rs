@@ -32,7 +32,7 @@ pub struct Shard {
     /// All log entries up to this one are durable.
     pub synced: Index,
     pub unsynced: UnsyncedRecords,
-    /// It belongs to a member of a cluster: see [`commits`](super::commits).
+    /// The shard belongs to a member of a cluster: see [`commits`](super::commits).
     pub(super) awaits_commits: bool,
     pub(super) pending: VecDeque<PendingEntry>,
     pub(super) next: Index,

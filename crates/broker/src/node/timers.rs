@@ -88,7 +88,7 @@ pub(super) enum TimerStage {
     Stored,
     /// To a finer bucket.
     Moving,
-    /// It has fired, or was cancelled.
+    /// The timer has fired, or was cancelled.
     Removed,
 }
 

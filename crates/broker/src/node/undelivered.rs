@@ -26,10 +26,10 @@ const RETRIED_MAX: usize = 1024;
 /// Why a dead letter cannot be delivered.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Obstacle {
-    /// It reaches no queue, or one whose limit is below its size.
+    /// The dead letter reaches no queue, or one whose limit is below its size.
     Topology,
     Full(QueueId),
-    /// It would multiply during an alarm.
+    /// The dead letter would multiply during an alarm.
     Alarm,
 }
 

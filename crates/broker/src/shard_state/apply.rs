@@ -364,7 +364,7 @@ impl ShardState {
                     }
                 }
             }
-            // It is not logged, and its address has no partitions.
+            // A volatile address is not logged, and has no partitions.
             TopologyFact::AddressRemoved {
                 id: _,
                 durability: Durability::Volatile,

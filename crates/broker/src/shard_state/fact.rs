@@ -61,13 +61,13 @@ pub enum Fact {
         partition: PartitionId,
         at: Position,
     },
-    /// It voids the leases of the group in the partition.
+    /// A new cursor voids the leases of the group in the partition.
     Cursor {
         group: ConsumerGroupId,
         partition: PartitionId,
         offset: Position,
     },
-    /// It also moves the cursor, to the first message that is not done.
+    /// A lease also moves the cursor, to the first message that is not done.
     Lease {
         group: ConsumerGroupId,
         partition: PartitionId,

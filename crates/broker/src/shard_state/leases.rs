@@ -35,7 +35,7 @@ pub struct PartitionLeases {
     /// The start of each run by its end, so that acknowledging in order moves no entry.
     runs: BTreeMap<Position, (Position, LeaseTerms)>,
     messages: u64,
-    /// Of all leases, however they are split into runs.
+    /// The checksum of all leases, however they are split into runs.
     checksum: u64,
     /// The expiry and the end of each run. Only a leader needs them.
     expiries: Option<BTreeSet<(Millis, Position)>>,

@@ -11,7 +11,7 @@ use crate::id::{AddressId, Durability, SessionId};
 /// The durability that a new queue or address gets.
 pub(super) struct DurabilityGrant {
     pub durability: Durability,
-    /// It is logged although it was declared as volatile.
+    /// The queue or address is logged although it was declared as volatile.
     pub exceeds_request: bool,
 }
 
@@ -32,7 +32,7 @@ impl Topology {
         auto_delete: bool,
     ) -> DurabilityGrant {
         let (durability, exceeds_request) = match (owner, requested) {
-            // It is deleted with its session.
+            // An object with an owner is deleted with its session.
             (Some(_), _) => (Durability::Volatile, false),
             (None, Durability::Volatile) if self.is_replicated && !auto_delete => {
                 (Durability::Durable, true)

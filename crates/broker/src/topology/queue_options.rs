@@ -134,12 +134,12 @@ impl ReturnOptions {
 /// What happens to a message for a full queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Overflow {
-    /// It is stored, and the oldest ready messages are dropped or dead-lettered.
+    /// The new message is stored, and the oldest ready messages are dropped or dead-lettered.
     #[default]
     DropHead,
-    /// It is refused.
+    /// The new message is refused.
     Refuse,
-    /// It is refused, and dead-lettered by the queue.
+    /// The new message is refused, and dead-lettered by the queue.
     RefuseAndDeadLetter,
 }
 
@@ -169,7 +169,7 @@ pub enum DelayedReturns {
 /// What happens to a dead letter that no target accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DeadLetterStrategy {
-    /// It is dropped.
+    /// The dead letter is dropped.
     AtMostOnce,
     /// See [`QueueOptions::keeps_dead_letters`].
     AtLeastOnce,

@@ -25,7 +25,7 @@ pub(super) struct RuleIndex {
     pub sources: Arc<ForwardSources>,
     /// A binding for each queue and subscription rule that fits its name. The id has the number of the rule.
     pub subscribers: PatternTrie,
-    /// Of the subscribers that need a consumer.
+    /// The consumers of the subscribers that need one.
     pub consumers: RedBlackTreeMapSync<QueueId, RedBlackTreeMapSync<ConsumerId, TakenMessages>>,
     targets: Arc<BTreeSet<Arc<str>>>,
     /// The targets that do not exist.

@@ -21,7 +21,7 @@ use crate::refusal::Refusal;
 pub struct SubqueueSpec {
     /// At most [`SubqueueSpec::COUNT_MAX`].
     pub count: u64,
-    /// Of their bindings.
+    /// The key of the subqueues' bindings.
     pub key: Arc<str>,
     /// A name consists of the prefix, the name of the address, the infix, and a number from 0.
     pub prefix: Arc<str>,

@@ -71,7 +71,7 @@ pub(super) fn shovel_name(queue: &str) -> String {
     prefixed_name("migrate:", queue)
 }
 
-/// It has at most 255 bytes, if the prefix has at most 38.
+/// The result has at most 255 bytes, if the prefix has at most 38.
 pub(super) fn prefixed_name(prefix: &str, name: &str) -> String {
     if name.len() <= NAME_BYTES_MAX {
         return format!("{prefix}{name}");

@@ -116,7 +116,7 @@ pub(super) struct SurveyRequest<'a> {
     pub from: Option<&'a str>,
     /// `--mirror`. A product that cannot do it refuses.
     pub is_mirror: bool,
-    /// Of an earlier `start` with this source.
+    /// The migration of an earlier `start` with this source.
     pub earlier: Option<&'a Migration>,
     pub bridges: &'a [BridgeRow],
     pub own: &'a ServerStatus,
@@ -151,7 +151,7 @@ pub(super) struct SurveyedMove {
 
 #[derive(Default)]
 pub(super) struct SourceMeasure {
-    /// Of all queues, also those that are not moved.
+    /// The gauges of all queues, also those that are not moved.
     pub gauges: BTreeMap<MoveName, SourceGauge>,
     /// Further reasons for a cutover to wait, such as delayed messages.
     pub obstacles: Vec<String>,
@@ -178,7 +178,7 @@ pub(super) struct SourceGauge {
 }
 
 impl SourceGauge {
-    /// Of a queue or subscription that a mirror is about to add.
+    /// The gauge of a queue or subscription that a mirror is about to add.
     pub fn of_new() -> SourceGauge {
         SourceGauge {
             backlog: Some(0),

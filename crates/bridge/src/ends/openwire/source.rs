@@ -43,7 +43,7 @@ pub struct OpenwireSource {
     pub(super) connection: BrokerConnection,
     /// Among the consumers of a queue.
     pub(crate) priority: i8,
-    /// It takes no message, and is ready when the broker has no such subscription any more.
+    /// The source takes no message, and is ready when the broker has no such subscription any more.
     pub(crate) only_unsubscribes: bool,
     destination: JmsDestination,
     /// Client id and name of the subscription to a topic.

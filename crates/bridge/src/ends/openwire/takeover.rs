@@ -22,7 +22,7 @@ const IDLE_MS: u64 = 300;
 const TURN_MS_MAX: u64 = 10_000;
 /// The next login follows after one to three times this pause. ActiveMQ logs each one that it refuses.
 const PAUSE_MS: u64 = 1_000;
-/// Of the changes that create the subscription here.
+/// The token of the changes that create the subscription here.
 const CHANGE_TOKEN: Token = Token(0);
 /// ActiveMQ lists only the subscriptions of included topics.
 const LIST_PROPERTIES: &str = "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic://>]\n";
@@ -43,7 +43,7 @@ enum TurnPhase {
         /// The source's count at the last check.
         taken: u64,
     },
-    /// It ignores further messages, which the broker keeps.
+    /// The source ignores further messages, which the broker keeps.
     Leaving,
     Pausing(Millis),
 }
@@ -55,10 +55,10 @@ pub(crate) struct SubscriptionTakeover {
     /// The subscription's queue in this broker.
     queue: (NamespaceId, String),
     phase: TurnPhase,
-    /// It stays ready between its turns.
+    /// The end stays ready between its turns.
     state: EndState<'static>,
     has_siblings: bool,
-    /// Of all subscriptions, until the login has succeeded.
+    /// The broker's list of all subscriptions, until the login has succeeded.
     list: Option<Vec<ConsumerInfo>>,
 }
 
@@ -181,7 +181,7 @@ impl LinkEnd for SubscriptionTakeover {
         {
             *left = left.saturating_sub(1);
         }
-        // It fails if a change is refused.
+        // The source fails if a change is refused.
         self.source.event(event, cx)?;
         self.consume_if_created(cx)
     }

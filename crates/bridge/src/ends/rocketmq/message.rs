@@ -48,7 +48,7 @@ pub(super) struct ProducedMessage {
     pub flag: i32,
     pub body: Vec<u8>,
     pub properties: String,
-    /// It was in a batch that was refused.
+    /// The message was in a batch that was refused.
     pub is_alone: bool,
 }
 

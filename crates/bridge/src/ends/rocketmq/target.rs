@@ -39,12 +39,12 @@ struct TargetQueue {
 pub struct RocketmqTarget {
     brokers: TopicBrokers<usize>,
     route: BrokerQueues,
-    /// It applies when all queues are empty, so that no message overtakes another of its group.
+    /// The new route applies when all queues are empty, so that no message overtakes another of its group.
     next_route: Option<BrokerQueues>,
     queues: Vec<TargetQueue>,
     /// Queues that have messages, and none under way.
     sendable: BTreeSet<usize>,
-    /// Of all messages in the queues. None is empty.
+    /// The size of all messages in the queues. No message is empty.
     bytes: usize,
     /// Counts messages without an order. A batch of them goes to each queue in turn.
     turn: usize,

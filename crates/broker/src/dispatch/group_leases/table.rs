@@ -20,7 +20,7 @@ use crate::user_shares::UserShares;
 pub(crate) struct LeaseTable {
     /// Every group with leases, and those that have taken from a partition during this lead.
     entries: BTreeMap<LeaseKey, LeaseEntry>,
-    /// Of the entries.
+    /// Each user's share of the entries.
     shares: UserShares,
     /// When to wake the takes of a partition. It may be earlier than the next expiry.
     checks: BTreeSet<(Millis, LeaseKey)>,

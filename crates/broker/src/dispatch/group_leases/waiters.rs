@@ -12,7 +12,7 @@ use crate::shard_state::LeaseKey;
 pub(crate) struct WaitingTakes {
     /// No line is empty. Its takes are ordered by their serial numbers.
     lines: BTreeMap<TakeLine, BTreeMap<u64, PendingTake>>,
-    /// Of every take, with its serial number.
+    /// The deadline of every take, with its serial number.
     deadlines: BTreeMap<(Millis, u64), TakeLine>,
 }
 

@@ -122,7 +122,7 @@ impl SourceManagement {
         response.map_err(|error| unanswered("management API", &place, &error, PORT_ADVICE))
     }
 
-    /// It is no failure if a deleted object does not exist.
+    /// Deleting an object that does not exist succeeds.
     pub fn change(
         &self,
         method: Method,

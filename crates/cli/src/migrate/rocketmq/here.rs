@@ -62,7 +62,7 @@ impl<'a> OwnTopics<'a> {
         Ok(self.server.ask(&question)?.result.partitions)
     }
 
-    /// Of the next messages from this offset on, with their offsets.
+    /// The hashes of the next messages from this offset on, with their offsets.
     pub fn hashes(
         &self,
         topic: &str,

@@ -45,7 +45,7 @@ type Masters = BTreeMap<String, MasterState>;
 
 pub(super) struct RocketmqMigration {
     access: SourceAccess,
-    /// Of the last measure, by topic.
+    /// The distances at the last measure, by topic.
     distances: RefCell<BTreeMap<String, CopyDistance>>,
     verification: RefCell<Verification>,
 }

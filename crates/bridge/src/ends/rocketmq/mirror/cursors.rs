@@ -23,7 +23,7 @@ const OPEN_REQUESTS_MAX: usize = 64;
 pub(super) enum CursorRequest {
     /// The groups that read the topic at this broker.
     Groups(usize),
-    /// Of a group in this queue.
+    /// The offset of a group in this queue.
     Offset(ConsumerGroupId, usize),
 }
 

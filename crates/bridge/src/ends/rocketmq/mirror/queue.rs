@@ -47,7 +47,7 @@ pub(super) struct MirroredQueue {
     /// Where the partition is being started.
     pub starts_at: u64,
     pub is_catching_up: bool,
-    /// Of the partition's last message at the start.
+    /// The stamp of the partition's last message at the start.
     last: Option<SourceStamp>,
     /// The source had no message before this offset at the start.
     deleted_below: u64,
