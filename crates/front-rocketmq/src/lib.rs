@@ -55,7 +55,7 @@ mod connection;
 mod consumer_info;
 mod controller;
 mod coordinator;
-pub mod creation;
+mod creation;
 mod deferred;
 mod delivery;
 mod dispatch;
@@ -81,7 +81,7 @@ mod queue_readers;
 mod recall;
 mod recent_totals;
 mod refused_change;
-pub mod registry;
+mod registry;
 mod reply;
 mod report;
 mod request_shares;
@@ -115,6 +115,7 @@ use broker::id::{Millis, SessionId, Token};
 use broker::map::IdMap;
 use broker::refusal::{Refusal, ResourceKind};
 use broker::topology::TopologyFact;
+use gateway::dial::DialFailure;
 use gateway::frontend::{Alarms, Context, DiskUsage, Frontend, Peer, Protocol};
 use gateway::guard::SessionCommand;
 use gateway::serving::ServingNodes;
@@ -123,6 +124,7 @@ use connection::{RocketmqConnection, RocketmqScope};
 use coordinator::RocketmqCoordinator;
 use creation::{ChangeWaiter, SETUP_SESSION};
 use pending::RocketmqContinuation;
+use registry::Registrar;
 use transaction::TRANSACTION_SESSION;
 
 pub use settings::{RocketmqSettings, TransactionSettings};
@@ -139,6 +141,8 @@ const fn own_session(number: u64) -> SessionId {
 pub struct RocketmqFrontend {
     shared: RocketmqCoordinator,
     connections: IdMap<SessionId, RocketmqConnection>,
+    /// `None` without foreign name servers.
+    registrar: Option<Registrar>,
     next_sweep: Millis,
     has_nodes: bool,
 }
@@ -146,6 +150,7 @@ pub struct RocketmqFrontend {
 impl RocketmqFrontend {
     pub fn new(settings: RocketmqSettings) -> RocketmqFrontend {
         RocketmqFrontend {
+            registrar: Registrar::new(&settings),
             shared: RocketmqCoordinator::new(settings),
             connections: IdMap::default(),
             next_sweep: Millis(0),
@@ -232,6 +237,13 @@ impl Frontend for RocketmqFrontend {
     }
 
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>) {
+        if self
+            .registrar
+            .as_mut()
+            .is_some_and(|it| it.opened(session, peer))
+        {
+            return;
+        }
         self.shared.traffic.begin(cx.now);
         self.shared.load_tool_state(cx);
         let (groups, settings) = (&self.shared.groups, &self.shared.settings);
@@ -252,7 +264,22 @@ impl Frontend for RocketmqFrontend {
         let consumed = self.with(session, cx, |connection, scope| {
             connection.receive(bytes, scope)
         });
-        consumed.unwrap_or(bytes.len())
+        consumed.unwrap_or_else(|| match &mut self.registrar {
+            Some(it) => it.received(session, bytes, &mut self.shared.registry.routes, cx),
+            None => bytes.len(),
+        })
+    }
+
+    fn dial_failed(&mut self, session: SessionId, failure: DialFailure, cx: &mut Context<'_>) {
+        if let Some(registrar) = &mut self.registrar {
+            registrar.dial_failed(session, &failure, cx);
+        }
+    }
+
+    fn stopping(&mut self, cx: &mut Context<'_>) {
+        if let Some(registrar) = &mut self.registrar {
+            registrar.stop(cx.now);
+        }
     }
 
     fn event(&mut self, event: Event, cx: &mut Context<'_>) {
@@ -362,9 +389,11 @@ impl Frontend for RocketmqFrontend {
     fn closed(&mut self, session: SessionId, cx: &mut Context<'_>) {
         if self.connections.remove(&session).is_some() {
             self.shared.close(session, cx);
-            cx.commands
-                .push(session, SessionCommand::End { token: None });
+        } else if let Some(registrar) = &mut self.registrar {
+            registrar.closed(session, cx);
         }
+        cx.commands
+            .push(session, SessionCommand::End { token: None });
     }
 
     fn tick(&mut self, cx: &mut Context<'_>) {
@@ -392,7 +421,8 @@ impl Frontend for RocketmqFrontend {
         let is_quiet = self.connections.is_empty() && self.shared.is_quiet();
         let sweep = (!is_quiet).then_some(self.next_sweep);
         let assignments = self.shared.registry.routes.deadline();
-        let own = sweep.into_iter().chain(assignments);
+        let registrar = self.registrar.as_ref().and_then(Registrar::deadline);
+        let own = sweep.into_iter().chain(assignments).chain(registrar);
         own.chain(self.shared.deadline()).min()
     }
 
@@ -404,6 +434,9 @@ impl Frontend for RocketmqFrontend {
         self.shared.locks.time_skipped(ms);
         self.shared.registry.brokers.time_skipped(ms);
         self.shared.calls.time_skipped(ms);
+        if let Some(registrar) = &mut self.registrar {
+            registrar.time_skipped(ms);
+        }
     }
 
     fn alarms_changed(&mut self, alarms: Alarms, _cx: &mut Context<'_>) {
@@ -431,6 +464,7 @@ impl Frontend for RocketmqFrontend {
 
     fn finish(&mut self, cx: &mut Context<'_>) {
         self.continue_surveys(cx);
+        self.keep_registered(cx);
         self.shared.notify_changed_groups(cx);
     }
 }

@@ -4,7 +4,6 @@
 
 mod protocol;
 
-use std::any::Any;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -258,6 +257,13 @@ pub trait Connections {
     fn out(&mut self, session: SessionId) -> &mut Vec<u8>;
     /// Begins to connect. The front end gets `opened` or `dial_failed` later: see [`crate::dial`].
     fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId;
+    /// Runs work that would stall the event loop. A server does that on a thread, and calls [`Frontend::finish`]
+    /// afterwards. If it has no thread, it drops the job.
+    fn run_job(&mut self, job: Box<dyn FnOnce() + Send>) {
+        job();
+    }
+    /// Writes a line to the operator's log that is no warning.
+    fn log_info(&mut self, _line: &str) {}
     /// Fails if the settings forbid the endpoint, whatever its name resolves to.
     fn check_dial(&self, _endpoint: &Endpoint) -> Result<(), DialFailure> {
         Ok(())
@@ -346,7 +352,7 @@ pub enum CloseMode {
 }
 
 /// One front end, as the event loop drives it. No method blocks.
-pub trait Frontend: OperatedFrontend + Any {
+pub trait Frontend: OperatedFrontend {
     fn opened(&mut self, session: SessionId, peer: Peer, cx: &mut Context<'_>);
 
     /// The end of a [`Connections::dial`] that has not connected. No `closed` follows.

@@ -1,10 +1,14 @@
 //! Decides when and where a lane is dialled. Every attempt resolves the name anew, on a thread.
+//!
+//! The server's dials for front ends use [`resolve`] and [`begin_connecting`], too.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::time::Duration;
 
+use mio::net::TcpStream;
+use mio::{Interest, Registry, Token};
 use store::StoreWaker;
 
 use crate::error::{LinkError, LinkErrorKind};
@@ -14,7 +18,7 @@ const ADDRESSES_MAX: usize = 8;
 
 type ResolvedName = Result<Vec<SocketAddr>, LinkError>;
 
-/// Paces the attempts of one connection. It opens no socket, so it also serves connections outside a cluster.
+/// Paces the attempts of one connection. It opens no socket.
 #[derive(Default)]
 pub struct LaneDialler {
     /// When the current attempt began. It tries each address once.
@@ -125,6 +129,26 @@ pub fn resolve(name: &str) -> Result<Vec<SocketAddr>, LinkError> {
                 .because(format_args!("cannot resolve {name:?}: {error}")))
         }
     }
+}
+
+/// A socket that reports readiness when it is connected, or has failed.
+pub fn begin_connecting(
+    address: SocketAddr,
+    registry: &Registry,
+    token: Token,
+) -> io::Result<TcpStream> {
+    let mut socket = TcpStream::connect(address)?;
+    register_socket(&mut socket, registry, token)?;
+    Ok(socket)
+}
+
+pub(crate) fn register_socket(
+    socket: &mut TcpStream,
+    registry: &Registry,
+    token: Token,
+) -> io::Result<()> {
+    socket.set_nodelay(true)?;
+    registry.register(socket, token, Interest::READABLE | Interest::WRITABLE)
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ mod tests;
 mod throttle;
 pub mod wire;
 
-pub use dialler::{LaneDialler, resolve};
+pub use dialler::{begin_connecting, resolve};
 pub use error::{LinkError, LinkErrorKind};
 pub use identity::{LinkIdentity, LinkLane, incarnation};
 pub use links::{FORWARDS_MAX, LINK_TOKENS, LinkEvent, Links, RelayLink, RelayOffer};

@@ -17,15 +17,18 @@ use std::time::Duration;
 
 use mio::event::Event;
 use mio::net::TcpStream;
-use mio::{Interest, Registry, Token};
+use mio::{Registry, Token};
 use store::{LogEntry, StoreWaker};
 
 pub use self::admission::FORWARDS_MAX;
 use self::peers::LinkPeer;
 pub use self::relays::{RelayLink, RelayOffer};
 use crate::channel;
+use crate::channel::LinkChannel;
 use crate::connection::{LinkConnection, LinkRole, READ_BYTES};
+use crate::dialler::{begin_connecting, register_socket};
 use crate::error::{LinkError, LinkErrorKind};
+use crate::greeting::LinkGreeting;
 use crate::identity::{LinkIdentity, LinkLane};
 use crate::port::LinkPort;
 use crate::secret::LinkSecret;
@@ -325,21 +328,40 @@ impl Links {
     /// Finds a free slot, and registers the socket with its token. An event for the slot's previous
     /// socket may still come, and costs a system call that would block.
     fn register(&mut self, socket: &mut TcpStream) -> Result<usize, LinkError> {
+        let (slot, token) = self.free_slot()?;
+        register_socket(socket, &self.registry, token).map_err(LinkError::unreachable)?;
+        Ok(slot)
+    }
+
+    /// Begins to connect a lane or a relay. Returns its slot.
+    fn begin_link(
+        &mut self,
+        address: SocketAddr,
+        role: LinkRole,
+        greeting: LinkGreeting,
+    ) -> Result<usize, LinkError> {
+        let (slot, token) = self.free_slot()?;
+        let socket = begin_connecting(address, &self.registry, token);
+        let (socket, channel) = (
+            socket.map_err(LinkError::unreachable)?,
+            LinkChannel::dial()?,
+        );
+        let connection = LinkConnection::new(role, socket, channel, greeting, self.now);
+        self.connections[slot] = Some(Box::new(connection));
+        Ok(slot)
+    }
+
+    fn free_slot(&mut self) -> Result<(usize, Token), LinkError> {
         let free = self.connections.iter().position(Option::is_none);
         let slot = free.unwrap_or(self.connections.len());
         let token = self.tokens.start + self.ports.len() + slot;
         if !self.tokens.contains(&token) {
             return Err(LinkErrorKind::Busy.because("too many links"));
         }
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        socket
-            .set_nodelay(true)
-            .and_then(|()| self.registry.register(socket, Token(token), interest))
-            .map_err(LinkError::unreachable)?;
         if free.is_none() {
             self.connections.push(None);
         }
-        Ok(slot)
+        Ok((slot, Token(token)))
     }
 
     /// Ends a connection, and reports why on both sides.

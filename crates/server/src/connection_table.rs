@@ -71,6 +71,8 @@ pub struct ConnectionTable {
     count: usize,
     /// The further descriptors of connections whose other end is in this process.
     local_count: usize,
+    /// Connections to an [internal](Endpoint::is_internal) endpoint. They are in no other count.
+    internal_count: usize,
     /// Connections since the start.
     opened: u64,
     /// Have something to read.
@@ -104,6 +106,8 @@ pub struct ConnectionTable {
     pub(crate) dial_orders: Vec<DialOrder>,
     /// Why the last dialled connection was closed.
     pub(crate) last_loss: Option<(SessionId, String)>,
+    /// Wakes the reactor when a job has ended. Without it, jobs run at once.
+    pub(crate) waker: Option<Arc<mio::Waker>>,
 }
 
 /// Bytes of connections, before encryption.
@@ -282,6 +286,10 @@ impl ConnectionTable {
     pub fn take(&mut self, slot: ConnectionSlot) -> Option<Connection> {
         self.recall_and_flush(slot);
         let connection = self.slots.get_mut(slot.0 as usize)?.connection.take()?;
+        if connection.is_internal() {
+            self.internal_count -= 1;
+            return Some(connection);
+        }
         self.count -= 1;
         self.local_count -= usize::from(connection.local_user.is_some());
         self.local_count -= GRPC_DESCRIPTORS * usize::from(connection.grpc.is_some());
@@ -475,6 +483,19 @@ impl Connections for ConnectionTable {
 
     fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
         self.order_dial(dialler, endpoint)
+    }
+
+    fn run_job(&mut self, job: Box<dyn FnOnce() + Send>) {
+        let Some(waker) = &self.waker else {
+            return job();
+        };
+        if let Err(error) = crate::background_job::BackgroundJob::start("job", waker, job) {
+            tracing::error!("a thread for a front end's job cannot be started: {error}");
+        }
+    }
+
+    fn log_info(&mut self, line: &str) {
+        tracing::info!("{line}");
     }
 
     fn check_dial(&self, endpoint: &Endpoint) -> Result<(), DialFailure> {

@@ -40,7 +40,6 @@ mod openings;
 mod operated;
 mod ports;
 mod proxied;
-mod registering;
 mod relayed;
 mod resting;
 mod routing;
@@ -136,7 +135,6 @@ pub(crate) struct Reactor {
     has_port_request: bool,
     routing: ClientRouting,
     own_addresses: serving_nodes::OwnAddresses,
-    registering: registering::Registering,
     dials: Dials,
     client_tls: Arc<ClientSettings>,
     discovery: Discovery,
@@ -217,7 +215,6 @@ impl Reactor {
             events: Events::with_capacity(EVENTS_MAX),
             listeners: Vec::new(),
             own_addresses: serving_nodes::OwnAddresses::new(config, &ports),
-            registering: registering::Registering::new(&ports),
             dials: Dials::default(),
             client_tls: Arc::default(),
             discovery: Discovery::new(config, &ports),
@@ -257,6 +254,7 @@ impl Reactor {
             requests,
             reloader,
         };
+        reactor.event_loop.connections.waker = Some(Arc::clone(&reactor.waker));
         reactor.update_role();
         reactor
     }
@@ -306,7 +304,6 @@ impl Reactor {
         self.keep_shared_settings()?;
         self.keep_serving_nodes();
         self.open_or_close_ports()?;
-        self.keep_registered();
         self.route_clients();
         self.mailbox.reply();
         self.add_local_clients();

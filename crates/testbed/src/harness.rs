@@ -4,7 +4,6 @@
 //! All work is done in [`GatewayHarness::run`], which returns when nothing is left to do. Counters
 //! replace random numbers, so that every run has the same transcript.
 
-use std::any::Any;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -21,7 +20,7 @@ use broker::record::Record;
 use broker::schedule::{CronRule, JobCopy, RewrittenMessage, Schedule};
 use broker::topology::{RoutingRules, Topology, TopologyChange, TopologyLimits};
 use gateway::bridges::{LinkId, LinkOrder, LinkStatus, OrderOutcome};
-use gateway::dial::{DialFailureKind, Endpoint};
+use gateway::dial::{DialFailure, DialFailureKind, Endpoint};
 use gateway::event_loop::{Engine, EventLoop};
 use gateway::frontend::{Alarms, CloseMode, Frontend, Peer, Protocol, StompDialect, TlsIdentity};
 use gateway::operated::MovedOffsets;
@@ -30,7 +29,6 @@ use gateway::report::TrafficReport;
 
 use crate::harness_access::HarnessAccess;
 use crate::harness_connections::{HarnessConnection, HarnessConnections};
-use front_rocketmq::RocketmqFrontend;
 
 /// More turns than this mean an endless loop.
 const TURNS_MAX: usize = 100_000;
@@ -195,25 +193,27 @@ impl GatewayHarness {
         self.event_loop.connections.2.take()
     }
 
-    pub fn end_dial(&mut self, session: SessionId, endpoint: &Endpoint, is_connected: bool) {
-        if is_connected {
-            let remote = SocketAddr::from((Ipv4Addr::LOCALHOST, endpoint.port));
-            self.event_loop.opened(
-                session,
-                Peer {
-                    protocol: endpoint.protocol,
-                    remote,
-                    local: remote,
-                },
-            );
-        } else {
-            self.event_loop.connections.0.remove(&session);
-            self.event_loop.dial_failed(
-                session,
-                DialFailureKind::Unreachable.at(endpoint, "refused"),
-            );
+    /// Ends a dial with a connection, or with a failure.
+    pub fn finish_dial(&mut self, session: SessionId, outcome: Result<Peer, DialFailure>) {
+        match outcome {
+            Ok(peer) => self.event_loop.opened(session, peer),
+            Err(failure) => {
+                self.event_loop.connections.0.remove(&session);
+                self.event_loop.dial_failed(session, failure);
+            }
         }
         self.run();
+    }
+
+    pub fn end_dial(&mut self, session: SessionId, endpoint: &Endpoint, is_connected: bool) {
+        let remote = SocketAddr::from((Ipv4Addr::LOCALHOST, endpoint.port));
+        let peer = is_connected.then_some(Peer {
+            protocol: endpoint.protocol,
+            remote,
+            local: remote,
+        });
+        let refused = || DialFailureKind::Unreachable.at(endpoint, "refused");
+        self.finish_dial(session, peer.ok_or_else(refused));
     }
 
     pub fn broker_name(&mut self) -> String {
@@ -241,6 +241,11 @@ impl GatewayHarness {
 
     pub fn take_log_lines(&mut self) -> Vec<String> {
         self.event_loop.take_log_lines().collect()
+    }
+
+    /// The lines of the operator's log that are no warnings.
+    pub fn take_info_lines(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.event_loop.connections.3)
     }
 
     /// The status of a queue in the default namespace.
@@ -406,21 +411,6 @@ impl GatewayHarness {
     pub fn set_nodes(&mut self, nodes: &gateway::serving::ServingNodes) {
         self.event_loop
             .for_each_frontend(|frontend, cx| frontend.nodes_changed(nodes, cx));
-        self.run();
-    }
-
-    pub fn take_registrar_orders(&mut self) -> Vec<front_rocketmq::registry::RegistrarOrder> {
-        let session = Protocol::Rocketmq.session(0);
-        self.event_loop.with_frontend(session, |frontend, cx| {
-            rocketmq(frontend).take_registrar_orders(cx)
-        })
-    }
-
-    pub fn registrar_reported(&mut self, report: front_rocketmq::registry::RegistrarReport) {
-        self.event_loop
-            .with_frontend(Protocol::Rocketmq.session(0), |frontend, cx| {
-                rocketmq(frontend).registrar_reported(report, cx)
-            });
         self.run();
     }
 
@@ -810,9 +800,4 @@ impl Records for HarnessLog {
     fn next_cron_time(&self, rule: CronRule<'_>, after: Millis) -> Option<Millis> {
         formats::openwire::cron::next_cron_time(rule, after)
     }
-}
-
-fn rocketmq(frontend: &mut dyn Frontend) -> &mut RocketmqFrontend {
-    let frontend: &mut dyn Any = frontend;
-    frontend.downcast_mut().expect("the RocketMQ front end")
 }

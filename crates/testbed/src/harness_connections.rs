@@ -9,13 +9,14 @@ use gateway::event_loop::ConnectionBuffers;
 use gateway::frontend::{CloseMode, Connections, ListenerTraits, StompDialect, TlsIdentity};
 use gateway::refused_change::RefusedChange;
 
-/// The connections of all sessions, a buffer for the output to closed ones, and new dials. A dial has
-/// its connection at once.
+/// The connections of all sessions, a buffer for the output to closed ones, new dials, and the lines of
+/// `log_info`. A dial has its connection at once.
 #[derive(Default)]
 pub struct HarnessConnections(
     pub BTreeMap<SessionId, HarnessConnection>,
     Vec<u8>,
     pub RecordedDials,
+    pub Vec<String>,
 );
 
 #[derive(Default)]
@@ -96,6 +97,10 @@ impl Connections for HarnessConnections {
                 &mut self.1
             }
         }
+    }
+
+    fn log_info(&mut self, line: &str) {
+        self.3.push(line.to_owned());
     }
 
     fn dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {

@@ -90,7 +90,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "declarations",
             "engine",
             "formats",
-            "front-rocketmq",
             "gateway",
             "joining",
             "links",

@@ -14,8 +14,6 @@ use super::listing::BrokerTables;
 pub struct NameServerPath {
     pub local: SocketAddr,
     pub remote: SocketAddr,
-    /// The addresses at which the broker's port listens.
-    pub bound: Vec<IpAddr>,
 }
 
 /// A broker group as the name server should list it.
@@ -36,7 +34,8 @@ impl NameServerPath {
     /// Whether the name server is a node of this broker, which needs no registration.
     pub(super) fn leads_to_itself(&self, tables: &BrokerTables) -> bool {
         let ip = self.remote.ip().to_canonical();
-        let is_here = self.bound.contains(&ip) || self.listens_at(ip) && ip == self.local_ip();
+        let is_here =
+            bound(tables).contains(&ip) || listens_at(tables, ip) && ip == self.local_ip();
         tables.groups.serving.nodes.iter().any(|node| {
             let own = &node.addresses;
             let has_ip = [own.ip, own.advertised_ip].contains(&Some(ip));
@@ -71,7 +70,7 @@ impl NameServerPath {
         let ip = self.own_ip(tables);
         let is_advertised = leader(tables).is_some_and(|own| own.advertised_ip.is_some());
         let is_remote = !self.remote.ip().to_canonical().is_loopback();
-        let is_open = self.bound.iter().any(|bound| !bound.is_loopback());
+        let is_open = bound(tables).iter().any(|bound| !bound.is_loopback());
         let advice = match is_open {
             true => "set broker.advertised_host to an address of this machine",
             false => "the broker listens on loopback only: see listeners.bind",
@@ -88,21 +87,29 @@ impl NameServerPath {
     fn own_ip(&self, tables: &BrokerTables) -> IpAddr {
         let told = leader(tables).and_then(|own| own.advertised_ip.or(own.ip));
         let local = Some(self.local_ip());
-        let specific = self.bound.iter().copied().filter(|ip| !ip.is_unspecified());
+        let specific = bound(tables)
+            .iter()
+            .copied()
+            .filter(|ip| !ip.is_unspecified());
         // IPv4 first: some clients cannot parse other addresses.
         let best = specific.min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6()));
-        let used = local.filter(|ip| !ip.is_loopback() && self.listens_at(*ip));
+        let used = local.filter(|ip| !ip.is_loopback() && listens_at(tables, *ip));
         told.or(used).or(best).unwrap_or(self.local_ip())
     }
 
     fn local_ip(&self) -> IpAddr {
         self.local.ip().to_canonical()
     }
+}
 
-    fn listens_at(&self, ip: IpAddr) -> bool {
-        let covers = |any: &IpAddr| any.is_unspecified() && (any.is_ipv6() || ip.is_ipv4());
-        self.bound.iter().any(|own| *own == ip || covers(own))
-    }
+/// The addresses at which the broker's port listens.
+fn bound(tables: &BrokerTables) -> &[IpAddr] {
+    &tables.groups.serving.bound
+}
+
+fn listens_at(tables: &BrokerTables, ip: IpAddr) -> bool {
+    let covers = |any: &IpAddr| any.is_unspecified() && (any.is_ipv6() || ip.is_ipv4());
+    bound(tables).iter().any(|own| *own == ip || covers(own))
 }
 
 fn leader(tables: &BrokerTables) -> Option<&NodeAddresses> {

@@ -86,8 +86,7 @@ impl RegisteredState {
             && let Some(old) = self.topics.insert(added.name.clone(), Arc::clone(new))
             && old.version != new.version
         {
-            let deleted = old.names.difference(&new.names);
-            self.deleted.extend(deleted.cloned());
+            self.deleted.extend(old.deleted_in(new).map(str::to_owned));
         }
         let is_replaced = |old: &RegisteredAddress| {
             old.name == added.name && (old.id == added.id || old.address == added.address)
@@ -242,7 +241,7 @@ impl RegistrationRound {
     pub fn remove_deleted(&mut self, topic: &str, route: &TopicRouteData, told: &RegisteredState) {
         let is_outdated = |name: &&String| {
             let is_ours = told.addresses.iter().any(|it| it.name == **name);
-            is_ours && (told.topics.get(*name)).is_some_and(|it| !it.names.contains(topic))
+            is_ours && (told.topics.get(*name)).is_some_and(|it| !it.contains(topic))
         };
         let names = route.queue_datas.iter().map(|data| &data.broker_name);
         let outdated: Vec<_> = names.filter(is_outdated).cloned().collect();

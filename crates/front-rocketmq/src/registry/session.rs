@@ -1,32 +1,34 @@
-//! The conversation with one foreign name server, without I/O. Times are those of any steady clock.
+//! The conversation with one foreign name server.
 //!
 //! It runs [rounds](super::round), one request at a time: after connecting, after each change, and every
-//! [`CHECK_INTERVAL`]. An error means that the connection must be closed.
+//! [`CHECK_INTERVAL_MS`]. An error means that the connection must be closed.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
+use broker::id::{Millis, SessionId};
+use gateway::frontend::Context;
 use remoting::body::{TopicRouteData, from_slice, register_checksum};
-use remoting::client::RemotingClient;
+use remoting::header::directory::{DeleteTopic, OwnRegistration, RouteInfo};
+use remoting::header::{Header, NoFields};
 use remoting::json::Json;
-use remoting::{CommandRef, Opaque, RequestCode, ResponseCode};
+use remoting::outgoing::{OutgoingCalls, RequestFailure};
+use remoting::{CommandRef, RequestCode, ResponseCode};
 
-use super::listing::{BrokerTables, REGISTRAR_VERSION};
+use super::found_routes::FoundRoutes;
+use super::listing::BrokerTables;
 use super::own_address::NameServerPath;
 use super::round::{
     RegisteredAddress, RegisteredState, RegistrationRound, RegistrationStep, RoundKind, shown,
 };
-use super::{ALL_TOPICS_FIELD, RegistrarReport};
 use crate::broker_groups::MASTER;
 
 /// Between two looks at the name server's brokers.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL_MS: u64 = 5_000;
 /// Between two registrations, if nothing changes.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
-const REJOIN_INTERVAL: Duration = Duration::from_millis(5);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Of unanswered requests for routes.
+const RENEWAL_INTERVAL_MS: u64 = 30_000;
+const REJOIN_INTERVAL_MS: u64 = 5;
+const ANSWER_TIMEOUT_MS: u64 = 10_000;
+/// The limit of unanswered requests for routes.
 const LOOKUPS_MAX: usize = 1024;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -34,7 +36,7 @@ pub enum NameServerHealth {
     /// No round has ended yet.
     #[default]
     Unknown,
-    /// It is a node of this broker.
+    /// The name server is a node of this broker.
     Itself,
     Registered,
     Withdrawn,
@@ -43,7 +45,7 @@ pub enum NameServerHealth {
 
 #[derive(Default)]
 pub struct NameServerSession {
-    health: NameServerHealth,
+    pub health: NameServerHealth,
     tables: Option<Arc<BrokerTables>>,
     is_withdrawn: bool,
     told: RegisteredState,
@@ -52,97 +54,97 @@ pub struct NameServerSession {
 
 /// What ends with a connection.
 struct NameServerLink {
+    session: SessionId,
     path: NameServerPath,
-    client: RemotingClient,
+    calls: OutgoingCalls<NameServerCall>,
     round: Option<RegistrationRound>,
-    /// The request of the round that waits for its answer, and until when.
-    asked: Option<(Opaque, RegistrationStep, Duration)>,
-    lookups: BTreeMap<Opaque, Box<str>>,
-    round_due: Option<Duration>,
-    renewal_due: Duration,
+    /// Set while a request of the round waits for its answer.
+    answer_due: Option<Millis>,
+    lookups: usize,
+    round_due: Option<Millis>,
+    renewal_due: Millis,
+}
+
+enum NameServerCall {
+    Step(RegistrationStep),
+    /// The route of this topic, for request 400.
+    Lookup(Box<str>),
 }
 
 impl NameServerSession {
-    pub fn health(&self) -> &NameServerHealth {
-        &self.health
-    }
-
     pub fn set_tables(&mut self, tables: Arc<BrokerTables>) {
         self.tables = Some(tables);
         self.hurry();
     }
 
-    /// Unregisters, until [`NameServerSession::resume`].
-    pub fn withdraw(&mut self) {
-        self.is_withdrawn = true;
-        self.hurry();
-    }
-
-    pub fn resume(&mut self) {
-        self.is_withdrawn = false;
-        self.hurry();
+    /// A withdrawn broker unregisters.
+    pub fn set_withdrawn(&mut self, is_withdrawn: bool) {
+        if std::mem::replace(&mut self.is_withdrawn, is_withdrawn) != is_withdrawn {
+            self.hurry();
+        }
     }
 
     fn hurry(&mut self) {
         if let Some(link) = &mut self.link {
-            link.round_due = Some(Duration::ZERO);
+            link.round_due = Some(Millis(0));
         }
     }
 
-    pub fn connected(&mut self, path: NameServerPath) {
+    pub fn connected(&mut self, session: SessionId, path: NameServerPath) {
         self.link = Some(NameServerLink {
+            session,
             path,
-            client: RemotingClient::new(REGISTRAR_VERSION),
+            calls: OutgoingCalls::new(None),
             round: None,
-            asked: None,
-            lookups: BTreeMap::new(),
-            round_due: Some(Duration::ZERO),
-            renewal_due: Duration::ZERO,
+            answer_due: None,
+            lookups: 0,
+            round_due: Some(Millis(0)),
+            renewal_due: Millis(0),
         });
     }
 
-    /// There is no connection, for this reason.
-    pub fn disconnected(&mut self, reason: String) {
+    pub fn disconnected(&mut self) {
         self.link = None;
-        // A node of this broker that is down has its own finding.
-        if self.health != NameServerHealth::Itself {
-            self.health = NameServerHealth::Faulty(reason);
-        }
     }
 
-    /// Whether it can be asked for routes.
+    /// Whether the name server can be asked for routes.
     pub fn is_connected(&self) -> bool {
         self.link.is_some() && self.health != NameServerHealth::Itself
     }
 
+    /// Whether a withdrawal has nothing left to do.
+    pub fn has_left(&self) -> bool {
+        !self.is_connected() || self.health == NameServerHealth::Withdrawn
+    }
+
+    pub fn time_skipped(&mut self, ms: u64) {
+        if let Some(link) = &mut self.link {
+            link.answer_due = link.answer_due.map(|due| due.plus(ms));
+        }
+    }
+
     /// When [`NameServerSession::advance`] has something to do.
-    pub fn deadline(&self) -> Option<Duration> {
+    pub fn deadline(&self) -> Option<Millis> {
         let link = self.link.as_ref().filter(|_| self.tables.is_some())?;
-        match &link.asked {
-            Some((_, _, until)) => Some(*until),
-            None => link.round_due,
+        link.answer_due.or(link.round_due)
+    }
+
+    /// Asks for a route, which [`NameServerSession::receive`] stores.
+    pub fn find_route(&mut self, topic: Box<str>, cx: &mut Context<'_>) {
+        if let Some(link) = self.link.as_mut().filter(|link| link.lookups < LOOKUPS_MAX) {
+            let call = NameServerCall::Lookup(topic.clone());
+            link.lookups += usize::from(link.ask_route(&topic, call, cx).is_ok());
         }
     }
 
-    /// Asks for a route, which [`NameServerSession::receive`] reports.
-    pub fn find_route(&mut self, topic: Box<str>, out: &mut Vec<u8>) {
-        if let Some(link) = &mut self.link
-            && link.lookups.len() < LOOKUPS_MAX
-        {
-            let (code, fields) = (RequestCode::GetRouteInfoByTopic, [("topic", &*topic)]);
-            let opaque = link.client.request_fields(code, &fields, &[], out);
-            link.lookups.insert(opaque, topic);
-        }
-    }
-
-    /// Appends the next request if one is due.
-    pub fn advance(&mut self, now: Duration, out: &mut Vec<u8>) -> Result<(), String> {
-        let (Some(link), Some(tables)) = (&mut self.link, &self.tables) else {
+    /// Sends the next request if one is due.
+    pub fn advance(&mut self, cx: &mut Context<'_>) -> Result<(), String> {
+        let (Some(link), Some(tables), now) = (&mut self.link, &self.tables, cx.now) else {
             return Ok(());
         };
-        if let Some((_, _, until)) = &link.asked {
-            return match *until <= now {
-                true => Err(format!("no answer in {} s", ANSWER_TIMEOUT.as_secs())),
+        if let Some(due) = link.answer_due {
+            return match due <= now {
+                true => Err(format!("no answer in {} s", ANSWER_TIMEOUT_MS / 1000)),
                 false => Ok(()),
             };
         }
@@ -162,9 +164,9 @@ impl NameServerSession {
             return Ok(());
         };
         if let Some(step) = round.next_step(&mut self.told) {
-            let opaque = write_request(&step, &round.tables, &mut link.client, out);
-            link.asked = Some((opaque, step, now + ANSWER_TIMEOUT));
-            return Ok(());
+            let tables = Arc::clone(&round.tables);
+            link.answer_due = Some(now.plus(ANSWER_TIMEOUT_MS));
+            return link.ask(&step, &tables, cx);
         }
         self.health = match (round.kind, round.faults.is_empty()) {
             (RoundKind::Withdrawal, _) => NameServerHealth::Withdrawn,
@@ -172,88 +174,139 @@ impl NameServerSession {
             (_, false) => NameServerHealth::Faulty(round.faults.join("; ")),
         };
         if round.kind == RoundKind::Renewal {
-            link.renewal_due = now + RENEWAL_INTERVAL;
+            link.renewal_due = now.plus(RENEWAL_INTERVAL_MS);
         }
-        let pause = match self.told.is_rejoining() && !self.is_withdrawn {
-            true => REJOIN_INTERVAL,
-            false => CHECK_INTERVAL,
+        let pause_ms = match self.told.is_rejoining() && !self.is_withdrawn {
+            true => REJOIN_INTERVAL_MS,
+            false => CHECK_INTERVAL_MS,
         };
         // A change during the round has set an earlier time.
-        link.round_due.get_or_insert(now + pause);
+        link.round_due.get_or_insert(now.plus(pause_ms));
         link.round = None;
         Ok(())
     }
 
-    /// Takes bytes of the name server. [`NameServerSession::advance`] must follow.
-    pub fn receive(&mut self, bytes: &[u8]) -> Result<Vec<RegistrarReport>, String> {
+    /// Returns the number of bytes consumed. [`NameServerSession::advance`] must follow.
+    pub fn receive(&mut self, bytes: &[u8], routes: &mut FoundRoutes) -> Result<usize, String> {
         let Some(link) = &mut self.link else {
-            return Ok(Vec::new());
+            return Ok(bytes.len());
         };
-        let mut reports = Vec::new();
-        let mut failure = None;
-        let read = link.client.receive(bytes, |answer| {
-            // A name server may notify brokers of others, which does not matter here.
-            if !answer.is_response() {
-                return Ok::<(), String>(());
+        let mut consumed = 0;
+        while let Some(frame) = link.calls.read(&bytes[consumed..]).map_err(unreadable)? {
+            consumed += frame.consumed;
+            match (frame.response, &mut link.round) {
+                (Some((NameServerCall::Lookup(topic), answer)), _) => {
+                    link.lookups -= 1;
+                    if let Ok(route) = route_in(&answer) {
+                        routes.set(&topic, route.queue_datas);
+                    }
+                }
+                (Some((NameServerCall::Step(step), answer)), Some(round)) => {
+                    link.answer_due = None;
+                    take_answer(step, &answer, round, &link.path, &mut self.told)?;
+                }
+                // A name server may notify brokers of others, which does not matter here.
+                (None, _) | (_, None) => {}
             }
-            if let Some(topic) = link.lookups.remove(&answer.opaque) {
-                let queues = route_in(answer).map(|route| route.queue_datas).ok();
-                reports.extend(queues.map(|queues| RegistrarReport::Route { topic, queues }));
-            } else if let Some((_, step, _)) = link.asked.take_if(|it| it.0 == answer.opaque)
-                && let Some(round) = &mut link.round
-            {
-                failure = take_answer(step, answer, round, &link.path, &mut self.told).err();
-            }
-            Ok(())
-        });
-        read.map_err(|error| format!("it does not speak RocketMQ's protocol: {error}"))?;
-        failure.map_or(Ok(reports), Err)
+        }
+        Ok(consumed)
     }
 }
 
-fn write_request(
-    step: &RegistrationStep,
-    tables: &BrokerTables,
-    client: &mut RemotingClient,
-    out: &mut Vec<u8>,
-) -> Opaque {
-    let cluster = ("clusterName", &*tables.settings.cluster);
-    let mut about = |code, it: &RegisteredAddress, more: &[(&str, &str)], body: &[u8]| {
-        let id = it.id.to_string();
-        let (name, address) = (("brokerName", &*it.name), ("brokerAddr", &*it.address));
-        let fields = [&[cluster, name, address, ("brokerId", &*id)], more].concat();
-        client.request_fields(code, &fields, body, out)
-    };
-    match step {
-        RegistrationStep::Register(entry) => {
-            let topics = &tables.topics[&entry.name];
-            let slave_body = (entry.id != MASTER).then(|| topics.slave_body());
-            let body = slave_body.as_ref().unwrap_or(&topics.body);
-            let is_compressed = (topics.is_compressed && slave_body.is_none()).to_string();
-            let checksum = register_checksum(body).to_string();
-            let more = [
-                // No foreign slave can copy this broker.
-                ("haServerAddr", ""),
-                ("compressed", &*is_compressed),
-                ("bodyCrc32", &*checksum),
-                (ALL_TOPICS_FIELD, "true"),
-            ];
-            about(RequestCode::RegisterBroker, entry, &more, body)
+impl NameServerLink {
+    fn ask(
+        &mut self,
+        step: &RegistrationStep,
+        tables: &BrokerTables,
+        cx: &mut Context<'_>,
+    ) -> Result<(), String> {
+        let (call, cluster) = (
+            NameServerCall::Step(step.clone()),
+            &*tables.settings.cluster,
+        );
+        match step {
+            RegistrationStep::Register(entry) => {
+                let topics = &tables.topics[&entry.name];
+                let slave_body = (entry.id != MASTER).then(|| topics.slave_body());
+                let header = OwnRegistration {
+                    // No foreign slave can copy this broker.
+                    ha_server_addr: Some("".into()),
+                    compressed: Some(topics.is_compressed && slave_body.is_none()),
+                    body_crc32: Some(
+                        slave_body
+                            .as_deref()
+                            .map_or(topics.checksum, register_checksum),
+                    ),
+                    has_all_topics: Some(true),
+                    ..header_of(entry, cluster)
+                };
+                let body = slave_body.as_ref().unwrap_or(&topics.body);
+                self.call((RequestCode::RegisterBroker, &header, body), call, cx)
+            }
+            RegistrationStep::Unregister(entry) => {
+                let header = header_of(entry, cluster);
+                self.call((RequestCode::UnregisterBroker, &header, &[]), call, cx)
+            }
+            RegistrationStep::List | RegistrationStep::Verify => self.call(
+                (RequestCode::GetBrokerClusterInfo, &NoFields, &[]),
+                call,
+                cx,
+            ),
+            RegistrationStep::Probe(topic) => self.ask_route(topic, call, cx),
+            RegistrationStep::Delete(topic) => {
+                let header = DeleteTopic {
+                    topic: topic.into(),
+                    cluster_name: Some(cluster.into()),
+                };
+                self.call(
+                    (RequestCode::DeleteTopicInNameServer, &header, &[]),
+                    call,
+                    cx,
+                )
+            }
         }
-        RegistrationStep::Unregister(entry) => {
-            about(RequestCode::UnregisterBroker, entry, &[], &[])
-        }
-        RegistrationStep::List | RegistrationStep::Verify => {
-            client.request_fields(RequestCode::GetBrokerClusterInfo, &[], &[], out)
-        }
-        RegistrationStep::Probe(topic) => {
-            let fields = [("topic", &**topic)];
-            client.request_fields(RequestCode::GetRouteInfoByTopic, &fields, &[], out)
-        }
-        RegistrationStep::Delete(topic) => {
-            let fields = [("topic", &**topic), cluster];
-            client.request_fields(RequestCode::DeleteTopicInNameServer, &fields, &[], out)
-        }
+    }
+
+    fn ask_route(
+        &mut self,
+        topic: &str,
+        call: NameServerCall,
+        cx: &mut Context<'_>,
+    ) -> Result<(), String> {
+        let header = RouteInfo {
+            topic: topic.into(),
+            accept_standard_json_only: None,
+        };
+        self.call((RequestCode::GetRouteInfoByTopic, &header, &[]), call, cx)
+    }
+
+    fn call<'h>(
+        &mut self,
+        request: (RequestCode, &impl Header<'h>, &[u8]),
+        call: NameServerCall,
+        cx: &mut Context<'_>,
+    ) -> Result<(), String> {
+        let out = cx.connections.out(self.session);
+        let sent = self.calls.call(request, call, cx.now.0, out);
+        sent.map_err(|failure| failure.to_string())
+    }
+}
+
+fn header_of<'h>(entry: &'h RegisteredAddress, cluster: &'h str) -> OwnRegistration<'h> {
+    OwnRegistration {
+        cluster_name: cluster.into(),
+        broker_name: entry.name.as_str().into(),
+        broker_addr: entry.address.as_str().into(),
+        broker_id: entry.id,
+        ..OwnRegistration::default()
+    }
+}
+
+fn unreadable(failure: RequestFailure) -> String {
+    let text = "it does not speak RocketMQ's protocol";
+    match failure {
+        RequestFailure::Malformed(error) => format!("{text}: {error}"),
+        _ => text.to_owned(),
     }
 }
 

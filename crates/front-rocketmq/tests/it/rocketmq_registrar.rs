@@ -1,15 +1,14 @@
 //! Tests of this broker's registration at a foreign name server, which is a second front end.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::net::{IpAddr, SocketAddr};
 
 use broker::id::SessionId;
 use front_rocketmq::RocketmqSettings;
-use front_rocketmq::registry::{
-    NameServerHealth, NameServerPath, NameServerSession, RegistrarOrder,
-};
-use remoting::client::RemotingClient;
-use remoting::{Opaque, RequestCode as Code, ResponseCode, Version};
+use gateway::dial::DialFailureKind;
+use gateway::frontend::{CloseMode, Peer, Protocol};
+use gateway::serving::{NodeAddresses, ServingNode, ServingNodes};
+use remoting::{FrameWriter, Opaque, Prefix, RemotingDecoder, Serialization};
+use remoting::{RequestCode as Code, ResponseCode, Version};
 
 use crate::rocketmq_name_server::{
     allowed, allowing, assigned, assignment_body, register, route, world_with,
@@ -19,88 +18,121 @@ use testbed::harness::GatewayHarness;
 use testbed::rocketmq_client::RocketmqTestClient;
 
 const FAR: [&str; 3] = ["far", "0", "10.1.0.1:10911"];
+const REGISTERED: &str = "registered at name server names:9876";
+const UNREGISTERED: &str = "unregistered at name server names:9876";
 
 struct RegistrarWorld {
     broker: GatewayHarness,
     name_server: GatewayHarness,
-    session: NameServerSession,
-    connection: SessionId,
-    now: Duration,
+    nodes: ServingNodes,
+    /// The connection between them, as the broker and as the name server know it.
+    dialled: SessionId,
+    accepted: SessionId,
     /// The name server keeps the topics that a registration leaves out, as Apache's does.
     keeps_topics: bool,
-    /// The codes of the requests, other than 106.
-    sent: Vec<i32>,
-}
-
-fn path(local: &str, remote: &str, bound: &str) -> NameServerPath {
-    NameServerPath {
-        local: (local.parse::<std::net::IpAddr>().unwrap(), 50_000).into(),
-        remote: remote.parse().unwrap(),
-        bound: vec![bound.parse().unwrap()],
-    }
+    /// The last line of the broker's log.
+    logged: String,
 }
 
 impl RegistrarWorld {
     fn new(further_brokers: &[&str]) -> RegistrarWorld {
+        RegistrarWorld::at(further_brokers, ["10.0.0.3", "10.0.0.9:9876", "0.0.0.0"])
+    }
+
+    fn at(further_brokers: &[&str], [local, remote, bound]: [&str; 3]) -> RegistrarWorld {
         let mut name_server = world_with(RocketmqSettings {
             name_server_only: true,
             ..allowing()
         });
-        let mut session = NameServerSession::default();
-        session.connected(path("10.0.0.3", "10.0.0.9:9876", "0.0.0.0"));
-        RegistrarWorld {
+        let addresses = NodeAddresses {
+            broker_ports: vec![Some([10_911; 2])],
+            ..NodeAddresses::default()
+        };
+        let mut world = RegistrarWorld {
             broker: world_with(RocketmqSettings {
                 name_servers: vec!["names:9876".into()],
                 further_brokers: further_brokers.iter().map(|it| (*it).into()).collect(),
                 ..RocketmqSettings::default()
             }),
-            connection: allowed(&mut name_server).session,
+            nodes: ServingNodes {
+                nodes: vec![ServingNode::single("node", addresses)],
+                bound: vec![bound.parse().unwrap()],
+                ..ServingNodes::default()
+            },
+            dialled: SessionId(0),
+            accepted: allowed(&mut name_server).session,
             name_server,
-            session,
-            now: Duration::ZERO,
             keeps_topics: false,
-            sent: Vec::new(),
-        }
+            logged: String::new(),
+        };
+        world.change_nodes(|_| {});
+        world.accept(local, remote);
+        world
     }
 
-    /// The next requests.
-    fn advance(&mut self) -> Result<Vec<u8>, String> {
-        let mut out = Vec::new();
-        for order in self.broker.take_registrar_orders() {
-            match order {
-                RegistrarOrder::Register(listing) => {
-                    self.session.set_tables(Arc::new(listing.into_tables()));
-                }
-                RegistrarOrder::FindRoute(topic) => self.session.find_route(topic, &mut out),
-            }
-        }
-        self.session.advance(self.now, &mut out).map(|()| out)
+    /// Connects the broker's dial.
+    fn accept(&mut self, local: &str, remote: &str) {
+        let [(session, endpoint)] = self.broker.take_dials().try_into().unwrap();
+        assert!(endpoint.is_internal && endpoint.to_string() == "names:9876");
+        let peer = Peer {
+            protocol: Protocol::Rocketmq,
+            remote: remote.parse().unwrap(),
+            local: SocketAddr::new(local.parse::<IpAddr>().unwrap(), 50_000),
+        };
+        self.dialled = session;
+        self.broker.finish_dial(session, Ok(peer));
     }
 
-    /// Lets time pass, and returns the codes of the requests.
+    fn change_nodes(&mut self, change: impl FnOnce(&mut ServingNodes)) {
+        change(&mut self.nodes);
+        self.broker.set_nodes(&self.nodes);
+    }
+
+    /// Lets time pass. Returns the codes of the requests, other than 106.
     fn run(&mut self, seconds: u64) -> Vec<i32> {
-        self.now += Duration::from_secs(seconds);
+        let mut sent = self.exchange();
+        for _ in 0..seconds {
+            self.broker.advance_time(1_000);
+            sent.extend(self.exchange());
+        }
+        sent
+    }
+
+    fn exchange(&mut self) -> Vec<i32> {
+        let mut sent = Vec::new();
         loop {
-            let mut out = self.advance().unwrap();
-            if out.is_empty() && self.session.deadline().is_none_or(|due| due > self.now) {
-                return std::mem::take(&mut self.sent);
+            self.broker.run();
+            let mut out = self.broker.take(self.dialled);
+            if out.is_empty() {
+                return sent;
             }
-            let read = RemotingClient::read(&out, |request| {
-                self.sent
-                    .extend(Some(request.code).filter(|code| *code != 106));
-                Ok::<_, String>(())
-            });
-            assert_eq!(read, Ok(out.len()));
+            let mut rest = &out[..];
+            while !rest.is_empty() {
+                let (size, request) = RemotingDecoder::default().feed(rest).unwrap().unwrap();
+                sent.extend(Some(request.code).filter(|code| *code != 106));
+                rest = &rest[size..];
+            }
             let field = out.windows(9).position(|bytes| bytes == b"troikaAll");
             if let Some(at) = field.filter(|_| self.keeps_topics) {
                 out[at] = b'x';
             }
-            self.name_server.send(self.connection, &out);
-            let answers = self.name_server.take(self.connection);
-            for report in self.session.receive(&answers).unwrap() {
-                self.broker.registrar_reported(report);
-            }
+            self.name_server.send(self.accepted, &out);
+            let answers = self.name_server.take(self.accepted);
+            self.broker.send(self.dialled, &answers);
+            self.logged();
         }
+    }
+
+    fn logged(&mut self) -> &str {
+        let lines = [self.broker.take_info_lines(), self.broker.take_log_lines()];
+        if let Some(last) = lines.concat().pop() {
+            self.logged = last;
+        }
+        &self.logged
+    }
+
+    fn is_closed(&self) -> bool {
+        self.broker.closing(self.dialled) == Some(CloseMode::Now)
     }
 
     fn route(&mut self, topic: &str) -> String {
@@ -122,11 +154,10 @@ impl RegistrarWorld {
         other.session
     }
 
-    fn fault(&self) -> &str {
-        match self.session.health() {
-            NameServerHealth::Faulty(reason) => reason,
-            _ => "",
-        }
+    fn fault(&mut self) -> &str {
+        self.logged()
+            .strip_prefix("name server names:9876: ")
+            .unwrap_or("")
     }
 
     fn brokers(&mut self) -> String {
@@ -140,7 +171,7 @@ impl RegistrarWorld {
 fn it_registers_at_once_after_changes_and_every_30_s() {
     let mut world = RegistrarWorld::new(&[]);
     assert_eq!(world.run(0), [103]);
-    assert_eq!(*world.session.health(), NameServerHealth::Registered);
+    assert_eq!(world.logged(), REGISTERED);
     assert!(world.brokers().contains(r#"{0:"10.0.0.3:10911"}"#));
     assert_eq!(world.route("TBW102"), "broker-a=7[0]");
     world.create("A");
@@ -160,13 +191,13 @@ fn it_registers_at_once_after_changes_and_every_30_s() {
         (world.run(0), world.route("A")),
         (vec![103, 105], "".into())
     );
-    world.session.withdraw();
+    world.change_nodes(|nodes| nodes.is_suspended = true);
     assert_eq!(
         (world.run(0), world.route("TBW102")),
         (vec![104], "".into())
     );
-    assert_eq!(world.run(60), [0; 0]);
-    world.session.resume();
+    assert_eq!((world.run(60), world.logged()), (vec![], UNREGISTERED));
+    world.change_nodes(|nodes| nodes.is_suspended = false);
     assert_eq!(world.run(0), [103]);
 }
 
@@ -192,28 +223,32 @@ fn deleted_topics_vanish_from_a_name_server_that_keeps_them() {
 #[test]
 fn a_cluster_registers_each_group_with_its_nodes() {
     let mut world = RegistrarWorld::new(&["broker-b"]);
-    let mut nodes = three_nodes();
-    world.broker.set_nodes(&nodes);
+    world.change_nodes(|nodes| {
+        (nodes.nodes, nodes.allows_broker_groups) = (three_nodes().nodes, true);
+    });
+    // The first round has begun with the single node.
+    world.broker.disconnect(world.dialled);
+    world.broker.advance_time(1_000);
+    world.accept("10.0.0.3", "10.0.0.9:9876");
     assert_eq!(world.run(0), [103; 6]);
     let b = r#"{0:"10.0.0.2:10931",1:"10.0.0.3:10931",2:"10.0.0.1:10931"}"#;
     assert!(world.brokers().contains(b), "{}", world.brokers());
     assert_eq!(world.route("broker-a"), "broker-a=7[0, 1, 2]");
-    nodes.nodes[0].silent_ms = 5;
-    world.broker.set_nodes(&nodes);
-    assert!(world.broker.take_registrar_orders().is_empty());
+    world.change_nodes(|nodes| nodes.nodes[0].silent_ms = 5);
+    assert_eq!(world.broker.take(world.dialled), b"");
 
-    nodes.nodes[0].is_reachable = false;
-    world.broker.set_nodes(&nodes);
+    world.change_nodes(|nodes| nodes.nodes[0].is_reachable = false);
     world.run(0);
     assert!(!world.brokers().contains("10.0.0.1"), "{}", world.brokers());
     assert_eq!(world.route("TBW102"), "broker-a=7[0, 1] broker-b=7[0, 1]");
-    assert_eq!(*world.session.health(), NameServerHealth::Registered);
+    assert_eq!(world.logged(), REGISTERED);
 
-    world
-        .session
-        .connected(path("10.0.0.3", "10.0.0.2:9876", "0.0.0.0"));
+    world.broker.disconnect(world.dialled);
+    assert_eq!(world.fault(), "connection lost: closed by the peer");
+    world.broker.advance_time(1_000);
+    world.accept("10.0.0.3", "10.0.0.2:9876");
     assert_eq!(world.run(0), [0; 0]);
-    assert_eq!(*world.session.health(), NameServerHealth::Itself);
+    assert_eq!(world.logged(), "name server names:9876 is this broker's");
 }
 
 #[test]
@@ -256,8 +291,7 @@ fn an_address_that_clients_cannot_reach_is_reported() {
             "listeners.bind",
         ),
     ] {
-        let mut world = RegistrarWorld::new(&[]);
-        world.session.connected(path(local, remote, bound));
+        let mut world = RegistrarWorld::at(&[], [local, remote, bound]);
         assert_eq!(world.run(0).len(), usize::from(registered.is_some()));
         assert!(world.brokers().contains(registered.unwrap_or("")));
         assert!(world.fault().contains(fault) && world.fault().is_empty() == fault.is_empty());
@@ -268,7 +302,11 @@ fn an_address_that_clients_cannot_reach_is_reported() {
 fn a_silent_or_lying_name_server_is_a_fault() {
     let answer = |opaque, code, body: &[u8]| {
         let mut out = Vec::new();
-        RemotingClient::new(Version::V5_3_3).respond(Opaque(opaque), code, body, &mut out);
+        let prefix =
+            Prefix::response_to(code, Opaque(opaque), Serialization::Json, Version::V5_3_3);
+        FrameWriter::begin(&mut out, prefix)
+            .finish_with(body)
+            .unwrap();
         out
     };
     for (bytes, reason) in [
@@ -280,21 +318,59 @@ fn a_silent_or_lying_name_server_is_a_fault() {
         ),
     ] {
         let mut world = RegistrarWorld::new(&[]);
-        world.advance().unwrap();
-        assert!(world.session.receive(&bytes).unwrap_err().contains(reason));
+        world.broker.send(world.dialled, &bytes);
+        assert!(world.fault().contains(reason) && world.is_closed());
     }
     let mut world = RegistrarWorld::new(&[]);
     for opaque in 1..=3 {
-        world.advance().unwrap();
         let bytes = [99, opaque].map(|it| answer(it, ResponseCode::Success, b"{}"));
-        world.session.receive(&bytes.concat()).unwrap();
+        world.broker.send(world.dialled, &bytes.concat());
     }
-    world.advance().unwrap();
     assert!(world.fault().ends_with("but does not list it"));
-    for (seconds, result) in [(5, true), (9, true), (1, false)] {
-        world.now += Duration::from_secs(seconds);
-        assert_eq!(world.advance().is_ok(), result);
+    for (seconds, is_closed) in [(5, false), (9, false), (1, true)] {
+        world.broker.advance_time(seconds * 1_000);
+        assert_eq!(world.is_closed(), is_closed);
     }
+    assert_eq!(world.fault(), "no answer in 10 s");
+}
+
+#[test]
+fn a_stop_waits_a_second_for_the_withdrawal() {
+    let [mut answering, mut silent] = [(); 2].map(|()| RegistrarWorld::new(&[]));
+    for world in [&mut answering, &mut silent] {
+        world.run(0);
+        world.broker.stop();
+        assert!(!world.is_closed());
+    }
+    assert_eq!(
+        (answering.run(0), answering.logged()),
+        (vec![104], UNREGISTERED)
+    );
+    assert!(answering.is_closed());
+    for (ms, is_closed) in [(999, false), (1, true), (5_000, true)] {
+        silent.broker.advance_time(ms);
+        assert_eq!(silent.is_closed(), is_closed);
+    }
+    assert_eq!(silent.broker.take_dials(), []);
+}
+
+#[test]
+fn a_name_that_cannot_be_resolved_is_dialled_at_its_last_address() {
+    let mut world = RegistrarWorld::new(&[]);
+    world.broker.advance_time(1_000);
+    world.broker.disconnect(world.dialled);
+    for (host, kind) in [
+        ("names", DialFailureKind::Unresolved),
+        ("10.0.0.9", DialFailureKind::Unreachable),
+    ] {
+        let [(session, endpoint)] = world.broker.take_dials().try_into().unwrap();
+        assert_eq!(&*endpoint.host, host);
+        world
+            .broker
+            .finish_dial(session, Err(kind.at(&endpoint, "no: never")));
+    }
+    assert_eq!(world.fault(), "cannot connect: no: never");
+    assert_eq!(world.broker.take_dials(), []);
 }
 
 #[test]

@@ -15,6 +15,10 @@ pub struct Endpoint {
     pub tls: Option<EndpointTls>,
     /// No administrator has chosen the endpoint, so it is dialled only if an allow-list contains it.
     pub needs_allow_list: bool,
+    /// The broker itself needs this peer, and its configuration names it. The rules for bridges and the limits of
+    /// connections do not apply, and operators neither see nor close the connection. At a stop, the front end has a
+    /// second to close it.
+    pub is_internal: bool,
 }
 
 /// The default verifies the peer's certificate and name, with the server's own settings. These
@@ -43,6 +47,7 @@ impl Endpoint {
             port,
             tls: None,
             needs_allow_list: false,
+            is_internal: false,
         }
     }
 }

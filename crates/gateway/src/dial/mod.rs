@@ -92,6 +92,15 @@ impl DialFailureKind {
     }
 }
 
+impl DialFailure {
+    /// The reason without the endpoint.
+    pub fn cause(&self) -> &str {
+        self.reason
+            .split_once(": ")
+            .map_or(&self.reason, |(_, why)| why)
+    }
+}
+
 impl fmt::Display for DialFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.reason)

@@ -6,12 +6,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use mio::net::TcpStream;
 
 use super::departure::PeerDeparture;
 use super::{LinkNotice, Links};
-use crate::channel::LinkChannel;
-use crate::connection::{LinkConnection, LinkRole};
+use crate::connection::LinkRole;
 use crate::dialler::LaneDialler;
 use crate::error::{LinkError, LinkErrorKind};
 use crate::greeting::LinkGreeting;
@@ -194,14 +192,10 @@ impl Links {
         lane: LinkLane,
         address: SocketAddr,
     ) -> Result<(), LinkError> {
-        let mut socket = TcpStream::connect(address).map_err(LinkError::unreachable)?;
-        let channel = LinkChannel::dial()?;
-        let slot = self.register(&mut socket)?;
         let hello = LinkHello::new(&self.identity, LinkPurpose::Lane { lane, to: id });
         let greeting = LinkGreeting::of_dialler(hello);
         let role = LinkRole::Outgoing { peer, lane };
-        let connection = LinkConnection::new(role, socket, channel, greeting, self.now);
-        self.connections[slot] = Some(Box::new(connection));
+        let slot = self.begin_link(address, role, greeting)?;
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.outgoing[lane as usize].slot = Some(slot);
         }

@@ -10,7 +10,7 @@ use mio::net::TcpStream;
 use super::admission::UNKNOWN_MAX;
 use super::{LinkEvent, Links};
 use crate::channel::LinkChannel;
-use crate::connection::{LinkConnection, LinkRole};
+use crate::connection::LinkRole;
 use crate::error::{LinkError, LinkErrorKind};
 use crate::greeting::LinkGreeting;
 use crate::identity::LinkIdentity;
@@ -77,16 +77,11 @@ impl Links {
         wire::check_size(header.len(), wire::RELAY_HEADER_BYTES_MAX)?;
         let address = self.peers.get(&to).and_then(|peer| peer.reached_at);
         let address = address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into());
-        let socket = address.and_then(TcpStream::connect);
-        let mut socket = socket.map_err(LinkError::unreachable)?;
-        let channel = LinkChannel::dial()?;
-        let slot = self.register(&mut socket)?;
+        let address = address.map_err(LinkError::unreachable)?;
         let hello = LinkHello::new(&self.identity, LinkPurpose::Relay);
         let greeting = LinkGreeting::of_relay(hello, header);
         let role = LinkRole::Relay { peer: to, ticket };
-        let connection = LinkConnection::new(role, socket, channel, greeting, self.now);
-        self.connections[slot] = Some(Box::new(connection));
-        Ok(())
+        self.begin_link(address, role, greeting).map(drop)
     }
 
     /// Ends the dials that are under way. They get no event.

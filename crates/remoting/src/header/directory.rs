@@ -22,6 +22,18 @@ headers! {
         "bodyCrc32" body_crc32: Option<i32>,
     }
 
+    /// 103 and 104 as this broker sends them. Only 103 has the optional fields.
+    OwnRegistration<'a> {
+        "clusterName" cluster_name: HeaderText<'a>,
+        "brokerName" broker_name: HeaderText<'a>,
+        "brokerAddr" broker_addr: HeaderText<'a>,
+        "brokerId" broker_id: i64,
+        "haServerAddr" ha_server_addr: Option<HeaderText<'a>>,
+        "compressed" compressed: Option<bool>,
+        "bodyCrc32" body_crc32: Option<i32>,
+        "troikaAllTopics" has_all_topics: Option<bool>,
+    }
+
     /// The answer to 103.
     RegisterBrokerResponse<'a> {
         "haServerAddr" ha_server_addr: Option<HeaderText<'a>>,

@@ -33,6 +33,19 @@ pub trait Header<'a>: Sized {
     fn emit(&self, out: &mut FrameWriter<'_, '_>);
 }
 
+/// The header of a request that has no fields.
+pub struct NoFields;
+
+impl<'a> Header<'a> for NoFields {
+    const FIELDS: &'static [&'static str] = &[];
+
+    fn parse(_ext: &ExtFields<'a>) -> Result<Self, HeaderError> {
+        Ok(NoFields)
+    }
+
+    fn emit(&self, _out: &mut FrameWriter<'_, '_>) {}
+}
+
 /// Why a header cannot be read from the fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeaderError {

@@ -16,7 +16,20 @@ pub(crate) enum DialOrder {
     Cancel(SessionId),
 }
 
+impl Connection {
+    /// See [`Endpoint::is_internal`].
+    pub(crate) fn is_internal(&self) -> bool {
+        self.dialled
+            .as_ref()
+            .is_some_and(|it| it.endpoint.is_internal)
+    }
+}
+
 impl ConnectionTable {
+    pub(crate) fn has_internal(&self) -> bool {
+        self.internal_count > 0
+    }
+
     pub(super) fn order_dial(&mut self, dialler: Dialler, endpoint: &Endpoint) -> SessionId {
         let (slot, generation) = self.reserve();
         let session = dialler.session(session_number(slot, generation));
@@ -56,9 +69,13 @@ impl ConnectionTable {
         };
         // The attempt may have read the peer's first bytes.
         connection.readable = true;
+        if connection.is_internal() {
+            self.internal_count += 1;
+        } else {
+            self.count += 1;
+            self.opened += 1;
+        }
         self.slots[request.slot.0 as usize].connection = Some(connection);
-        self.count += 1;
-        self.opened += 1;
         self.queue_read(request.slot);
         self.mark_dirty(request.slot);
     }

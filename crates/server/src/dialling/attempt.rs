@@ -18,9 +18,9 @@ use super::rules::DialRules;
 use super::{DialOutcome, DialRequest};
 use crate::background_job::BackgroundJob;
 use crate::connection_table::ConnectionSlot;
-use crate::outgoing::{CONNECT_TIMEOUT, begin_connecting, connected_ends};
 use crate::tls::client::{self, ClientFiles, ClientSettings, HandshakeStep};
 
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// For the resolver and the files together, and again for the handshake.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -35,7 +35,7 @@ pub(crate) struct DialSurroundings<'a> {
     pub obstacle: Option<&'static str>,
 }
 
-/// It is registered with the token of the request's slot.
+/// The socket is registered with the token of the request's slot.
 pub(crate) struct DialledSocket {
     pub socket: TcpStream,
     pub peer: Peer,
@@ -93,7 +93,13 @@ impl DialAttempt {
     }
 
     pub fn leads_to(&self, endpoint: &Endpoint) -> bool {
-        self.endpoint.port == endpoint.port && self.endpoint.host == endpoint.host
+        self.endpoint.port == endpoint.port
+            && self.endpoint.host == endpoint.host
+            && self.is_internal() == endpoint.is_internal
+    }
+
+    pub fn is_internal(&self) -> bool {
+        self.endpoint.is_internal
     }
 
     pub fn is_over(&self) -> bool {
@@ -174,7 +180,7 @@ impl DialAttempt {
         around: &DialSurroundings<'_>,
     ) -> Result<(), DialFailure> {
         around.rules.check_endpoint(&self.endpoint)?;
-        if let Some(obstacle) = around.obstacle {
+        if let Some(obstacle) = around.obstacle.filter(|_| !self.is_internal()) {
             return Err(self.unreachable(obstacle));
         }
         let (endpoint, settings) = (self.endpoint.clone(), Arc::clone(around.tls));
@@ -204,7 +210,7 @@ impl DialAttempt {
                 failure.get_or_insert(refusal);
                 continue;
             }
-            match begin_connecting(address, around.registry, Token(slot.0 as usize)) {
+            match links::begin_connecting(address, around.registry, Token(slot.0 as usize)) {
                 Ok(socket) => {
                     self.phase = AttemptPhase::Connecting(socket, plan);
                     self.until = around.now + CONNECT_TIMEOUT;
@@ -294,5 +300,20 @@ impl DialPlan {
             addresses: addresses.into_iter(),
             tls: tls.map(Box::new),
         })
+    }
+}
+
+/// The local and the remote address. `None` while the socket is connecting.
+fn connected_ends(socket: &TcpStream) -> io::Result<Option<(SocketAddr, SocketAddr)>> {
+    if let Some(error) = socket.take_error()? {
+        return Err(error);
+    }
+    let Ok(remote) = socket.peer_addr() else {
+        return Ok(None);
+    };
+    match socket.local_addr()? {
+        // A socket can meet itself at a closed port of this machine.
+        local if local == remote => Err(ErrorKind::ConnectionRefused.into()),
+        local => Ok(Some((local, remote))),
     }
 }

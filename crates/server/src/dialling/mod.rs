@@ -4,7 +4,8 @@
 //! Invariants:
 //! - The [`rules`] check each resolved address before a socket is opened to it.
 //! - Nothing blocks the reactor: names and files are read on a thread of the attempt.
-//! - At most [`ATTEMPTS_MAX`] attempts run, and so at most as many threads.
+//! - At most [`ATTEMPTS_MAX`] attempts run for bridges, and so at most as many threads. Internal endpoints have as
+//!   many again, so that neither kind waits for the other.
 //!
 //! Caveats: the addresses of a name are tried one after the other. Four silent peers with many links
 //! each can occupy all attempts; other peers then wait for their turn.
@@ -41,16 +42,20 @@ pub(crate) type DialOutcome = (DialRequest, Result<DialledSocket, DialFailure>);
 #[derive(Default)]
 pub(crate) struct Dials {
     waiting: DialQueue,
+    waiting_internal: DialQueue,
     running: Vec<DialAttempt>,
 }
 
 impl Dials {
     pub fn is_idle(&self) -> bool {
-        self.running.is_empty() && self.waiting.is_empty()
+        self.running.is_empty() && self.waiting.is_empty() && self.waiting_internal.is_empty()
     }
 
     pub fn add(&mut self, request: DialRequest) {
-        self.waiting.push(request);
+        match request.endpoint.is_internal {
+            true => self.waiting_internal.push(request),
+            false => self.waiting.push(request),
+        }
     }
 
     /// Returns the request, unless its outcome was returned before.
@@ -59,7 +64,10 @@ impl Dials {
         let attempt = running.find(|attempt| attempt.session() == Some(session));
         match attempt {
             Some(attempt) => attempt.abandon(),
-            None => self.waiting.remove(session),
+            None => self
+                .waiting
+                .remove(session)
+                .or_else(|| self.waiting_internal.remove(session)),
         }
     }
 
@@ -81,17 +89,26 @@ impl Dials {
             ended.extend(attempt.advance(around));
             !attempt.is_over()
         });
-        for _ in self.running.len()..ATTEMPTS_MAX {
-            let has_room = |endpoint: &Endpoint| {
-                let to_peer = self.running.iter().filter(|it| it.leads_to(endpoint));
-                to_peer.count() < PEER_ATTEMPTS_MAX
-            };
-            let Some(request) = self.waiting.pop(has_room) else {
-                break;
-            };
-            match DialAttempt::begin(request, around) {
-                Ok(attempt) => self.running.push(attempt),
-                Err(refused) => ended.push((refused.0, Err(refused.1))),
+        for (is_internal, waiting) in [
+            (false, &mut self.waiting),
+            (true, &mut self.waiting_internal),
+        ] {
+            let of_kind = self
+                .running
+                .iter()
+                .filter(|it| it.is_internal() == is_internal);
+            for _ in of_kind.count()..ATTEMPTS_MAX {
+                let has_room = |endpoint: &Endpoint| {
+                    let to_peer = self.running.iter().filter(|it| it.leads_to(endpoint));
+                    to_peer.count() < PEER_ATTEMPTS_MAX
+                };
+                let Some(request) = waiting.pop(has_room) else {
+                    break;
+                };
+                match DialAttempt::begin(request, around) {
+                    Ok(attempt) => self.running.push(attempt),
+                    Err(refused) => ended.push((refused.0, Err(refused.1))),
+                }
             }
         }
         ended

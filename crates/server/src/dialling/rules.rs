@@ -1,5 +1,6 @@
 //! Decides where a bridge may connect to. Whoever defines a bridge makes the server send bytes into its
-//! own network, so the rules apply to the resolved address.
+//! own network, so the rules apply to the resolved address. They do not apply to
+//! [internal](Endpoint::is_internal) endpoints, which only the configuration can name.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
@@ -51,6 +52,9 @@ impl DialRules {
 
     /// The rules that need no resolver.
     pub fn check_endpoint(&self, endpoint: &Endpoint) -> Result<(), DialFailure> {
+        if endpoint.is_internal {
+            return Ok(());
+        }
         let refuse = |why: &str| Err(DialFailureKind::NotAllowed.at(endpoint, why));
         let (host, port) = (&*endpoint.host, endpoint.port);
         match &self.config.allow {
@@ -78,6 +82,9 @@ impl DialRules {
         endpoint: &Endpoint,
         address: SocketAddr,
     ) -> Result<(), DialFailure> {
+        if endpoint.is_internal {
+            return Ok(());
+        }
         let (ip, port) = (address.ip().to_canonical(), address.port());
         let allow = self.config.allow.as_deref();
         let networks = allow.into_iter().flatten();
@@ -292,6 +299,19 @@ mod tests {
         let listed = Endpoint::new(Protocol::Amqp, "mq.example", 5672);
         let anywhere = ([192, 0, 2, 1], 5672).into();
         assert_eq!(rules(names).check(&listed, anywhere), Ok(()));
+    }
+
+    #[test]
+    fn the_list_does_not_restrict_internal_endpoints() {
+        let endpoint = Endpoint {
+            is_internal: true,
+            ..Endpoint::new(Protocol::Rocketmq, "ns.example", 9876)
+        };
+        let address = ([10, 0, 0, 2], 9876).into();
+        assert_eq!(
+            rules("bridges.allow = []").check(&endpoint, address),
+            Ok(())
+        );
     }
 
     #[test]

@@ -212,7 +212,6 @@ impl Reactor {
     pub(super) fn cease_lead(&mut self) {
         tracing::warn!("this server ceases to lead: all clients are disconnected");
         self.phase = LeadPhase::Absent;
-        self.registering.cease_lead();
         // The ports of a cluster's node stay open for the election.
         if self.cluster.is_none() {
             self.closures.is_without_lead = true;

@@ -106,7 +106,7 @@ impl Reactor {
         let connections = &mut self.event_loop.connections;
         let is_of_member = |connection: &mut Connection| {
             let through = connection.relayed.as_ref().map(|it| it.member.number);
-            through == member && connection.local_user.is_none()
+            through == member && connection.local_user.is_none() && !connection.is_internal()
         };
         let slots = connections.slots();
         slots

@@ -25,6 +25,10 @@ pub(super) struct OwnAddresses {
     addresses: NodeAddresses,
     /// The addresses at which it listens.
     bound: Vec<IpAddr>,
+    /// Those with the port of the first broker group.
+    broker_bound: Vec<IpAddr>,
+    /// What the front ends of a single node were told.
+    is_suspended: bool,
     lookup: Option<BackgroundJob<Option<FoundHost>>>,
     /// By [`since_boot`]. `None`: the address is found.
     lookup_due: Option<Duration>,
@@ -33,8 +37,13 @@ pub(super) struct OwnAddresses {
 
 impl OwnAddresses {
     pub fn new(config: &ServerConfig, ports: &[ReservedPort]) -> OwnAddresses {
+        let addresses = client_addresses::of_ports(config, ports);
+        let of_broker = ports.iter().map(|port| port.at);
+        let of_broker = of_broker.filter(|at| addresses.broker_group_at(at.port()) == Some(0));
         OwnAddresses {
-            addresses: client_addresses::of_ports(config, ports),
+            broker_bound: of_broker.map(|at| at.ip()).collect(),
+            is_suspended: false,
+            addresses,
             bound: ports.iter().map(|port| port.at.ip()).collect(),
             lookup: None,
             lookup_due: Some(Duration::ZERO),
@@ -77,6 +86,9 @@ impl Reactor {
     pub(super) fn keep_serving_nodes(&mut self) {
         let (Some(cluster), Some(replica)) = (&mut self.cluster, self.event_loop.engine.replica())
         else {
+            if self.own_addresses.is_suspended != self.closures.is_suspended {
+                self.tell_serving_nodes();
+            }
             return;
         };
         if replica.is_witness() {
@@ -105,10 +117,13 @@ impl Reactor {
     /// Must be called before the front ends of a lead get a client.
     pub(super) fn tell_serving_nodes(&mut self) {
         let own = &self.own_addresses.addresses;
-        let nodes = match self.event_loop.engine.replica() {
+        let mut nodes = match self.event_loop.engine.replica() {
             Some(replica) => members(&replica.status(since_boot()), own),
             None => single_node(&self.lead.node.name, own),
         };
+        self.own_addresses.is_suspended = self.closures.is_suspended;
+        nodes.is_suspended = self.closures.is_suspended && self.cluster.is_none();
+        nodes.bound.clone_from(&self.own_addresses.broker_bound);
         self.event_loop
             .for_each_frontend(|frontend, cx| frontend.nodes_changed(&nodes, cx));
     }
@@ -135,6 +150,7 @@ fn single_node(name: &str, own: &NodeAddresses) -> ServingNodes {
         nodes: vec![ServingNode::single(name, own.clone())],
         epoch: 1,
         allows_broker_groups: true,
+        ..ServingNodes::default()
     }
 }
 
@@ -172,5 +188,6 @@ fn members(replica: &ReplicaStatus, own: &NodeAddresses) -> ServingNodes {
         nodes,
         epoch: replica.term.0,
         allows_broker_groups: replica.machine_version >= MACHINE_VERSION_SECOND,
+        ..ServingNodes::default()
     }
 }

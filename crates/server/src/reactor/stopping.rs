@@ -18,12 +18,14 @@ const DEAD_LETTERS_WAIT: Duration = Duration::from_secs(5);
 /// Interval of the checks during that wait.
 const DEAD_LETTERS_POLL: Duration = Duration::from_millis(10);
 
+/// The time in which front ends must close their internal connections.
+const INTERNAL_WAIT: Duration = Duration::from_secs(1);
+
 /// For relayed clients.
 const STOP_REASON: &str = "broker forced connection closure with reason 'shutdown'";
 
 impl Reactor {
     pub fn shut_down(mut self) -> Result<(), ServerError> {
-        let _unregistering = self.registering.stop();
         self.listeners.clear();
         self.dials = Dials::default();
         self.discovery.set_groups(&[]);
@@ -60,6 +62,7 @@ impl Reactor {
         self.finish_commands()?;
         self.close_clients();
         self.close_ended();
+        self.await_internal_connections()?;
         self.linger_before_stop()?;
         self.update_now();
         self.finish_commands()?;
@@ -81,6 +84,7 @@ impl Reactor {
                 self.event_loop.engine.settle_marks();
                 self.turn_until_applied(end)?;
             }
+            self.await_internal_connections()?;
         }
         let engine = &mut self.event_loop.engine;
         engine.with_replica(|replica, _| replica.begin_stop());
@@ -105,11 +109,21 @@ impl Reactor {
         Ok(())
     }
 
+    /// Lets the front ends end their conversations, such as the withdrawal from a name server.
+    fn await_internal_connections(&mut self) -> Result<(), ServerError> {
+        let end = Instant::now() + INTERNAL_WAIT;
+        while self.event_loop.connections.has_internal() && self.may_serve() && Instant::now() < end
+        {
+            self.turn()?;
+        }
+        Ok(())
+    }
+
     fn close_clients(&mut self) {
         let connections = &mut self.event_loop.connections;
         let slots: Vec<ConnectionSlot> = connections.slots().collect();
         for slot in slots {
-            if let Some(connection) = connections.at(slot) {
+            if let Some(connection) = connections.at(slot).filter(|it| !it.is_internal()) {
                 let session = connection.session;
                 connections.set_end_reason(session, "the server stops");
                 connections.close(session, CloseMode::AfterFlush);
