@@ -4,111 +4,39 @@
 //! do not overlap. Requests are executed as they arrive and answered as results arrive, matched by
 //! opaque number: no request blocks another one on the same connection.
 //!
-//! [`RocketmqConnection`] handles the requests of one client, and [`RocketmqCoordinator`] has what
-//! all connections share. A connection reaches another client only through [`open_connections`].
+//! A [`connection`] reads, authenticates and dispatches the requests of one client. The [`coordinator`] has what all
+//! connections share.
 //!
-//! - [`dispatch`] maps request codes to methods of the connection; unsupported codes are refused
-//!   with code 3. [`pending`] has the requests that wait for the broker, [`answers`] continues them.
-//! - A **topic** is an address with partitions ([`topic`], [`admin`], [`route`]); its queues are
-//!   the partitions. A **group** is a consumer group in the topology ([`group`]). Both are created
-//!   on first use ([`creation`], [`deferred`]).
+//! - A **topic** is an address with partitions; its queues are the partitions. A **group** is a consumer group in the
+//!   topology. Both are created on first use ([`coordinator::creation`]).
 //! - A connection belongs to the **broker group** of its port ([`broker_groups`]), and sees only that group's
-//!   queues of a topic ([`topic_change`]). Clients and consumer groups are common to all. Administrators see
-//!   and move the leader of a cluster ([`controller`]).
-//! - Foreign brokers register here, and this broker registers with foreign name servers ([`registry`]).
-//! - A sent message ([`send`], [`batch`]) is stored ([`storing`]) in the format that a pull returns
-//!   ([`message`]), with the broker's own fields empty; [`delivery`] fills them while copying. The
-//!   physical offset in the protocol is the internal message reference.
-//! - A pull ([`pull`]) is a partition read; offsets ([`offset`]) are a group's cursors. Tools find
-//!   messages by id ([`lookup`]) and by key ([`query`]). Readers of a backlog yield to the others ([`catch_up`]).
-//! - A pop ([`pop`]) leases messages to its group.
-//! - Messages sent back for a retry ([`retry`]) and delayed messages are new messages, invisible
-//!   until due. A sender can [`recall`] a timed one.
+//!   queues of a topic. Clients and consumer groups are common to all.
+//! - [`produce`] stores messages, and [`consume`] delivers them.
 //! - Transactions ([`transaction`]) work as in Apache: half messages in one internal partition,
 //!   decisions in another; both are read at startup. They continue without the connection of the
 //!   producer.
-//! - Clients, their subscriptions and locks ([`clients`], [`locks`]) are in memory; clients
-//!   register again. Clients that cannot balance get their queues assigned ([`assignment`]).
-//! - The broker also sends requests to clients ([`client_calls`]): for tools ([`consumer_info`])
-//!   and for replies to a producer ([`reply`]). Tools can also move a group's offsets ([`reset`]).
-//! - The calls of gRPC clients arrive as remoting requests, with a few additions ([`grpc`]).
-//! - Administrators manage users and their permissions with Apache's tools ([`acl`]).
-//! - Traffic is counted ([`traffic`], [`topic_traffic`]) for admin tools ([`runtime`],
-//!   [`broker_stats`]) and reports ([`report`]). Tools can also read settings ([`broker_settings`]).
-//! - [`tools`] has the other requests of `mqadmin`, and what they store. Expensive ones take turns
-//!   ([`surveys`]).
+//! - [`clients`] and their subscriptions are in memory; clients register again.
+//! - The name server answers with routes, foreign brokers register here, and this broker registers with foreign name
+//!   servers ([`registry`]).
+//! - [`admin`] changes and shows topics, groups, messages and the [`traffic`], and [`acl`] users and their
+//!   permissions. [`tools`] has the other requests of `mqadmin`, and what they store.
 //!
 //! Caveats: static, lite and compaction topics are refused; see `docs/protocols/rocketmq.md`.
 
 pub(crate) mod acl;
 mod admin;
-mod answers;
-mod assignment;
-mod batch;
 mod broker_groups;
-mod broker_settings;
-mod broker_stats;
-mod catch_up;
-mod client_calls;
 mod clients;
 mod connection;
-mod consumer_info;
-mod controller;
+mod consume;
 mod coordinator;
-mod creation;
-mod deferred;
-mod delivery;
-mod dispatch;
-mod grpc;
-mod half_messages;
-mod half_record;
-mod heartbeat;
-mod identity;
-mod input;
-mod locks;
-mod lookup;
-mod memberships;
-mod message;
-mod mirrored;
-mod offset;
-mod open_connections;
 mod operated;
-mod pending;
-mod pop;
-mod pull;
-mod query;
-mod queue_readers;
-mod recall;
-mod recent_totals;
-mod refused_change;
+mod produce;
 mod registry;
-mod reply;
-mod report;
-mod request_shares;
-mod reset;
-mod responder;
-mod retry;
-mod retry_limit;
-mod route;
-mod runtime;
-mod selection;
-mod send;
-mod send_target;
 mod settings;
-mod stats;
-mod storing;
-mod surveys;
-mod tables;
-mod token_map;
 mod tools;
-mod topic_change;
-mod topic_traffic;
 mod traffic;
 mod transaction;
-mod transaction_checks;
-mod transaction_recovery;
-mod unique;
-mod user_turns;
 
 use broker::event::{CommandAnswer, Event};
 use broker::id::{Millis, SessionId, Token};
@@ -122,8 +50,8 @@ use gateway::serving::ServingNodes;
 
 use connection::{RocketmqConnection, RocketmqScope};
 use coordinator::RocketmqCoordinator;
-use creation::{ChangeWaiter, SETUP_SESSION};
-use pending::RocketmqContinuation;
+use coordinator::creation::{ChangeWaiter, SETUP_SESSION};
+use coordinator::pending::RocketmqContinuation;
 use registry::Registrar;
 use transaction::TRANSACTION_SESSION;
 

@@ -14,7 +14,7 @@ use remoting::header::offset::ResetClientOffset;
 
 use crate::RocketmqFrontend;
 use crate::connection::RocketmqConnection;
-use crate::tables::TABLES;
+use crate::coordinator::tables::TABLES;
 
 impl OperatedFrontend for RocketmqFrontend {
     fn as_rocketmq(&mut self) -> Option<&mut dyn OperatedRocketmq> {

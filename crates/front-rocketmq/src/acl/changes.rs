@@ -22,8 +22,8 @@ use remoting::ResponseCode;
 use super::account::AccountEdit;
 use super::policy::PolicyEdit;
 use super::user::UserEdit;
-use crate::responder::Responder;
-use crate::user_turns::UserTurns;
+use crate::connection::responder::Responder;
+use crate::coordinator::user_turns::UserTurns;
 
 /// The internal session for these changes.
 pub const ACL_SESSION: SessionId = crate::own_session(17);

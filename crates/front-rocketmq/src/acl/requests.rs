@@ -15,10 +15,10 @@ use super::account::{AccountEdit, account};
 use super::changes::{AclEdit, AclRequest, AclSubject};
 use super::policy::{self, NO_SUBJECT, PolicyEdit, SUBJECT_PREFIX};
 use super::user::{self, UserEdit, UserFields};
+use crate::clients::heartbeat::unreadable;
+use crate::connection::dispatch::Request;
 use crate::connection::{RocketmqConnection, RocketmqScope};
-use crate::creation::RequestError;
-use crate::dispatch::Request;
-use crate::heartbeat::unreadable;
+use crate::coordinator::creation::RequestError;
 
 /// In 4.9, the numbers 209, 210 and 211 say that request 50, 51 or 53 has failed.
 const ACCOUNT_NOT_SET: ResponseCode = ResponseCode::PollingFull;

@@ -10,8 +10,8 @@ use declarations::rocketmq::topic;
 use remoting::body::QueueData;
 
 use super::foreign_brokers::GROUPS_MAX;
+use crate::connection::responder::Responder;
 use crate::coordinator::RocketmqCoordinator;
-use crate::responder::Responder;
 
 const ROUTES_MAX: usize = 10_000;
 const WAITING_MAX: usize = 1024;

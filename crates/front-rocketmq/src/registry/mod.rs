@@ -15,6 +15,7 @@ mod own_address;
 mod registrar;
 mod requests;
 mod round;
+mod route;
 mod session;
 
 use broker::id::Millis;

@@ -19,10 +19,10 @@ use remoting::{CommandRef, RemotingDecoder, RequestCode, ResponseCode};
 use super::ALL_TOPICS_FIELD;
 use super::foreign_brokers::{BrokerRegistration, ForeignQueues};
 use crate::broker_groups::MASTER;
+use crate::clients::heartbeat::unreadable;
+use crate::connection::input::RocketmqInput;
+use crate::connection::responder::Responder;
 use crate::connection::{RocketmqConnection, RocketmqScope};
-use crate::heartbeat::unreadable;
-use crate::input::RocketmqInput;
-use crate::responder::Responder;
 use crate::settings::RocketmqSettings;
 
 /// Of the name of a broker or a cluster, and of an address.

@@ -17,11 +17,11 @@ use remoting::header::directory::{AddWritePermResponse, BrokerName, WipeWritePer
 
 use super::lists::ListedAnswer;
 use super::setting_keys::{self, BROKER_KEYS, NAME_SERVER_KEYS, PERMISSION};
+use crate::admin::topic_change::WantedChange;
+use crate::connection::dispatch::Request;
 use crate::connection::{RocketmqConnection, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
-use crate::creation::{PermittedChange, RequestError};
-use crate::dispatch::Request;
-use crate::topic_change::WantedChange;
+use crate::coordinator::creation::{PermittedChange, RequestError};
 
 pub const PARAMETER: &str = "\0rocketmq.settings/changed";
 /// Like [`PERMISSION`], its name in a line ends with `@` and the position of the broker group.

@@ -11,9 +11,9 @@ use remoting::header::Header;
 use remoting::header::client::GroupForbidden;
 
 use super::lists::ListedAnswer;
+use crate::connection::dispatch::Request;
 use crate::connection::{RocketmqConnection, RocketmqScope};
-use crate::creation::{PermittedChange, RequestError, find};
-use crate::dispatch::Request;
+use crate::coordinator::creation::{PermittedChange, RequestError, find};
 
 pub const FOLDER: &str = "\0rocketmq.forbidden/";
 

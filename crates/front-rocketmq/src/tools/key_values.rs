@@ -11,9 +11,9 @@ use remoting::header::directory::{KvKey, KvNamespace, KvValue, PutKvConfig};
 use remoting::{RequestCode, ResponseCode};
 
 use super::owned_value;
+use crate::connection::dispatch::Request;
 use crate::connection::{RocketmqConnection, RocketmqScope};
-use crate::creation::{PermittedChange, RequestError};
-use crate::dispatch::Request;
+use crate::coordinator::creation::{PermittedChange, RequestError};
 use crate::settings::RocketmqSettings;
 
 pub const FOLDER: &str = "\0rocketmq.kv/";

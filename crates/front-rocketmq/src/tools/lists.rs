@@ -19,11 +19,11 @@ use remoting::header::client::{AllSubscriptionGroups, AllSubscriptionGroupsRespo
 use remoting::header::directory::{AddWritePermResponse, WipeWritePermResponse};
 use remoting::header::topic::{AllTopicConfig, AllTopicConfigResponse, CreateTopic};
 
+use crate::clients::heartbeat::unreadable;
+use crate::connection::dispatch::Request;
+use crate::connection::responder::Responder;
 use crate::connection::{RocketmqConnection, RocketmqScope};
-use crate::creation::{ChangeWaiter, PermittedChange, RequestError};
-use crate::dispatch::Request;
-use crate::heartbeat::unreadable;
-use crate::responder::Responder;
+use crate::coordinator::creation::{ChangeWaiter, PermittedChange, RequestError};
 
 /// Topics or groups in one request that changes them.
 const LISTED_MAX: usize = 4096;

@@ -19,13 +19,13 @@ use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::{OffsetMessageId, RemotingRecord};
 
 use super::ToolRequest;
+use crate::connection::dispatch::Request;
+use crate::connection::responder::Responder;
 use crate::connection::{RocketmqConnection, RocketmqScope};
-use crate::creation::RequestError;
-use crate::dispatch::Request;
-use crate::message::SystemProperties;
-use crate::responder::Responder;
-use crate::send::alarm_error;
-use crate::storing::MessageDraft;
+use crate::coordinator::creation::RequestError;
+use crate::produce::message::SystemProperties;
+use crate::produce::send::alarm_error;
+use crate::produce::storing::MessageDraft;
 
 /// What a half message gets when it is stored, checked and given up.
 const ADDED_PROPERTIES: [&str; 4] = [

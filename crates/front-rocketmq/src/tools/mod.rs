@@ -26,11 +26,11 @@ use declarations::rocketmq::error::RocketmqError;
 use gateway::refused_change::ChangeKind;
 use remoting::RequestCode;
 
+use crate::connection::dispatch::Request;
+use crate::connection::responder::Responder;
 use crate::connection::{RocketmqConnection, RocketmqScope};
-use crate::creation::RequestError;
-use crate::dispatch::Request;
-use crate::pending::RequestContinuation;
-use crate::responder::Responder;
+use crate::coordinator::creation::RequestError;
+use crate::coordinator::pending::RequestContinuation;
 use offsets::OffsetSurvey;
 use queues::{EntriesQuery, QueueSurvey};
 

@@ -21,10 +21,10 @@ use remoting::header::offset::{CloneGroupOffset, CorrectionOffset};
 
 use super::ToolRequest;
 use super::queues::{QueueSurvey, QueuesPurpose, ROWS_MAX, SurveyedQueue};
+use crate::connection::dispatch::Request;
+use crate::connection::responder::Responder;
 use crate::connection::{RocketmqConnection, RocketmqScope};
-use crate::creation::{RequestError, find};
-use crate::dispatch::Request;
-use crate::responder::Responder;
+use crate::coordinator::creation::{RequestError, find};
 
 /// Offsets in one answer.
 const OFFSETS_MAX: usize = 250_000;

@@ -23,12 +23,12 @@ use remoting::header::pull::QueryConsumeQueue;
 use remoting::java::tag_code;
 
 use super::ToolRequest;
+use crate::connection::dispatch::Request;
+use crate::connection::responder::Responder;
 use crate::connection::{RocketmqConnection, RocketmqScope};
-use crate::creation::RequestError;
-use crate::dispatch::Request;
-use crate::pending::RequestContinuation;
-use crate::responder::Responder;
-use crate::token_map;
+use crate::coordinator::creation::RequestError;
+use crate::coordinator::pending::RequestContinuation;
+use crate::coordinator::token_map;
 
 /// Queues in one answer; they fit a frame.
 pub const ROWS_MAX: usize = 50_000;

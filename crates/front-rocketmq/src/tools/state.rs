@@ -16,8 +16,8 @@ use super::changed_settings::{self, SettingsEdit, WIPED};
 use super::forbidden;
 use super::setting_keys::{self, PERMISSION};
 use crate::coordinator::RocketmqCoordinator;
-use crate::creation::{ChangeWaiter, PermittedChange};
-use crate::mirrored::MirroredTopics;
+use crate::coordinator::creation::{ChangeWaiter, PermittedChange};
+use crate::produce::mirrored::MirroredTopics;
 use crate::settings::RocketmqSettings;
 
 #[derive(Debug, Default)]

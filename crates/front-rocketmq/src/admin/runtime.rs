@@ -1,0 +1,208 @@
+//! Reports the broker's runtime statistics (request 28). Tools look entries up by name and parse
+//! many of them, so the table has every name that a tool of 4.x or 5.x reads.
+//!
+//! Caveats: the duration of puts is not measured. There are no thread pools: their queues are reported as empty,
+//! with the maximum number of pending requests per connection as capacity.
+
+use std::collections::BTreeMap;
+
+use broker::command_batch::Command;
+use broker::id::{BrokerGroup, MessageRef, Millis};
+use remoting::body::{KvTable, to_vec};
+
+use crate::connection::dispatch::Request;
+use crate::connection::responder::Responder;
+use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::coordinator::RocketmqCoordinator;
+use crate::coordinator::creation::RequestError;
+use crate::coordinator::pending::IN_FLIGHT_MAX;
+use crate::tools::ToolRequest;
+use crate::traffic::TrafficCounts;
+
+/// Duration classes of puts; their counts are always 0.
+const PUT_TIMES: [&str; 13] = [
+    "<=0ms",
+    "0~10ms",
+    "10~50ms",
+    "50~100ms",
+    "100~200ms",
+    "200~500ms",
+    "500ms~1s",
+    "1~2s",
+    "2~3s",
+    "3~4s",
+    "4~5s",
+    "5~10s",
+    "10s~",
+];
+
+impl RocketmqConnection {
+    /// Request 28: runtime statistics.
+    pub fn runtime_info(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let question = |token| Command::OldestTime { token };
+        Ok(scope.ask_broker(
+            self.rights(),
+            request.responder,
+            ToolRequest::Runtime.into(),
+            question,
+        )?)
+    }
+
+    /// Answers request 28. `oldest` is when the oldest message was stored.
+    pub fn send_runtime_info(
+        &self,
+        responder: Responder,
+        oldest: Option<Millis>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        let (group, now) = (self.broker_group, scope.cx.now);
+        scope.shared.traffic.of_mut(group).advance(now);
+        let mut table = scope.shared.runtime_table(group, now);
+        let oldest = oldest.map_or(-1, |time| time.0 as i64);
+        table.insert("earliestMessageTimeStamp".to_owned(), oldest.to_string());
+        responder.body(&to_vec(&KvTable { table }), scope.cx);
+    }
+}
+
+impl RocketmqCoordinator {
+    fn runtime_table(&self, group: BrokerGroup, now: Millis) -> BTreeMap<String, String> {
+        let traffic = self.traffic.of(group);
+        let (total, today, yesterday) = (traffic.total(), traffic.today(), traffic.yesterday());
+        let published = |counts: &TrafficCounts| counts.clients.published;
+        let transferred = |counts: &TrafficCounts| counts.clients.deliveries.delivered;
+        let started = traffic.started().unwrap_or(now);
+        let version = self.settings.version;
+        let mut table = BTreeMap::new();
+        let mut set = |name: &str, value: String| table.insert(name.to_owned(), value);
+        set("brokerVersion", version.0.to_string());
+        set(
+            "brokerVersionDesc",
+            version.name().unwrap_or("HIGHER_VERSION").to_owned(),
+        );
+        set("bootTimestamp", started.0.to_string());
+        set("startAcceptSendRequestTimeStamp", "0".to_owned());
+        set("runtime", duration(now.since(started)));
+        set("brokerActive", "true".to_owned());
+        for (name, count) in [
+            ("msgPutTotalYesterdayMorning", published(yesterday)),
+            ("msgPutTotalTodayMorning", published(today)),
+            ("msgPutTotalTodayNow", published(total)),
+            ("msgGetTotalYesterdayMorning", transferred(yesterday)),
+            ("msgGetTotalTodayMorning", transferred(today)),
+            ("msgGetTotalTodayNow", transferred(total)),
+            ("putMessageTimesTotal", published(total)),
+            ("putMessageFailedTimes", total.put_failures),
+            ("putMessageSizeTotal", total.clients.published_bytes),
+        ] {
+            set(name, count.to_string());
+        }
+        let average = total.clients.published_bytes as f64 / total.clients.published.max(1) as f64;
+        set("putMessageAverageSize", format!("{average:?}"));
+        set("putTps", traffic.rates(now, published));
+        set("getFoundTps", traffic.rates(now, |counts| counts.found));
+        set("getMissTps", traffic.rates(now, |counts| counts.missed));
+        set(
+            "getTotalTps",
+            traffic.rates(now, |counts| counts.found + counts.missed),
+        );
+        // 4.x tools read the second spelling, 5.x tools the first.
+        for name in ["getTransferredTps", "getTransferedTps"] {
+            set(name, traffic.rates(now, transferred));
+        }
+        let none_timed = PUT_TIMES.map(|class| format!("[{class}]:0 ")).concat();
+        set("putMessageDistributeTime", none_timed);
+        for name in ["putLatency99", "putLatency999"] {
+            set(name, "0.00".to_owned());
+        }
+        for name in [
+            "putMessageEntireTimeMax",
+            "getMessageEntireTimeMax",
+            "pageCacheLockTimeMills",
+            "dispatchMaxBuffer",
+            "dispatchBehindBytes",
+            "commitLogMinOffset",
+            "remainTransientStoreBufferNumbs",
+            "timerReadBehind",
+            "timerOffsetBehind",
+            "timerCongestNum",
+        ] {
+            set(name, "0".to_owned());
+        }
+        for name in ["timerEnqueueTps", "timerDequeueTps"] {
+            set(name, "0.0".to_owned());
+        }
+        set("remainHowManyDataToFlush", "0 B".to_owned());
+        let newest = self.traffic.newest().map_or(0, MessageRef::as_u64);
+        set("commitLogMaxOffset", newest.to_string());
+        let used = self.disk.map_or(-1.0, |disk| disk.used_ratio());
+        for name in ["commitLogDiskRatio", "consumeQueueDiskRatio"] {
+            set(name, format!("{used:?}"));
+        }
+        // 0 before the first measurement: without this entry the exporter discards the whole table.
+        let disk = self.disk;
+        let [total, free] = disk.map_or([0, 0], |disk| [disk.total_bytes, disk.free_bytes]);
+        let capacity = format!("Total : {}, Free : {}.", readable(total), readable(free));
+        set("commitLogDirCapacity", capacity);
+        for pool in ["send", "pull", "litePull", "query", "ack"] {
+            set(&format!("{pool}ThreadPoolQueueSize"), "0".to_owned());
+            set(
+                &format!("{pool}ThreadPoolQueueCapacity"),
+                IN_FLIGHT_MAX.to_string(),
+            );
+            set(
+                &format!("{pool}ThreadPoolQueueHeadWaitTimeMills"),
+                "0".to_owned(),
+            );
+        }
+        set("EndTransactionQueueSize", "0".to_owned());
+        set(
+            "EndTransactionThreadPoolQueueCapacity",
+            IN_FLIGHT_MAX.to_string(),
+        );
+        table
+    }
+}
+
+/// In the format of Apache's brokers.
+fn duration(ms: u64) -> String {
+    let seconds = ms / 1000;
+    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
+    format!(
+        "[ {days} days, {} hours, {} minutes, {} seconds ]",
+        hours % 24,
+        minutes % 60,
+        seconds % 60
+    )
+}
+
+/// `53.5 GiB`.
+fn readable(bytes: u64) -> String {
+    const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    if bytes < 1024 {
+        return format!("{bytes} B");
+    }
+    let power = (bytes.ilog2() / 10) as usize;
+    let unit = UNITS.get(power - 1).copied().unwrap_or_default();
+    format!("{:.1} {unit}", bytes as f64 / 1024f64.powi(power as i32))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_and_times_read_as_the_tools_show_them() {
+        assert_eq!(readable(1023), "1023 B");
+        assert_eq!(readable(1536), "1.5 KiB");
+        assert_eq!(readable(107_374_182_400), "100.0 GiB");
+        assert_eq!(readable(u64::MAX), "16.0 EiB");
+        assert_eq!(
+            duration(93_784_000),
+            "[ 1 days, 2 hours, 3 minutes, 4 seconds ]"
+        );
+    }
+}

@@ -1,0 +1,257 @@
+//! What the front end does for the translation of gRPC, which keeps no copy of the topology: it describes topics and
+//! groups, checks the type of a sent message, chooses its queue, cancels pops, and finds the message of a lease.
+//! [`remoting::grpc`] has the wire format.
+
+use broker::command_batch::{Command, PartitionRead};
+use broker::event::ReadResult;
+use broker::id::{BrokerGroup, PartitionId, Position};
+use broker::topology::{Address, PartitionsSpec};
+use declarations::resource::Resource;
+use declarations::rocketmq::error::RocketmqError;
+use declarations::rocketmq::topic::{self, TopicExtras, TopicLookup};
+use gateway::access::Action;
+use gateway::frontend::Context;
+use gateway::guard::SessionCommand;
+use remoting::body::{GrpcDescription, QueueData, from_slice, to_vec};
+use remoting::grpc::{self, GrpcCancelPop, GrpcDeadLetter, GrpcDescribe, GrpcPlacement};
+use remoting::header::Header;
+use remoting::{CommandRef, ResponseCode};
+
+use super::dispatch::Request;
+use super::responder::Responder;
+use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::coordinator::RocketmqCoordinator;
+use crate::coordinator::creation::{RequestError, find};
+use crate::coordinator::pending::RequestContinuation;
+use crate::produce::retry::SendBack;
+
+impl RocketmqConnection {
+    /// A gRPC client has one connection for all broker groups. Must be called whenever a request begins or continues.
+    pub fn select_broker_group(&mut self, responder: Responder) {
+        if self.identity.is_grpc {
+            self.broker_group = BrokerGroup(grpc::broker_group_of(responder.opaque).into());
+        }
+    }
+
+    /// The requests that only the translation has.
+    pub fn execute_private(
+        &mut self,
+        responder: Responder,
+        command: &CommandRef<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        if command.code != grpc::CANCEL_POP {
+            return self.describe(responder, command, scope);
+        }
+        let header = GrpcCancelPop::parse(&command.ext)?;
+        if let Some((take, source)) = self.cancellable_pops.remove(&header.opaque) {
+            let cancel = SessionCommand::CancelTake { take, source };
+            scope.cx.commands.push(self.session, cancel);
+        }
+        responder.done(scope.cx);
+        Ok(())
+    }
+
+    /// Request 36. It names the message as a lease does, and needs no retry topic.
+    pub fn dead_letter_leased(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let header = GrpcDeadLetter::parse(&request.command.ext)?;
+        self.authorize(Action::Read, Resource::Group(&header.group), scope)?;
+        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+        let TopicLookup::Topic(address, partitions) =
+            topic::find_in(scope.cx.names, &header.topic, self.broker_group)
+        else {
+            return Err(RocketmqError::no_topic(&header.topic).into());
+        };
+        let number = u32::try_from(header.queue_id).ok();
+        let number = number.filter(|number| *number < partitions.read);
+        let offset = u64::try_from(header.queue_offset).ok().map(Position);
+        let (number, offset) = number.zip(offset).ok_or_else(no_leased_message)?;
+        let read = PartitionRead {
+            partition: PartitionId::new(address.id, self.broker_group, number),
+            offset,
+            messages_max: 1,
+            bytes_max: 1,
+            tags: None,
+            filter: None,
+            wait_until: None,
+        };
+        let continuation = RequestContinuation::DeadLetter(header.group.as_ref().into(), offset);
+        let command = |token| Command::Read { token, read };
+        Ok(scope.ask_broker(self.rights(), request.responder, continuation, command)?)
+    }
+
+    pub fn dead_letter_read(
+        &mut self,
+        responder: Responder,
+        (group, position): (Box<str>, Position),
+        result: &ReadResult,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        match result.messages.first().filter(|(at, _)| *at == position) {
+            Some((_, message)) => {
+                let send_back = SendBack::dead_letter(*message, group);
+                self.send_back_again(responder, send_back, Vec::new(), scope);
+            }
+            None => responder.refuse(&no_leased_message(), scope.cx),
+        }
+    }
+
+    /// [`grpc::DESCRIBE`]. Without a topic and a group, it only checks the credentials.
+    fn describe(
+        &mut self,
+        responder: Responder,
+        command: &CommandRef<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let header = GrpcDescribe::parse(&command.ext)?;
+        self.identity
+            .log_client(self.session, &header.client_id, scope.cx);
+        let (groups, settings) = (&scope.shared.groups, &scope.shared.settings);
+        let names = groups.all().map(|group| settings.broker_name(group));
+        let mut description = GrpcDescription {
+            body_bytes_max: settings.message_bytes_max as i32,
+            broker_names: names.map(str::to_owned).collect(),
+            user: self.identity.user_name().to_string(),
+            ..GrpcDescription::default()
+        };
+        if let Some(name) = &header.topic {
+            self.authorize(Action::Write, Resource::Address(name), scope)
+                .or_else(|_| self.authorize(Action::Read, Resource::Address(name), scope))?;
+            let (address, partitions) = find_topic(name, scope.shared, scope.cx)?;
+            description.message_type = only_type(partitions).map(str::to_owned);
+            let queues = routed(address, scope.shared).map(|(group, partitions, perm)| QueueData {
+                broker_name: scope.shared.settings.broker_name(group).to_owned(),
+                perm: perm as i32,
+                read_queue_nums: partitions.read as i32,
+                topic_sys_flag: 0,
+                write_queue_nums: partitions.write as i32,
+            });
+            description.queues = queues.collect();
+        }
+        if let Some(name) = &header.group {
+            self.authorize(Action::Read, Resource::Group(name), scope)?;
+            let auto_create = scope.shared.settings.auto_create_groups;
+            let group = find(scope.cx.names, name, auto_create)?;
+            description.group = from_slice(&group.spec.config).unwrap_or_default();
+        }
+        responder.body(&to_vec(&description), scope.cx);
+        Ok(())
+    }
+
+    /// Selects the broker group of a sent message, and returns its queue there.
+    pub fn choose_queue(
+        &mut self,
+        request: &Request<'_>,
+        name: &str,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<i32, RocketmqError> {
+        let placement = GrpcPlacement::parse(&request.command.ext)?;
+        let (address, partitions) = find_topic(name, scope.shared, scope.cx)?;
+        let sent: &str = &placement.message_type;
+        if let Some(wanted) = only_type(partitions).filter(|wanted| *wanted != sent) {
+            let remark = format!("topic[{name}] takes {wanted} messages, and this one is {sent}");
+            return Err(RocketmqError::new(ResponseCode::IllegalOperation, remark));
+        }
+        let writable = || {
+            let groups = routed(address, scope.shared);
+            let groups = groups.filter(|(_, _, permissions)| permissions & topic::WRITE != 0);
+            groups.map(|(group, partitions, _)| (group, partitions.write))
+        };
+        let count: u32 = writable().map(|(_, queues)| queues).sum();
+        let mut number = match placement.order_hash {
+            Some(hash) => consistent_hash(hash, count),
+            None => placement.turn.unsigned_abs() % count.max(1),
+        };
+        for (group, queues) in writable() {
+            if number < queues {
+                self.broker_group = group;
+                return Ok(number as i32);
+            }
+            number -= queues;
+        }
+        let remark = format!("topic[{name}] has no queue to write to: sending is forbidden");
+        Err(RocketmqError::new(ResponseCode::NoPermission, remark))
+    }
+}
+
+/// A gRPC client creates no topic, and does not see those of the broker.
+fn find_topic<'t>(
+    name: &str,
+    shared: &mut RocketmqCoordinator,
+    cx: &Context<'t>,
+) -> Result<(&'t Address, &'t PartitionsSpec), RocketmqError> {
+    match topic::find(cx.names, name) {
+        TopicLookup::Topic(_, partitions) if partitions.system => {
+            let remark = format!("topic[{name}] belongs to the broker");
+            Err(RocketmqError::new(ResponseCode::InvalidParameter, remark))
+        }
+        TopicLookup::Topic(address, partitions) => Ok((address.as_ref(), partitions)),
+        TopicLookup::Taken => Err(shared.name_taken(name)),
+        TopicLookup::Absent => {
+            let remark = format!(
+                "topic[{name}] does not exist; create it with `troika topic declare` or `mqadmin updateTopic`"
+            );
+            Err(RocketmqError::new(ResponseCode::TopicNotExist, remark))
+        }
+    }
+}
+
+/// The queues of a topic in each broker group that has it, with the permissions that a route shows.
+fn routed<'t>(
+    address: &'t Address,
+    shared: &'t RocketmqCoordinator,
+) -> impl Iterator<Item = (BrokerGroup, &'t PartitionsSpec, u32)> {
+    shared.groups.all().filter_map(move |group| {
+        let partitions = address.spec.partitions_in(group)?;
+        let permissions = shared
+            .tools
+            .routed_permissions(group, partitions.permissions);
+        Some((group, partitions, permissions))
+    })
+}
+
+/// `None` if the topic takes messages of all types.
+fn only_type(partitions: &PartitionsSpec) -> Option<&str> {
+    let kind = TopicExtras::attribute(partitions, "message.type");
+    kind.filter(|kind| !matches!(*kind, "MIXED" | "UNSPECIFIED"))
+}
+
+fn no_leased_message() -> RocketmqError {
+    let remark = "the queue has no message at the offset of the receipt";
+    RocketmqError::new(ResponseCode::NoMessage, remark)
+}
+
+/// Lamping and Veach's jump hash, with the arithmetic that Apache's proxy uses: a message group has the same queue
+/// with both brokers.
+fn consistent_hash(hash: i32, buckets: u32) -> u32 {
+    let (mut state, mut bucket) = (i64::from(hash) as u64, 0);
+    loop {
+        state = state
+            .wrapping_mul(2_862_933_555_777_941_757)
+            .wrapping_add(1);
+        let fraction = f64::from(((state >> 33) as i32).wrapping_add(1)) / 2_147_483_648.0;
+        match u32::try_from((f64::from(bucket + 1) / fraction) as i32) {
+            Ok(next) if next < buckets => bucket = next,
+            Ok(_) | Err(_) => return bucket,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_group_has_the_queue_that_guava_computes() {
+        let buckets = (0..10).map(|hash| consistent_hash(hash, 100));
+        assert_eq!(
+            Vec::from_iter(buckets),
+            [0, 55, 62, 8, 45, 59, 86, 97, 82, 59]
+        );
+        assert_eq!([0, 1].map(|count| consistent_hash(-7, count)), [0, 0]);
+    }
+}

@@ -1,0 +1,182 @@
+//! The user and the client behind a connection. RocketMQ has no login: each request carries its own
+//! signature.
+
+use std::sync::Arc;
+
+use broker::id::SessionId;
+use gateway::access::{Access, Credentials, Denied, User, UserKind};
+use gateway::frontend::{Context, Peer};
+use gateway::guard::Rights;
+use remoting::{CommandRef, RequestCode};
+
+/// Users that may sign requests on one connection.
+const SIGNERS_MAX: usize = 1024;
+
+/// The user and the code of a request. Others may be signed before it continues.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct RequestIdentity {
+    /// Its place among the signers of the connection, counted from 1. 0 without a signature.
+    signer: u16,
+    code: i16,
+}
+
+pub struct ClientIdentity {
+    peer: Peer,
+    /// The user without credentials; `None` if credentials are required.
+    anonymous: Option<User>,
+    /// The users who have signed requests.
+    signers: Vec<User>,
+    /// Of the current request.
+    current: RequestIdentity,
+    rights: Rights,
+    /// At least one request was authenticated.
+    is_authenticated: bool,
+    /// The client's name was logged.
+    is_named: bool,
+    /// The requests are [translated](super::grpc), and only their date is signed.
+    pub is_grpc: bool,
+}
+
+impl ClientIdentity {
+    pub fn new(session: SessionId, peer: Peer, access: &dyn Access) -> ClientIdentity {
+        let anonymous = access.anonymous(&peer);
+        ClientIdentity {
+            peer,
+            is_authenticated: anonymous.is_some(),
+            rights: Rights::rocketmq(anonymous.clone(), session, peer.remote.ip()),
+            anonymous,
+            signers: Vec::new(),
+            current: RequestIdentity::default(),
+            is_named: false,
+            is_grpc: false,
+        }
+    }
+
+    pub fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
+    /// Those of the current request.
+    #[inline]
+    pub fn rights(&self) -> &Rights {
+        &self.rights
+    }
+
+    /// The user of the current request.
+    pub fn user(&self) -> Option<&User> {
+        self.rights.user()
+    }
+
+    pub fn current(&self) -> RequestIdentity {
+        self.current
+    }
+
+    /// Makes a request the current one.
+    #[inline]
+    pub fn continue_as(&mut self, request: RequestIdentity) {
+        if request.signer != self.current.signer {
+            let signer = usize::from(request.signer).checked_sub(1);
+            let user = signer.map_or(self.anonymous.as_ref(), |at| self.signers.get(at));
+            self.rights.set_user(user.cloned());
+        }
+        self.rights.set_request(request.code.into());
+        self.current = request;
+    }
+
+    /// The name of the current user; empty if there is none.
+    pub fn user_name(&self) -> Arc<str> {
+        let name = self.user().map(|user| Arc::clone(&user.name));
+        name.unwrap_or_default()
+    }
+
+    pub fn is_authenticated(&self) -> bool {
+        self.is_authenticated
+    }
+
+    /// The connection counts as authenticated, without a user.
+    pub fn admit(&mut self) {
+        self.is_authenticated = true;
+    }
+
+    /// Authenticates a request, and makes it the current one.
+    pub fn authenticate(
+        &mut self,
+        command: &CommandRef<'_>,
+        access: &dyn Access,
+    ) -> Result<(), Denied> {
+        let credentials = command.access_key();
+        let signer = match &credentials {
+            None if self.anonymous.is_some() => 0,
+            None => self.number_of(access.authenticate(&self.peer, Credentials::Missing)?)?,
+            Some(name) => {
+                let is_signed_with = |secret: &str| match self.is_grpc {
+                    true => command.has_date_signed_with(secret),
+                    false => command.is_signed_with(secret),
+                };
+                let credentials = Credentials::Signature {
+                    name,
+                    is_signed_with: &is_signed_with,
+                };
+                self.number_of(access.authenticate(&self.peer, credentials)?)?
+            }
+        };
+        // No request that needs a right has a larger code.
+        let code = i16::try_from(command.code).unwrap_or(0);
+        self.continue_as(RequestIdentity { signer, code });
+        self.is_authenticated = true;
+        Ok(())
+    }
+
+    fn number_of(&mut self, user: User) -> Result<u16, Denied> {
+        if self.current.signer > 0 && self.user() == Some(&user) {
+            return Ok(self.current.signer);
+        }
+        let known = self.signers.iter().position(|known| *known == user);
+        let at = known.unwrap_or(self.signers.len());
+        match known {
+            Some(_) => {}
+            None if at < SIGNERS_MAX => self.signers.push(user),
+            None => return Err(Denied),
+        }
+        Ok(at as u16 + 1)
+    }
+
+    /// Whether the current request is signed by a user who may not enter the namespace. The connection
+    /// may have entered before that was changed, or as another user.
+    pub fn has_refused_signer(&self, cx: &Context<'_>) -> bool {
+        self.current.signer > 0 && !self.rights.is_admitted(cx)
+    }
+
+    /// Whether the current request comes from another machine, and from no known user.
+    pub fn is_remote_stranger(&self, cx: &Context<'_>) -> bool {
+        let signer = self.user().filter(|_| self.current.signer > 0);
+        let is_known =
+            |user: &User| user.kind == UserKind::Stored && cx.topology.user(&user.name).is_some();
+        !self.peer.is_loopback() && !signer.is_some_and(is_known)
+    }
+
+    /// Logs the client's name once.
+    pub fn log_client(&mut self, session: SessionId, client: &str, cx: &mut Context<'_>) {
+        if !self.is_named
+            && let Some(user) = self.user()
+        {
+            cx.connections.set_client(session, &user.name, client);
+            self.is_named = true;
+        }
+    }
+
+    /// Logs a client without a name, by the language and release in its first request. A heartbeat
+    /// provides a name later.
+    pub fn log_unnamed_client(
+        &mut self,
+        session: SessionId,
+        first: &CommandRef<'_>,
+        cx: &mut Context<'_>,
+    ) {
+        if !self.is_named && !self.is_grpc && first.request_code() != Some(RequestCode::HeartBeat) {
+            let release = first.version.name().unwrap_or_default();
+            let client = format!("{} {release}", first.language.name());
+            self.log_client(session, client.trim_end(), cx);
+        }
+    }
+}

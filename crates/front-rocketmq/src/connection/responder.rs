@@ -1,0 +1,166 @@
+//! Sends responses. They may be sent in any order, since clients match them by opaque number.
+
+use broker::id::SessionId;
+use declarations::rocketmq::error::RocketmqError;
+use gateway::frontend::Context;
+use remoting::header::Header;
+use remoting::{
+    CommandRef, FrameWriter, Language, Opaque, Prefix, ResponseCode, Serialization, Version,
+};
+
+use super::identity::RequestIdentity;
+
+/// What is needed to answer a request later.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Responder {
+    pub session: SessionId,
+    pub opaque: Opaque,
+    pub serialization: Serialization,
+    /// The client expects no response, not even an error.
+    pub oneway: bool,
+    /// The client's release, as given in this request.
+    pub version: Version,
+    pub language: Language,
+    /// The release that this broker reports.
+    pub claimed_version: Version,
+    /// Set when the request is authenticated.
+    pub identity: RequestIdentity,
+}
+
+impl Responder {
+    pub fn new(session: SessionId, command: &CommandRef<'_>, own_version: Version) -> Responder {
+        Responder {
+            session,
+            opaque: command.opaque,
+            serialization: command.serialization,
+            oneway: command.is_oneway(),
+            version: command.version,
+            language: command.language,
+            claimed_version: own_version,
+            identity: RequestIdentity::default(),
+        }
+    }
+
+    fn prefix(&self, code: ResponseCode) -> Prefix<'static> {
+        Prefix::response_to(code, self.opaque, self.serialization, self.claimed_version)
+    }
+
+    /// Success without content.
+    pub fn done(&self, cx: &mut Context<'_>) {
+        if !self.oneway {
+            let out = cx.connections.out(self.session);
+            // A header without fields always fits.
+            let _ = FrameWriter::begin(out, self.prefix(ResponseCode::Success)).finish();
+        }
+    }
+
+    pub fn refuse(&self, refused: &RocketmqError, cx: &mut Context<'_>) {
+        if !self.oneway {
+            let out = cx.connections.out(self.session);
+            let prefix = self.prefix(refused.code);
+            let written = FrameWriter::begin(out, prefix.remark(&refused.remark)).finish();
+            if written.is_err() {
+                let _ = FrameWriter::begin(out, prefix).finish();
+            }
+        }
+    }
+
+    /// Forwards the response of another client.
+    pub fn relay(&self, answer: &CommandRef<'_>, cx: &mut Context<'_>) {
+        if self.oneway {
+            return;
+        }
+        let prefix = Prefix {
+            code: answer.code,
+            remark: answer.remark.as_deref(),
+            ..self.prefix(ResponseCode::Success)
+        };
+        let written =
+            FrameWriter::begin(cx.connections.out(self.session), prefix).finish_with(answer.body);
+        if let Err(error) = written {
+            self.refuse(
+                &RocketmqError::new(ResponseCode::SystemError, error.to_string()),
+                cx,
+            );
+        }
+    }
+
+    /// Success with header fields.
+    pub fn fields<'h>(&self, header: &impl Header<'h>, cx: &mut Context<'_>) {
+        self.fields_under(ResponseCode::Success, None, header, cx);
+    }
+
+    /// Header fields with any code: some clients need them in errors, too.
+    pub fn fields_under<'h>(
+        &self,
+        code: ResponseCode,
+        remark: Option<&str>,
+        header: &impl Header<'h>,
+        cx: &mut Context<'_>,
+    ) {
+        if self.oneway {
+            return;
+        }
+        let prefix = Prefix {
+            remark,
+            ..self.prefix(code)
+        };
+        let written = FrameWriter::begin(cx.connections.out(self.session), prefix)
+            .header(header)
+            .finish();
+        if let Err(error) = written {
+            self.refuse(
+                &RocketmqError::new(ResponseCode::SystemError, error.to_string()),
+                cx,
+            );
+        }
+    }
+
+    /// Success with a body.
+    pub fn body(&self, body: &[u8], cx: &mut Context<'_>) {
+        if self.oneway {
+            return;
+        }
+        let prefix = self.prefix(ResponseCode::Success);
+        let written =
+            FrameWriter::begin(cx.connections.out(self.session), prefix).finish_with(body);
+        if let Err(error) = written {
+            self.refuse(
+                &RocketmqError::new(ResponseCode::SystemError, error.to_string()),
+                cx,
+            );
+        }
+    }
+
+    /// Success with header fields and a body, which `append` writes in place. Becomes an error if
+    /// it does not fit a frame.
+    pub fn fields_and_body<'h>(
+        &self,
+        remark: Option<&str>,
+        header: &impl Header<'h>,
+        cx: &mut Context<'_>,
+        append: impl FnOnce(&mut Vec<u8>, &dyn broker::event::Records),
+    ) {
+        if self.oneway {
+            return;
+        }
+        let prefix = Prefix {
+            remark,
+            ..self.prefix(ResponseCode::Success)
+        };
+        let records = cx.records;
+        let written = FrameWriter::begin(cx.connections.out(self.session), prefix)
+            .header(header)
+            .body()
+            .and_then(|mut body| {
+                append(body.buffer(), records);
+                body.finish()
+            });
+        if let Err(error) = written {
+            self.refuse(
+                &RocketmqError::new(ResponseCode::SystemError, error.to_string()),
+                cx,
+            );
+        }
+    }
+}

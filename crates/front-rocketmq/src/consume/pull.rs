@@ -1,0 +1,411 @@
+//! Handles pulls (11 and 361). A pull reads from a partition. If it reaches the end without a
+//! message, it may wait until a matching message arrives.
+
+use std::sync::Arc;
+
+use broker::command_batch::{Command, PartitionRead};
+use broker::event::{ReadOutcome, ReadResult};
+use broker::id::{ConsumerGroupId, Millis, PartitionId, Position, Token};
+use declarations::resource::Resource;
+use declarations::rocketmq::error::RocketmqError;
+use declarations::rocketmq::topic::{self, TopicLookup};
+use formats::convert::to_rocketmq::RocketmqLocation;
+use gateway::access::Action;
+use gateway::frontend::Context;
+use remoting::ResponseCode;
+use remoting::header::Header;
+use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
+
+use super::delivery;
+use super::selection::{self, Selection};
+use crate::clients::RocketmqClients;
+use crate::connection::dispatch::Request;
+use crate::connection::responder::Responder;
+use crate::connection::{RocketmqConnection, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::coordinator::creation::{RequestError, find};
+use crate::coordinator::pending::RequestContinuation;
+
+/// Limits for the response of one pull, whatever it asks for; the first message always fits.
+pub const MESSAGES_MAX: u32 = 32;
+pub const BYTES_MAX: u32 = 256 * 1024;
+/// Maximum waiting time of a pull.
+pub const HOLD_MS_MAX: u64 = 120_000;
+/// While fewer requests are pending, a waiting pull counts for no user, which is cheaper.
+pub const UNCOUNTED_MAX: usize = 1024;
+/// A user's share of the other waiting pulls. Further ones are answered immediately.
+pub const HELD_MAX: usize = (PartitionRead::WAITING_MAX - UNCOUNTED_MAX) / 2;
+
+/// A pull in progress.
+#[derive(Debug)]
+pub struct PullRequest {
+    group: ConsumerGroupId,
+    partition: PartitionId,
+    /// The topic name.
+    topic: Arc<str>,
+    offset: Position,
+    /// The offset of the request. `offset` advances beyond messages that do not match while the
+    /// pull waits.
+    began: Position,
+    messages_max: u32,
+    bytes_max: u32,
+    selection: Selection,
+    /// The group whose subscription is used, and the subscription's version; `None` if the pull has
+    /// its own filter.
+    subscriber: Option<(Arc<str>, i64)>,
+    /// The end of the waiting time.
+    hold_until: Option<Millis>,
+    is_held: bool,
+    topic_sys_flag: i32,
+    group_sys_flag: i32,
+}
+
+impl PullRequest {
+    /// Whether the group's subscription has changed since the pull began.
+    fn is_outdated(&self, clients: &RocketmqClients) -> bool {
+        self.subscriber.as_ref().is_some_and(|(group, version)| {
+            let group = clients.consumer_group(group);
+            let known = group.and_then(|group| group.subscriptions.get(&*self.topic));
+            known.is_some_and(|known| known.data.sub_version != *version)
+        })
+    }
+}
+
+impl RocketmqConnection {
+    pub fn pull(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        match self.start_pull(request, scope) {
+            // Clients decode the header fields before they check the code.
+            Err(RequestError::Refused(refused)) => {
+                refuse(request.responder, &refused, scope.cx);
+                Ok(())
+            }
+            other => other,
+        }
+    }
+
+    fn start_pull(
+        &mut self,
+        request: &Request<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RequestError> {
+        let responder = request.responder;
+        let header = PullMessage::parse(&request.command.ext)?;
+        let group_name: &str = &header.consumer_group;
+        self.authorize(Action::Read, Resource::Group(group_name), scope)?;
+        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+        let group = find(
+            scope.cx.names,
+            group_name,
+            scope.shared.settings.auto_create_groups,
+        )?;
+        let tools = &scope.shared.tools;
+        tools.check_readable(self.broker_group, group.id, &header.topic)?;
+        let config = scope.shared.configs.of(group);
+        if !config.consume_enable {
+            let remark = format!("subscription group no permission, {group_name}");
+            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
+        }
+        let (address, partitions) =
+            match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
+                TopicLookup::Topic(address, partitions) => (address, partitions),
+                TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
+                TopicLookup::Absent => return Err(RocketmqError::no_topic(&header.topic).into()),
+            };
+        if partitions.permissions & topic::READ == 0 {
+            let remark = format!("the topic[{}] pulling message is forbidden", header.topic);
+            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
+        }
+        let number = u32::try_from(header.queue_id)
+            .ok()
+            .filter(|id| *id < partitions.read);
+        let Some(number) = number else {
+            let remark = format!(
+                "queueId[{}] is illegal, topic:[{}] topicConfig.readQueueNums:[{}]",
+                header.queue_id, header.topic, partitions.read
+            );
+            return Err(RocketmqError::invalid(responder.version, remark).into());
+        };
+        let (selection, version) = selection(
+            &header,
+            config.consume_broadcast_enable,
+            &scope.shared.clients,
+        )?;
+        let partition = PartitionId::new(address.id, self.broker_group, number);
+        scope
+            .shared
+            .readers
+            .pulled(group.id, partition, self.session);
+        if header.sys_flag & pull_flag::COMMIT_OFFSET != 0
+            && let Ok(offset) = u64::try_from(header.commit_offset)
+        {
+            self.set_cursor(
+                responder.session,
+                group.id,
+                partition,
+                Position(offset),
+                scope,
+            )?;
+        }
+        let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
+        let resets = &mut scope.shared.resets;
+        if let Some(moved) = resets.redirect(group.id, partition, offset, scope.cx.now) {
+            let header = PullMessageResponse {
+                next_begin_offset: moved.0 as i64,
+                ..PullMessageResponse::default()
+            };
+            let code = ResponseCode::PullOffsetMoved;
+            responder.fields_under(code, Some("OFFSET_RESET"), &header, scope.cx);
+            return Ok(());
+        }
+        let may_wait = header.sys_flag & pull_flag::SUSPEND != 0;
+        let hold_ms = u64::try_from(header.suspend_timeout_millis)
+            .unwrap_or(0)
+            .min(HOLD_MS_MAX);
+        let bytes_max = header.max_msg_bytes.and_then(|max| u32::try_from(max).ok());
+        let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
+        let pull = PullRequest {
+            group: group.id,
+            partition,
+            topic: Arc::clone(&address.spec.name),
+            offset,
+            began: offset,
+            messages_max: u32::try_from(header.max_msg_nums)
+                .unwrap_or(1)
+                .clamp(1, MESSAGES_MAX),
+            bytes_max: bytes_max.unwrap_or(BYTES_MAX).clamp(1, BYTES_MAX),
+            selection,
+            subscriber: version.map(|version| (Arc::clone(&group.spec.name), version)),
+            hold_until: may_wait.then(|| scope.cx.now.plus(hold_ms)),
+            is_held: false,
+            topic_sys_flag: topic::TopicExtras::of(partitions).sys_flag,
+            group_sys_flag: config.group_sys_flag,
+        };
+        self.start_read(responder, pull, scope)?;
+        Ok(())
+    }
+
+    fn start_read(
+        &mut self,
+        responder: Responder,
+        pull: PullRequest,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<Token, RocketmqError> {
+        let (tags, filter) = match &pull.selection {
+            Selection::All => (None, None),
+            Selection::Tags(tags) => (Some(Arc::clone(tags)), None),
+            Selection::Filter(filter) => (None, Some(Arc::clone(filter))),
+        };
+        let read = PartitionRead {
+            partition: pull.partition,
+            offset: pull.offset,
+            messages_max: pull.messages_max,
+            bytes_max: pull.bytes_max,
+            tags,
+            filter,
+            wait_until: if pull.is_held { pull.hold_until } else { None },
+        };
+        let reader = (pull.group, pull.partition);
+        let continuation = RequestContinuation::Pull(Box::new(pull));
+        let read = |token| Command::Read { token, read };
+        let (token, read) = scope.permit(self.rights().into(), responder, continuation, read)?;
+        let pace = &mut scope.shared.catch_up;
+        pace.read(reader, responder.session, token, read, scope.cx);
+        Ok(token)
+    }
+
+    pub fn pulled(
+        &mut self,
+        responder: Responder,
+        mut pull: PullRequest,
+        result: &ReadResult,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        if pull.is_held && result.messages.is_empty() && pull.is_outdated(&scope.shared.clients) {
+            // Messages skipped so far may match the new subscription.
+            let again = ReadResult {
+                outcome: ReadOutcome::NoneMatched,
+                next: pull.began,
+                ..result.clone()
+            };
+            return self.answer_pull(responder, &pull, &again, scope);
+        }
+        let may_wait = pull.hold_until.is_some_and(|until| until > scope.cx.now);
+        let waits = match result.outcome {
+            ReadOutcome::AtEnd => may_wait,
+            ReadOutcome::Empty => may_wait && pull.offset == Position(0),
+            // Only messages that do not match arrived: continue to wait after them.
+            ReadOutcome::NoneMatched => may_wait && pull.is_held,
+            ReadOutcome::Found | ReadOutcome::PastEnd | ReadOutcome::BeforeFirst => false,
+        };
+        // A held pull that ends without new messages has timed out: answer it instead of reading
+        // again.
+        if waits && !(pull.is_held && result.outcome != ReadOutcome::NoneMatched) {
+            let is_counted = scope.shared.pending.count() >= UNCOUNTED_MAX;
+            let user = is_counted.then(|| scope.shared.connections.user(self.session));
+            if let Some(user) = &user
+                && !scope.shared.held_pulls.has_room(user, HELD_MAX)
+            {
+                return self.answer_pull(responder, &pull, result, scope);
+            }
+            if result.outcome == ReadOutcome::NoneMatched {
+                pull.offset = result.next;
+            }
+            pull.is_held = true;
+            match (self.start_read(responder, pull, scope), user) {
+                (Ok(token), Some(user)) => scope.shared.held_pulls.take(token, self.session, user),
+                (Ok(_), None) => {}
+                (Err(refused), _) => refuse(responder, &refused, scope.cx),
+            }
+            return;
+        }
+        self.answer_pull(responder, &pull, result, scope);
+    }
+
+    fn answer_pull(
+        &mut self,
+        responder: Responder,
+        pull: &PullRequest,
+        result: &ReadResult,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) {
+        use ResponseCode::{PullNotFound, PullOffsetMoved, PullRetryImmediately, Success};
+        self.count_pull(result.messages.len(), scope);
+        let bounds = &result.bounds;
+        let (code, remark, next) = match result.outcome {
+            ReadOutcome::Found => (Success, "FOUND", result.next),
+            ReadOutcome::NoneMatched => (PullRetryImmediately, "NO_MATCHED_MESSAGE", result.next),
+            ReadOutcome::AtEnd => (PullNotFound, "OFFSET_OVERFLOW_ONE", pull.offset),
+            ReadOutcome::PastEnd => (PullOffsetMoved, "OFFSET_OVERFLOW_BADLY", bounds.next),
+            ReadOutcome::BeforeFirst => (PullOffsetMoved, "OFFSET_TOO_SMALL", bounds.first),
+            ReadOutcome::Empty if pull.offset == Position(0) => {
+                (PullNotFound, "NO_MESSAGE_IN_QUEUE", Position(0))
+            }
+            // The topic was recreated: the client's offset is from the old one.
+            ReadOutcome::Empty => (PullOffsetMoved, "NO_MESSAGE_IN_QUEUE", Position(0)),
+        };
+        let header = PullMessageResponse {
+            suggest_which_broker_id: 0,
+            next_begin_offset: next.0 as i64,
+            max_offset: bounds.next.0 as i64,
+            min_offset: bounds.first.0 as i64,
+            // Only for static topics, which are not supported.
+            offset_delta: None,
+            topic_sys_flag: Some(pull.topic_sys_flag),
+            group_sys_flag: Some(pull.group_sys_flag),
+            forbidden_type: None,
+        };
+        if code != Success {
+            responder.fields_under(code, Some(remark), &header, scope.cx);
+            return;
+        }
+        if scope.cx.connections.unsent(responder.session) > UNSENT_BYTES_MAX {
+            refuse(
+                responder,
+                &RocketmqError::busy("unsent bytes on this connection"),
+                scope.cx,
+            );
+            return;
+        }
+        let (reader, count) = ((pull.group, pull.partition), result.messages.len() as u64);
+        let lag = bounds.next.0.saturating_sub(next.0);
+        let pace = &mut scope.shared.catch_up;
+        pace.pulled(reader, count, lag, scope.cx.now);
+        let (host, own_host) = (self.host, scope.shared.settings.own_host());
+        let mut bytes = 0;
+        responder.fields_and_body(Some(remark), &header, scope.cx, |out, records| {
+            let start = out.len();
+            for (position, message) in &result.messages {
+                let place = RocketmqLocation {
+                    topic: &pull.topic,
+                    queue_id: topic::queue_id(pull.partition.number),
+                    queue_offset: position.0 as i64,
+                    message: *message,
+                    host,
+                    own_host,
+                };
+                if let Some(record) = records.record(*message) {
+                    delivery::append(record, &place, out);
+                }
+            }
+            bytes = out.len() - start;
+        });
+        scope
+            .shared
+            .traffic
+            .of_mut(self.broker_group)
+            .topics
+            .add_pulled(
+                pull.partition.address,
+                pull.group,
+                result.messages.len(),
+                bytes,
+                scope.cx.now,
+                || scope.shared.connections.user(responder.session),
+            );
+    }
+}
+
+/// The filter of a pull: its own, or that of its group's subscription, with the version.
+fn selection(
+    header: &PullMessage<'_>,
+    broadcast_enabled: bool,
+    clients: &RocketmqClients,
+) -> Result<(Selection, Option<i64>), RocketmqError> {
+    let expression_type = header.expression_type.as_deref();
+    if header.sys_flag & pull_flag::CLASS_FILTER != 0 {
+        return Err(RocketmqError::no_filter("class filter"));
+    }
+    if header.sys_flag & pull_flag::SUBSCRIPTION != 0 {
+        let text = header.subscription.as_deref().unwrap_or_default();
+        return Ok((Selection::parse(expression_type, text)?, None));
+    }
+    let not_exist =
+        |remark: &'static str| RocketmqError::new(ResponseCode::SubscriptionNotExist, remark);
+    let group = clients
+        .consumer_group(&header.consumer_group)
+        .ok_or_else(|| not_exist("the consumer's group info not exist"))?;
+    if group.is_broadcasting() && !broadcast_enabled {
+        let remark = format!(
+            "the consumer group[{}] can not consume by broadcast way",
+            header.consumer_group
+        );
+        return Err(RocketmqError::new(ResponseCode::NoPermission, remark));
+    }
+    let known = group
+        .subscriptions
+        .get(&*header.topic)
+        .ok_or_else(|| not_exist("the consumer's subscription not exist"))?;
+    let is_of_tags = selection::is_of_tags(expression_type)
+        && selection::is_of_tags(known.data.expression_type.as_deref());
+    if known.data.sub_version < header.sub_version {
+        // The pull's subscription is newer than the last heartbeat. Apache refuses with 25.
+        // After that, a 5.x client may stop for 30 s, until its next heartbeat, if it dropped
+        // the heartbeat that follows a rebalance. All clients filter by tag again themselves,
+        // so returning everything is correct for tags. No client evaluates SQL92, so that is
+        // refused.
+        return if is_of_tags {
+            Ok((Selection::All, None))
+        } else {
+            let remark = "the consumer's subscription not latest";
+            Err(RocketmqError::new(
+                ResponseCode::SubscriptionNotLatest,
+                remark,
+            ))
+        };
+    }
+    let selection = known.selection.clone().ok_or_else(|| {
+        let remark = "The broker's consumer filter data is not exist!\
+                      Your expression may be wrong!";
+        RocketmqError::new(ResponseCode::FilterDataNotExist, remark)
+    })?;
+    Ok((selection, Some(known.data.sub_version)))
+}
+
+/// Refuses a pull, with the header fields that every response needs.
+fn refuse(responder: Responder, refused: &RocketmqError, cx: &mut Context<'_>) {
+    let header = PullMessageResponse::default();
+    responder.fields_under(refused.code, Some(&refused.remark), &header, cx);
+}

@@ -1,0 +1,221 @@
+//! State that all RocketMQ connections of a node share. It knows no connection's own state: it
+//! reaches clients through [`OpenConnections`].
+
+pub(crate) mod creation;
+mod open_connections;
+pub(crate) mod pending;
+mod request_shares;
+pub(crate) mod tables;
+pub(crate) mod token_map;
+pub(crate) mod user_turns;
+
+use std::sync::Arc;
+
+use broker::command_batch::Destination;
+use broker::id::{MessageRef, Millis, PartitionId, Position, SessionId, Token};
+use broker::topology::RouteCache;
+use declarations::rocketmq::error::RocketmqError;
+use declarations::rocketmq::group::GroupConfigs;
+use declarations::rocketmq::topic;
+use formats::partition::PartitionChooser;
+use gateway::frontend::{Alarms, Context, DiskUsage};
+
+use crate::acl::AclChanges;
+use crate::admin::controller::WantedLeader;
+use crate::admin::query::QueryReaders;
+use crate::admin::surveys::Surveys;
+use crate::broker_groups::BrokerGroups;
+use crate::clients::RocketmqClients;
+use crate::clients::calls::ClientCalls;
+use crate::consume::catch_up::CatchUpPace;
+use crate::consume::locks::QueueLocks;
+use crate::consume::queue_readers::QueueReaders;
+use crate::consume::reset::OffsetResets;
+use crate::registry::BrokerRegistry;
+use crate::settings::RocketmqSettings;
+use crate::tools::ToolState;
+use crate::traffic::GroupTraffic;
+use crate::transaction::half_messages::HalfMessages;
+use creation::PendingChanges;
+use open_connections::OpenConnections;
+use pending::{PendingRequest, PendingRequests, RequestContinuation, RocketmqContinuation};
+use request_shares::RequestShares;
+
+/// Maximum number of buffered log lines.
+const LOG_LINES_MAX: usize = 100;
+
+pub(crate) struct RocketmqCoordinator {
+    pub settings: Arc<RocketmqSettings>,
+    pub groups: BrokerGroups,
+    pub registry: BrokerRegistry,
+    pub wanted_leader: Option<WantedLeader>,
+    pub connections: OpenConnections,
+    pub pending: PendingRequests,
+    pub held_pulls: RequestShares,
+    pub catch_up: CatchUpPace,
+    /// Searches of the log, by key or by id.
+    pub lookups: RequestShares,
+    pub surveys: Surveys,
+    pub changes: PendingChanges,
+    pub acl: AclChanges,
+    pub clients: RocketmqClients,
+    pub calls: ClientCalls,
+    pub resets: OffsetResets,
+    pub configs: GroupConfigs,
+    pub locks: QueueLocks,
+    pub readers: QueueReaders,
+    pub halves: HalfMessages,
+    pub queries: QueryReaders,
+    pub tools: ToolState,
+    pub routing: RocketmqRouting,
+    pub buffers: MessageBuffers,
+    /// While an alarm is raised, sends are refused.
+    pub alarms: Alarms,
+    pub disk: Option<DiskUsage>,
+    pub traffic: GroupTraffic,
+    log_lines: Vec<String>,
+}
+
+/// Routing state. Caches are keyed by the topology version, so nothing must be invalidated.
+#[derive(Default)]
+pub(crate) struct RocketmqRouting {
+    pub cache: RouteCache,
+    pub chooser: PartitionChooser,
+    /// The destinations of the current message; kept to reuse its memory.
+    pub destinations: Vec<Destination>,
+}
+
+/// Buffers for the current message; kept to reuse their memory.
+#[derive(Default)]
+pub(crate) struct MessageBuffers {
+    pub record: Vec<u8>,
+    pub message_id: String,
+}
+
+impl RocketmqCoordinator {
+    pub fn new(settings: RocketmqSettings) -> RocketmqCoordinator {
+        RocketmqCoordinator {
+            connections: OpenConnections::new(&settings),
+            groups: BrokerGroups::new(&settings),
+            registry: BrokerRegistry::default(),
+            wanted_leader: None,
+            traffic: GroupTraffic::new(settings.broker_names().count()),
+            settings: Arc::new(settings),
+            pending: PendingRequests::default(),
+            held_pulls: RequestShares::default(),
+            catch_up: CatchUpPace::default(),
+            lookups: RequestShares::default(),
+            surveys: Surveys::default(),
+            changes: PendingChanges::default(),
+            acl: AclChanges::default(),
+            clients: RocketmqClients::default(),
+            calls: ClientCalls::default(),
+            resets: OffsetResets::default(),
+            configs: GroupConfigs::default(),
+            locks: QueueLocks::default(),
+            readers: QueueReaders::default(),
+            halves: HalfMessages::default(),
+            queries: QueryReaders::default(),
+            tools: ToolState::default(),
+            routing: RocketmqRouting::default(),
+            buffers: MessageBuffers::default(),
+            alarms: Alarms::NONE,
+            disk: None,
+            log_lines: Vec::new(),
+        }
+    }
+
+    /// Records a stored message. Returns the request that waits for it, if nothing else is missing.
+    pub fn record_stored(
+        &mut self,
+        token: Token,
+        message: MessageRef,
+        at: Option<(PartitionId, Position)>,
+    ) -> Option<PendingRequest> {
+        self.traffic.stored(message);
+        let mut request = self.pending.stored(token, message, at)?;
+        // A half message is kept even if its producer has disconnected.
+        if let RocketmqContinuation::Request(RequestContinuation::Send(sent)) =
+            &mut request.continuation
+            && let Some(half) = sent.take_half()
+        {
+            let position = at.map(|(_, position)| position).unwrap_or_default();
+            self.halves.add(position, message, *half);
+        }
+        Some(request)
+    }
+
+    /// Logs if topics have queues in broker groups that are not configured.
+    pub fn warn_of_hidden_queues(&mut self, cx: &Context<'_>) {
+        let configured = self.settings.broker_names().count();
+        let topics = topic::all(cx.names).map(|(address, _)| &address.spec);
+        let mut hidden = topics.filter(|spec| spec.partitions_by_group().len() > configured);
+        if let Some(first) = hidden.next() {
+            self.add_log_line(format!(
+                "RocketMQ topic \"{}\" and {} others have queues in broker groups that broker.groups does not list: \
+                 clients do not see them",
+                first.name,
+                hidden.count()
+            ));
+        }
+    }
+
+    /// Removes the state of a closed connection.
+    pub fn close(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        self.connections.close(session);
+        let dropped = self.registry.brokers.close(session);
+        self.log_dropped(dropped, "its connection is closed");
+        self.clients.remove(session);
+        self.fail_calls_to(session, cx);
+        self.pending.close(session);
+        self.held_pulls.close(session);
+        self.lookups.close(session);
+        self.surveys.close(session);
+        self.forget_queries(session, cx);
+    }
+
+    /// Removes what clients have not renewed.
+    pub fn expire(&mut self, cx: &mut Context<'_>) {
+        self.expire_registry(cx.now);
+        self.clients.expire(cx.now);
+        self.locks.expire(cx.now);
+        self.readers
+            .keep_open(|session| self.connections.is_open(session));
+        self.traffic.expire(cx.now);
+        self.catch_up.forget_readers();
+        self.forget_resets(cx);
+    }
+
+    /// Whether [`RocketmqCoordinator::expire`] has nothing to do.
+    pub fn is_quiet(&self) -> bool {
+        self.clients.is_empty() && self.locks.is_empty() && self.readers.is_empty()
+    }
+
+    /// When delayed pulls, unanswered calls or undecided transactions are due.
+    pub fn deadline(&self) -> Option<Millis> {
+        let deadlines = [
+            self.catch_up.deadline(),
+            self.calls.deadline(),
+            self.halves.deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+
+    pub fn add_log_line(&mut self, line: String) {
+        if self.log_lines.len() < LOG_LINES_MAX && self.log_lines.last() != Some(&line) {
+            self.log_lines.push(line);
+        }
+    }
+
+    pub fn take_log_lines(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.log_lines)
+    }
+
+    /// Logs and returns the error that an AMQP exchange has the topic's name.
+    pub fn name_taken(&mut self, name: &str) -> RocketmqError {
+        self.add_log_line(format!(
+            "RocketMQ topic \"{name}\" refused: an AMQP exchange has this name"
+        ));
+        RocketmqError::no_topic(name)
+    }
+}
