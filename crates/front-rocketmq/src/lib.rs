@@ -117,7 +117,7 @@ impl RocketmqFrontend {
         match request.continuation {
             RocketmqContinuation::Request(continuation) => {
                 self.with(responder.session, cx, |connection, scope| {
-                    connection.continue_request(responder);
+                    connection.caller.continue_request(responder);
                     connection.done(responder, continuation, result, scope);
                 });
             }
@@ -140,7 +140,7 @@ impl RocketmqFrontend {
                 ChangeWaiter::Retry(deferred) => {
                     let refused = refused.clone();
                     self.with(deferred.responder.session, cx, |connection, scope| {
-                        connection.continue_request(deferred.responder);
+                        connection.caller.continue_request(deferred.responder);
                         connection.resume(deferred, &change.key, refused, scope);
                     });
                 }
@@ -174,17 +174,13 @@ impl Frontend for RocketmqFrontend {
         }
         self.shared.traffic.begin(cx.now);
         self.shared.load_tool_state(cx);
-        let (groups, settings) = (&self.shared.groups, &self.shared.settings);
-        let group = groups.dialled(&peer);
-        let host = groups
-            .host_for(group, &peer, settings)
-            .unwrap_or(peer.local);
-        let mut connection = RocketmqConnection::new(session, peer, group, host, cx);
-        connection.admit_to_name_server(settings, cx.now);
-        if connection.identity.is_authenticated() {
+        let connection = RocketmqConnection::new(session, peer, &self.shared, cx);
+        if connection.caller.identity.is_authenticated() {
             cx.connections.set_authenticated(session);
         }
-        self.shared.connections.open(session, host);
+        self.shared
+            .connections
+            .open(session, connection.caller.host);
         self.connections.insert(session, connection);
     }
 
@@ -231,7 +227,7 @@ impl Frontend for RocketmqFrontend {
                 match request.continuation {
                     RocketmqContinuation::Request(continuation) => {
                         self.with(responder.session, cx, |connection, scope| {
-                            connection.select_broker_group(responder);
+                            connection.caller.select_broker_group(responder);
                             connection.stored(responder, continuation, message, at, scope);
                         });
                     }
@@ -262,7 +258,7 @@ impl Frontend for RocketmqFrontend {
                 match request.continuation {
                     RocketmqContinuation::Request(continuation) => {
                         self.with(responder.session, cx, |connection, scope| {
-                            connection.continue_request(responder);
+                            connection.caller.continue_request(responder);
                             connection.read(responder, continuation, &result, scope);
                         });
                     }
@@ -335,7 +331,7 @@ impl Frontend for RocketmqFrontend {
             sessions.sort_unstable();
             for session in sessions {
                 self.with(session, cx, |connection, scope| {
-                    connection.close_if_idle(scope);
+                    connection.input.close_if_idle(session, scope.cx);
                 });
             }
         }

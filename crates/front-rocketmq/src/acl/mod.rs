@@ -17,4 +17,5 @@ mod requests;
 mod user;
 
 pub(super) use changes::{ACL_SESSION, AclChanges};
+pub(crate) use requests::access_control;
 pub(super) use requests::refused_change;

@@ -17,7 +17,7 @@ use super::policy::{self, NO_SUBJECT, PolicyEdit, SUBJECT_PREFIX};
 use super::user::{self, UserEdit, UserFields};
 use crate::clients::heartbeat::unreadable;
 use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
 /// In 4.9, the numbers 209, 210 and 211 say that request 50, 51 or 53 has failed.
@@ -28,75 +28,78 @@ const WHITE_LIST_NOT_SET: ResponseCode = ResponseCode::BrokerNotExist;
 /// The entries in one answer to a request for all users.
 const LISTED_ENTRIES_MAX: usize = 100_000;
 
-impl RocketmqConnection {
-    /// Requests 50 to 54, and 3001 to 3010.
-    pub(crate) fn access_control(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let permit = self.require_administrator(scope)?;
-        // Users count for all protocols and virtual hosts, which an anonymous network does not open.
-        if self.identity.is_remote_stranger(scope.cx) {
-            let remark = "no permission: from another machine, this request needs the keys of an administrator";
-            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
-        }
-        if request.code == RequestCode::GetBrokerClusterAclInfo {
-            self.accounts_version(request, scope);
-            return Ok(());
-        }
-        let Some((kind, name)) = refused_change(request) else {
-            let body = read(request, scope)?;
-            request.responder.body(&body, scope.cx);
-            return Ok(());
-        };
-        let code = match request.code {
-            RequestCode::UpdateAndCreateAclConfig => ACCOUNT_NOT_SET,
-            RequestCode::DeleteAclConfig => ACCOUNT_NOT_DELETED,
-            RequestCode::UpdateGlobalWhiteAddrsConfig => {
-                let remark = "a white list is not supported: set access.anonymous_networks";
-                return Err(RocketmqError::new(WHITE_LIST_NOT_SET, remark).into());
-            }
-            _ => ResponseCode::NoPermission,
-        };
-        let user = match kind {
-            ChangeKind::SetPermission | ChangeKind::DeletePermission => {
-                subject_of(&request.command.ext)?
-            }
-            _ => named_user(request, name)?,
-        };
-        let edit = edit_of(request, &user)?.map_err(|reason| RocketmqError::new(code, reason))?;
-        let groups = &scope.shared.groups;
-        let request = AclRequest {
-            responder: request.responder,
-            permit,
-            user,
-            edit,
-            may_be_repeated: groups.count() > 1 || groups.serving.nodes.len() > 1,
-            kind,
-            code,
-        };
-        let by = scope.shared.connections.user(self.session);
-        Ok(scope.shared.acl.add(request, by, scope.cx)?)
+/// Requests 50 to 54, and 3001 to 3010.
+pub fn access_control(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let permit = caller.require_administrator(scope)?;
+    // Users count for all protocols and virtual hosts, which an anonymous network does not open.
+    if caller.identity.is_remote_stranger(scope.cx) {
+        let remark =
+            "no permission: from another machine, this request needs the keys of an administrator";
+        return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
     }
+    if request.code == RequestCode::GetBrokerClusterAclInfo {
+        accounts_version(caller, request, scope);
+        return Ok(());
+    }
+    let Some((kind, name)) = refused_change(request) else {
+        let body = read(request, scope)?;
+        request.responder.body(&body, scope.cx);
+        return Ok(());
+    };
+    let code = match request.code {
+        RequestCode::UpdateAndCreateAclConfig => ACCOUNT_NOT_SET,
+        RequestCode::DeleteAclConfig => ACCOUNT_NOT_DELETED,
+        RequestCode::UpdateGlobalWhiteAddrsConfig => {
+            let remark = "a white list is not supported: set access.anonymous_networks";
+            return Err(RocketmqError::new(WHITE_LIST_NOT_SET, remark).into());
+        }
+        _ => ResponseCode::NoPermission,
+    };
+    let user = match kind {
+        ChangeKind::SetPermission | ChangeKind::DeletePermission => {
+            subject_of(&request.command.ext)?
+        }
+        _ => named_user(request, name)?,
+    };
+    let edit = edit_of(request, &user)?.map_err(|reason| RocketmqError::new(code, reason))?;
+    let groups = &scope.shared.groups;
+    let request = AclRequest {
+        responder: request.responder,
+        permit,
+        user,
+        edit,
+        may_be_repeated: groups.count() > 1 || groups.serving.nodes.len() > 1,
+        kind,
+        code,
+    };
+    let by = scope.shared.connections.user(caller.session);
+    Ok(scope.shared.acl.add(request, by, scope.cx)?)
+}
 
-    /// Request 52. The counter grows with each change of users or permissions while the server runs.
-    fn accounts_version(&self, request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) {
-        let version = to_vec(&DataVersion {
-            counter: scope.cx.topology.access_version().cast_signed(),
-            timestamp: scope.cx.now.0.cast_signed(),
-            ..DataVersion::default()
-        });
-        let (version, settings) = (String::from_utf8_lossy(&version), &scope.shared.settings);
-        let header = AclInfoResponse {
-            all_acl_file_version: Some(format!("{{\"users\":{version}}}").into()),
-            version,
-            broker_name: settings.broker_name(self.broker_group).into(),
-            broker_addr: self.host.to_string().into(),
-            cluster_name: (&*settings.cluster).into(),
-        };
-        request.responder.fields(&header, scope.cx);
-    }
+/// Request 52. The counter grows with each change of users or permissions while the server runs.
+fn accounts_version(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let version = to_vec(&DataVersion {
+        counter: scope.cx.topology.access_version().cast_signed(),
+        timestamp: scope.cx.now.0.cast_signed(),
+        ..DataVersion::default()
+    });
+    let (version, settings) = (String::from_utf8_lossy(&version), &scope.shared.settings);
+    let header = AclInfoResponse {
+        all_acl_file_version: Some(format!("{{\"users\":{version}}}").into()),
+        version,
+        broker_name: settings.broker_name(caller.broker_group).into(),
+        broker_addr: caller.host.to_string().into(),
+        cluster_name: (&*settings.cluster).into(),
+    };
+    request.responder.fields(&header, scope.cx);
 }
 
 /// What a request changes, and whose it is. `None` if it changes no user or permission.

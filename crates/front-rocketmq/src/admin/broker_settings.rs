@@ -9,88 +9,89 @@ use remoting::header::admin::BrokerConfigResponse;
 
 use crate::broker_groups::MASTER;
 use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::produce::storing::REGION;
 use crate::tools;
 
-impl RocketmqConnection {
-    /// Request 26: the settings as Java properties, sorted by name.
-    pub fn broker_settings(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let text = tools::properties_text(&self.broker_properties(scope.shared));
-        let version = to_vec(&DataVersion::default());
-        let header = BrokerConfigResponse {
-            version: Some(String::from_utf8_lossy(&version)),
-        };
-        request
-            .responder
-            .fields_and_body(None, &header, scope.cx, |out, _| {
-                out.extend_from_slice(text.as_bytes())
-            });
-        Ok(())
-    }
+/// Request 26: the settings as Java properties, sorted by name.
+pub fn broker_settings(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let text = tools::properties_text(&broker_properties(caller, scope.shared));
+    let version = to_vec(&DataVersion::default());
+    let header = BrokerConfigResponse {
+        version: Some(String::from_utf8_lossy(&version)),
+    };
+    request
+        .responder
+        .fields_and_body(None, &header, scope.cx, |out, _| {
+            out.extend_from_slice(text.as_bytes())
+        });
+    Ok(())
+}
 
-    /// All settings, as this client sees them.
-    pub fn broker_properties(
-        &self,
-        shared: &RocketmqCoordinator,
-    ) -> BTreeMap<&'static str, String> {
-        let settings = &shared.settings;
-        // Tools fail without this key. Apache's broker has no value for "forever".
-        let hours = settings.retention_hours.unwrap_or(i32::MAX as u64);
-        let mut properties = BTreeMap::from([
-            ("brokerClusterName", settings.cluster.to_string()),
-            ("brokerIP1", self.host.ip().to_string()),
-            (
-                tools::PERMISSION,
-                shared.tools.permission(self.broker_group).to_string(),
-            ),
-            ("enablePropertyFilter", "true".to_owned()),
-            ("fileReservedTime", hours.to_string()),
-            ("filterServerNums", "0".to_owned()),
-            ("flushDiskType", "SYNC_FLUSH".to_owned()),
-            ("listenPort", self.host.port().to_string()),
-            ("msgTraceTopicName", topic::TRACE.to_owned()),
-            ("namesrvAddr", settings.name_servers.join(";")),
-            ("regionId", REGION.to_owned()),
-            ("slaveReadEnable", "false".to_owned()),
-            ("traceOn", "true".to_owned()),
-            ("traceTopicEnable", "true".to_owned()),
-            // Of the connections that the broker opens to name servers.
-            ("useTLS", "false".to_owned()),
-        ]);
-        properties.extend(
-            tools::BROKER_KEYS
-                .iter()
-                .map(|key| (key.name, (key.get)(settings))),
-        );
-        properties.extend(self.role_properties(shared));
-        properties
-    }
+/// All settings, as this client sees them.
+pub fn broker_properties(
+    caller: &RocketmqCaller,
+    shared: &RocketmqCoordinator,
+) -> BTreeMap<&'static str, String> {
+    let settings = &shared.settings;
+    // Tools fail without this key. Apache's broker has no value for "forever".
+    let hours = settings.retention_hours.unwrap_or(i32::MAX as u64);
+    let mut properties = BTreeMap::from([
+        ("brokerClusterName", settings.cluster.to_string()),
+        ("brokerIP1", caller.host.ip().to_string()),
+        (
+            tools::PERMISSION,
+            shared.tools.permission(caller.broker_group).to_string(),
+        ),
+        ("enablePropertyFilter", "true".to_owned()),
+        ("fileReservedTime", hours.to_string()),
+        ("filterServerNums", "0".to_owned()),
+        ("flushDiskType", "SYNC_FLUSH".to_owned()),
+        ("listenPort", caller.host.port().to_string()),
+        ("msgTraceTopicName", topic::TRACE.to_owned()),
+        ("namesrvAddr", settings.name_servers.join(";")),
+        ("regionId", REGION.to_owned()),
+        ("slaveReadEnable", "false".to_owned()),
+        ("traceOn", "true".to_owned()),
+        ("traceTopicEnable", "true".to_owned()),
+        // Of the connections that the broker opens to name servers.
+        ("useTLS", "false".to_owned()),
+    ]);
+    properties.extend(
+        tools::BROKER_KEYS
+            .iter()
+            .map(|key| (key.name, (key.get)(settings))),
+    );
+    properties.extend(role_properties(caller, shared));
+    properties
+}
 
-    /// What the dialled node is in the routes of this client.
-    fn role_properties(&self, shared: &RocketmqCoordinator) -> [(&'static str, String); 3] {
-        let (groups, group, peer) = (&shared.groups, self.broker_group, self.identity.peer());
-        let master = groups.masters(peer).get(group.index()).copied().flatten();
-        let slave = groups
-            .serving
-            .dialled(peer)
-            .filter(|node| master.is_some_and(|master| master != *node));
-        let (id, role) = match slave {
-            Some(node) => (groups.broker_id(group, node), "SLAVE"),
-            None if groups.serving.nodes.len() > 1 => (MASTER, "SYNC_MASTER"),
-            // A master without slaves.
-            None => (MASTER, "ASYNC_MASTER"),
-        };
-        [
-            ("brokerId", id.to_string()),
-            ("brokerName", shared.settings.broker_name(group).to_owned()),
-            ("brokerRole", role.to_owned()),
-        ]
-    }
+/// What the dialled node is in the routes of this client.
+fn role_properties(
+    caller: &RocketmqCaller,
+    shared: &RocketmqCoordinator,
+) -> [(&'static str, String); 3] {
+    let (groups, group, peer) = (&shared.groups, caller.broker_group, caller.identity.peer());
+    let master = groups.masters(peer).get(group.index()).copied().flatten();
+    let slave = groups
+        .serving
+        .dialled(peer)
+        .filter(|node| master.is_some_and(|master| master != *node));
+    let (id, role) = match slave {
+        Some(node) => (groups.broker_id(group, node), "SLAVE"),
+        None if groups.serving.nodes.len() > 1 => (MASTER, "SYNC_MASTER"),
+        // A master without slaves.
+        None => (MASTER, "ASYNC_MASTER"),
+    };
+    [
+        ("brokerId", id.to_string()),
+        ("brokerName", shared.settings.broker_name(group).to_owned()),
+        ("brokerRole", role.to_owned()),
+    ]
 }

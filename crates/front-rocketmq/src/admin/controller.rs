@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 use broker::id::{BrokerGroup, Millis};
 use declarations::rocketmq::error::RocketmqError;
-use gateway::guard::ChangePermit;
 use gateway::serving::ServingNode;
 use remoting::ResponseCode;
 use remoting::body::{
@@ -21,7 +20,7 @@ use remoting::header::controller::{ControllerMetadataResponse, ElectMaster, Elec
 
 use crate::clients::heartbeat::unreadable;
 use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 
@@ -43,195 +42,181 @@ struct GroupReplica<'n> {
     address: String,
 }
 
-impl RocketmqConnection {
-    /// Request 907: the state of the dialled node. A client that has not dialled a node gets the leader's.
-    pub fn ha_status(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        self.require_administrator(scope)?;
-        let replicas = self.replicas(self.broker_group, scope.shared);
-        let leader = leader_of(&replicas)?;
-        let end = leader.node.stored_entries as i64;
-        let dialled = scope.shared.groups.serving.dialled(self.identity.peer());
-        let info = match dialled
-            .map(|at| replicas[at].node)
-            .filter(|node| !node.is_leader)
-        {
-            Some(follower) => {
-                let heard = scope.cx.now.0.saturating_sub(follower.silent_ms) as i64;
-                let client = HaClientInfo {
-                    last_read_timestamp: heard,
-                    last_write_timestamp: heard,
-                    master_addr: Some(leader.address.clone()),
-                    master_flush_offset: end,
-                    max_offset: follower.stored_entries as i64,
-                };
-                HaRuntimeInfo {
-                    client,
-                    ..HaRuntimeInfo::default()
-                }
-            }
-            None => {
-                let followers = replicas.iter().filter(|replica| !replica.node.is_leader);
-                let connections: Vec<_> =
-                    followers.map(|replica| replica.connection(end)).collect();
-                HaRuntimeInfo {
-                    in_sync_slave_nums: connections.iter().filter(|it| it.in_sync).count() as i32,
-                    connections,
-                    master: true,
-                    master_commit_log_max_offset: end,
-                    ..HaRuntimeInfo::default()
-                }
-            }
-        };
-        request.responder.body(&to_vec(&info), scope.cx);
-        Ok(())
-    }
-
-    /// Request 1005: the address for the other requests of a controller. It is the dialled one.
-    pub fn controller_metadata(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        self.require_administrator(scope)?;
-        let replicas = self.replicas(self.broker_group, scope.shared);
-        let mut dialled = self.host;
-        dialled.set_port(self.identity.peer().local.port());
-        let header = ControllerMetadataResponse {
-            group: (&*scope.shared.settings.cluster).into(),
-            controller_leader_id: leader_of(&replicas)?.node.name.as_str().into(),
-            controller_leader_address: dialled.to_string().into(),
-            is_leader: true,
-        };
-        request.responder.fields(&header, scope.cx);
-        Ok(())
-    }
-
-    /// Request 1006: the replicas of the named groups. Unknown names are skipped, as in Apache.
-    pub fn sync_state(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        self.require_administrator(scope)?;
-        let names: Vec<String> = from_slice(request.command.body).map_err(unreadable)?;
-        let shared = &*scope.shared;
-        let mut replicas_info_table = BTreeMap::new();
-        for group in shared.groups.all() {
-            let name = shared.settings.broker_name(group);
-            if names.iter().all(|wanted| wanted != name) {
-                continue;
-            }
-            let replicas = self.replicas(group, shared);
-            let leader = leader_of(&replicas)?;
-            let identities = |is_in_sync: bool| {
-                let found = replicas
-                    .iter()
-                    .filter(|it| it.node.is_in_sync == is_in_sync);
-                found.map(|replica| replica.identity(name)).collect()
+/// Request 907: the state of the dialled node. A client that has not dialled a node gets the leader's.
+pub fn ha_status(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    caller.require_administrator(scope)?;
+    let replicas = replicas(caller, caller.broker_group, scope.shared);
+    let leader = leader_of(&replicas)?;
+    let end = leader.node.stored_entries as i64;
+    let dialled = scope.shared.groups.serving.dialled(caller.identity.peer());
+    let info = match dialled
+        .map(|at| replicas[at].node)
+        .filter(|node| !node.is_leader)
+    {
+        Some(follower) => {
+            let heard = scope.cx.now.0.saturating_sub(follower.silent_ms) as i64;
+            let client = HaClientInfo {
+                last_read_timestamp: heard,
+                last_write_timestamp: heard,
+                master_addr: Some(leader.address.clone()),
+                master_flush_offset: end,
+                max_offset: follower.stored_entries as i64,
             };
-            let info = ReplicasInfo {
-                in_sync_replicas: identities(true),
-                master_address: leader.address.clone(),
-                master_broker_id: leader.id,
-                master_epoch: epoch(shared),
-                not_in_sync_replicas: identities(false),
-                sync_state_set_epoch: epoch(shared),
-            };
-            replicas_info_table.insert(name.to_owned(), info);
+            HaRuntimeInfo {
+                client,
+                ..HaRuntimeInfo::default()
+            }
         }
-        let body = to_vec(&BrokerReplicasInfo {
-            replicas_info_table,
-        });
-        request.responder.body(&body, scope.cx);
-        Ok(())
-    }
-
-    /// Request 1002: hands the lead to the node that has this id in the named group.
-    pub fn elect_master(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        self.require_administrator(scope)?;
-        let header = ElectMaster::parse(&request.command.ext)?;
-        let shared = &*scope.shared;
-        let group = shared.groups.named(&header.broker_name, &shared.settings);
-        let Some(group) = group.filter(|_| *header.cluster_name == *shared.settings.cluster) else {
-            let remark = format!(
-                "cluster {} has no broker {}",
-                header.cluster_name, header.broker_name
-            );
-            return Err(RocketmqError::new(
-                ResponseCode::ControllerBrokerNeedToBeRegistered,
-                remark,
-            )
-            .into());
-        };
-        let replicas = self.replicas(group, shared);
-        let chosen = successor(&replicas, header.broker_id, shared)?;
-        let members = replicas.iter().map(|it| (it.id, it.address.clone()));
-        let in_sync = replicas.iter().filter(|it| it.node.is_in_sync);
-        let body = to_vec(&ElectMasterBody {
-            broker_member_group: MemberGroup {
-                broker_addrs: members.collect(),
-                broker_name: header.broker_name.to_string(),
-                cluster: header.cluster_name.to_string(),
-            },
-            sync_state_set: in_sync.map(|it| it.id).collect(),
-        });
-        let response = ElectMasterResponse {
-            master_broker_id: chosen.id,
-            master_address: chosen.address.as_str().into(),
-            master_epoch: epoch(shared).saturating_add(1),
-            sync_state_set_epoch: epoch(shared).saturating_add(1),
-        };
-        request
-            .responder
-            .fields_and_body(None, &response, scope.cx, |out, _| {
-                out.extend_from_slice(&body)
-            });
-        let (name, user) = (chosen.node.name.clone(), self.identity.user_name());
-        let line = format!("user \"{user}\" hands the lead to {name} with electMaster");
-        scope.shared.add_log_line(line);
-        let due = scope.cx.now.plus(HANDOVER_DELAY_MS);
-        scope.shared.wanted_leader = Some(WantedLeader { name, due });
-        Ok(())
-    }
-
-    pub fn require_administrator(
-        &self,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<ChangePermit, RocketmqError> {
-        let remark = "no permission: this request needs a user with the tag administrator";
-        let permit = self.rights().permit_administration(scope.cx);
-        permit.ok_or_else(|| RocketmqError::new(ResponseCode::NoPermission, remark))
-    }
-
-    /// In the order of the nodes.
-    fn replicas<'n>(
-        &self,
-        group: BrokerGroup,
-        shared: &'n RocketmqCoordinator,
-    ) -> Vec<GroupReplica<'n>> {
-        let (groups, peer) = (&shared.groups, self.identity.peer());
-        let nodes = &groups.serving.nodes;
-        let only = groups
-            .host_for(group, peer, &shared.settings)
-            .filter(|_| nodes.len() == 1);
-        let replica = |(at, node): (usize, &'n ServingNode)| {
-            let address = only.or_else(|| groups.address(group, at, peer));
-            GroupReplica {
-                node,
-                id: groups.broker_id(group, at),
-                address: address.map_or_else(|| node.name.clone(), |found| found.to_string()),
+        None => {
+            let followers = replicas.iter().filter(|replica| !replica.node.is_leader);
+            let connections: Vec<_> = followers.map(|replica| replica.connection(end)).collect();
+            HaRuntimeInfo {
+                in_sync_slave_nums: connections.iter().filter(|it| it.in_sync).count() as i32,
+                connections,
+                master: true,
+                master_commit_log_max_offset: end,
+                ..HaRuntimeInfo::default()
             }
+        }
+    };
+    request.responder.body(&to_vec(&info), scope.cx);
+    Ok(())
+}
+
+/// Request 1005: the address for the other requests of a controller. It is the dialled one.
+pub fn controller_metadata(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    caller.require_administrator(scope)?;
+    let replicas = replicas(caller, caller.broker_group, scope.shared);
+    let mut dialled = caller.host;
+    dialled.set_port(caller.identity.peer().local.port());
+    let header = ControllerMetadataResponse {
+        group: (&*scope.shared.settings.cluster).into(),
+        controller_leader_id: leader_of(&replicas)?.node.name.as_str().into(),
+        controller_leader_address: dialled.to_string().into(),
+        is_leader: true,
+    };
+    request.responder.fields(&header, scope.cx);
+    Ok(())
+}
+
+/// Request 1006: the replicas of the named groups. Unknown names are skipped, as in Apache.
+pub fn sync_state(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    caller.require_administrator(scope)?;
+    let names: Vec<String> = from_slice(request.command.body).map_err(unreadable)?;
+    let shared = &*scope.shared;
+    let mut replicas_info_table = BTreeMap::new();
+    for group in shared.groups.all() {
+        let name = shared.settings.broker_name(group);
+        if names.iter().all(|wanted| wanted != name) {
+            continue;
+        }
+        let replicas = replicas(caller, group, shared);
+        let leader = leader_of(&replicas)?;
+        let identities = |is_in_sync: bool| {
+            let found = replicas
+                .iter()
+                .filter(|it| it.node.is_in_sync == is_in_sync);
+            found.map(|replica| replica.identity(name)).collect()
         };
-        nodes.iter().enumerate().map(replica).collect()
+        let info = ReplicasInfo {
+            in_sync_replicas: identities(true),
+            master_address: leader.address.clone(),
+            master_broker_id: leader.id,
+            master_epoch: epoch(shared),
+            not_in_sync_replicas: identities(false),
+            sync_state_set_epoch: epoch(shared),
+        };
+        replicas_info_table.insert(name.to_owned(), info);
     }
+    let body = to_vec(&BrokerReplicasInfo {
+        replicas_info_table,
+    });
+    request.responder.body(&body, scope.cx);
+    Ok(())
+}
+
+/// Request 1002: hands the lead to the node that has this id in the named group.
+pub fn elect_master(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    caller.require_administrator(scope)?;
+    let header = ElectMaster::parse(&request.command.ext)?;
+    let shared = &*scope.shared;
+    let group = shared.groups.named(&header.broker_name, &shared.settings);
+    let Some(group) = group.filter(|_| *header.cluster_name == *shared.settings.cluster) else {
+        let remark = format!(
+            "cluster {} has no broker {}",
+            header.cluster_name, header.broker_name
+        );
+        return Err(
+            RocketmqError::new(ResponseCode::ControllerBrokerNeedToBeRegistered, remark).into(),
+        );
+    };
+    let replicas = replicas(caller, group, shared);
+    let chosen = successor(&replicas, header.broker_id, shared)?;
+    let members = replicas.iter().map(|it| (it.id, it.address.clone()));
+    let in_sync = replicas.iter().filter(|it| it.node.is_in_sync);
+    let body = to_vec(&ElectMasterBody {
+        broker_member_group: MemberGroup {
+            broker_addrs: members.collect(),
+            broker_name: header.broker_name.to_string(),
+            cluster: header.cluster_name.to_string(),
+        },
+        sync_state_set: in_sync.map(|it| it.id).collect(),
+    });
+    let response = ElectMasterResponse {
+        master_broker_id: chosen.id,
+        master_address: chosen.address.as_str().into(),
+        master_epoch: epoch(shared).saturating_add(1),
+        sync_state_set_epoch: epoch(shared).saturating_add(1),
+    };
+    request
+        .responder
+        .fields_and_body(None, &response, scope.cx, |out, _| {
+            out.extend_from_slice(&body)
+        });
+    let (name, user) = (chosen.node.name.clone(), caller.identity.user_name());
+    let line = format!("user \"{user}\" hands the lead to {name} with electMaster");
+    scope.shared.add_log_line(line);
+    let due = scope.cx.now.plus(HANDOVER_DELAY_MS);
+    scope.shared.wanted_leader = Some(WantedLeader { name, due });
+    Ok(())
+}
+
+/// In the order of the nodes.
+fn replicas<'n>(
+    caller: &RocketmqCaller,
+    group: BrokerGroup,
+    shared: &'n RocketmqCoordinator,
+) -> Vec<GroupReplica<'n>> {
+    let (groups, peer) = (&shared.groups, caller.identity.peer());
+    let nodes = &groups.serving.nodes;
+    let only = groups
+        .host_for(group, peer, &shared.settings)
+        .filter(|_| nodes.len() == 1);
+    let replica = |(at, node): (usize, &'n ServingNode)| {
+        let address = only.or_else(|| groups.address(group, at, peer));
+        GroupReplica {
+            node,
+            id: groups.broker_id(group, at),
+            address: address.map_or_else(|| node.name.clone(), |found| found.to_string()),
+        }
+    };
+    nodes.iter().enumerate().map(replica).collect()
 }
 
 impl GroupReplica<'_> {

@@ -15,7 +15,7 @@ use remoting::header::pull::ViewMessageById;
 
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
@@ -28,101 +28,95 @@ pub struct MessageLookup {
     positions: Option<Vec<FoundMessage>>,
 }
 
-impl RocketmqConnection {
-    /// Request 33: find a message by its id.
-    pub fn view(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ViewMessageById::parse(&request.command.ext)?;
-        let message = u64::try_from(header.offset)
-            .ok()
-            .and_then(MessageRef::from_u64);
-        let message = message.ok_or_else(|| no_message(header.offset))?;
-        let view = MessageLookup {
-            message,
-            positions: None,
-        };
-        let continuation = RequestContinuation::View(Box::new(view));
-        scope.search_log(
-            Exception::CheckedAnswer,
-            request.responder,
-            continuation,
-            |token| Command::Locate { token, message },
-        )?;
-        Ok(())
-    }
+/// Request 33: find a message by its id.
+pub fn view(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<(), RequestError> {
+    let header = ViewMessageById::parse(&request.command.ext)?;
+    let message = u64::try_from(header.offset)
+        .ok()
+        .and_then(MessageRef::from_u64);
+    let message = message.ok_or_else(|| no_message(header.offset))?;
+    let view = MessageLookup {
+        message,
+        positions: None,
+    };
+    let continuation = RequestContinuation::View(Box::new(view));
+    scope.search_log(
+        Exception::CheckedAnswer,
+        request.responder,
+        continuation,
+        |token| Command::Locate { token, message },
+    )?;
+    Ok(())
+}
 
-    pub fn lookup_answered(
-        &mut self,
-        responder: Responder,
-        view: MessageLookup,
-        result: Result<CommandAnswer, Refusal>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let message = view.message;
-        let next = match (result, view.positions) {
-            (Ok(CommandAnswer::Found(places)), None) => {
-                let view = Box::new(MessageLookup {
-                    message,
-                    positions: Some(places),
-                });
-                let continuation = RequestContinuation::View(view);
-                scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
-                    Command::Find { token, message }
-                })
-            }
-            (Ok(CommandAnswer::Message(_)), Some(places)) => {
-                self.show(responder, message, &places, scope)
-            }
-            (Ok(_) | Err(_), _) => Err(no_message(message.as_u64() as i64)),
-        };
-        if let Err(refused) = next {
-            responder.refuse(&refused, scope.cx);
+pub fn lookup_answered(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    view: MessageLookup,
+    result: Result<CommandAnswer, Refusal>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let message = view.message;
+    let next = match (result, view.positions) {
+        (Ok(CommandAnswer::Found(places)), None) => {
+            let view = Box::new(MessageLookup {
+                message,
+                positions: Some(places),
+            });
+            let continuation = RequestContinuation::View(view);
+            scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
+                Command::Find { token, message }
+            })
         }
+        (Ok(CommandAnswer::Message(_)), Some(places)) => {
+            show(caller, responder, message, &places, scope)
+        }
+        (Ok(_) | Err(_), _) => Err(no_message(message.as_u64() as i64)),
+    };
+    if let Err(refused) = next {
+        responder.refuse(&refused, scope.cx);
     }
+}
 
-    fn show(
-        &mut self,
-        responder: Responder,
-        message: MessageRef,
-        places: &[FoundMessage],
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let record = scope.cx.records.record(message);
-        let record = record.and_then(|bytes| Some((bytes, Record::decode(bytes).ok()?)));
-        let Some((bytes, record)) = record else {
-            return Err(no_message(message.as_u64() as i64));
-        };
-        self.rights().check_message(message, places, scope.cx)?;
-        let topic = record.envelope.address;
-        let is_sent_to = |found: &&FoundMessage| {
-            let address = scope.cx.topology.address_by_id(found.partition.address);
-            address.is_some_and(|address| *address.spec.name == *topic)
-        };
-        // Bindings may have routed it to other topics, too.
-        let found = places.iter().find(is_sent_to).or(places.first());
-        let chosen = record.envelope.partition.unwrap_or(0);
-        let number = found.map_or(chosen, |found| found.partition.number);
-        // The store host names the broker of the message, whichever was asked.
-        let (shared, peer) = (&*scope.shared, self.identity.peer());
-        let host = shared
-            .groups
-            .host_for(BrokerGroup::of(number), peer, &shared.settings);
-        let location = RocketmqLocation {
-            topic,
-            queue_id: topic::queue_id(number),
-            queue_offset: found.map_or(0, |found| found.position.0) as i64,
-            message,
-            host: host.unwrap_or(self.host),
-            own_host: scope.shared.settings.own_host(),
-        };
-        let mut body = Vec::with_capacity(bytes.len());
-        delivery::append(bytes, &location, &mut body);
-        responder.body(&body, scope.cx);
-        Ok(())
-    }
+fn show(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    message: MessageRef,
+    places: &[FoundMessage],
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let record = scope.cx.records.record(message);
+    let record = record.and_then(|bytes| Some((bytes, Record::decode(bytes).ok()?)));
+    let Some((bytes, record)) = record else {
+        return Err(no_message(message.as_u64() as i64));
+    };
+    caller.rights().check_message(message, places, scope.cx)?;
+    let topic = record.envelope.address;
+    let is_sent_to = |found: &&FoundMessage| {
+        let address = scope.cx.topology.address_by_id(found.partition.address);
+        address.is_some_and(|address| *address.spec.name == *topic)
+    };
+    // Bindings may have routed it to other topics, too.
+    let found = places.iter().find(is_sent_to).or(places.first());
+    let chosen = record.envelope.partition.unwrap_or(0);
+    let number = found.map_or(chosen, |found| found.partition.number);
+    // The store host names the broker of the message, whichever was asked.
+    let (shared, peer) = (&*scope.shared, caller.identity.peer());
+    let host = shared
+        .groups
+        .host_for(BrokerGroup::of(number), peer, &shared.settings);
+    let location = RocketmqLocation {
+        topic,
+        queue_id: topic::queue_id(number),
+        queue_offset: found.map_or(0, |found| found.position.0) as i64,
+        message,
+        host: host.unwrap_or(caller.host),
+        own_host: scope.shared.settings.own_host(),
+    };
+    let mut body = Vec::with_capacity(bytes.len());
+    delivery::append(bytes, &location, &mut body);
+    responder.body(&body, scope.cx);
+    Ok(())
 }
 
 fn no_message(offset: i64) -> RocketmqError {

@@ -1,12 +1,12 @@
 //! Requests of admin tools that create, change, show and delete a topic (17, 215, 351) and
 //! a consumer group (200, 207, 352).
 
-mod broker_settings;
-mod broker_stats;
+pub(crate) mod broker_settings;
+pub(crate) mod broker_stats;
 pub(crate) mod controller;
 pub(crate) mod lookup;
 pub(crate) mod query;
-mod runtime;
+pub(crate) mod runtime;
 pub(crate) mod stats;
 pub(crate) mod surveys;
 pub(crate) mod topic_change;
@@ -26,260 +26,259 @@ use remoting::{ResponseCode, Version};
 use crate::clients::heartbeat::unreadable;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{PermittedChange, RequestError, find};
 use topic_change::{TopicEdit, WantedChange};
 
 /// All valid permission bits of a topic.
 const PERMISSIONS: i32 = 15;
 
-impl RocketmqConnection {
-    /// Request 17: create or change a topic.
-    pub fn update_topic(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = CreateTopic::parse(&request.command.ext)?;
-        let wanted = self.wanted_topic(&header, request.responder, scope)?;
-        scope.request_change(wanted, request.responder);
-        Ok(())
-    }
+/// Request 17: create or change a topic.
+pub fn update_topic(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = CreateTopic::parse(&request.command.ext)?;
+    let wanted = wanted_topic(caller, &header, request.responder, scope)?;
+    scope.request_change(wanted, request.responder);
+    Ok(())
+}
 
-    /// Checks the configuration of a topic, and returns the change that sets it.
-    pub fn wanted_topic(
-        &self,
-        header: &CreateTopic<'_>,
-        responder: Responder,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<PermittedChange, RequestError> {
-        if let Some(fault) = topic::name_error(&header.topic) {
-            return Err(RocketmqError::invalid(responder.version, fault).into());
-        }
-        let permit = self
-            .rights()
-            .permit_changes_of(Resource::Address(&header.topic), scope.cx)?;
-        if topic::is_system(scope.cx.names, &header.topic) {
-            return Err(conflict(responder.version, &header.topic).into());
-        }
-        let known = match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
-            TopicLookup::Topic(_, partitions) => Some(partitions),
-            TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
-            TopicLookup::Absent => None,
-        };
-        let queues = |count: i32| {
-            u32::try_from(count)
-                .ok()
-                .filter(|_| count <= QUEUES_MAX)
-                .ok_or_else(|| {
-                    let remark = format!("{count} queues: a topic has 0 to {QUEUES_MAX}");
-                    RocketmqError::invalid(responder.version, remark)
-                })
-        };
-        if header.perm & !PERMISSIONS != 0 {
-            let remark = format!("the permission {} does not exist", header.perm);
-            return Err(RocketmqError::invalid(responder.version, remark).into());
-        }
-        let mut extras = known.map(TopicExtras::of).unwrap_or_default();
-        if let Some(attributes) = header.attributes.as_deref() {
-            let current = known.is_some().then_some(&extras.attributes);
-            extras.attributes = altered(current, attributes)
-                .map_err(|remark| RocketmqError::new(ResponseCode::SystemError, remark))?;
-            extras.has_dormant_reserve &= !attributes.contains(RESERVE_TIME);
-            check_version(attributes, &extras, scope.cx.topology)?;
-        }
-        let filter = TopicFilterType::from_name(&header.topic_filter_type).ok_or_else(|| {
-            let remark = format!("there is no filter type {}", header.topic_filter_type);
-            RocketmqError::new(ResponseCode::SystemError, remark)
-        })?;
-        extras.multi_tag = filter == TopicFilterType::MultiTag;
-        extras.sys_flag = header.topic_sys_flag.unwrap_or(0);
-        let partitions = PartitionsSpec {
-            read: queues(header.read_queue_nums)?,
-            write: queues(header.write_queue_nums)?,
-            permissions: header.perm as u32,
-            ordered: header.order,
-            system: false,
-            attributes: extras.encode(),
-        };
-        let change = self.topic_change(&header.topic, TopicEdit::Set(partitions));
-        let key = format!("update {}", header.topic).into();
-        Ok(PermittedChange {
-            key,
-            change,
-            permit,
-        })
+/// Checks the configuration of a topic, and returns the change that sets it.
+pub fn wanted_topic(
+    caller: &RocketmqCaller,
+    header: &CreateTopic<'_>,
+    responder: Responder,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<PermittedChange, RequestError> {
+    if let Some(fault) = topic::name_error(&header.topic) {
+        return Err(RocketmqError::invalid(responder.version, fault).into());
     }
-
-    fn topic_change(&self, name: &str, edit: TopicEdit) -> WantedChange {
-        let (name, group) = (name.into(), self.broker_group);
-        WantedChange::Topic { name, group, edit }
+    let permit = caller
+        .rights()
+        .permit_changes_of(Resource::Address(&header.topic), scope.cx)?;
+    if topic::is_system(scope.cx.names, &header.topic) {
+        return Err(conflict(responder.version, &header.topic).into());
     }
-
-    /// Request 215: delete a topic in this broker group. Its consumer offsets are deleted with its last
-    /// group: a new topic of the same name is another address.
-    pub fn delete_topic(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = Topic::parse(&request.command.ext)?;
-        let responder = request.responder;
-        if header.topic.is_empty() {
-            return Err(
-                RocketmqError::invalid(responder.version, "The specified topic is blank.").into(),
-            );
-        }
-        let permit = self
-            .rights()
-            .permit_changes_of(Resource::Address(&header.topic), scope.cx)?;
-        if topic::is_system(scope.cx.names, &header.topic) {
-            return Err(conflict(responder.version, &header.topic).into());
-        }
-        match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
-            TopicLookup::Topic(..) => {
-                let change = self.topic_change(&header.topic, TopicEdit::Delete);
-                let key = format!("delete {}", header.topic).into();
-                scope.request_change(
-                    PermittedChange {
-                        key,
-                        change,
-                        permit,
-                    },
-                    responder,
-                );
-                Ok(())
-            }
-            // RocketMQ tools cannot delete an AMQP exchange.
-            TopicLookup::Taken => Err(scope.shared.name_taken(&header.topic).into()),
-            TopicLookup::Absent => {
-                responder.done(scope.cx);
-                Ok(())
-            }
-        }
+    let known = match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
+        TopicLookup::Topic(_, partitions) => Some(partitions),
+        TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
+        TopicLookup::Absent => None,
+    };
+    let queues = |count: i32| {
+        u32::try_from(count)
+            .ok()
+            .filter(|_| count <= QUEUES_MAX)
+            .ok_or_else(|| {
+                let remark = format!("{count} queues: a topic has 0 to {QUEUES_MAX}");
+                RocketmqError::invalid(responder.version, remark)
+            })
+    };
+    if header.perm & !PERMISSIONS != 0 {
+        let remark = format!("the permission {} does not exist", header.perm);
+        return Err(RocketmqError::invalid(responder.version, remark).into());
     }
-
-    /// Request 351: the configuration of a topic.
-    pub fn topic_config(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = Topic::parse(&request.command.ext)?;
-        if !topic::is_system(scope.cx.names, &header.topic) {
-            self.rights()
-                .check_listed(Resource::Address(&header.topic), scope.cx)?;
-        }
-        match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
-            TopicLookup::Topic(_, partitions) => {
-                let body = to_vec(&topic::config(&header.topic, partitions));
-                request.responder.body(&body, scope.cx);
-                Ok(())
-            }
-            TopicLookup::Taken | TopicLookup::Absent => {
-                let remark = format!("No topic in this broker. topic: {}", header.topic);
-                Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into())
-            }
-        }
+    let mut extras = known.map(TopicExtras::of).unwrap_or_default();
+    if let Some(attributes) = header.attributes.as_deref() {
+        let current = known.is_some().then_some(&extras.attributes);
+        extras.attributes = altered(current, attributes)
+            .map_err(|remark| RocketmqError::new(ResponseCode::SystemError, remark))?;
+        extras.has_dormant_reserve &= !attributes.contains(RESERVE_TIME);
+        check_version(attributes, &extras, scope.cx.topology)?;
     }
+    let filter = TopicFilterType::from_name(&header.topic_filter_type).ok_or_else(|| {
+        let remark = format!("there is no filter type {}", header.topic_filter_type);
+        RocketmqError::new(ResponseCode::SystemError, remark)
+    })?;
+    extras.multi_tag = filter == TopicFilterType::MultiTag;
+    extras.sys_flag = header.topic_sys_flag.unwrap_or(0);
+    let partitions = PartitionsSpec {
+        read: queues(header.read_queue_nums)?,
+        write: queues(header.write_queue_nums)?,
+        permissions: header.perm as u32,
+        ordered: header.order,
+        system: false,
+        attributes: extras.encode(),
+    };
+    let change = topic_change(caller, &header.topic, TopicEdit::Set(partitions));
+    let key = format!("update {}", header.topic).into();
+    Ok(PermittedChange {
+        key,
+        change,
+        permit,
+    })
+}
 
-    /// Request 200: create or change a consumer group.
-    pub fn update_group(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let responder = request.responder;
-        let config: SubscriptionGroupConfig =
-            from_slice(request.command.body).map_err(unreadable)?;
-        let wanted = self.wanted_group(config, responder, scope)?;
-        scope.request_change(wanted, responder);
-        Ok(())
-    }
+fn topic_change(caller: &RocketmqCaller, name: &str, edit: TopicEdit) -> WantedChange {
+    let (name, group) = (name.into(), caller.broker_group);
+    WantedChange::Topic { name, group, edit }
+}
 
-    /// Checks the configuration of a group, and returns the change that sets it.
-    pub fn wanted_group(
-        &self,
-        config: SubscriptionGroupConfig,
-        responder: Responder,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<PermittedChange, RequestError> {
-        if !group::is_legal(&config.group_name) {
-            let remark = "the specified group is blank, too long or contains illegal characters, \
-                          allowing only ^[%|a-zA-Z0-9_-]+$";
-            return Err(RocketmqError::invalid(responder.version, remark).into());
-        }
-        let permit = self
-            .rights()
-            .permit_changes_of(Resource::Group(&config.group_name), scope.cx)?;
-        // RocketMQ 5.3 supports no group attributes.
-        if let Some(key) = config.attributes.keys().next() {
-            let remark = format!("unsupported key: {}", key.trim_start_matches(['+', '-']));
-            return Err(RocketmqError::new(ResponseCode::SystemError, remark).into());
-        }
-        let name = config.group_name.as_str();
-        let spec = ConsumerGroupSpec::new(name, to_vec(&config));
-        let key = format!("update group {name}").into();
-        let change = TopologyChange::SetGroup(spec).into();
-        Ok(PermittedChange {
-            key,
-            change,
-            permit,
-        })
-    }
-
-    /// Request 207: delete a consumer group. Its offsets are kept unless `cleanOffset` is set, which the tools
-    /// of RocketMQ 4.9 call `removeOffset`.
-    pub fn delete_group(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = DeleteSubscriptionGroup::parse(&request.command.ext)?;
-        let responder = request.responder;
-        let permit = self
-            .rights()
-            .permit_changes_of(Resource::Group(&header.group_name), scope.cx)?;
-        if *header.group_name == *group::TRANSACTION_GROUP {
-            let remark = format!("group[{}] belongs to the broker", group::TRANSACTION_GROUP);
-            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
-        }
-        let key = format!("delete group {}", header.group_name).into();
-        let name = header.group_name.as_ref().into();
-        let change = match header.clean_offset.or(header.remove_offset) {
-            Some(true) => TopologyChange::DeleteGroup { name },
-            Some(false) | None => TopologyChange::RetireGroup { name },
-        }
-        .into();
-        scope.request_change(
-            PermittedChange {
-                key,
-                change,
-                permit,
-            },
-            responder,
+/// Request 215: delete a topic in this broker group. Its consumer offsets are deleted with its last
+/// group: a new topic of the same name is another address.
+pub fn delete_topic(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = Topic::parse(&request.command.ext)?;
+    let responder = request.responder;
+    if header.topic.is_empty() {
+        return Err(
+            RocketmqError::invalid(responder.version, "The specified topic is blank.").into(),
         );
-        Ok(())
     }
+    let permit = caller
+        .rights()
+        .permit_changes_of(Resource::Address(&header.topic), scope.cx)?;
+    if topic::is_system(scope.cx.names, &header.topic) {
+        return Err(conflict(responder.version, &header.topic).into());
+    }
+    match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
+        TopicLookup::Topic(..) => {
+            let change = topic_change(caller, &header.topic, TopicEdit::Delete);
+            let key = format!("delete {}", header.topic).into();
+            scope.request_change(
+                PermittedChange {
+                    key,
+                    change,
+                    permit,
+                },
+                responder,
+            );
+            Ok(())
+        }
+        // RocketMQ tools cannot delete an AMQP exchange.
+        TopicLookup::Taken => Err(scope.shared.name_taken(&header.topic).into()),
+        TopicLookup::Absent => {
+            responder.done(scope.cx);
+            Ok(())
+        }
+    }
+}
 
-    /// Request 352: the configuration of a group.
-    pub fn group_config(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = Group::parse(&request.command.ext)?;
-        self.rights()
-            .check_listed(Resource::Group(&header.group), scope.cx)?;
-        let group = find(
-            scope.cx.names,
-            &header.group,
-            scope.shared.settings.auto_create_groups,
-        )?;
-        let body = to_vec(&*scope.shared.configs.of(group));
-        request.responder.body(&body, scope.cx);
-        Ok(())
+/// Request 351: the configuration of a topic.
+pub fn topic_config(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = Topic::parse(&request.command.ext)?;
+    if !topic::is_system(scope.cx.names, &header.topic) {
+        caller
+            .rights()
+            .check_listed(Resource::Address(&header.topic), scope.cx)?;
     }
+    match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
+        TopicLookup::Topic(_, partitions) => {
+            let body = to_vec(&topic::config(&header.topic, partitions));
+            request.responder.body(&body, scope.cx);
+            Ok(())
+        }
+        TopicLookup::Taken | TopicLookup::Absent => {
+            let remark = format!("No topic in this broker. topic: {}", header.topic);
+            Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into())
+        }
+    }
+}
+
+/// Request 200: create or change a consumer group.
+pub fn update_group(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let responder = request.responder;
+    let config: SubscriptionGroupConfig = from_slice(request.command.body).map_err(unreadable)?;
+    let wanted = wanted_group(caller, config, responder, scope)?;
+    scope.request_change(wanted, responder);
+    Ok(())
+}
+
+/// Checks the configuration of a group, and returns the change that sets it.
+pub fn wanted_group(
+    caller: &RocketmqCaller,
+    config: SubscriptionGroupConfig,
+    responder: Responder,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<PermittedChange, RequestError> {
+    if !group::is_legal(&config.group_name) {
+        let remark = "the specified group is blank, too long or contains illegal characters, \
+                      allowing only ^[%|a-zA-Z0-9_-]+$";
+        return Err(RocketmqError::invalid(responder.version, remark).into());
+    }
+    let permit = caller
+        .rights()
+        .permit_changes_of(Resource::Group(&config.group_name), scope.cx)?;
+    // RocketMQ 5.3 supports no group attributes.
+    if let Some(key) = config.attributes.keys().next() {
+        let remark = format!("unsupported key: {}", key.trim_start_matches(['+', '-']));
+        return Err(RocketmqError::new(ResponseCode::SystemError, remark).into());
+    }
+    let name = config.group_name.as_str();
+    let spec = ConsumerGroupSpec::new(name, to_vec(&config));
+    let key = format!("update group {name}").into();
+    let change = TopologyChange::SetGroup(spec).into();
+    Ok(PermittedChange {
+        key,
+        change,
+        permit,
+    })
+}
+
+/// Request 207: delete a consumer group. Its offsets are kept unless `cleanOffset` is set, which the tools
+/// of RocketMQ 4.9 call `removeOffset`.
+pub fn delete_group(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = DeleteSubscriptionGroup::parse(&request.command.ext)?;
+    let responder = request.responder;
+    let permit = caller
+        .rights()
+        .permit_changes_of(Resource::Group(&header.group_name), scope.cx)?;
+    if *header.group_name == *group::TRANSACTION_GROUP {
+        let remark = format!("group[{}] belongs to the broker", group::TRANSACTION_GROUP);
+        return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
+    }
+    let key = format!("delete group {}", header.group_name).into();
+    let name = header.group_name.as_ref().into();
+    let change = match header.clean_offset.or(header.remove_offset) {
+        Some(true) => TopologyChange::DeleteGroup { name },
+        Some(false) | None => TopologyChange::RetireGroup { name },
+    }
+    .into();
+    scope.request_change(
+        PermittedChange {
+            key,
+            change,
+            permit,
+        },
+        responder,
+    );
+    Ok(())
+}
+
+/// Request 352: the configuration of a group.
+pub fn group_config(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = Group::parse(&request.command.ext)?;
+    caller
+        .rights()
+        .check_listed(Resource::Group(&header.group), scope.cx)?;
+    let group = find(
+        scope.cx.names,
+        &header.group,
+        scope.shared.settings.auto_create_groups,
+    )?;
+    let body = to_vec(&*scope.shared.configs.of(group));
+    request.responder.body(&body, scope.cx);
+    Ok(())
 }
 
 fn conflict(version: Version, topic: &str) -> RocketmqError {

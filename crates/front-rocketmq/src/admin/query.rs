@@ -24,7 +24,7 @@ use remoting::message::{RemotingRecord as Stored, UniqueKey};
 
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
@@ -76,100 +76,96 @@ impl QueryReaders {
     }
 }
 
-impl RocketmqConnection {
-    /// Request 12: find messages by key.
-    pub fn query(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let responder = request.responder;
-        let header = QueryMessage::parse(&request.command.ext)?;
-        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let Topic::Topic(address, _) = topic::find(scope.cx.names, &header.topic) else {
-            answer_no_match(responder, scope.cx);
-            return Ok(());
-        };
-        let is_unique = header.unique_key_query == Some(true);
-        let kind = match header.index_type.as_deref() {
-            Some(index_type::TAG) if !is_unique => SearchKeyKind::Tag,
-            Some(_) | None => SearchKeyKind::Key,
-        };
-        let messages_max = match is_unique {
-            true => UNIQUE_MESSAGES_MAX,
-            false => header.max_num.clamp(0, MESSAGES_MAX),
-        };
-        let millis = |at: i64| Millis(u64::try_from(at).unwrap_or(0));
-        let search = KeySearch {
-            address: address.id,
-            scope: keys::scope(address.id, kind),
-            word: header.key.as_bytes().into(),
-            stored: millis(header.begin_timestamp)..=millis(header.end_timestamp),
-            messages_max: messages_max as u32,
-        };
-        let named = header.key.parse().ok();
-        let query = MessageQuery {
-            topic: address.id,
-            broker_group: self.broker_group,
-            kind,
-            word: (&*header.key).into(),
-            named: named.and_then(|key: UniqueKey| message_of_key(&key)),
-        };
-        scope.search_log(
-            self.rights(),
-            responder,
-            RequestContinuation::Query(Box::new(query)),
-            |token| Command::Search { token, search },
-        )?;
-        Ok(())
-    }
+/// Request 12: find messages by key.
+pub fn query(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let responder = request.responder;
+    let header = QueryMessage::parse(&request.command.ext)?;
+    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    let Topic::Topic(address, _) = topic::find(scope.cx.names, &header.topic) else {
+        answer_no_match(responder, scope.cx);
+        return Ok(());
+    };
+    let is_unique = header.unique_key_query == Some(true);
+    let kind = match header.index_type.as_deref() {
+        Some(index_type::TAG) if !is_unique => SearchKeyKind::Tag,
+        Some(_) | None => SearchKeyKind::Key,
+    };
+    let messages_max = match is_unique {
+        true => UNIQUE_MESSAGES_MAX,
+        false => header.max_num.clamp(0, MESSAGES_MAX),
+    };
+    let millis = |at: i64| Millis(u64::try_from(at).unwrap_or(0));
+    let search = KeySearch {
+        address: address.id,
+        scope: keys::scope(address.id, kind),
+        word: header.key.as_bytes().into(),
+        stored: millis(header.begin_timestamp)..=millis(header.end_timestamp),
+        messages_max: messages_max as u32,
+    };
+    let named = header.key.parse().ok();
+    let query = MessageQuery {
+        topic: address.id,
+        broker_group: caller.broker_group,
+        kind,
+        word: (&*header.key).into(),
+        named: named.and_then(|key: UniqueKey| message_of_key(&key)),
+    };
+    scope.search_log(
+        caller.rights(),
+        responder,
+        RequestContinuation::Query(Box::new(query)),
+        |token| Command::Search { token, search },
+    )?;
+    Ok(())
+}
 
-    /// Handles the broker's search result.
-    pub fn queried(
-        &mut self,
-        responder: Responder,
-        mut query: MessageQuery,
-        result: Result<CommandAnswer, Refusal>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let mut rest = match result {
-            Ok(CommandAnswer::Found(found)) => found,
-            Ok(_) => Vec::new(),
-            Err(refusal) => return responder.refuse(&(&refusal).into(), scope.cx),
-        };
-        let asked = (query.topic, query.broker_group);
-        rest.retain(|found| (found.partition.address, found.partition.broker_group()) == asked);
-        if rest.is_empty()
-            && let Some(message) = query.named.take()
-        {
-            let continuation = RequestContinuation::Query(Box::new(query));
-            let asked =
-                scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
-                    Command::Locate { token, message }
-                });
-            if let Err(refused) = asked {
-                responder.refuse(&refused, scope.cx);
-            }
-            return;
+/// Handles the broker's search result.
+pub fn queried(
+    responder: Responder,
+    mut query: MessageQuery,
+    result: Result<CommandAnswer, Refusal>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let mut rest = match result {
+        Ok(CommandAnswer::Found(found)) => found,
+        Ok(_) => Vec::new(),
+        Err(refusal) => return responder.refuse(&(&refusal).into(), scope.cx),
+    };
+    let asked = (query.topic, query.broker_group);
+    rest.retain(|found| (found.partition.address, found.partition.broker_group()) == asked);
+    if rest.is_empty()
+        && let Some(message) = query.named.take()
+    {
+        let continuation = RequestContinuation::Query(Box::new(query));
+        let asked = scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
+            Command::Locate { token, message }
+        });
+        if let Err(refused) = asked {
+            responder.refuse(&refused, scope.cx);
         }
-        let Some(address) = scope.cx.topology.address_by_id(query.topic) else {
-            return answer_no_match(responder, scope.cx);
-        };
-        let user = scope.shared.connections.user(responder.session);
-        if !scope.shared.queries.0.has_room(&user, READERS_MAX) {
-            return responder.refuse(&RocketmqError::busy("searches"), scope.cx);
-        }
-        let reader = QueryReader {
-            responder,
-            query,
-            topic: Arc::clone(&address.spec.name),
-            unread: rest,
-            body: Vec::new(),
-            ends: Vec::new(),
-        };
-        if scope.shared.queries.0.push(user, reader) {
-            scope.shared.read_next(scope.cx);
-        }
+        return;
+    }
+    let Some(address) = scope.cx.topology.address_by_id(query.topic) else {
+        return answer_no_match(responder, scope.cx);
+    };
+    let user = scope.shared.connections.user(responder.session);
+    if !scope.shared.queries.0.has_room(&user, READERS_MAX) {
+        return responder.refuse(&RocketmqError::busy("searches"), scope.cx);
+    }
+    let reader = QueryReader {
+        responder,
+        query,
+        topic: Arc::clone(&address.spec.name),
+        unread: rest,
+        body: Vec::new(),
+        ends: Vec::new(),
+    };
+    if scope.shared.queries.0.push(user, reader) {
+        scope.shared.read_next(scope.cx);
     }
 }
 

@@ -12,7 +12,7 @@ use remoting::body::{KvTable, to_vec};
 
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::IN_FLIGHT_MAX;
@@ -36,36 +36,34 @@ const PUT_TIMES: [&str; 13] = [
     "10s~",
 ];
 
-impl RocketmqConnection {
-    /// Request 28: runtime statistics.
-    pub fn runtime_info(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let question = |token| Command::OldestTime { token };
-        Ok(scope.ask_broker(
-            self.rights(),
-            request.responder,
-            ToolRequest::Runtime.into(),
-            question,
-        )?)
-    }
+/// Request 28: runtime statistics.
+pub fn runtime_info(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let question = |token| Command::OldestTime { token };
+    Ok(scope.ask_broker(
+        caller.rights(),
+        request.responder,
+        ToolRequest::Runtime.into(),
+        question,
+    )?)
+}
 
-    /// Answers request 28. `oldest` is when the oldest message was stored.
-    pub fn send_runtime_info(
-        &self,
-        responder: Responder,
-        oldest: Option<Millis>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let (group, now) = (self.broker_group, scope.cx.now);
-        scope.shared.traffic.of_mut(group).advance(now);
-        let mut table = scope.shared.runtime_table(group, now);
-        let oldest = oldest.map_or(-1, |time| time.0 as i64);
-        table.insert("earliestMessageTimeStamp".to_owned(), oldest.to_string());
-        responder.body(&to_vec(&KvTable { table }), scope.cx);
-    }
+/// Answers request 28. `oldest` is when the oldest message was stored.
+pub fn send_runtime_info(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    oldest: Option<Millis>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let (group, now) = (caller.broker_group, scope.cx.now);
+    scope.shared.traffic.of_mut(group).advance(now);
+    let mut table = scope.shared.runtime_table(group, now);
+    let oldest = oldest.map_or(-1, |time| time.0 as i64);
+    table.insert("earliestMessageTimeStamp".to_owned(), oldest.to_string());
+    responder.body(&to_vec(&KvTable { table }), scope.cx);
 }
 
 impl RocketmqCoordinator {

@@ -21,7 +21,7 @@ use remoting::header::topic::Topic;
 
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
@@ -164,290 +164,290 @@ fn rows_of(
     (0..count).map(row).collect()
 }
 
-impl RocketmqConnection {
-    /// The broker group of this connection, with its name.
-    fn broker<'s>(&self, shared: &'s RocketmqCoordinator) -> (BrokerGroup, &'s str) {
-        (
-            self.broker_group,
-            shared.settings.broker_name(self.broker_group),
-        )
-    }
+/// The broker group of this connection, with its name.
+fn broker<'s>(caller: &RocketmqCaller, shared: &'s RocketmqCoordinator) -> (BrokerGroup, &'s str) {
+    (
+        caller.broker_group,
+        shared.settings.broker_name(caller.broker_group),
+    )
+}
 
-    /// Sends queries for the rows; the request continues when all are answered.
-    fn ask_about_rows(
-        &mut self,
-        responder: Responder,
-        mut stats: StatsRequest,
-        questions: Vec<(usize, StatsQuery)>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        if questions.is_empty() {
-            self.stats_answered(responder, stats, scope);
-            return Ok(());
-        }
-        stats.unanswered = questions.len();
-        let rows = stats.rows.iter();
-        let partitions: Vec<PartitionId> = rows.map(|row| row.partition).collect();
-        let continuation = RequestContinuation::Stats(Box::new(stats));
-        let command = |token, (at, question): (usize, StatsQuery)| {
-            let partition = partitions[at];
-            let token = token_map::with_part(token, at * 2);
-            match question {
-                StatsQuery::Bounds => Command::Bounds { token, partition },
-                StatsQuery::Cursor(group) => Command::from(LeaseCommand::Progress {
-                    token: token_map::with_part(token, at * 2 + 1),
-                    group,
+/// Sends queries for the rows; the request continues when all are answered.
+fn ask_about_rows(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    mut stats: StatsRequest,
+    questions: Vec<(usize, StatsQuery)>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    if questions.is_empty() {
+        stats_answered(caller, responder, stats, scope);
+        return Ok(());
+    }
+    stats.unanswered = questions.len();
+    let rows = stats.rows.iter();
+    let partitions: Vec<PartitionId> = rows.map(|row| row.partition).collect();
+    let continuation = RequestContinuation::Stats(Box::new(stats));
+    let command = |token, (at, question): (usize, StatsQuery)| {
+        let partition = partitions[at];
+        let token = token_map::with_part(token, at * 2);
+        match question {
+            StatsQuery::Bounds => Command::Bounds { token, partition },
+            StatsQuery::Cursor(group) => Command::from(LeaseCommand::Progress {
+                token: token_map::with_part(token, at * 2 + 1),
+                group,
+                partition,
+            }),
+            StatsQuery::Time(offset) => Command::Read {
+                token,
+                read: PartitionRead {
                     partition,
-                }),
-                StatsQuery::Time(offset) => Command::Read {
-                    token,
-                    read: PartitionRead {
-                        partition,
-                        offset,
-                        messages_max: 1,
-                        bytes_max: 1,
-                        tags: None,
-                        filter: None,
-                        wait_until: None,
-                    },
+                    offset,
+                    messages_max: 1,
+                    bytes_max: 1,
+                    tags: None,
+                    filter: None,
+                    wait_until: None,
                 },
-            }
-        };
-        let commands = |token| questions.into_iter().map(move |it| command(token, it));
-        scope.ask_broker_all(self.rights(), responder, continuation, commands)
-    }
-
-    /// Request 202: the bounds of a topic's queues.
-    pub fn topic_stats(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = Topic::parse(&request.command.ext)?;
-        let responder = request.responder;
-        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let traffic = &scope.shared.traffic.of(self.broker_group).topics;
-        let (rows, rate) = match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
-            TopicLookup::Topic(address, partitions) => {
-                let count = partitions.read.max(partitions.write);
-                let rows = rows_of(
-                    &header.topic,
-                    count,
-                    address.id,
-                    "",
-                    self.broker(scope.shared),
-                );
-                (rows, traffic.sent_rate(address.id, scope.cx.now))
-            }
-            TopicLookup::Taken | TopicLookup::Absent => {
-                let remark = format!("topic[{}] not exist", header.topic);
-                return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
-            }
-        };
-        let questions = (0..rows.len()).map(|at| (at, StatsQuery::Bounds));
-        let questions = questions.collect();
-        let stats = StatsRequest {
-            rate,
-            ..StatsRequest::new(StatsKind::Topic, "", rows)
-        };
-        self.ask_about_rows(responder, stats, questions, scope)?;
-        Ok(())
-    }
-
-    /// Request 208: the offsets of a group in the named topics, or in all topics where it has one.
-    /// While the group is online, only subscribed topics.
-    pub fn consume_stats(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ConsumeStatsOf::parse(&request.command.ext)?;
-        let responder = request.responder;
-        let name: &str = &header.consumer_group;
-        self.authorize(Action::Read, Resource::Group(name), scope)?;
-        let named: Vec<String> = [header.topic.as_deref(), header.topic_list.as_deref()]
-            .into_iter()
-            .flatten()
-            .flat_map(|text| text.split(';'))
-            .filter(|topic| !topic.is_empty())
-            .map(str::to_owned)
-            .collect();
-        let kind = match named.is_empty() {
-            true => StatsKind::GroupWithCursor,
-            false => StatsKind::Group,
-        };
-        let online = scope.shared.clients.consumer_group(name);
-        let wants = |topic: &str| {
-            header.topic_list.is_some()
-                || online.is_none_or(|group| {
-                    group.subscriptions.is_empty() || group.subscriptions.contains_key(topic)
-                })
-        };
-        let mut topics = match kind {
-            StatsKind::GroupWithCursor => topic::all_in(scope.cx.names, self.broker_group)
-                .filter(|(_, partitions)| !partitions.system)
-                .map(|(address, _)| address.spec.name.to_string())
-                .collect(),
-            StatsKind::Group | StatsKind::Topic | StatsKind::Groups => named,
-        };
-        let may_read = |topic: &str| {
-            self.rights()
-                .permits(Action::Read, Resource::Address(topic), scope.cx)
-        };
-        topics.retain(|topic| wants(topic) && may_read(topic));
-        let group = scope.cx.names.group(name).map(|group| group.id);
-        let mut rows = Vec::new();
-        let mut rate = 0.0;
-        if let Some(group) = group {
-            let traffic = &scope.shared.traffic.of(self.broker_group).topics;
-            for topic in topics {
-                if let TopicLookup::Topic(address, partitions) =
-                    topic::find_in(scope.cx.names, &topic, self.broker_group)
-                {
-                    // A request can name a large topic thousands of times.
-                    if (rows.len() + partitions.read as usize) * 2 > PARTS_MAX {
-                        return Err(RocketmqError::busy("queues in one request").into());
-                    }
-                    rate += traffic.pulled_rate(address.id, group, scope.cx.now);
-                    rows.extend(rows_of(
-                        &topic,
-                        partitions.read,
-                        address.id,
-                        "",
-                        self.broker(scope.shared),
-                    ));
-                }
-            }
+            },
         }
-        let of_row = |at| {
-            let cursor = group.map(|group| (at, StatsQuery::Cursor(group)));
-            [(at, StatsQuery::Bounds)].into_iter().chain(cursor)
-        };
-        let questions = (0..rows.len()).flat_map(of_row).collect();
-        let stats = StatsRequest {
-            rate,
-            ..StatsRequest::new(kind, "", rows)
-        };
-        self.ask_about_rows(responder, stats, questions, scope)?;
-        Ok(())
-    }
+    };
+    let commands = |token| questions.into_iter().map(move |it| command(token, it));
+    scope.ask_broker_all(caller.rights(), responder, continuation, commands)
+}
 
-    /// Request 300: the groups that have subscribed to a topic or have an offset in it.
-    pub fn consumers_of_topic(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = Topic::parse(&request.command.ext)?;
-        let responder = request.responder;
-        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let mut rows = Vec::new();
-        let mut questions = Vec::new();
-        if let TopicLookup::Topic(address, partitions) =
-            topic::find_in(scope.cx.names, &header.topic, self.broker_group)
-        {
-            let may_read = |name: &str| {
-                self.rights()
-                    .permits(Action::Read, Resource::Group(name), scope.cx)
-            };
-            for group in scope.cx.names.groups().filter(|it| may_read(&it.spec.name)) {
+/// Request 202: the bounds of a topic's queues.
+pub fn topic_stats(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = Topic::parse(&request.command.ext)?;
+    let responder = request.responder;
+    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    let traffic = &scope.shared.traffic.of(caller.broker_group).topics;
+    let (rows, rate) = match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
+        TopicLookup::Topic(address, partitions) => {
+            let count = partitions.read.max(partitions.write);
+            let rows = rows_of(
+                &header.topic,
+                count,
+                address.id,
+                "",
+                broker(caller, scope.shared),
+            );
+            (rows, traffic.sent_rate(address.id, scope.cx.now))
+        }
+        TopicLookup::Taken | TopicLookup::Absent => {
+            let remark = format!("topic[{}] not exist", header.topic);
+            return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
+        }
+    };
+    let questions = (0..rows.len()).map(|at| (at, StatsQuery::Bounds));
+    let questions = questions.collect();
+    let stats = StatsRequest {
+        rate,
+        ..StatsRequest::new(StatsKind::Topic, "", rows)
+    };
+    ask_about_rows(caller, responder, stats, questions, scope)?;
+    Ok(())
+}
+
+/// Request 208: the offsets of a group in the named topics, or in all topics where it has one.
+/// While the group is online, only subscribed topics.
+pub fn consume_stats(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = ConsumeStatsOf::parse(&request.command.ext)?;
+    let responder = request.responder;
+    let name: &str = &header.consumer_group;
+    caller.authorize(Action::Read, Resource::Group(name), scope)?;
+    let named: Vec<String> = [header.topic.as_deref(), header.topic_list.as_deref()]
+        .into_iter()
+        .flatten()
+        .flat_map(|text| text.split(';'))
+        .filter(|topic| !topic.is_empty())
+        .map(str::to_owned)
+        .collect();
+    let kind = match named.is_empty() {
+        true => StatsKind::GroupWithCursor,
+        false => StatsKind::Group,
+    };
+    let online = scope.shared.clients.consumer_group(name);
+    let wants = |topic: &str| {
+        header.topic_list.is_some()
+            || online.is_none_or(|group| {
+                group.subscriptions.is_empty() || group.subscriptions.contains_key(topic)
+            })
+    };
+    let mut topics = match kind {
+        StatsKind::GroupWithCursor => topic::all_in(scope.cx.names, caller.broker_group)
+            .filter(|(_, partitions)| !partitions.system)
+            .map(|(address, _)| address.spec.name.to_string())
+            .collect(),
+        StatsKind::Group | StatsKind::Topic | StatsKind::Groups => named,
+    };
+    let may_read = |topic: &str| {
+        caller
+            .rights()
+            .permits(Action::Read, Resource::Address(topic), scope.cx)
+    };
+    topics.retain(|topic| wants(topic) && may_read(topic));
+    let group = scope.cx.names.group(name).map(|group| group.id);
+    let mut rows = Vec::new();
+    let mut rate = 0.0;
+    if let Some(group) = group {
+        let traffic = &scope.shared.traffic.of(caller.broker_group).topics;
+        for topic in topics {
+            if let TopicLookup::Topic(address, partitions) =
+                topic::find_in(scope.cx.names, &topic, caller.broker_group)
+            {
+                // A request can name a large topic thousands of times.
                 if (rows.len() + partitions.read as usize) * 2 > PARTS_MAX {
                     return Err(RocketmqError::busy("queues in one request").into());
                 }
-                let name = &group.spec.name;
-                for row in rows_of(
-                    &header.topic,
+                rate += traffic.pulled_rate(address.id, group, scope.cx.now);
+                rows.extend(rows_of(
+                    &topic,
                     partitions.read,
                     address.id,
-                    name,
-                    self.broker(scope.shared),
-                ) {
-                    questions.push((rows.len(), StatsQuery::Cursor(group.id)));
-                    rows.push(row);
-                }
+                    "",
+                    broker(caller, scope.shared),
+                ));
             }
         }
-        let stats = StatsRequest::new(StatsKind::Groups, &header.topic, rows);
-        self.ask_about_rows(responder, stats, questions, scope)?;
-        Ok(())
     }
+    let of_row = |at| {
+        let cursor = group.map(|group| (at, StatsQuery::Cursor(group)));
+        [(at, StatsQuery::Bounds)].into_iter().chain(cursor)
+    };
+    let questions = (0..rows.len()).flat_map(of_row).collect();
+    let stats = StatsRequest {
+        rate,
+        ..StatsRequest::new(kind, "", rows)
+    };
+    ask_about_rows(caller, responder, stats, questions, scope)?;
+    Ok(())
+}
 
-    /// All queries are answered: send the next ones, or the response.
-    pub fn stats_answered(
-        &mut self,
-        responder: Responder,
-        mut stats: StatsRequest,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        if !std::mem::replace(&mut stats.is_counted, true) {
-            let mut times = stats.times();
-            if times.len() > TIMES_MAX {
-                times.clear();
-            }
-            if let Err(refused) = self.ask_about_rows(responder, stats, times, scope) {
-                responder.refuse(&refused, scope.cx);
-            }
-            return;
-        }
-        let body = match stats.kind {
-            StatsKind::Topic => {
-                let table: BTreeMap<_, _> = stats
-                    .rows
-                    .into_iter()
-                    .map(|row| {
-                        let offset = TopicOffset {
-                            last_update_timestamp: row.time.0 as i64,
-                            max_offset: row.bounds.next.0 as i64,
-                            min_offset: row.bounds.first.0 as i64,
-                        };
-                        (row.queue, offset)
-                    })
-                    .collect();
-                to_vec(&TopicStatsTable {
-                    offset_table: table,
-                    topic_put_tps: Some(stats.rate),
-                })
-            }
-            StatsKind::Groups => {
-                let online = scope.shared.clients.consumer_groups();
-                let online =
-                    online.filter(|(_, group)| group.subscriptions.contains_key(&*stats.topic));
-                let mut names: BTreeSet<String> = online.map(|(name, _)| name.to_owned()).collect();
-                let standing = stats.rows.into_iter().filter(|row| row.cursor.is_some());
-                names.extend(standing.map(|row| row.group.into_string()));
-                to_vec(&GroupList {
-                    group_list: names.into_iter().collect(),
-                })
-            }
-            StatsKind::Group | StatsKind::GroupWithCursor => {
-                let stands: BTreeSet<String> = stats
-                    .rows
-                    .iter()
-                    .filter(|row| row.cursor.is_some())
-                    .map(|row| row.queue.topic.clone())
-                    .collect();
-                let is_named = stats.kind == StatsKind::Group;
-                let table: BTreeMap<_, _> = stats
-                    .rows
-                    .into_iter()
-                    .filter(|row| is_named || stands.contains(&row.queue.topic))
-                    .map(|row| {
-                        let cursor = row.cursor.unwrap_or_default().0 as i64;
-                        let offset = OffsetWrapper {
-                            broker_offset: row.bounds.next.0 as i64,
-                            consumer_offset: cursor,
-                            last_timestamp: row.time.0 as i64,
-                            pull_offset: Some(row.popped.map_or(cursor, |next| next.0 as i64)),
-                        };
-                        (row.queue, offset)
-                    })
-                    .collect();
-                to_vec(&ConsumeStats {
-                    consume_tps: stats.rate,
-                    offset_table: table,
-                })
-            }
+/// Request 300: the groups that have subscribed to a topic or have an offset in it.
+pub fn consumers_of_topic(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = Topic::parse(&request.command.ext)?;
+    let responder = request.responder;
+    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    let mut rows = Vec::new();
+    let mut questions = Vec::new();
+    if let TopicLookup::Topic(address, partitions) =
+        topic::find_in(scope.cx.names, &header.topic, caller.broker_group)
+    {
+        let may_read = |name: &str| {
+            caller
+                .rights()
+                .permits(Action::Read, Resource::Group(name), scope.cx)
         };
-        responder.body(&body, scope.cx);
+        for group in scope.cx.names.groups().filter(|it| may_read(&it.spec.name)) {
+            if (rows.len() + partitions.read as usize) * 2 > PARTS_MAX {
+                return Err(RocketmqError::busy("queues in one request").into());
+            }
+            let name = &group.spec.name;
+            for row in rows_of(
+                &header.topic,
+                partitions.read,
+                address.id,
+                name,
+                broker(caller, scope.shared),
+            ) {
+                questions.push((rows.len(), StatsQuery::Cursor(group.id)));
+                rows.push(row);
+            }
+        }
     }
+    let stats = StatsRequest::new(StatsKind::Groups, &header.topic, rows);
+    ask_about_rows(caller, responder, stats, questions, scope)?;
+    Ok(())
+}
+
+/// All queries are answered: send the next ones, or the response.
+pub fn stats_answered(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    mut stats: StatsRequest,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    if !std::mem::replace(&mut stats.is_counted, true) {
+        let mut times = stats.times();
+        if times.len() > TIMES_MAX {
+            times.clear();
+        }
+        if let Err(refused) = ask_about_rows(caller, responder, stats, times, scope) {
+            responder.refuse(&refused, scope.cx);
+        }
+        return;
+    }
+    let body = match stats.kind {
+        StatsKind::Topic => {
+            let table: BTreeMap<_, _> = stats
+                .rows
+                .into_iter()
+                .map(|row| {
+                    let offset = TopicOffset {
+                        last_update_timestamp: row.time.0 as i64,
+                        max_offset: row.bounds.next.0 as i64,
+                        min_offset: row.bounds.first.0 as i64,
+                    };
+                    (row.queue, offset)
+                })
+                .collect();
+            to_vec(&TopicStatsTable {
+                offset_table: table,
+                topic_put_tps: Some(stats.rate),
+            })
+        }
+        StatsKind::Groups => {
+            let online = scope.shared.clients.consumer_groups();
+            let online =
+                online.filter(|(_, group)| group.subscriptions.contains_key(&*stats.topic));
+            let mut names: BTreeSet<String> = online.map(|(name, _)| name.to_owned()).collect();
+            let standing = stats.rows.into_iter().filter(|row| row.cursor.is_some());
+            names.extend(standing.map(|row| row.group.into_string()));
+            to_vec(&GroupList {
+                group_list: names.into_iter().collect(),
+            })
+        }
+        StatsKind::Group | StatsKind::GroupWithCursor => {
+            let stands: BTreeSet<String> = stats
+                .rows
+                .iter()
+                .filter(|row| row.cursor.is_some())
+                .map(|row| row.queue.topic.clone())
+                .collect();
+            let is_named = stats.kind == StatsKind::Group;
+            let table: BTreeMap<_, _> = stats
+                .rows
+                .into_iter()
+                .filter(|row| is_named || stands.contains(&row.queue.topic))
+                .map(|row| {
+                    let cursor = row.cursor.unwrap_or_default().0 as i64;
+                    let offset = OffsetWrapper {
+                        broker_offset: row.bounds.next.0 as i64,
+                        consumer_offset: cursor,
+                        last_timestamp: row.time.0 as i64,
+                        pull_offset: Some(row.popped.map_or(cursor, |next| next.0 as i64)),
+                    };
+                    (row.queue, offset)
+                })
+                .collect();
+            to_vec(&ConsumeStats {
+                consume_tps: stats.rate,
+                offset_table: table,
+            })
+        }
+    };
+    responder.body(&body, scope.cx);
 }

@@ -16,8 +16,7 @@ use gateway::frontend::Context;
 use remoting::RequestCode;
 
 use crate::RocketmqFrontend;
-use crate::connection::deferred::DeferredRequest;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::deferred::{DeferredQuota, DeferredRequest};
 
 /// A user's share of the waiting surveys.
 const WAITING_MAX: usize = 4096;
@@ -88,6 +87,26 @@ impl Surveys {
         is_free
     }
 
+    /// Keeps a survey for which [`Surveys::try_begin`] has failed. `quota` is that of its connection.
+    pub fn delay(
+        &mut self,
+        request: DeferredRequest,
+        user: Arc<str>,
+        quota: &mut DeferredQuota,
+    ) -> Result<(), RocketmqError> {
+        if !self.shares.has_room(&user, 1, WAITING_MAX) {
+            return Err(RocketmqError::busy("waiting requests of tools"));
+        }
+        quota.reserve(&request.payload)?;
+        self.shares.take(&user, 1);
+        self.users
+            .entry(user)
+            .or_default()
+            .waiting
+            .push_back(request);
+        Ok(())
+    }
+
     pub fn usage(&self) -> TableUsage {
         self.shares.usage(WAITING_MAX)
     }
@@ -124,26 +143,6 @@ impl Surveys {
     }
 }
 
-impl RocketmqConnection {
-    /// Keeps a survey for which [`Surveys::try_begin`] has failed.
-    pub fn delay_survey(
-        &mut self,
-        request: DeferredRequest,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let user = scope.shared.connections.user(self.session);
-        let surveys = &mut scope.shared.surveys;
-        if !surveys.shares.has_room(&user, 1, WAITING_MAX) {
-            return Err(RocketmqError::busy("waiting requests of tools"));
-        }
-        self.deferred.reserve(&request.payload)?;
-        surveys.shares.take(&user, 1);
-        let waiting = &mut surveys.users.entry(user).or_default().waiting;
-        waiting.push_back(request);
-        Ok(())
-    }
-}
-
 impl RocketmqFrontend {
     /// Must be called in each round.
     #[inline]
@@ -160,7 +159,7 @@ impl RocketmqFrontend {
         for request in shared.surveys.take_next(is_in_progress) {
             let responder = request.responder;
             self.with(responder.session, cx, |connection, scope| {
-                connection.select_broker_group(responder);
+                connection.caller.select_broker_group(responder);
                 connection.resume(request, "", None, scope);
             });
             // A survey that is answered at once has no command that would cause another round.

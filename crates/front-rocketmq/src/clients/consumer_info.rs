@@ -26,7 +26,7 @@ use super::calls::{CallOrigin, CallOutcome, CallPurpose};
 use crate::clients::{RocketmqClients, once_each};
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::consume::delivery;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::{RequestContinuation, SharedContinuation};
@@ -108,241 +108,244 @@ pub struct DirectConsume {
     group_sys_flag: i32,
 }
 
-impl RocketmqConnection {
-    /// Request 307: the running state of a consumer.
-    pub fn running_info(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ConsumerRunningInfo::parse(&request.command.ext)?;
-        let responder = request.responder;
-        let group: &str = &header.consumer_group;
-        self.authorize(Action::Read, Resource::Group(group), scope)?;
-        let session = member(group, &header.client_id, &scope.shared.clients)?;
-        let forward = ForwardedCall {
-            group: group.into(),
-            client_id: header.client_id.as_ref().into(),
-        };
-        self.forward(
-            responder,
-            session,
-            forward,
-            request.code,
-            &header,
-            &[],
-            scope,
-        )?;
-        Ok(())
-    }
+/// Request 307: the running state of a consumer.
+pub fn running_info(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = ConsumerRunningInfo::parse(&request.command.ext)?;
+    let responder = request.responder;
+    let group: &str = &header.consumer_group;
+    caller.authorize(Action::Read, Resource::Group(group), scope)?;
+    let session = member(group, &header.client_id, &scope.shared.clients)?;
+    let forward = ForwardedCall {
+        group: group.into(),
+        client_id: header.client_id.as_ref().into(),
+    };
+    forward_call(
+        caller,
+        responder,
+        session,
+        forward,
+        request.code,
+        &header,
+        &[],
+        scope,
+    )?;
+    Ok(())
+}
 
-    #[expect(clippy::too_many_arguments, reason = "a request and its recipient")]
-    fn forward<'h>(
-        &mut self,
-        responder: Responder,
-        session: SessionId,
-        forward: ForwardedCall,
-        code: RequestCode,
-        header: &impl Header<'h>,
-        body: &[u8],
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let what = SharedContinuation::Client(CallPurpose::Forward(Box::new(forward)));
-        let token = scope.shared.pending.add(responder, what)?;
+#[expect(clippy::too_many_arguments, reason = "a request and its recipient")]
+fn forward_call<'h>(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    session: SessionId,
+    forward: ForwardedCall,
+    code: RequestCode,
+    header: &impl Header<'h>,
+    body: &[u8],
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let what = SharedContinuation::Client(CallPurpose::Forward(Box::new(forward)));
+    let token = scope.shared.pending.add(responder, what)?;
+    let shared = &mut scope.shared;
+    let origin = CallOrigin {
+        token,
+        user: caller.identity.user_name(),
+    };
+    let called = shared.call_client(session, origin, code, header, body, scope.cx);
+    if called.is_err() {
+        shared.pending.take(token);
+    }
+    called
+}
+
+/// Request 309: let a client consume one message. The message is fetched first.
+pub fn consume_directly(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = ConsumeMessageDirectly::parse(&request.command.ext)?;
+    let responder = request.responder;
+    let group: &str = &header.consumer_group;
+    caller.authorize(Action::Read, Resource::Group(group), scope)?;
+    let client_id = header.client_id.as_deref().unwrap_or_default();
+    let session = member(group, client_id, &scope.shared.clients)?;
+    let id = header.msg_id.as_deref().unwrap_or_default();
+    let message = (id.parse::<OffsetMessageId>().ok())
+        .and_then(|id| MessageRef::from_u64(u64::try_from(id.physical_offset).ok()?))
+        .ok_or_else(|| no_message(id))?;
+    let topic = header.topic.as_deref().unwrap_or_default();
+    let known = scope.cx.names.group(group);
+    let config = known.map(|group| scope.shared.configs.of(group));
+    let direct = DirectConsume {
+        message,
+        is_readable: false,
+        session,
+        group: group.into(),
+        client_id: client_id.into(),
+        topic_sys_flag: match topic::find(scope.cx.names, topic) {
+            TopicLookup::Topic(_, partitions) => topic::TopicExtras::of(partitions).sys_flag,
+            TopicLookup::Taken | TopicLookup::Absent => 0,
+        },
+        group_sys_flag: config.map_or(0, |config| config.group_sys_flag),
+    };
+    let continuation = RequestContinuation::Direct(Box::new(direct));
+    scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
+        Command::Find { token, message }
+    })?;
+    Ok(())
+}
+
+/// The message was fetched: send it to the client. Or its positions were looked up, because of a
+/// missing permission on the exchange to which it was sent.
+pub fn consume_found(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    mut direct: DirectConsume,
+    result: Result<CommandAnswer, Refusal>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let message = direct.message;
+    let connections = &scope.shared.connections;
+    let id = connections
+        .offset_id(direct.session, direct.message)
+        .to_string();
+    let called = match result {
+        Ok(CommandAnswer::Message(_))
+            if !direct.is_readable
+                && caller
+                    .rights()
+                    .check_message(message, &[], scope.cx)
+                    .is_err() =>
+        {
+            let continuation = RequestContinuation::Direct(Box::new(direct));
+            scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
+                Command::Locate { token, message }
+            })
+        }
+        Ok(CommandAnswer::Found(places)) => {
+            let authorized = caller.rights().check_message(message, &places, scope.cx);
+            direct.is_readable = authorized.is_ok();
+            let continuation = RequestContinuation::Direct(Box::new(direct));
+            authorized.map_err(RocketmqError::from).and_then(|()| {
+                scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
+                    Command::Find { token, message }
+                })
+            })
+        }
+        Ok(CommandAnswer::Message(message)) => {
+            send_direct(caller, responder, direct, message, &id, scope)
+        }
+        Ok(_) | Err(_) => Err(no_message(&id)),
+    };
+    if let Err(refused) = called {
+        responder.refuse(&refused, scope.cx);
+    }
+}
+
+fn send_direct(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    direct: DirectConsume,
+    message: MessageRef,
+    id: &str,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let records = scope.cx.records;
+    let bytes = records.record(message).ok_or_else(|| no_message(id))?;
+    let record = Record::decode(bytes).map_err(|_| no_message(id))?;
+    let place = RocketmqLocation {
+        topic: record.envelope.address,
+        queue_id: record.envelope.partition.unwrap_or(0) as i32,
+        queue_offset: 0,
+        message,
+        host: scope.shared.connections.host(direct.session),
+        own_host: scope.shared.settings.own_host(),
+    };
+    let mut body = Vec::with_capacity(bytes.len());
+    delivery::append(bytes, &place, &mut body);
+    let broker = scope.shared.settings.broker.to_string();
+    let header = ConsumeMessageDirectly {
+        consumer_group: direct.group.to_string().into(),
+        client_id: Some(direct.client_id.to_string().into()),
+        msg_id: Some(id.into()),
+        topic: Some(place.topic.into()),
+        broker_name: Some(broker.into()),
+        topic_sys_flag: Some(direct.topic_sys_flag),
+        group_sys_flag: Some(direct.group_sys_flag),
+    };
+    let forward = ForwardedCall {
+        group: direct.group,
+        client_id: direct.client_id,
+    };
+    let code = RequestCode::ConsumeMessageDirectly;
+    forward_call(
+        caller,
+        responder,
+        direct.session,
+        forward,
+        code,
+        &header,
+        &body,
+        scope,
+    )
+}
+
+/// Request 223: the offsets of one client, or of all members of the group.
+pub fn consumer_status(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = ConsumerStatus::parse(&request.command.ext)?;
+    let responder = request.responder;
+    let group: &str = &header.group;
+    caller.authorize(Action::Read, Resource::Group(group), scope)?;
+    let named = header.client_addr.as_deref().unwrap_or_default();
+    let members = scope.shared.clients.consumer_group(group).ok_or_else(|| {
+        let remark = format!("No Any Consumer online in the consumer group: [{group}]");
+        RocketmqError::new(ResponseCode::SystemError, remark)
+    })?;
+    let mut left = BTreeMap::new();
+    for (session, client) in once_each(&members.members) {
+        check_release(&client.id, client.version)?;
+        if named.is_empty() || *client.id == *named {
+            left.insert(*session, client.id.to_string());
+        }
+    }
+    let sessions: Vec<SessionId> = left.keys().copied().collect();
+    let status = MemberOffsets {
+        room_bytes: STATUS_BYTES_MAX,
+        unanswered: left,
+        table: BTreeMap::new(),
+    };
+    if sessions.is_empty() {
+        status.answer(responder, scope.cx);
+        return Ok(());
+    }
+    let what = SharedContinuation::Client(CallPurpose::Status(Box::new(status)));
+    let token = scope.shared.pending.add(responder, what)?;
+    let question = ConsumerStatusFromClient {
+        topic: header.topic,
+        group: header.group,
+    };
+    let code = RequestCode::GetConsumerStatusFromClient;
+    for session in sessions {
         let shared = &mut scope.shared;
         let origin = CallOrigin {
             token,
-            user: self.identity.user_name(),
+            user: caller.identity.user_name(),
         };
-        let called = shared.call_client(session, origin, code, header, body, scope.cx);
+        let called = shared.call_client(session, origin, code, &question, &[], scope.cx);
+        // Members that cannot be asked are left out, like those that do not respond.
         if called.is_err() {
-            shared.pending.take(token);
-        }
-        called
-    }
-
-    /// Request 309: let a client consume one message. The message is fetched first.
-    pub fn consume_directly(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ConsumeMessageDirectly::parse(&request.command.ext)?;
-        let responder = request.responder;
-        let group: &str = &header.consumer_group;
-        self.authorize(Action::Read, Resource::Group(group), scope)?;
-        let client_id = header.client_id.as_deref().unwrap_or_default();
-        let session = member(group, client_id, &scope.shared.clients)?;
-        let id = header.msg_id.as_deref().unwrap_or_default();
-        let message = (id.parse::<OffsetMessageId>().ok())
-            .and_then(|id| MessageRef::from_u64(u64::try_from(id.physical_offset).ok()?))
-            .ok_or_else(|| no_message(id))?;
-        let topic = header.topic.as_deref().unwrap_or_default();
-        let known = scope.cx.names.group(group);
-        let config = known.map(|group| scope.shared.configs.of(group));
-        let direct = DirectConsume {
-            message,
-            is_readable: false,
-            session,
-            group: group.into(),
-            client_id: client_id.into(),
-            topic_sys_flag: match topic::find(scope.cx.names, topic) {
-                TopicLookup::Topic(_, partitions) => topic::TopicExtras::of(partitions).sys_flag,
-                TopicLookup::Taken | TopicLookup::Absent => 0,
-            },
-            group_sys_flag: config.map_or(0, |config| config.group_sys_flag),
-        };
-        let continuation = RequestContinuation::Direct(Box::new(direct));
-        scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
-            Command::Find { token, message }
-        })?;
-        Ok(())
-    }
-
-    /// The message was fetched: send it to the client. Or its positions were looked up, because of a
-    /// missing permission on the exchange to which it was sent.
-    pub fn consume_found(
-        &mut self,
-        responder: Responder,
-        mut direct: DirectConsume,
-        result: Result<CommandAnswer, Refusal>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let message = direct.message;
-        let connections = &scope.shared.connections;
-        let id = connections
-            .offset_id(direct.session, direct.message)
-            .to_string();
-        let called = match result {
-            Ok(CommandAnswer::Message(_))
-                if !direct.is_readable
-                    && self.rights().check_message(message, &[], scope.cx).is_err() =>
-            {
-                let continuation = RequestContinuation::Direct(Box::new(direct));
-                scope.search_log(Exception::CheckedAnswer, responder, continuation, |token| {
-                    Command::Locate { token, message }
-                })
-            }
-            Ok(CommandAnswer::Found(places)) => {
-                let authorized = self.rights().check_message(message, &places, scope.cx);
-                direct.is_readable = authorized.is_ok();
-                let continuation = RequestContinuation::Direct(Box::new(direct));
-                authorized.map_err(RocketmqError::from).and_then(|()| {
-                    scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
-                        Command::Find { token, message }
-                    })
-                })
-            }
-            Ok(CommandAnswer::Message(message)) => {
-                self.send_direct(responder, direct, message, &id, scope)
-            }
-            Ok(_) | Err(_) => Err(no_message(&id)),
-        };
-        if let Err(refused) = called {
-            responder.refuse(&refused, scope.cx);
+            shared.call_finished(session, token, CallOutcome::Disconnected, scope.cx);
         }
     }
-
-    fn send_direct(
-        &mut self,
-        responder: Responder,
-        direct: DirectConsume,
-        message: MessageRef,
-        id: &str,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let records = scope.cx.records;
-        let bytes = records.record(message).ok_or_else(|| no_message(id))?;
-        let record = Record::decode(bytes).map_err(|_| no_message(id))?;
-        let place = RocketmqLocation {
-            topic: record.envelope.address,
-            queue_id: record.envelope.partition.unwrap_or(0) as i32,
-            queue_offset: 0,
-            message,
-            host: scope.shared.connections.host(direct.session),
-            own_host: scope.shared.settings.own_host(),
-        };
-        let mut body = Vec::with_capacity(bytes.len());
-        delivery::append(bytes, &place, &mut body);
-        let broker = scope.shared.settings.broker.to_string();
-        let header = ConsumeMessageDirectly {
-            consumer_group: direct.group.to_string().into(),
-            client_id: Some(direct.client_id.to_string().into()),
-            msg_id: Some(id.into()),
-            topic: Some(place.topic.into()),
-            broker_name: Some(broker.into()),
-            topic_sys_flag: Some(direct.topic_sys_flag),
-            group_sys_flag: Some(direct.group_sys_flag),
-        };
-        let forward = ForwardedCall {
-            group: direct.group,
-            client_id: direct.client_id,
-        };
-        let code = RequestCode::ConsumeMessageDirectly;
-        self.forward(
-            responder,
-            direct.session,
-            forward,
-            code,
-            &header,
-            &body,
-            scope,
-        )
-    }
-
-    /// Request 223: the offsets of one client, or of all members of the group.
-    pub fn consumer_status(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ConsumerStatus::parse(&request.command.ext)?;
-        let responder = request.responder;
-        let group: &str = &header.group;
-        self.authorize(Action::Read, Resource::Group(group), scope)?;
-        let named = header.client_addr.as_deref().unwrap_or_default();
-        let members = scope.shared.clients.consumer_group(group).ok_or_else(|| {
-            let remark = format!("No Any Consumer online in the consumer group: [{group}]");
-            RocketmqError::new(ResponseCode::SystemError, remark)
-        })?;
-        let mut left = BTreeMap::new();
-        for (session, client) in once_each(&members.members) {
-            check_release(&client.id, client.version)?;
-            if named.is_empty() || *client.id == *named {
-                left.insert(*session, client.id.to_string());
-            }
-        }
-        let sessions: Vec<SessionId> = left.keys().copied().collect();
-        let status = MemberOffsets {
-            room_bytes: STATUS_BYTES_MAX,
-            unanswered: left,
-            table: BTreeMap::new(),
-        };
-        if sessions.is_empty() {
-            status.answer(responder, scope.cx);
-            return Ok(());
-        }
-        let what = SharedContinuation::Client(CallPurpose::Status(Box::new(status)));
-        let token = scope.shared.pending.add(responder, what)?;
-        let question = ConsumerStatusFromClient {
-            topic: header.topic,
-            group: header.group,
-        };
-        let code = RequestCode::GetConsumerStatusFromClient;
-        for session in sessions {
-            let shared = &mut scope.shared;
-            let origin = CallOrigin {
-                token,
-                user: self.identity.user_name(),
-            };
-            let called = shared.call_client(session, origin, code, &question, &[], scope.cx);
-            // Members that cannot be asked are left out, like those that do not respond.
-            if called.is_err() {
-                shared.call_finished(session, token, CallOutcome::Disconnected, scope.cx);
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// The connection of a group member whose release supports these requests.

@@ -19,313 +19,309 @@ use remoting::{RequestCode, ResponseCode};
 
 use crate::clients::{RocketmqClient, once_each};
 use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::consume::locks::LockClient;
 use crate::consume::selection::Selection;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{Prerequisite, RequestError, find};
 
-impl RocketmqConnection {
-    /// Request 34: heartbeat. Answered when the groups and their retry topics exist.
-    pub fn heartbeat(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let responder = request.responder;
-        let heartbeat: HeartbeatData = from_slice(request.command.body).map_err(unreadable)?;
-        let clients = &scope.shared.clients;
-        clients
-            .check_room(responder.session, &heartbeat)
-            .map_err(RocketmqError::busy)?;
-        let mut accepted = Vec::with_capacity(heartbeat.consumer_data_set.len());
-        for data in &heartbeat.consumer_data_set {
-            if self.prepare_group(request, data, scope)? {
-                accepted.push(data);
-            }
+/// Request 34: heartbeat. Answered when the groups and their retry topics exist.
+pub fn heartbeat(
+    caller: &mut RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let responder = request.responder;
+    let heartbeat: HeartbeatData = from_slice(request.command.body).map_err(unreadable)?;
+    let clients = &scope.shared.clients;
+    clients
+        .check_room(responder.session, &heartbeat)
+        .map_err(RocketmqError::busy)?;
+    let mut accepted = Vec::with_capacity(heartbeat.consumer_data_set.len());
+    for data in &heartbeat.consumer_data_set {
+        if prepare_group(caller, request, data, scope)? {
+            accepted.push(data);
         }
-        self.identity
-            .log_client(self.session, &heartbeat.client_id, scope.cx);
-        let client = RocketmqClient {
-            id: heartbeat.client_id.as_str().into(),
-            user: self.identity.user().cloned(),
-            address: self.identity.peer().remote,
-            broker: self.identity.peer().local,
-            language: responder.language,
-            version: responder.version,
-            last_heartbeat: scope.cx.now,
-        };
-        // A heartbeat without a fingerprint always has the full subscriptions; Apache answers true.
-        let mut must_resend = heartbeat.heartbeat_fingerprint == 0;
-        for data in accepted {
-            must_resend |= scope.shared.clients.register_consumer(
-                responder.session,
-                client.clone(),
-                data,
-                heartbeat.heartbeat_fingerprint,
-                heartbeat.without_sub,
-            );
-        }
-        for data in heartbeat
-            .producer_data_set
-            .iter()
-            .filter(|data| group::is_legal(&data.group_name))
-        {
-            scope.shared.clients.register_producer(
-                &data.group_name,
-                responder.session,
-                client.clone(),
-            );
-        }
-        // Members that must release queues are notified before the new member may lock them, as in
-        // Apache.
-        scope.shared.notify_changed_groups(scope.cx);
-        let header = HeartbeatResponse {
-            is_support_heart_beat_v2: Some(true),
-            is_sub_change: Some(must_resend),
-        };
-        responder.fields(&header, scope.cx);
-        Ok(())
     }
-
-    /// Creates a consumer group and its retry topic if needed; returns whether the client can join.
-    /// A group that cannot be created is skipped, as in Apache.
-    fn prepare_group(
-        &mut self,
-        request: &Request<'_>,
-        data: &ConsumerData,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<bool, RequestError> {
-        let name = &data.group_name;
-        let resource = Resource::Group(name);
-        if self.authorize(Action::Read, resource, scope).is_err() {
-            return Ok(false);
-        }
-        if request.refusal_of(&format!("group {name}")).is_some() {
-            return Ok(false);
-        }
-        let group = match find(
-            scope.cx.names,
-            name,
-            scope.shared.settings.auto_create_groups,
-        ) {
-            Ok(group) => group,
-            Err(RequestError::Refused(_)) => return Ok(false),
-            Err(needs) => return Err(needs),
-        };
-        let config = scope.shared.configs.of(group);
-        let retry = format!("{}{name}", topic::RETRY_PREFIX);
-        let queues = u32::try_from(config.retry_queue_nums).unwrap_or(0);
-        if queues > 0
-            && let TopicLookup::Absent = topic::find_in(scope.cx.names, &retry, self.broker_group)
-        {
-            let (group, groups) = (self.broker_group, &scope.shared.groups);
-            let prerequisite =
-                Prerequisite::topic(&retry, group, groups, queues, topic::READ | topic::WRITE);
-            if request.refusal_of(&prerequisite.key).is_none() {
-                return Err(RequestError::Missing(Box::new(prerequisite)));
-            }
-        }
-        Ok(true)
-    }
-
-    /// Request 35: unregister a client.
-    pub fn unregister(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = UnregisterClient::parse(&request.command.ext)?;
-        let (producer, consumer) = (&header.producer_group, &header.consumer_group);
-        scope.shared.clients.unregister(
-            request.responder.session,
-            producer.as_deref(),
-            consumer.as_deref(),
+    caller
+        .identity
+        .log_client(caller.session, &heartbeat.client_id, scope.cx);
+    let client = RocketmqClient {
+        id: heartbeat.client_id.as_str().into(),
+        user: caller.identity.user().cloned(),
+        address: caller.identity.peer().remote,
+        broker: caller.identity.peer().local,
+        language: responder.language,
+        version: responder.version,
+        last_heartbeat: scope.cx.now,
+    };
+    // A heartbeat without a fingerprint always has the full subscriptions; Apache answers true.
+    let mut must_resend = heartbeat.heartbeat_fingerprint == 0;
+    for data in accepted {
+        must_resend |= scope.shared.clients.register_consumer(
+            responder.session,
+            client.clone(),
+            data,
+            heartbeat.heartbeat_fingerprint,
+            heartbeat.without_sub,
         );
-        request.responder.done(scope.cx);
-        Ok(())
     }
+    for data in heartbeat
+        .producer_data_set
+        .iter()
+        .filter(|data| group::is_legal(&data.group_name))
+    {
+        scope
+            .shared
+            .clients
+            .register_producer(&data.group_name, responder.session, client.clone());
+    }
+    // Members that must release queues are notified before the new member may lock them, as in
+    // Apache.
+    scope.shared.notify_changed_groups(scope.cx);
+    let header = HeartbeatResponse {
+        is_support_heart_beat_v2: Some(true),
+        is_sub_change: Some(must_resend),
+    };
+    responder.fields(&header, scope.cx);
+    Ok(())
+}
 
-    /// Request 46: check a subscription.
-    pub fn check_client(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let body: CheckClientBody = from_slice(request.command.body).map_err(unreadable)?;
-        if let Some(data) = body.subscription_data {
-            Selection::parse(data.expression_type.as_deref(), &data.sub_string)?;
+/// Creates a consumer group and its retry topic if needed; returns whether the client can join.
+/// A group that cannot be created is skipped, as in Apache.
+fn prepare_group(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    data: &ConsumerData,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<bool, RequestError> {
+    let name = &data.group_name;
+    let resource = Resource::Group(name);
+    if caller.authorize(Action::Read, resource, scope).is_err() {
+        return Ok(false);
+    }
+    if request.refusal_of(&format!("group {name}")).is_some() {
+        return Ok(false);
+    }
+    let group = match find(
+        scope.cx.names,
+        name,
+        scope.shared.settings.auto_create_groups,
+    ) {
+        Ok(group) => group,
+        Err(RequestError::Refused(_)) => return Ok(false),
+        Err(needs) => return Err(needs),
+    };
+    let config = scope.shared.configs.of(group);
+    let retry = format!("{}{name}", topic::RETRY_PREFIX);
+    let queues = u32::try_from(config.retry_queue_nums).unwrap_or(0);
+    if queues > 0
+        && let TopicLookup::Absent = topic::find_in(scope.cx.names, &retry, caller.broker_group)
+    {
+        let (group, groups) = (caller.broker_group, &scope.shared.groups);
+        let prerequisite =
+            Prerequisite::topic(&retry, group, groups, queues, topic::READ | topic::WRITE);
+        if request.refusal_of(&prerequisite.key).is_none() {
+            return Err(RequestError::Missing(Box::new(prerequisite)));
         }
-        request.responder.done(scope.cx);
-        Ok(())
     }
+    Ok(true)
+}
 
-    /// Request 38: the client ids of a group, sorted so that every member gets the same order.
-    pub fn consumer_list(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ConsumerGroup::parse(&request.command.ext)?;
-        self.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
-        let clients = &scope.shared.clients;
-        let group = clients
-            .consumer_group(&header.consumer_group)
-            .ok_or_else(|| {
-                let remark = format!("no consumer for this group, {}", header.consumer_group);
-                RocketmqError::new(ResponseCode::SystemError, remark)
-            })?;
-        let consumer_id_list = group.client_ids();
-        request
-            .responder
-            .body(&to_vec(&ConsumerIdList { consumer_id_list }), scope.cx);
-        Ok(())
+/// Request 35: unregister a client.
+pub fn unregister(
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = UnregisterClient::parse(&request.command.ext)?;
+    let (producer, consumer) = (&header.producer_group, &header.consumer_group);
+    scope.shared.clients.unregister(
+        request.responder.session,
+        producer.as_deref(),
+        consumer.as_deref(),
+    );
+    request.responder.done(scope.cx);
+    Ok(())
+}
+
+/// Request 46: check a subscription.
+pub fn check_client(
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let body: CheckClientBody = from_slice(request.command.body).map_err(unreadable)?;
+    if let Some(data) = body.subscription_data {
+        Selection::parse(data.expression_type.as_deref(), &data.sub_string)?;
     }
+    request.responder.done(scope.cx);
+    Ok(())
+}
 
-    /// Request 203: the members of a consumer group.
-    pub fn consumer_connections(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ConsumerGroup::parse(&request.command.ext)?;
-        self.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
-        let clients = &scope.shared.clients;
-        let group = clients
-            .consumer_group(&header.consumer_group)
-            .ok_or_else(|| {
-                let remark = format!("the consumer group[{}] not online", header.consumer_group);
-                RocketmqError::new(ResponseCode::ConsumerNotOnline, remark)
-            })?;
-        let subscriptions = group.subscriptions.iter();
-        let body = ConsumerConnection {
-            connection_set: once_each(&group.members).map(shown).collect(),
-            consume_from_where: group.from_where,
-            consume_type: group.consume_type,
-            message_model: group.model,
-            subscription_table: subscriptions
-                .map(|(topic, known)| (topic.to_string(), known.data.clone()))
-                .collect(),
-        };
-        request.responder.body(&to_vec(&body), scope.cx);
-        Ok(())
-    }
+/// Request 38: the client ids of a group, sorted so that every member gets the same order.
+pub fn consumer_list(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = ConsumerGroup::parse(&request.command.ext)?;
+    caller.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
+    let clients = &scope.shared.clients;
+    let group = clients
+        .consumer_group(&header.consumer_group)
+        .ok_or_else(|| {
+            let remark = format!("no consumer for this group, {}", header.consumer_group);
+            RocketmqError::new(ResponseCode::SystemError, remark)
+        })?;
+    let consumer_id_list = group.client_ids();
+    request
+        .responder
+        .body(&to_vec(&ConsumerIdList { consumer_id_list }), scope.cx);
+    Ok(())
+}
 
-    /// No right names a producer group.
-    fn sees_client(&self, client: &RocketmqClient, cx: &Context<'_>) -> bool {
-        let user = client.user.as_ref().map_or("", |user| &user.name);
-        self.rights().may_see_clients_of(user, cx)
-    }
+/// Request 203: the members of a consumer group.
+pub fn consumer_connections(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = ConsumerGroup::parse(&request.command.ext)?;
+    caller.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
+    let clients = &scope.shared.clients;
+    let group = clients
+        .consumer_group(&header.consumer_group)
+        .ok_or_else(|| {
+            let remark = format!("the consumer group[{}] not online", header.consumer_group);
+            RocketmqError::new(ResponseCode::ConsumerNotOnline, remark)
+        })?;
+    let subscriptions = group.subscriptions.iter();
+    let body = ConsumerConnection {
+        connection_set: once_each(&group.members).map(shown).collect(),
+        consume_from_where: group.from_where,
+        consume_type: group.consume_type,
+        message_model: group.model,
+        subscription_table: subscriptions
+            .map(|(topic, known)| (topic.to_string(), known.data.clone()))
+            .collect(),
+    };
+    request.responder.body(&to_vec(&body), scope.cx);
+    Ok(())
+}
 
-    /// Request 204: the members of a producer group.
-    pub fn producer_connections(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ProducerGroup::parse(&request.command.ext)?;
-        let clients = &scope.shared.clients;
-        let members = clients
-            .producer_group(&header.producer_group)
-            .filter(|members| members.values().any(|it| self.sees_client(it, scope.cx)))
-            .ok_or_else(|| {
-                let remark = format!("the producer group[{}] not exist", header.producer_group);
-                RocketmqError::new(ResponseCode::SystemError, remark)
-            })?;
-        let body = ProducerConnection {
-            connection_set: once_each(members)
-                .filter(|(_, it)| self.sees_client(it, scope.cx))
-                .map(shown)
-                .collect(),
-        };
-        request.responder.body(&to_vec(&body), scope.cx);
-        Ok(())
-    }
+/// No right names a producer group.
+fn sees_client(caller: &RocketmqCaller, client: &RocketmqClient, cx: &Context<'_>) -> bool {
+    let user = client.user.as_ref().map_or("", |user| &user.name);
+    caller.rights().may_see_clients_of(user, cx)
+}
 
-    /// Request 328: all producers by group.
-    pub fn all_producers(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let info = |client: &RocketmqClient| ProducerInfo {
-            client_id: client.id.to_string(),
-            language: client.language.name().to_owned(),
-            last_update_timestamp: client.last_heartbeat.0 as i64,
-            remote_ip: client.address.to_string(),
-            version: client.version.0,
-        };
-        let groups = scope.shared.clients.producer_groups();
-        let groups = groups.filter_map(|(name, members)| {
-            let members = once_each(members).filter(|(_, it)| self.sees_client(it, scope.cx));
-            let members = Vec::from_iter(members.map(|(_, client)| info(client)));
-            (!members.is_empty()).then(|| (name.to_owned(), members))
-        });
-        let table = ProducerTable {
-            data: groups.collect(),
-        };
-        request.responder.body(&to_vec(&table), scope.cx);
-        Ok(())
-    }
+/// Request 204: the members of a producer group.
+pub fn producer_connections(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = ProducerGroup::parse(&request.command.ext)?;
+    let clients = &scope.shared.clients;
+    let members = clients
+        .producer_group(&header.producer_group)
+        .filter(|members| members.values().any(|it| sees_client(caller, it, scope.cx)))
+        .ok_or_else(|| {
+            let remark = format!("the producer group[{}] not exist", header.producer_group);
+            RocketmqError::new(ResponseCode::SystemError, remark)
+        })?;
+    let body = ProducerConnection {
+        connection_set: once_each(members)
+            .filter(|(_, it)| sees_client(caller, it, scope.cx))
+            .map(shown)
+            .collect(),
+    };
+    request.responder.body(&to_vec(&body), scope.cx);
+    Ok(())
+}
 
-    /// Request 41: lock queues.
-    pub fn lock_queues(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let body: LockBatchBody = from_slice(request.command.body).map_err(unreadable)?;
-        self.authorize(Action::Read, Resource::Group(&body.consumer_group), scope)?;
-        let LockBatchBody {
-            client_id,
-            consumer_group,
-            mq_set,
-            ..
-        } = body;
-        let client = LockClient {
-            id: &client_id,
-            user: &self.identity.user_name(),
-        };
-        let held = mq_set
-            .into_iter()
-            .filter(|mq| {
-                scope.shared.locks.lock(
-                    &consumer_group,
-                    &mq.topic,
-                    (self.broker_group, mq.queue_id),
-                    client,
-                    scope.cx.now,
-                )
-            })
-            .collect();
-        request.responder.body(
-            &to_vec(&LockBatchResponse {
-                lock_ok_mq_set: held,
-            }),
-            scope.cx,
-        );
-        Ok(())
-    }
+/// Request 328: all producers by group.
+pub fn all_producers(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let info = |client: &RocketmqClient| ProducerInfo {
+        client_id: client.id.to_string(),
+        language: client.language.name().to_owned(),
+        last_update_timestamp: client.last_heartbeat.0 as i64,
+        remote_ip: client.address.to_string(),
+        version: client.version.0,
+    };
+    let groups = scope.shared.clients.producer_groups();
+    let groups = groups.filter_map(|(name, members)| {
+        let members = once_each(members).filter(|(_, it)| sees_client(caller, it, scope.cx));
+        let members = Vec::from_iter(members.map(|(_, client)| info(client)));
+        (!members.is_empty()).then(|| (name.to_owned(), members))
+    });
+    let table = ProducerTable {
+        data: groups.collect(),
+    };
+    request.responder.body(&to_vec(&table), scope.cx);
+    Ok(())
+}
 
-    /// Request 42: unlock queues.
-    pub fn unlock_queues(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let body: LockBatchBody = from_slice(request.command.body).map_err(unreadable)?;
-        self.authorize(Action::Read, Resource::Group(&body.consumer_group), scope)?;
-        for mq in &body.mq_set {
-            scope.shared.locks.unlock(
-                &body.consumer_group,
+/// Request 41: lock queues.
+pub fn lock_queues(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let body: LockBatchBody = from_slice(request.command.body).map_err(unreadable)?;
+    caller.authorize(Action::Read, Resource::Group(&body.consumer_group), scope)?;
+    let LockBatchBody {
+        client_id,
+        consumer_group,
+        mq_set,
+        ..
+    } = body;
+    let client = LockClient {
+        id: &client_id,
+        user: &caller.identity.user_name(),
+    };
+    let held = mq_set
+        .into_iter()
+        .filter(|mq| {
+            scope.shared.locks.lock(
+                &consumer_group,
                 &mq.topic,
-                (self.broker_group, mq.queue_id),
-                &body.client_id,
-            );
-        }
-        request.responder.done(scope.cx);
-        Ok(())
+                (caller.broker_group, mq.queue_id),
+                client,
+                scope.cx.now,
+            )
+        })
+        .collect();
+    request.responder.body(
+        &to_vec(&LockBatchResponse {
+            lock_ok_mq_set: held,
+        }),
+        scope.cx,
+    );
+    Ok(())
+}
+
+/// Request 42: unlock queues.
+pub fn unlock_queues(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let body: LockBatchBody = from_slice(request.command.body).map_err(unreadable)?;
+    caller.authorize(Action::Read, Resource::Group(&body.consumer_group), scope)?;
+    for mq in &body.mq_set {
+        scope.shared.locks.unlock(
+            &body.consumer_group,
+            &mq.topic,
+            (caller.broker_group, mq.queue_id),
+            &body.client_id,
+        );
     }
+    request.responder.done(scope.cx);
+    Ok(())
 }
 
 impl RocketmqCoordinator {

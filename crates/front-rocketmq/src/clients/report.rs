@@ -1,29 +1,11 @@
-//! Reports connections, and groups with connected members.
+//! Reports the groups with connected members.
 
 use std::ops::Bound;
 
-use gateway::report::{ConnectionReport, ConnectionState, GroupReport, SubscriptionReport};
+use gateway::report::{GroupReport, SubscriptionReport};
 
 use crate::clients::{ConsumerGroupInfo, GroupSubscription, RocketmqClients, once_each};
-use crate::connection::RocketmqConnection;
 use crate::consume::selection::is_of_tags;
-
-impl RocketmqConnection {
-    pub fn report(&self) -> ConnectionReport {
-        let state = match self.input.is_closing() {
-            true => ConnectionState::Closing,
-            false if self.identity.is_authenticated() => ConnectionState::Running,
-            false => ConnectionState::Opening,
-        };
-        ConnectionReport {
-            state,
-            counters: self.counters,
-            channels: Vec::new(),
-            consumers: 0,
-            amqp: None,
-        }
-    }
-}
 
 impl RocketmqClients {
     /// Sorted by name, after `last`.

@@ -5,12 +5,18 @@ use broker::id::{MessageRef, PartitionId, Position};
 use broker::refusal::Refusal;
 use gateway::frontend::Context;
 
+use super::grpc;
 use super::responder::Responder;
+use crate::admin::{lookup, query, stats};
 use crate::clients::calls::CallPurpose;
+use crate::clients::consumer_info;
 use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::consume::{offset, reset};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::pending::{RequestContinuation, SharedContinuation};
 use crate::produce::recall;
+use crate::produce::{batch, send};
+use crate::tools;
 
 impl RocketmqConnection {
     /// The message is stored, or all messages of the request.
@@ -22,14 +28,15 @@ impl RocketmqConnection {
         at: Option<(PartitionId, Position)>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        let caller = &self.caller;
         match continuation {
             RequestContinuation::Send(sent) => {
-                self.count_confirmed(1, scope);
-                self.sent(responder, sent, message, at, scope);
+                self.producer.count_confirmed(caller, 1, scope);
+                send::sent(caller, responder, sent, message, at, scope);
             }
             RequestContinuation::Batch(batch) => {
-                self.count_confirmed(batch.len(), scope);
-                self.sent_batch(responder, &batch, scope);
+                self.producer.count_confirmed(caller, batch.len(), scope);
+                batch::sent_batch(caller, responder, &batch, scope);
             }
             RequestContinuation::SentBack => responder.done(scope.cx),
             // The others do not publish.
@@ -56,6 +63,7 @@ impl RocketmqConnection {
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        let caller = &self.caller;
         match continuation {
             RequestContinuation::Send(_)
             | RequestContinuation::Batch(_)
@@ -69,24 +77,37 @@ impl RocketmqConnection {
             RequestContinuation::Recall(unique) => {
                 recall::answer(responder, &unique, result, scope.cx)
             }
-            RequestContinuation::Pop(pop) => self.pop_answered(responder, pop, result, scope),
+            RequestContinuation::Pop(pop) => self
+                .consumer
+                .pop_answered(caller, responder, pop, result, scope),
             RequestContinuation::Offset(asked) => {
-                self.offset_answered(responder, asked, result, scope)
+                offset::offset_answered(caller, responder, asked, result, scope)
             }
-            RequestContinuation::Stats(stats) => self.stats_answered(responder, *stats, scope),
-            RequestContinuation::Reset(reset) => self.offsets_found(responder, *reset, scope),
-            RequestContinuation::Moved(moved) => self.offsets_moved(responder, &moved, scope),
+            RequestContinuation::Stats(stats) => {
+                stats::stats_answered(caller, responder, *stats, scope)
+            }
+            RequestContinuation::Reset(reset) => {
+                reset::offsets_found(caller, responder, *reset, scope)
+            }
+            RequestContinuation::Moved(moved) => reset::offsets_moved(responder, &moved, scope),
             RequestContinuation::Direct(direct) => {
-                self.consume_found(responder, *direct, result, scope)
+                consumer_info::consume_found(caller, responder, *direct, result, scope)
             }
             RequestContinuation::SendBack(send_back) => {
-                self.original_found(responder, *send_back, result, scope)
+                let waits = self
+                    .producer
+                    .original_found(caller, responder, *send_back, result, scope);
+                if let Some((prerequisite, deferred)) = waits {
+                    self.defer(prerequisite, deferred, scope);
+                }
             }
             RequestContinuation::View(view) => {
-                self.lookup_answered(responder, *view, result, scope)
+                lookup::lookup_answered(caller, responder, *view, result, scope)
             }
-            RequestContinuation::Tool(tool) => self.tool_answered(responder, *tool, result, scope),
-            RequestContinuation::Query(query) => self.queried(responder, *query, result, scope),
+            RequestContinuation::Tool(tool) => {
+                tools::tool_answered(&mut self.producer, caller, responder, *tool, result, scope)
+            }
+            RequestContinuation::Query(query) => query::queried(responder, *query, result, scope),
         }
     }
 
@@ -97,12 +118,19 @@ impl RocketmqConnection {
         result: &ReadResult,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
+        let caller = &self.caller;
         match continuation {
-            RequestContinuation::Pull(pull) => self.pulled(responder, *pull, result, scope),
-            RequestContinuation::Stats(stats) => self.stats_answered(responder, *stats, scope),
-            RequestContinuation::Tool(tool) => self.tool_read(responder, *tool, result, scope),
+            RequestContinuation::Pull(pull) => self
+                .consumer
+                .pulled(caller, responder, *pull, result, scope),
+            RequestContinuation::Stats(stats) => {
+                stats::stats_answered(caller, responder, *stats, scope)
+            }
+            RequestContinuation::Tool(tool) => {
+                tools::tool_read(&mut self.producer, caller, responder, *tool, result, scope)
+            }
             RequestContinuation::DeadLetter(group, position) => {
-                self.dead_letter_read(responder, (group, position), result, scope)
+                grpc::dead_letter_read(responder, (group, position), result, scope)
             }
             // The others do not read.
             RequestContinuation::Send(_)

@@ -6,6 +6,7 @@ use declarations::rocketmq::error::RocketmqError;
 use super::responder::Responder;
 use crate::connection::{RocketmqConnection, RocketmqScope};
 use crate::coordinator::creation::{ChangeWaiter, Prerequisite};
+use crate::produce::retry;
 use crate::produce::retry::SendBack;
 
 /// Limits for the deferred requests of one connection, including its waiting [`surveys`](crate::admin::surveys).
@@ -78,9 +79,9 @@ impl RocketmqConnection {
             deferred.responder.refuse(&refused, scope.cx);
             return;
         }
-        let user = scope.shared.connections.user(self.session);
+        let user = scope.shared.connections.user(self.caller.session);
         let room = scope.shared.changes.check_room(&prerequisite.key, &user);
-        match room.and_then(|()| Ok(prerequisite.for_user(self.rights(), scope.cx)?)) {
+        match room.and_then(|()| Ok(prerequisite.for_user(self.caller.rights(), scope.cx)?)) {
             Ok(permit) => {
                 let waiter = ChangeWaiter::Retry(deferred);
                 scope
@@ -110,7 +111,7 @@ impl RocketmqConnection {
         match payload {
             DeferredPayload::Frame(frame) => self.handle_again(responder, &frame, refused, scope),
             DeferredPayload::SendBack(send_back) => {
-                self.send_back_again(responder, *send_back, refused, scope)
+                retry::send_back_again(responder, *send_back, refused, scope)
             }
         }
     }

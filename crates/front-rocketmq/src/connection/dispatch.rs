@@ -1,18 +1,24 @@
 //! Dispatches requests by their code.
 
-use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
-use gateway::access::{Action, Denied};
-use gateway::frontend::EntryRefusal;
 use remoting::{CommandRef, RemotingDecoder, RequestCode, ResponseCode};
 
 use super::deferred::{DeferredPayload, DeferredRequest};
+use super::grpc;
 use super::refused_change;
 use super::responder::Responder;
 use crate::admin::surveys::is_survey;
-use crate::connection::{RocketmqConnection, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::admin::{broker_settings, broker_stats, controller, lookup, query, runtime, stats};
+use crate::clients::{consumer_info, heartbeat};
+use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::consume::{assignment, offset, pull, reset};
 use crate::coordinator::creation::RequestError;
+use crate::produce::{recall, retry};
+use crate::registry::RegistryVerdict;
+use crate::registry::route;
 use crate::tools;
+use crate::tools::{changed_settings, forbidden, key_values, lists, maintenance, offsets, queues};
+use crate::{acl, admin, registry, transaction};
 
 /// A request that is being executed.
 #[derive(Clone, Copy)]
@@ -45,26 +51,30 @@ impl RocketmqConnection {
         if command.is_response() {
             scope
                 .shared
-                .client_answered(self.session, command, scope.cx);
+                .client_answered(self.caller.session, command, scope.cx);
             return;
         }
-        let responder = Responder::new(self.session, command, scope.shared.settings.version);
-        self.select_broker_group(responder);
-        if scope.shared.settings.has_foreign_peers()
-            && self.take_for_registry(responder, frame, command, scope)
-        {
-            return;
+        let responder = Responder::new(self.caller.session, command, scope.shared.settings.version);
+        self.caller.select_broker_group(responder);
+        if scope.shared.settings.has_foreign_peers() {
+            match registry::take_for_registry(&mut self.caller, responder, frame, command, scope) {
+                RegistryVerdict::Taken => return,
+                RegistryVerdict::Public => {
+                    return self.execute(responder, frame, command, Vec::new(), scope);
+                }
+                RegistryVerdict::Ordinary => {}
+            }
         }
-        if let Err(refused) = self.authenticate(command, scope) {
+        if let Err(refused) = self.caller.authenticate(command, scope) {
             match command.request_code() {
                 Some(RequestCode::GetRouteInfoByTopic) => {
-                    self.route_to_refusal(responder, command, scope)
+                    route::route_to_refusal(&self.caller, responder, command, scope)
                 }
                 Some(_) | None => responder.refuse(&refused, scope.cx),
             }
             return;
         }
-        if self.broker_group.0 >= scope.shared.groups.count() {
+        if self.caller.broker_group.0 >= scope.shared.groups.count() {
             let remark =
                 "the broker group of this port is not in effect: see broker.groups of all nodes";
             let refused = RocketmqError::new(ResponseCode::ServiceNotAvailable, remark);
@@ -85,7 +95,7 @@ impl RocketmqConnection {
         // Authenticate again, since other users may have signed requests on this connection
         // meanwhile.
         if let Ok(Some((_, command))) = RemotingDecoder::default().feed(frame) {
-            match self.authenticate(&command, scope) {
+            match self.caller.authenticate(&command, scope) {
                 Ok(()) => self.execute_in_turn(responder, frame, &command, refused, scope),
                 Err(denied) => responder.refuse(&denied, scope.cx),
             }
@@ -103,9 +113,9 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let shared = &mut *scope.shared;
-        let user = || shared.connections.user(self.session);
+        let user = || shared.connections.user(self.caller.session);
         if !command.request_code().is_some_and(is_survey)
-            || shared.surveys.try_begin(user(), self.session)
+            || shared.surveys.try_begin(user(), self.caller.session)
         {
             return self.execute(responder, frame, command, refused, scope);
         }
@@ -114,17 +124,13 @@ impl RocketmqConnection {
             payload: DeferredPayload::Frame(frame.to_vec()),
             refused,
         };
-        if let Err(refused) = self.delay_survey(request, scope) {
+        let user = shared.connections.user(self.caller.session);
+        if let Err(refused) = shared.surveys.delay(request, user, &mut self.deferred) {
             responder.refuse(&refused, scope.cx);
         }
     }
 
-    /// Whether the client does not read its answers.
-    fn has_backlog(&self, scope: &RocketmqScope<'_, '_>) -> bool {
-        scope.cx.connections.unsent(self.session) > UNSENT_BYTES_MAX
-    }
-
-    pub fn execute(
+    fn execute(
         &mut self,
         responder: Responder,
         frame: &[u8],
@@ -133,11 +139,11 @@ impl RocketmqConnection {
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         let responder = Responder {
-            identity: self.identity.current(),
+            identity: self.caller.identity.current(),
             ..responder
         };
         let result = match command.request_code() {
-            Some(code) if is_survey(code) && self.has_backlog(scope) => {
+            Some(code) if is_survey(code) && self.caller.has_backlog(scope) => {
                 Err(RocketmqError::busy("unsent bytes on this connection").into())
             }
             Some(code) => {
@@ -153,7 +159,10 @@ impl RocketmqConnection {
                 }
                 result
             }
-            None if self.identity.is_grpc => self.execute_private(responder, command, scope),
+            None if self.caller.identity.is_grpc => match command.code {
+                remoting::grpc::CANCEL_POP => self.consumer.cancel_pop(responder, command, scope),
+                _ => grpc::describe(&mut self.caller, responder, command, scope),
+            },
             None => Err(unsupported(command.code).into()),
         };
         match result {
@@ -170,75 +179,26 @@ impl RocketmqConnection {
         }
     }
 
-    /// Checks the credentials of a request.
-    pub fn authenticate(
-        &mut self,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let was_known = self.identity.is_authenticated();
-        self.identity
-            .authenticate(command, scope.cx.access)
-            .map_err(|Denied| {
-                let remark = if command.access_key().is_none() {
-                    "no AccessKey in the request: clients from this address need credentials"
-                } else {
-                    "check signature failed: AccessKey or SecretKey is wrong"
-                };
-                RocketmqError::new(ResponseCode::NoPermission, remark)
-            })?;
-        self.identity
-            .log_unnamed_client(self.session, command, scope.cx);
-        if !was_known {
-            scope.cx.connections.set_authenticated(self.session);
-        }
-        // A connection above the limit stays open: its requests succeed when another one is closed.
-        if !self.has_entered
-            && let Some(user) = self.identity.user()
-        {
-            scope
-                .cx
-                .enter_own_namespace(self.session, user)
-                .map_err(entry_error)?;
-            scope.shared.connections.set_user(self.session, &user.name);
-            scope.shared.pending.set_user(self.session, &user.name);
-            self.has_entered = true;
-        }
-        if self.identity.has_refused_signer(scope.cx) {
-            return Err(entry_error(EntryRefusal::NoPermission));
-        }
-        Ok(())
-    }
-
-    /// Checks a permission of the current request's user.
-    pub fn authorize(
-        &self,
-        action: Action,
-        resource: Resource<'_>,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        Ok(self.rights().check(action, resource, scope.cx)?)
-    }
-
     fn dispatch(
         &mut self,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         use RequestCode as Code;
+        let caller = &mut self.caller;
         match request.code {
             Code::SendMessage | Code::SendMessageV2 | Code::SendBatchMessage => {
-                let result = self.send(request, scope);
+                let result = self.producer.send(caller, request, scope);
                 if let Err(RequestError::Refused(_)) = &result {
                     scope
                         .shared
                         .traffic
-                        .of_mut(self.broker_group)
+                        .of_mut(caller.broker_group)
                         .put_failed(scope.cx.now);
                 }
                 result
             }
-            Code::PullMessage | Code::LitePullMessage => self.pull(request, scope),
+            Code::PullMessage | Code::LitePullMessage => pull::pull(caller, request, scope),
             Code::PopMessage
             | Code::AckMessage
             | Code::BatchAckMessage
@@ -248,36 +208,44 @@ impl RocketmqConnection {
             | Code::PollingInfo
             | Code::PopRollback
             | Code::SetMessageRequestMode
-            | Code::GetAllMessageRequestMode => self.dispatch_pop(request, scope),
-            Code::ViewMessageById => self.view(request, scope),
-            Code::QueryMessage => self.query(request, scope),
-            Code::ConsumerSendMsgBack => self.send_back(request, scope),
-            Code::RecallMessage => self.recall(request, scope),
-            Code::EndTransaction => self.end_transaction(request, scope),
-            Code::SendReplyMessage | Code::SendReplyMessageV2 => self.send_reply(request, scope),
-
-            Code::QueryConsumerOffset => self.query_offset(request, scope),
-            Code::UpdateConsumerOffset => self.update_offset(request, scope),
-            Code::SearchOffsetByTimestamp => self.search_offset(request, scope),
-            Code::InvokeBrokerToResetOffset => self.reset_offsets(request, scope),
-            Code::GetMaxOffset | Code::GetMinOffset | Code::GetEarliestMsgStoreTime => {
-                self.end_offset(request, scope)
+            | Code::GetAllMessageRequestMode => self.consumer.dispatch_pop(caller, request, scope),
+            Code::ViewMessageById => lookup::view(request, scope),
+            Code::QueryMessage => query::query(caller, request, scope),
+            Code::ConsumerSendMsgBack => retry::send_back(caller, request, scope),
+            Code::RecallMessage => recall::recall(caller, request, scope),
+            Code::EndTransaction => transaction::end_transaction(caller, request, scope),
+            Code::SendReplyMessage | Code::SendReplyMessageV2 => {
+                self.producer.send_reply(caller, request, scope)
             }
 
-            Code::HeartBeat => self.heartbeat(request, scope),
-            Code::UnregisterClient => self.unregister(request, scope),
-            Code::CheckClientConfig => self.check_client(request, scope),
-            Code::GetConsumerListByGroup => self.consumer_list(request, scope),
-            Code::GetConsumerConnectionList => self.consumer_connections(request, scope),
-            Code::GetProducerConnectionList => self.producer_connections(request, scope),
-            Code::GetAllProducerInfo => self.all_producers(request, scope),
-            Code::GetConsumerRunningInfo => self.running_info(request, scope),
-            Code::ConsumeMessageDirectly => self.consume_directly(request, scope),
-            Code::InvokeBrokerToGetConsumerStatus => self.consumer_status(request, scope),
-            Code::QueryTopicConsumeByWho => self.consumers_of_topic(request, scope),
-            Code::QueryAssignment => self.query_assignment(request, scope),
-            Code::LockBatchMq => self.lock_queues(request, scope),
-            Code::UnlockBatchMq => self.unlock_queues(request, scope),
+            Code::QueryConsumerOffset => offset::query_offset(caller, request, scope),
+            Code::UpdateConsumerOffset => offset::update_offset(caller, request, scope),
+            Code::SearchOffsetByTimestamp => offset::search_offset(caller, request, scope),
+            Code::InvokeBrokerToResetOffset => reset::reset_offsets(caller, request, scope),
+            Code::GetMaxOffset | Code::GetMinOffset | Code::GetEarliestMsgStoreTime => {
+                offset::end_offset(caller, request, scope)
+            }
+
+            Code::HeartBeat => heartbeat::heartbeat(caller, request, scope),
+            Code::UnregisterClient => heartbeat::unregister(request, scope),
+            Code::CheckClientConfig => heartbeat::check_client(request, scope),
+            Code::GetConsumerListByGroup => heartbeat::consumer_list(caller, request, scope),
+            Code::GetConsumerConnectionList => {
+                heartbeat::consumer_connections(caller, request, scope)
+            }
+            Code::GetProducerConnectionList => {
+                heartbeat::producer_connections(caller, request, scope)
+            }
+            Code::GetAllProducerInfo => heartbeat::all_producers(caller, request, scope),
+            Code::GetConsumerRunningInfo => consumer_info::running_info(caller, request, scope),
+            Code::ConsumeMessageDirectly => consumer_info::consume_directly(caller, request, scope),
+            Code::InvokeBrokerToGetConsumerStatus => {
+                consumer_info::consumer_status(caller, request, scope)
+            }
+            Code::QueryTopicConsumeByWho => stats::consumers_of_topic(caller, request, scope),
+            Code::QueryAssignment => assignment::query_assignment(caller, request, scope),
+            Code::LockBatchMq => heartbeat::lock_queues(caller, request, scope),
+            Code::UnlockBatchMq => heartbeat::unlock_queues(caller, request, scope),
 
             Code::UpdateAndCreateAclConfig
             | Code::DeleteAclConfig
@@ -293,76 +261,86 @@ impl RocketmqConnection {
             | Code::AuthUpdateAcl
             | Code::AuthDeleteAcl
             | Code::AuthGetAcl
-            | Code::AuthListAcl => self.access_control(request, scope),
+            | Code::AuthListAcl => acl::access_control(caller, request, scope),
 
-            Code::GetRouteInfoByTopic => self.route_of(request, scope),
-            Code::GetBrokerClusterInfo => self.cluster_info(request, scope),
+            Code::GetRouteInfoByTopic => route::route_of(caller, request, scope),
+            Code::GetBrokerClusterInfo => route::cluster_info(caller, request, scope),
             Code::GetAllTopicListFromNameServer | Code::GetTopicsByCluster => {
-                self.topic_list(request, scope)
+                route::topic_list(caller, request, scope)
             }
             Code::GetSystemTopicListFromNameServer | Code::GetSystemTopicListFromBroker => {
-                self.system_topics(request, scope)
+                route::system_topics(caller, request, scope)
             }
             // Those of allowed brokers do not get here.
             Code::RegisterBroker
             | Code::UnregisterBroker
             | Code::QueryDataVersion
-            | Code::BrokerHeartbeat => Err(self.stranger(request.command, scope).into()),
-            Code::PutKvConfig => self.put_entry(request, scope),
-            Code::DeleteKvConfig => self.delete_entry(request, scope),
-            Code::GetKvConfig => self.entry(request, scope),
-            Code::GetKvListByNamespace => self.entries(request, scope),
-            Code::GetNameServerConfig => self.name_server_settings(request, scope),
+            | Code::BrokerHeartbeat => {
+                Err(registry::stranger(caller, request.command, scope).into())
+            }
+            Code::PutKvConfig => key_values::put_entry(caller, request, scope),
+            Code::DeleteKvConfig => key_values::delete_entry(caller, request, scope),
+            Code::GetKvConfig => key_values::entry(request, scope),
+            Code::GetKvListByNamespace => key_values::entries(caller, request, scope),
+            Code::GetNameServerConfig => {
+                changed_settings::name_server_settings(caller, request, scope)
+            }
             Code::UpdateNameServerConfig | Code::UpdateBrokerConfig => {
-                self.update_settings(request, scope)
+                changed_settings::update_settings(caller, request, scope)
             }
             Code::WipeWritePermOfBroker | Code::AddWritePermOfBroker => {
-                self.set_write_permission(request, scope)
+                changed_settings::set_write_permission(caller, request, scope)
             }
             Code::GetUnitTopicList
             | Code::GetHasUnitSubTopicList
-            | Code::GetHasUnitSubUnunitTopicList => self.unit_topics(request, scope),
+            | Code::GetHasUnitSubUnunitTopicList => key_values::unit_topics(caller, request, scope),
             // Routes contain no deleted topics, so there is nothing to do.
             Code::DeleteTopicInNameServer => {
                 request.responder.done(scope.cx);
                 Ok(())
             }
 
-            Code::UpdateAndCreateTopic => self.update_topic(request, scope),
-            Code::DeleteTopicInBroker => self.delete_topic(request, scope),
-            Code::GetAllTopicConfig => self.all_topics(request, scope),
-            Code::GetTopicConfig => self.topic_config(request, scope),
-            Code::UpdateAndCreateSubscriptionGroup => self.update_group(request, scope),
-            Code::DeleteSubscriptionGroup => self.delete_group(request, scope),
-            Code::GetAllSubscriptionGroupConfig => self.all_groups(request, scope),
-            Code::GetSubscriptionGroupConfig => self.group_config(request, scope),
-            Code::GetTopicStatsInfo => self.topic_stats(request, scope),
-            Code::GetConsumeStats => self.consume_stats(request, scope),
-            Code::GetBrokerRuntimeInfo => self.runtime_info(request, scope),
-            Code::ViewBrokerStatsData => self.broker_stats(request, scope),
-            Code::GetBrokerConfig => self.broker_settings(request, scope),
+            Code::UpdateAndCreateTopic => admin::update_topic(caller, request, scope),
+            Code::DeleteTopicInBroker => admin::delete_topic(caller, request, scope),
+            Code::GetAllTopicConfig => lists::all_topics(caller, request, scope),
+            Code::GetTopicConfig => admin::topic_config(caller, request, scope),
+            Code::UpdateAndCreateSubscriptionGroup => admin::update_group(caller, request, scope),
+            Code::DeleteSubscriptionGroup => admin::delete_group(caller, request, scope),
+            Code::GetAllSubscriptionGroupConfig => lists::all_groups(caller, request, scope),
+            Code::GetSubscriptionGroupConfig => admin::group_config(caller, request, scope),
+            Code::GetTopicStatsInfo => stats::topic_stats(caller, request, scope),
+            Code::GetConsumeStats => stats::consume_stats(caller, request, scope),
+            Code::GetBrokerRuntimeInfo => runtime::runtime_info(caller, request, scope),
+            Code::ViewBrokerStatsData => broker_stats::broker_stats(caller, request, scope),
+            Code::GetBrokerConfig => broker_settings::broker_settings(caller, request, scope),
 
-            Code::UpdateAndCreateTopicList => self.update_topics(request, scope),
-            Code::UpdateAndCreateSubscriptionGroupList => self.update_groups(request, scope),
-            Code::UpdateAndGetGroupForbidden => self.forbid_topic(request, scope),
+            Code::UpdateAndCreateTopicList => lists::update_topics(caller, request, scope),
+            Code::UpdateAndCreateSubscriptionGroupList => {
+                lists::update_groups(caller, request, scope)
+            }
+            Code::UpdateAndGetGroupForbidden => forbidden::forbid_topic(caller, request, scope),
             Code::GetAllConsumerOffset
             | Code::GetBrokerConsumeStats
             | Code::QueryTopicsByConsumer
             | Code::QueryCorrectionOffset
-            | Code::CloneGroupOffset => self.survey_offsets(request, scope),
-            Code::QueryConsumeTimeSpan => self.time_spans(request, scope),
-            Code::QueryConsumeQueue => self.queue_entries(request, scope),
-            Code::QuerySubscriptionByConsumer => self.subscription_of(request, scope),
-            Code::GetAllDelayOffset => self.delay_offsets(request, scope),
+            | Code::CloneGroupOffset => offsets::survey_offsets(caller, request, scope),
+            Code::QueryConsumeTimeSpan => queues::time_spans(caller, request, scope),
+            Code::QueryConsumeQueue => queues::queue_entries(caller, request, scope),
+            Code::QuerySubscriptionByConsumer => {
+                maintenance::subscription_of(caller, request, scope)
+            }
+            Code::GetAllDelayOffset => maintenance::delay_offsets(request, scope),
             Code::CleanExpiredConsumeQueue
             | Code::CleanUnusedTopic
-            | Code::DeleteExpiredCommitLog => self.clean(request, scope),
-            Code::ResumeCheckHalfMessage => self.resume_checks(request, scope),
+            | Code::DeleteExpiredCommitLog => maintenance::clean(caller, request, scope),
+            Code::ResumeCheckHalfMessage => maintenance::resume_checks(caller, request, scope),
 
-            Code::GetBrokerHaStatus => self.ha_status(request, scope),
-            Code::ControllerGetMetadataInfo => self.controller_metadata(request, scope),
-            Code::ControllerGetSyncStateData => self.sync_state(request, scope),
-            Code::ControllerElectMaster => self.elect_master(request, scope),
+            Code::GetBrokerHaStatus => controller::ha_status(caller, request, scope),
+            Code::ControllerGetMetadataInfo => {
+                controller::controller_metadata(caller, request, scope)
+            }
+            Code::ControllerGetSyncStateData => controller::sync_state(caller, request, scope),
+            Code::ControllerElectMaster => controller::elect_master(caller, request, scope),
 
             Code::CheckTransactionState
             | Code::NotifyConsumerIdsChanged
@@ -395,21 +373,6 @@ impl RocketmqConnection {
             | Code::RemoveColdDataFlowCtrConfig
             | Code::GetColdDataFlowCtrInfo
             | Code::SetCommitLogReadMode => Err(unsupported(request.command.code).into()),
-        }
-    }
-}
-
-fn entry_error(refusal: EntryRefusal) -> RocketmqError {
-    match refusal {
-        EntryRefusal::NoPermission => {
-            let remark = "no permission on this virtual host";
-            RocketmqError::new(ResponseCode::NoPermission, remark)
-        }
-        EntryRefusal::NamespaceLimit(max) => RocketmqError::busy(&format!(
-            "this virtual host is limited to {max} connections"
-        )),
-        EntryRefusal::UserLimit(max) => {
-            RocketmqError::busy(&format!("this user is limited to {max} connections"))
         }
     }
 }

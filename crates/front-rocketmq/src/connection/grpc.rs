@@ -11,171 +11,144 @@ use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicExtras, TopicLookup};
 use gateway::access::Action;
 use gateway::frontend::Context;
-use gateway::guard::SessionCommand;
 use remoting::body::{GrpcDescription, QueueData, from_slice, to_vec};
-use remoting::grpc::{self, GrpcCancelPop, GrpcDeadLetter, GrpcDescribe, GrpcPlacement};
+use remoting::grpc::{GrpcDeadLetter, GrpcDescribe, GrpcPlacement};
 use remoting::header::Header;
 use remoting::{CommandRef, ResponseCode};
 
 use super::dispatch::Request;
 use super::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
+use crate::produce::retry;
 use crate::produce::retry::SendBack;
 
-impl RocketmqConnection {
-    /// A gRPC client has one connection for all broker groups. Must be called whenever a request begins or continues.
-    pub fn select_broker_group(&mut self, responder: Responder) {
-        if self.identity.is_grpc {
-            self.broker_group = BrokerGroup(grpc::broker_group_of(responder.opaque).into());
-        }
-    }
+/// Request 36. It names the message as a lease does, and needs no retry topic.
+pub fn dead_letter_leased(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = GrpcDeadLetter::parse(&request.command.ext)?;
+    caller.authorize(Action::Read, Resource::Group(&header.group), scope)?;
+    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    let TopicLookup::Topic(address, partitions) =
+        topic::find_in(scope.cx.names, &header.topic, caller.broker_group)
+    else {
+        return Err(RocketmqError::no_topic(&header.topic).into());
+    };
+    let number = u32::try_from(header.queue_id).ok();
+    let number = number.filter(|number| *number < partitions.read);
+    let offset = u64::try_from(header.queue_offset).ok().map(Position);
+    let (number, offset) = number.zip(offset).ok_or_else(no_leased_message)?;
+    let read = PartitionRead {
+        partition: PartitionId::new(address.id, caller.broker_group, number),
+        offset,
+        messages_max: 1,
+        bytes_max: 1,
+        tags: None,
+        filter: None,
+        wait_until: None,
+    };
+    let continuation = RequestContinuation::DeadLetter(header.group.as_ref().into(), offset);
+    let command = |token| Command::Read { token, read };
+    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, command)?)
+}
 
-    /// The requests that only the translation has.
-    pub fn execute_private(
-        &mut self,
-        responder: Responder,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        if command.code != grpc::CANCEL_POP {
-            return self.describe(responder, command, scope);
+pub fn dead_letter_read(
+    responder: Responder,
+    (group, position): (Box<str>, Position),
+    result: &ReadResult,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    match result.messages.first().filter(|(at, _)| *at == position) {
+        Some((_, message)) => {
+            let send_back = SendBack::dead_letter(*message, group);
+            retry::send_back_again(responder, send_back, Vec::new(), scope);
         }
-        let header = GrpcCancelPop::parse(&command.ext)?;
-        if let Some((take, source)) = self.cancellable_pops.remove(&header.opaque) {
-            let cancel = SessionCommand::CancelTake { take, source };
-            scope.cx.commands.push(self.session, cancel);
-        }
-        responder.done(scope.cx);
-        Ok(())
+        None => responder.refuse(&no_leased_message(), scope.cx),
     }
+}
 
-    /// Request 36. It names the message as a lease does, and needs no retry topic.
-    pub fn dead_letter_leased(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = GrpcDeadLetter::parse(&request.command.ext)?;
-        self.authorize(Action::Read, Resource::Group(&header.group), scope)?;
-        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let TopicLookup::Topic(address, partitions) =
-            topic::find_in(scope.cx.names, &header.topic, self.broker_group)
-        else {
-            return Err(RocketmqError::no_topic(&header.topic).into());
-        };
-        let number = u32::try_from(header.queue_id).ok();
-        let number = number.filter(|number| *number < partitions.read);
-        let offset = u64::try_from(header.queue_offset).ok().map(Position);
-        let (number, offset) = number.zip(offset).ok_or_else(no_leased_message)?;
-        let read = PartitionRead {
-            partition: PartitionId::new(address.id, self.broker_group, number),
-            offset,
-            messages_max: 1,
-            bytes_max: 1,
-            tags: None,
-            filter: None,
-            wait_until: None,
-        };
-        let continuation = RequestContinuation::DeadLetter(header.group.as_ref().into(), offset);
-        let command = |token| Command::Read { token, read };
-        Ok(scope.ask_broker(self.rights(), request.responder, continuation, command)?)
-    }
-
-    pub fn dead_letter_read(
-        &mut self,
-        responder: Responder,
-        (group, position): (Box<str>, Position),
-        result: &ReadResult,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        match result.messages.first().filter(|(at, _)| *at == position) {
-            Some((_, message)) => {
-                let send_back = SendBack::dead_letter(*message, group);
-                self.send_back_again(responder, send_back, Vec::new(), scope);
-            }
-            None => responder.refuse(&no_leased_message(), scope.cx),
-        }
-    }
-
-    /// [`grpc::DESCRIBE`]. Without a topic and a group, it only checks the credentials.
-    fn describe(
-        &mut self,
-        responder: Responder,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = GrpcDescribe::parse(&command.ext)?;
-        self.identity
-            .log_client(self.session, &header.client_id, scope.cx);
-        let (groups, settings) = (&scope.shared.groups, &scope.shared.settings);
-        let names = groups.all().map(|group| settings.broker_name(group));
-        let mut description = GrpcDescription {
-            body_bytes_max: settings.message_bytes_max as i32,
-            broker_names: names.map(str::to_owned).collect(),
-            user: self.identity.user_name().to_string(),
-            ..GrpcDescription::default()
-        };
-        if let Some(name) = &header.topic {
-            self.authorize(Action::Write, Resource::Address(name), scope)
-                .or_else(|_| self.authorize(Action::Read, Resource::Address(name), scope))?;
-            let (address, partitions) = find_topic(name, scope.shared, scope.cx)?;
-            description.message_type = only_type(partitions).map(str::to_owned);
-            let queues = routed(address, scope.shared).map(|(group, partitions, perm)| QueueData {
-                broker_name: scope.shared.settings.broker_name(group).to_owned(),
-                perm: perm as i32,
-                read_queue_nums: partitions.read as i32,
-                topic_sys_flag: 0,
-                write_queue_nums: partitions.write as i32,
-            });
-            description.queues = queues.collect();
-        }
-        if let Some(name) = &header.group {
-            self.authorize(Action::Read, Resource::Group(name), scope)?;
-            let auto_create = scope.shared.settings.auto_create_groups;
-            let group = find(scope.cx.names, name, auto_create)?;
-            description.group = from_slice(&group.spec.config).unwrap_or_default();
-        }
-        responder.body(&to_vec(&description), scope.cx);
-        Ok(())
-    }
-
-    /// Selects the broker group of a sent message, and returns its queue there.
-    pub fn choose_queue(
-        &mut self,
-        request: &Request<'_>,
-        name: &str,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<i32, RocketmqError> {
-        let placement = GrpcPlacement::parse(&request.command.ext)?;
+/// [`grpc::DESCRIBE`]. Without a topic and a group, it only checks the credentials.
+pub fn describe(
+    caller: &mut RocketmqCaller,
+    responder: Responder,
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = GrpcDescribe::parse(&command.ext)?;
+    caller
+        .identity
+        .log_client(caller.session, &header.client_id, scope.cx);
+    let (groups, settings) = (&scope.shared.groups, &scope.shared.settings);
+    let names = groups.all().map(|group| settings.broker_name(group));
+    let mut description = GrpcDescription {
+        body_bytes_max: settings.message_bytes_max as i32,
+        broker_names: names.map(str::to_owned).collect(),
+        user: caller.identity.user_name().to_string(),
+        ..GrpcDescription::default()
+    };
+    if let Some(name) = &header.topic {
+        caller
+            .authorize(Action::Write, Resource::Address(name), scope)
+            .or_else(|_| caller.authorize(Action::Read, Resource::Address(name), scope))?;
         let (address, partitions) = find_topic(name, scope.shared, scope.cx)?;
-        let sent: &str = &placement.message_type;
-        if let Some(wanted) = only_type(partitions).filter(|wanted| *wanted != sent) {
-            let remark = format!("topic[{name}] takes {wanted} messages, and this one is {sent}");
-            return Err(RocketmqError::new(ResponseCode::IllegalOperation, remark));
-        }
-        let writable = || {
-            let groups = routed(address, scope.shared);
-            let groups = groups.filter(|(_, _, permissions)| permissions & topic::WRITE != 0);
-            groups.map(|(group, partitions, _)| (group, partitions.write))
-        };
-        let count: u32 = writable().map(|(_, queues)| queues).sum();
-        let mut number = match placement.order_hash {
-            Some(hash) => consistent_hash(hash, count),
-            None => placement.turn.unsigned_abs() % count.max(1),
-        };
-        for (group, queues) in writable() {
-            if number < queues {
-                self.broker_group = group;
-                return Ok(number as i32);
-            }
-            number -= queues;
-        }
-        let remark = format!("topic[{name}] has no queue to write to: sending is forbidden");
-        Err(RocketmqError::new(ResponseCode::NoPermission, remark))
+        description.message_type = only_type(partitions).map(str::to_owned);
+        let queues = routed(address, scope.shared).map(|(group, partitions, perm)| QueueData {
+            broker_name: scope.shared.settings.broker_name(group).to_owned(),
+            perm: perm as i32,
+            read_queue_nums: partitions.read as i32,
+            topic_sys_flag: 0,
+            write_queue_nums: partitions.write as i32,
+        });
+        description.queues = queues.collect();
     }
+    if let Some(name) = &header.group {
+        caller.authorize(Action::Read, Resource::Group(name), scope)?;
+        let auto_create = scope.shared.settings.auto_create_groups;
+        let group = find(scope.cx.names, name, auto_create)?;
+        description.group = from_slice(&group.spec.config).unwrap_or_default();
+    }
+    responder.body(&to_vec(&description), scope.cx);
+    Ok(())
+}
+
+/// Selects the broker group of a sent message, and returns its queue there.
+pub fn choose_queue(
+    caller: &mut RocketmqCaller,
+    request: &Request<'_>,
+    name: &str,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<i32, RocketmqError> {
+    let placement = GrpcPlacement::parse(&request.command.ext)?;
+    let (address, partitions) = find_topic(name, scope.shared, scope.cx)?;
+    let sent: &str = &placement.message_type;
+    if let Some(wanted) = only_type(partitions).filter(|wanted| *wanted != sent) {
+        let remark = format!("topic[{name}] takes {wanted} messages, and this one is {sent}");
+        return Err(RocketmqError::new(ResponseCode::IllegalOperation, remark));
+    }
+    let writable = || {
+        let groups = routed(address, scope.shared);
+        let groups = groups.filter(|(_, _, permissions)| permissions & topic::WRITE != 0);
+        groups.map(|(group, partitions, _)| (group, partitions.write))
+    };
+    let count: u32 = writable().map(|(_, queues)| queues).sum();
+    let mut number = match placement.order_hash {
+        Some(hash) => consistent_hash(hash, count),
+        None => placement.turn.unsigned_abs() % count.max(1),
+    };
+    for (group, queues) in writable() {
+        if number < queues {
+            caller.broker_group = group;
+            return Ok(number as i32);
+        }
+        number -= queues;
+    }
+    let remark = format!("topic[{name}] has no queue to write to: sending is forbidden");
+    Err(RocketmqError::new(ResponseCode::NoPermission, remark))
 }
 
 /// A gRPC client creates no topic, and does not see those of the broker.

@@ -1,16 +1,18 @@
 //! Reads the frames of a connection, and closes it if they are unreadable or missing.
 
-use broker::id::Millis;
-use gateway::frontend::{CloseMode, UNAUTHENTICATED_UNSENT_BYTES_MAX};
+use broker::id::{Millis, SessionId};
+use gateway::frontend::{CloseMode, Context, UNAUTHENTICATED_UNSENT_BYTES_MAX};
+use remoting::CommandRef;
 use remoting::frame::{RemotingDecoder, RemotingLimits};
 
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::registry;
 
 /// Maximum frame size of an unauthenticated peer, unless users can sign requests.
 const UNAUTHENTICATED_FRAME_BYTES_MAX: usize = 4 * 1024;
 /// A connection without input for this time is closed.
 const IDLE_MS: u64 = 120_000;
-/// Of a peer that a name server has admitted without a user.
+/// The limit of unsent bytes for a peer that a name server has admitted without a user.
 const STRANGER_UNSENT_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug)]
@@ -46,6 +48,59 @@ impl RocketmqInput {
         self.last_read = self.last_read.plus(ms);
     }
 
+    /// The next frame at the front of `rest`, with its size. `None` if it is incomplete or must wait, or if the
+    /// connection is closing.
+    #[inline]
+    pub fn next_frame<'f>(
+        &mut self,
+        rest: &'f [u8],
+        caller: &RocketmqCaller,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Option<(usize, CommandRef<'f>)> {
+        self.last_read = scope.cx.now;
+        let (session, is_authenticated) = (caller.session, caller.identity.is_authenticated());
+        let unsent = || scope.cx.connections.unsent(session);
+        // The rest is offered again when the output is sent.
+        if self.is_closing || !is_authenticated && unsent() > UNAUTHENTICATED_UNSENT_BYTES_MAX {
+            return None;
+        }
+        if caller.identity.user().is_none()
+            && !rest.is_empty()
+            && unsent() > STRANGER_UNSENT_BYTES_MAX
+        {
+            self.close(session, "it asks without reading the answers", scope.cx);
+            return None;
+        }
+        match self.decoder.feed(rest) {
+            Ok(Some(frame)) => return Some(frame),
+            Ok(None) => {
+                if !is_authenticated && let Some(frame_bytes) = self.large_frame_bytes(rest) {
+                    scope.cx.connections.expect_frame(session, frame_bytes);
+                }
+            }
+            // The protocol has no error response for an unreadable frame.
+            Err(error) => {
+                registry::refuse_large_registration(caller, rest, scope);
+                self.close(session, &error.to_string(), scope.cx);
+            }
+        }
+        None
+    }
+
+    /// Closes the connection if the client has sent nothing for too long.
+    pub fn close_if_idle(&mut self, session: SessionId, cx: &mut Context<'_>) {
+        if cx.now.since(self.last_read) > IDLE_MS && !self.is_closing {
+            let reason = format!("nothing received for {} s", IDLE_MS / 1000);
+            self.close(session, &reason, cx);
+        }
+    }
+
+    fn close(&mut self, session: SessionId, reason: &str, cx: &mut Context<'_>) {
+        self.is_closing = true;
+        cx.connections.set_end_reason(session, reason);
+        cx.connections.close(session, CloseMode::AfterFlush);
+    }
+
     pub fn is_closing(&self) -> bool {
         self.is_closing
     }
@@ -55,66 +110,5 @@ impl RocketmqInput {
     fn large_frame_bytes(&self, bytes: &[u8]) -> Option<usize> {
         let frame_bytes = self.decoder.frame_bytes(bytes).ok()??;
         (frame_bytes > UNAUTHENTICATED_FRAME_BYTES_MAX).then_some(frame_bytes)
-    }
-}
-
-impl RocketmqConnection {
-    /// Processes input from the front; returns the number of bytes processed.
-    pub fn receive(&mut self, bytes: &[u8], scope: &mut RocketmqScope<'_, '_>) -> usize {
-        self.input.last_read = scope.cx.now;
-        let mut used = 0;
-        while !self.input.is_closing {
-            let is_authenticated = self.identity.is_authenticated();
-            // The rest is offered again when the output is sent.
-            if !is_authenticated
-                && scope.cx.connections.unsent(self.session) > UNAUTHENTICATED_UNSENT_BYTES_MAX
-            {
-                return used;
-            }
-            let rest = bytes.get(used..).unwrap_or_default();
-            if self.identity.user().is_none()
-                && !rest.is_empty()
-                && scope.cx.connections.unsent(self.session) > STRANGER_UNSENT_BYTES_MAX
-            {
-                self.close("it asks without reading the answers", scope);
-                break;
-            }
-            match self.input.decoder.feed(rest) {
-                Ok(None) => {
-                    if !is_authenticated
-                        && let Some(frame_bytes) = self.input.large_frame_bytes(rest)
-                    {
-                        scope.cx.connections.expect_frame(self.session, frame_bytes);
-                    }
-                    return used;
-                }
-                Ok(Some((size, command))) => {
-                    let frame = rest.get(..size).unwrap_or_default();
-                    self.handle_command(frame, &command, scope);
-                    used += size;
-                }
-                // The protocol has no error response for an unreadable frame.
-                Err(error) => {
-                    self.refuse_large_registration(rest, scope);
-                    self.close(&error.to_string(), scope);
-                }
-            }
-        }
-        bytes.len()
-    }
-
-    /// Closes the connection if the client has sent nothing for too long.
-    pub fn close_if_idle(&mut self, scope: &mut RocketmqScope<'_, '_>) {
-        if scope.cx.now.since(self.input.last_read) > IDLE_MS && !self.input.is_closing {
-            let reason = format!("nothing received for {} s", IDLE_MS / 1000);
-            self.close(&reason, scope);
-        }
-    }
-
-    fn close(&mut self, reason: &str, scope: &mut RocketmqScope<'_, '_>) {
-        self.input.is_closing = true;
-        let connections = &mut scope.cx.connections;
-        connections.set_end_reason(self.session, reason);
-        connections.close(self.session, CloseMode::AfterFlush);
     }
 }

@@ -1,35 +1,37 @@
-//! The state of one connection, which belongs to one client. Requests are handled by methods of
-//! [`RocketmqConnection`] in the file of their subject; [`dispatch`] lists them.
+//! One connection, which belongs to one client. It consists of parts, and only passes requests to them: [`dispatch`]
+//! by their code, [`answers`] when the broker has answered, and [`deferred`] when a topic or a group exists.
+//!
+//! The [`RocketmqProducer`] and the [`RocketmqConsumer`] handle the requests that change their state. All others are
+//! functions in the file of their subject, which get the [`RocketmqCaller`] if they need it.
 
 mod answers;
+mod caller;
 pub(crate) mod deferred;
 pub(crate) mod dispatch;
-mod grpc;
+pub(crate) mod grpc;
 pub(crate) mod identity;
 pub(crate) mod input;
 mod refused_change;
 pub(crate) mod responder;
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
-
-use broker::command_batch::{Command, KeySearch, LeaseSource};
+use broker::command_batch::{Command, KeySearch};
 use broker::counters::ClientCounters;
-use broker::id::{BrokerGroup, MessageRef, SessionId, Token};
-use declarations::resource::Resource;
+use broker::id::{SessionId, Token};
 use declarations::rocketmq::error::RocketmqError;
-use declarations::rocketmq::topic;
-use gateway::access::Access;
 use gateway::frontend::{Context, Peer};
 use gateway::guard::{PermitSource, PermittedCommand, Rights};
-use remoting::message::OffsetMessageId;
+use gateway::report::{ConnectionReport, ConnectionState};
 
+use crate::consume::RocketmqConsumer;
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::pending::RequestContinuation;
+use crate::produce::RocketmqProducer;
+use crate::registry;
 use deferred::DeferredQuota;
-use identity::ClientIdentity;
 use input::RocketmqInput;
 use responder::Responder;
+
+pub(crate) use caller::RocketmqCaller;
 
 /// With more unsent bytes, responses with messages are delayed.
 pub const UNSENT_BYTES_MAX: usize = 32 << 20;
@@ -112,73 +114,71 @@ impl RocketmqScope<'_, '_> {
 }
 
 pub(crate) struct RocketmqConnection {
-    pub session: SessionId,
-    /// The group whose port the client has dialled.
-    pub broker_group: BrokerGroup,
-    /// The broker's address as this client sees it.
-    pub host: SocketAddr,
-    pub identity: ClientIdentity,
-    /// It is counted in the namespace of the front end.
-    pub has_entered: bool,
+    pub caller: RocketmqCaller,
     pub input: RocketmqInput,
-    pub deferred: DeferredQuota,
-    pub counters: ClientCounters,
-    /// The unanswered pops of a gRPC client, by their opaque numbers.
-    pub cancellable_pops: BTreeMap<i32, (Token, LeaseSource)>,
+    deferred: DeferredQuota,
+    producer: RocketmqProducer,
+    consumer: RocketmqConsumer,
 }
 
 impl RocketmqConnection {
     pub fn new(
         session: SessionId,
         peer: Peer,
-        broker_group: BrokerGroup,
-        host: SocketAddr,
+        shared: &RocketmqCoordinator,
         cx: &Context<'_>,
     ) -> RocketmqConnection {
-        let access: &dyn Access = cx.access;
-        let mut identity = ClientIdentity::new(session, peer, access);
-        identity.is_grpc = cx.connections.listener(session).is_grpc;
+        let mut caller = RocketmqCaller::new(session, peer, shared, cx);
+        let is_broker = registry::is_allowed_broker(&caller, &shared.settings);
         // The first request of a producer may be a message of any size, with a signature over all
         // of it. If no user can sign requests, unauthenticated peers need only small frames.
-        let takes_large_frames = identity.is_authenticated() || access.has_signing_users();
+        let takes_large_frames =
+            is_broker || caller.identity.is_authenticated() || cx.access.has_signing_users();
+        // These connections need no credentials to stay open. Each request is still checked.
+        if is_broker || shared.settings.name_server_only {
+            caller.identity.admit();
+        }
         RocketmqConnection {
-            session,
-            broker_group,
-            host,
-            identity,
-            has_entered: false,
+            caller,
             input: match takes_large_frames {
                 true => RocketmqInput::new(cx.now),
                 false => RocketmqInput::with_small_frames(cx.now),
             },
             deferred: DeferredQuota::default(),
-            counters: ClientCounters::default(),
-            cancellable_pops: BTreeMap::new(),
+            producer: RocketmqProducer::default(),
+            consumer: RocketmqConsumer::default(),
         }
     }
 
-    /// Those of the current request.
-    #[inline]
-    pub fn rights(&self) -> &Rights {
-        self.identity.rights()
+    /// Processes input from the front; returns the number of bytes processed.
+    pub fn receive(&mut self, bytes: &[u8], scope: &mut RocketmqScope<'_, '_>) -> usize {
+        let mut rest = bytes;
+        while let Some((size, command)) = self.input.next_frame(rest, &self.caller, scope) {
+            let frame;
+            (frame, rest) = rest.split_at(size);
+            self.handle_command(frame, &command, scope);
+        }
+        match self.input.is_closing() {
+            true => bytes.len(),
+            false => bytes.len() - rest.len(),
+        }
     }
 
-    /// Whether lists show a topic to the user of the current request. All clients need the broker's own topics.
-    pub fn sees_topic(&self, name: &str, cx: &Context<'_>) -> bool {
-        self.rights().may_list(Resource::Address(name), cx) || topic::is_system(cx.names, name)
-    }
-
-    /// Must be called before a request continues that may give further commands.
-    pub fn continue_request(&mut self, responder: Responder) {
-        self.select_broker_group(responder);
-        self.identity.continue_as(responder.identity);
-    }
-
-    /// The id by which this client can look a stored message up.
-    pub fn offset_id(&self, message: MessageRef) -> OffsetMessageId {
-        OffsetMessageId {
-            host: self.host,
-            physical_offset: message.as_u64() as i64,
+    pub fn report(&self) -> ConnectionReport {
+        let state = match self.input.is_closing() {
+            true => ConnectionState::Closing,
+            false if self.caller.identity.is_authenticated() => ConnectionState::Running,
+            false => ConnectionState::Opening,
+        };
+        ConnectionReport {
+            state,
+            counters: ClientCounters {
+                deliveries: self.consumer.deliveries(),
+                ..self.producer.counters()
+            },
+            channels: Vec::new(),
+            consumers: 0,
+            amqp: None,
         }
     }
 }

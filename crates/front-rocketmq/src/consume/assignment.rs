@@ -15,7 +15,7 @@ use super::pop::modes;
 use crate::clients::RocketmqClients;
 use crate::clients::heartbeat::unreadable;
 use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 
 /// How queues are distributed. The result depends only on sorted lists, so it is the same for every
@@ -55,34 +55,32 @@ fn averagely(queues: u32, member: u32, members: u32) -> Range<u32> {
     start..start + each + u32::from(member < more)
 }
 
-impl RocketmqConnection {
-    /// Request 400: assign queues. Without a list in the answer, the client keeps its queues.
-    pub fn query_assignment(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let body: QueryAssignmentBody = from_slice(request.command.body).map_err(unreadable)?;
-        let resource = Resource::Group(&body.consumer_group);
-        self.authorize(Action::Read, resource, scope)?;
-        let queues = readable_queues(&body.topic, scope);
-        let shares = modes::pop_shares(scope.cx.names, &body.topic, &body.consumer_group);
-        let assignment = |(broker, queue_id): (&str, i32)| MessageQueueAssignment {
-            attachments: None,
-            message_queue: MessageQueue {
-                broker_name: broker.to_owned(),
-                queue_id,
-                topic: body.topic.clone(),
-            },
-            mode: Some(shares.map_or(AssignmentMode::Pull, |_| AssignmentMode::Pop)),
-        };
-        let own = queues.and_then(|queues| assigned(&body, &queues, shares, &scope.shared.clients));
-        let response = QueryAssignmentResponse {
-            message_queue_assignments: own.map(|own| own.into_iter().map(assignment).collect()),
-        };
-        request.responder.body(&to_vec(&response), scope.cx);
-        Ok(())
-    }
+/// Request 400: assign queues. Without a list in the answer, the client keeps its queues.
+pub fn query_assignment(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let body: QueryAssignmentBody = from_slice(request.command.body).map_err(unreadable)?;
+    let resource = Resource::Group(&body.consumer_group);
+    caller.authorize(Action::Read, resource, scope)?;
+    let queues = readable_queues(&body.topic, scope);
+    let shares = modes::pop_shares(scope.cx.names, &body.topic, &body.consumer_group);
+    let assignment = |(broker, queue_id): (&str, i32)| MessageQueueAssignment {
+        attachments: None,
+        message_queue: MessageQueue {
+            broker_name: broker.to_owned(),
+            queue_id,
+            topic: body.topic.clone(),
+        },
+        mode: Some(shares.map_or(AssignmentMode::Pull, |_| AssignmentMode::Pop)),
+    };
+    let own = queues.and_then(|queues| assigned(&body, &queues, shares, &scope.shared.clients));
+    let response = QueryAssignmentResponse {
+        message_queue_assignments: own.map(|own| own.into_iter().map(assignment).collect()),
+    };
+    request.responder.body(&to_vec(&response), scope.cx);
+    Ok(())
 }
 
 /// The queues of a topic on all brokers, sorted as clients sort them: a client asks only one broker.

@@ -19,7 +19,7 @@ use remoting::header::offset::{
 
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 
@@ -46,278 +46,283 @@ pub enum OffsetQuery {
     Stored,
 }
 
-impl RocketmqConnection {
-    fn ask_bounds(
-        &mut self,
-        responder: Responder,
-        asked: OffsetQuery,
-        partition: PartitionId,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        scope.ask_broker(
-            self.rights(),
-            responder,
-            RequestContinuation::Offset(asked),
-            |token| Command::Bounds { token, partition },
-        )?;
-        Ok(())
-    }
+fn ask_bounds(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    asked: OffsetQuery,
+    partition: PartitionId,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    scope.ask_broker(
+        caller.rights(),
+        responder,
+        RequestContinuation::Offset(asked),
+        |token| Command::Bounds { token, partition },
+    )?;
+    Ok(())
+}
 
-    /// Request 14: the offset of a group.
-    pub fn query_offset(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = QueryConsumerOffset::parse(&request.command.ext)?;
-        let responder = request.responder;
-        self.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
-        let partition = topic::partition_in(
-            scope.cx.names,
-            &header.topic,
-            self.broker_group,
-            header.queue_id,
-        );
-        let zero_if_none = header.set_zero_if_not_found != Some(false);
-        let Some(partition) = partition else {
-            if !zero_if_none {
-                return Err(RocketmqError::no_offset().into());
-            }
-            responder.fields(&OffsetResponse { offset: 0 }, scope.cx);
-            return Ok(());
-        };
-        match scope.cx.names.group(&header.consumer_group) {
-            Some(group) => {
-                let group = group.id;
-                let asked = OffsetQuery::Cursor {
-                    partition,
-                    zero_if_none,
-                };
-                scope.ask_broker(
-                    self.rights(),
-                    responder,
-                    RequestContinuation::Offset(asked),
-                    |token| Command::Cursor {
-                        token,
-                        group,
-                        partition,
-                    },
-                )?;
-            }
-            None if zero_if_none => {
-                self.ask_bounds(responder, OffsetQuery::Start, partition, scope)?;
-            }
-            None => return Err(RocketmqError::not_set_to_zero().into()),
+/// Request 14: the offset of a group.
+pub fn query_offset(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = QueryConsumerOffset::parse(&request.command.ext)?;
+    let responder = request.responder;
+    caller.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
+    let partition = topic::partition_in(
+        scope.cx.names,
+        &header.topic,
+        caller.broker_group,
+        header.queue_id,
+    );
+    let zero_if_none = header.set_zero_if_not_found != Some(false);
+    let Some(partition) = partition else {
+        if !zero_if_none {
+            return Err(RocketmqError::no_offset().into());
         }
-        Ok(())
-    }
-
-    /// Stores the offset reported by a consumer.
-    pub fn set_cursor(
-        &mut self,
-        session: SessionId,
-        group: ConsumerGroupId,
-        partition: PartitionId,
-        offset: Position,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), Forbidden> {
-        let command = Command::SetCursor {
-            group,
-            partition,
-            offset,
-        };
-        let command = self.rights().permit(command, scope.cx)?;
-        if scope.shared.resets.accept(group, partition, offset) {
-            scope.cx.commands.push(session, command);
-        }
-        Ok(())
-    }
-
-    /// Request 15: store the offset of a group.
-    pub fn update_offset(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = UpdateConsumerOffset::parse(&request.command.ext)?;
-        let responder = request.responder;
-        self.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
-        let group = find(scope.cx.names, &header.consumer_group, false)?;
-        let (group, names) = (group.id, scope.cx.names);
-        let (address, partitions) = match topic::find_in(names, &header.topic, self.broker_group) {
-            TopicLookup::Topic(address, partitions) => (address.id, partitions),
-            TopicLookup::Taken | TopicLookup::Absent => {
-                return Err(RocketmqError::no_topic(&header.topic).into());
-            }
-        };
-        let number = u32::try_from(header.queue_id)
-            .ok()
-            .filter(|id| *id < partitions.read.max(partitions.write));
-        let offset = u64::try_from(header.commit_offset).ok();
-        let (Some(number), Some(offset)) = (number, offset) else {
-            let remark = format!(
-                "queueId[{}] or offset[{}] is illegal",
-                header.queue_id, header.commit_offset
-            );
-            return Err(RocketmqError::invalid(responder.version, remark).into());
-        };
-        let partition = PartitionId::new(address, self.broker_group, number);
-        self.set_cursor(responder.session, group, partition, Position(offset), scope)?;
-        // Answer after the offset is stored: the client may query it next.
-        if !responder.oneway {
+        responder.fields(&OffsetResponse { offset: 0 }, scope.cx);
+        return Ok(());
+    };
+    match scope.cx.names.group(&header.consumer_group) {
+        Some(group) => {
+            let group = group.id;
+            let asked = OffsetQuery::Cursor {
+                partition,
+                zero_if_none,
+            };
             scope.ask_broker(
-                self.rights(),
+                caller.rights(),
                 responder,
-                RequestContinuation::Offset(OffsetQuery::Stored),
-                |token| Command::Barrier { token },
+                RequestContinuation::Offset(asked),
+                |token| Command::Cursor {
+                    token,
+                    group,
+                    partition,
+                },
             )?;
         }
-        Ok(())
+        None if zero_if_none => {
+            ask_bounds(caller, responder, OffsetQuery::Start, partition, scope)?;
+        }
+        None => return Err(RocketmqError::not_set_to_zero().into()),
     }
+    Ok(())
+}
 
-    /// Request 29: the offset at a time.
-    pub fn search_offset(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = SearchOffset::parse(&request.command.ext)?;
-        let responder = request.responder;
-        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let Some(partition) = topic::partition_in(
-            scope.cx.names,
-            &header.topic,
-            self.broker_group,
-            header.queue_id,
-        ) else {
-            responder.fields(&OffsetResponse { offset: 0 }, scope.cx);
-            return Ok(());
-        };
-        let time = Millis(u64::try_from(header.timestamp).unwrap_or(0));
-        let side = match header.boundary_type.as_deref() {
-            Some(text) if text.eq_ignore_ascii_case("upper") => OffsetBoundary::Upper,
-            Some(_) | None => OffsetBoundary::Lower,
-        };
+/// Stores the offset reported by a consumer.
+pub fn set_cursor(
+    caller: &RocketmqCaller,
+    session: SessionId,
+    group: ConsumerGroupId,
+    partition: PartitionId,
+    offset: Position,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), Forbidden> {
+    let command = Command::SetCursor {
+        group,
+        partition,
+        offset,
+    };
+    let command = caller.rights().permit(command, scope.cx)?;
+    if scope.shared.resets.accept(group, partition, offset) {
+        scope.cx.commands.push(session, command);
+    }
+    Ok(())
+}
+
+/// Request 15: store the offset of a group.
+pub fn update_offset(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = UpdateConsumerOffset::parse(&request.command.ext)?;
+    let responder = request.responder;
+    caller.authorize(Action::Read, Resource::Group(&header.consumer_group), scope)?;
+    let group = find(scope.cx.names, &header.consumer_group, false)?;
+    let (group, names) = (group.id, scope.cx.names);
+    let (address, partitions) = match topic::find_in(names, &header.topic, caller.broker_group) {
+        TopicLookup::Topic(address, partitions) => (address.id, partitions),
+        TopicLookup::Taken | TopicLookup::Absent => {
+            return Err(RocketmqError::no_topic(&header.topic).into());
+        }
+    };
+    let number = u32::try_from(header.queue_id)
+        .ok()
+        .filter(|id| *id < partitions.read.max(partitions.write));
+    let offset = u64::try_from(header.commit_offset).ok();
+    let (Some(number), Some(offset)) = (number, offset) else {
+        let remark = format!(
+            "queueId[{}] or offset[{}] is illegal",
+            header.queue_id, header.commit_offset
+        );
+        return Err(RocketmqError::invalid(responder.version, remark).into());
+    };
+    let partition = PartitionId::new(address, caller.broker_group, number);
+    set_cursor(
+        caller,
+        responder.session,
+        group,
+        partition,
+        Position(offset),
+        scope,
+    )?;
+    // Answer after the offset is stored: the client may query it next.
+    if !responder.oneway {
         scope.ask_broker(
-            self.rights(),
+            caller.rights(),
             responder,
-            RequestContinuation::Offset(OffsetQuery::ByTime),
-            |token| Command::OffsetAt {
-                token,
-                partition,
-                time,
-                boundary: side,
-            },
+            RequestContinuation::Offset(OffsetQuery::Stored),
+            |token| Command::Barrier { token },
         )?;
-        Ok(())
     }
+    Ok(())
+}
 
-    /// Requests 30, 31 and 32: last offset, first offset, time of the first message.
-    pub fn end_offset(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = QueueOfTopic::parse(&request.command.ext)?;
-        let responder = request.responder;
-        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let asked = match request.code {
-            RequestCode::GetMaxOffset => OffsetQuery::Max,
-            RequestCode::GetEarliestMsgStoreTime => OffsetQuery::Earliest,
-            _ => OffsetQuery::Min,
-        };
-        match topic::partition_in(
-            scope.cx.names,
-            &header.topic,
-            self.broker_group,
-            header.queue_id,
-        ) {
-            Some(partition) => self.ask_bounds(responder, asked, partition, scope)?,
-            None if request.code == RequestCode::GetEarliestMsgStoreTime => {
-                responder.fields(&TimestampResponse { timestamp: -1 }, scope.cx);
-            }
-            None => responder.fields(&OffsetResponse { offset: 0 }, scope.cx),
-        }
-        Ok(())
-    }
+/// Request 29: the offset at a time.
+pub fn search_offset(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = SearchOffset::parse(&request.command.ext)?;
+    let responder = request.responder;
+    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    let Some(partition) = topic::partition_in(
+        scope.cx.names,
+        &header.topic,
+        caller.broker_group,
+        header.queue_id,
+    ) else {
+        responder.fields(&OffsetResponse { offset: 0 }, scope.cx);
+        return Ok(());
+    };
+    let time = Millis(u64::try_from(header.timestamp).unwrap_or(0));
+    let side = match header.boundary_type.as_deref() {
+        Some(text) if text.eq_ignore_ascii_case("upper") => OffsetBoundary::Upper,
+        Some(_) | None => OffsetBoundary::Lower,
+    };
+    scope.ask_broker(
+        caller.rights(),
+        responder,
+        RequestContinuation::Offset(OffsetQuery::ByTime),
+        |token| Command::OffsetAt {
+            token,
+            partition,
+            time,
+            boundary: side,
+        },
+    )?;
+    Ok(())
+}
 
-    pub fn offset_answered(
-        &mut self,
-        responder: Responder,
-        asked: OffsetQuery,
-        result: Result<CommandAnswer, Refusal>,
-        scope: &mut RocketmqScope<'_, '_>,
+/// Requests 30, 31 and 32: last offset, first offset, time of the first message.
+pub fn end_offset(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = QueueOfTopic::parse(&request.command.ext)?;
+    let responder = request.responder;
+    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    let asked = match request.code {
+        RequestCode::GetMaxOffset => OffsetQuery::Max,
+        RequestCode::GetEarliestMsgStoreTime => OffsetQuery::Earliest,
+        _ => OffsetQuery::Min,
+    };
+    match topic::partition_in(
+        scope.cx.names,
+        &header.topic,
+        caller.broker_group,
+        header.queue_id,
     ) {
-        let answer = match result {
-            Ok(answer) => answer,
-            Err(refusal) => {
-                responder.refuse(&(&refusal).into(), scope.cx);
-                return;
-            }
-        };
-        let offset = |position: Position| OffsetResponse {
-            offset: position.0 as i64,
-        };
-        match (asked, answer) {
-            (OffsetQuery::Cursor { .. }, CommandAnswer::Offset(Some(at))) => {
-                responder.fields(&offset(at), scope.cx)
-            }
-            (
-                OffsetQuery::Cursor {
-                    partition,
-                    zero_if_none: true,
-                },
-                CommandAnswer::Offset(None),
-            ) => {
-                if let Err(refused) =
-                    self.ask_bounds(responder, OffsetQuery::Start, partition, scope)
-                {
-                    responder.refuse(&refused, scope.cx);
-                }
-            }
-            (OffsetQuery::Start, CommandAnswer::Bounds(bounds))
-                if bounds.first == Position(0) && bounds.next.0 < NEAR_MESSAGES_MAX =>
-            {
-                responder.fields(&offset(Position(0)), scope.cx);
-            }
-            (OffsetQuery::Stored, CommandAnswer::Done) => responder.done(scope.cx),
-            (OffsetQuery::ByTime, CommandAnswer::Offset(found)) => {
-                responder.fields(&offset(found.unwrap_or_default()), scope.cx);
-            }
-            (OffsetQuery::Max, CommandAnswer::Bounds(bounds)) => {
-                responder.fields(&offset(bounds.next), scope.cx)
-            }
-            (OffsetQuery::Min, CommandAnswer::Bounds(bounds)) => {
-                responder.fields(&offset(bounds.first), scope.cx)
-            }
-            (OffsetQuery::Earliest, CommandAnswer::Bounds(bounds)) => {
-                let Some(message) = bounds.earliest else {
-                    responder.fields(&TimestampResponse { timestamp: -1 }, scope.cx);
-                    return;
-                };
-                let continuation = RequestContinuation::Offset(OffsetQuery::EarliestRecord);
-                let asked =
-                    scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
-                        Command::Find { token, message }
-                    });
-                if let Err(refused) = asked {
-                    responder.refuse(&refused, scope.cx);
-                }
-            }
-            (OffsetQuery::EarliestRecord, CommandAnswer::Message(message)) => {
-                let record = scope.cx.record(message);
-                let timestamp = record.map_or(-1, |record| record.envelope.received.0 as i64);
-                responder.fields(&TimestampResponse { timestamp }, scope.cx);
-            }
-            (
-                OffsetQuery::Cursor {
-                    zero_if_none: false,
-                    ..
-                },
-                CommandAnswer::Offset(None),
-            ) => responder.refuse(&RocketmqError::not_set_to_zero(), scope.cx),
-            // A group without an offset chooses its start itself.
-            (_, _) => responder.refuse(&RocketmqError::no_offset(), scope.cx),
+        Some(partition) => ask_bounds(caller, responder, asked, partition, scope)?,
+        None if request.code == RequestCode::GetEarliestMsgStoreTime => {
+            responder.fields(&TimestampResponse { timestamp: -1 }, scope.cx);
         }
+        None => responder.fields(&OffsetResponse { offset: 0 }, scope.cx),
+    }
+    Ok(())
+}
+
+pub fn offset_answered(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    asked: OffsetQuery,
+    result: Result<CommandAnswer, Refusal>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let answer = match result {
+        Ok(answer) => answer,
+        Err(refusal) => {
+            responder.refuse(&(&refusal).into(), scope.cx);
+            return;
+        }
+    };
+    let offset = |position: Position| OffsetResponse {
+        offset: position.0 as i64,
+    };
+    match (asked, answer) {
+        (OffsetQuery::Cursor { .. }, CommandAnswer::Offset(Some(at))) => {
+            responder.fields(&offset(at), scope.cx)
+        }
+        (
+            OffsetQuery::Cursor {
+                partition,
+                zero_if_none: true,
+            },
+            CommandAnswer::Offset(None),
+        ) => {
+            if let Err(refused) =
+                ask_bounds(caller, responder, OffsetQuery::Start, partition, scope)
+            {
+                responder.refuse(&refused, scope.cx);
+            }
+        }
+        (OffsetQuery::Start, CommandAnswer::Bounds(bounds))
+            if bounds.first == Position(0) && bounds.next.0 < NEAR_MESSAGES_MAX =>
+        {
+            responder.fields(&offset(Position(0)), scope.cx);
+        }
+        (OffsetQuery::Stored, CommandAnswer::Done) => responder.done(scope.cx),
+        (OffsetQuery::ByTime, CommandAnswer::Offset(found)) => {
+            responder.fields(&offset(found.unwrap_or_default()), scope.cx);
+        }
+        (OffsetQuery::Max, CommandAnswer::Bounds(bounds)) => {
+            responder.fields(&offset(bounds.next), scope.cx)
+        }
+        (OffsetQuery::Min, CommandAnswer::Bounds(bounds)) => {
+            responder.fields(&offset(bounds.first), scope.cx)
+        }
+        (OffsetQuery::Earliest, CommandAnswer::Bounds(bounds)) => {
+            let Some(message) = bounds.earliest else {
+                responder.fields(&TimestampResponse { timestamp: -1 }, scope.cx);
+                return;
+            };
+            let continuation = RequestContinuation::Offset(OffsetQuery::EarliestRecord);
+            let asked =
+                scope.ask_broker(Exception::CheckedAnswer, responder, continuation, |token| {
+                    Command::Find { token, message }
+                });
+            if let Err(refused) = asked {
+                responder.refuse(&refused, scope.cx);
+            }
+        }
+        (OffsetQuery::EarliestRecord, CommandAnswer::Message(message)) => {
+            let record = scope.cx.record(message);
+            let timestamp = record.map_or(-1, |record| record.envelope.received.0 as i64);
+            responder.fields(&TimestampResponse { timestamp }, scope.cx);
+        }
+        (
+            OffsetQuery::Cursor {
+                zero_if_none: false,
+                ..
+            },
+            CommandAnswer::Offset(None),
+        ) => responder.refuse(&RocketmqError::not_set_to_zero(), scope.cx),
+        // A group without an offset chooses its start itself.
+        (_, _) => responder.refuse(&RocketmqError::no_offset(), scope.cx),
     }
 }

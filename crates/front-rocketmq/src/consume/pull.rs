@@ -16,12 +16,14 @@ use remoting::ResponseCode;
 use remoting::header::Header;
 use remoting::header::pull::{PullMessage, PullMessageResponse, pull_flag};
 
+use super::RocketmqConsumer;
 use super::delivery;
+use super::offset;
 use super::selection::{self, Selection};
 use crate::clients::RocketmqClients;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::connection::{RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 
@@ -70,154 +72,10 @@ impl PullRequest {
     }
 }
 
-impl RocketmqConnection {
-    pub fn pull(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        match self.start_pull(request, scope) {
-            // Clients decode the header fields before they check the code.
-            Err(RequestError::Refused(refused)) => {
-                refuse(request.responder, &refused, scope.cx);
-                Ok(())
-            }
-            other => other,
-        }
-    }
-
-    fn start_pull(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let responder = request.responder;
-        let header = PullMessage::parse(&request.command.ext)?;
-        let group_name: &str = &header.consumer_group;
-        self.authorize(Action::Read, Resource::Group(group_name), scope)?;
-        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let group = find(
-            scope.cx.names,
-            group_name,
-            scope.shared.settings.auto_create_groups,
-        )?;
-        let tools = &scope.shared.tools;
-        tools.check_readable(self.broker_group, group.id, &header.topic)?;
-        let config = scope.shared.configs.of(group);
-        if !config.consume_enable {
-            let remark = format!("subscription group no permission, {group_name}");
-            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
-        }
-        let (address, partitions) =
-            match topic::find_in(scope.cx.names, &header.topic, self.broker_group) {
-                TopicLookup::Topic(address, partitions) => (address, partitions),
-                TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
-                TopicLookup::Absent => return Err(RocketmqError::no_topic(&header.topic).into()),
-            };
-        if partitions.permissions & topic::READ == 0 {
-            let remark = format!("the topic[{}] pulling message is forbidden", header.topic);
-            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
-        }
-        let number = u32::try_from(header.queue_id)
-            .ok()
-            .filter(|id| *id < partitions.read);
-        let Some(number) = number else {
-            let remark = format!(
-                "queueId[{}] is illegal, topic:[{}] topicConfig.readQueueNums:[{}]",
-                header.queue_id, header.topic, partitions.read
-            );
-            return Err(RocketmqError::invalid(responder.version, remark).into());
-        };
-        let (selection, version) = selection(
-            &header,
-            config.consume_broadcast_enable,
-            &scope.shared.clients,
-        )?;
-        let partition = PartitionId::new(address.id, self.broker_group, number);
-        scope
-            .shared
-            .readers
-            .pulled(group.id, partition, self.session);
-        if header.sys_flag & pull_flag::COMMIT_OFFSET != 0
-            && let Ok(offset) = u64::try_from(header.commit_offset)
-        {
-            self.set_cursor(
-                responder.session,
-                group.id,
-                partition,
-                Position(offset),
-                scope,
-            )?;
-        }
-        let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
-        let resets = &mut scope.shared.resets;
-        if let Some(moved) = resets.redirect(group.id, partition, offset, scope.cx.now) {
-            let header = PullMessageResponse {
-                next_begin_offset: moved.0 as i64,
-                ..PullMessageResponse::default()
-            };
-            let code = ResponseCode::PullOffsetMoved;
-            responder.fields_under(code, Some("OFFSET_RESET"), &header, scope.cx);
-            return Ok(());
-        }
-        let may_wait = header.sys_flag & pull_flag::SUSPEND != 0;
-        let hold_ms = u64::try_from(header.suspend_timeout_millis)
-            .unwrap_or(0)
-            .min(HOLD_MS_MAX);
-        let bytes_max = header.max_msg_bytes.and_then(|max| u32::try_from(max).ok());
-        let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
-        let pull = PullRequest {
-            group: group.id,
-            partition,
-            topic: Arc::clone(&address.spec.name),
-            offset,
-            began: offset,
-            messages_max: u32::try_from(header.max_msg_nums)
-                .unwrap_or(1)
-                .clamp(1, MESSAGES_MAX),
-            bytes_max: bytes_max.unwrap_or(BYTES_MAX).clamp(1, BYTES_MAX),
-            selection,
-            subscriber: version.map(|version| (Arc::clone(&group.spec.name), version)),
-            hold_until: may_wait.then(|| scope.cx.now.plus(hold_ms)),
-            is_held: false,
-            topic_sys_flag: topic::TopicExtras::of(partitions).sys_flag,
-            group_sys_flag: config.group_sys_flag,
-        };
-        self.start_read(responder, pull, scope)?;
-        Ok(())
-    }
-
-    fn start_read(
-        &mut self,
-        responder: Responder,
-        pull: PullRequest,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<Token, RocketmqError> {
-        let (tags, filter) = match &pull.selection {
-            Selection::All => (None, None),
-            Selection::Tags(tags) => (Some(Arc::clone(tags)), None),
-            Selection::Filter(filter) => (None, Some(Arc::clone(filter))),
-        };
-        let read = PartitionRead {
-            partition: pull.partition,
-            offset: pull.offset,
-            messages_max: pull.messages_max,
-            bytes_max: pull.bytes_max,
-            tags,
-            filter,
-            wait_until: if pull.is_held { pull.hold_until } else { None },
-        };
-        let reader = (pull.group, pull.partition);
-        let continuation = RequestContinuation::Pull(Box::new(pull));
-        let read = |token| Command::Read { token, read };
-        let (token, read) = scope.permit(self.rights().into(), responder, continuation, read)?;
-        let pace = &mut scope.shared.catch_up;
-        pace.read(reader, responder.session, token, read, scope.cx);
-        Ok(token)
-    }
-
+impl RocketmqConsumer {
     pub fn pulled(
         &mut self,
+        caller: &RocketmqCaller,
         responder: Responder,
         mut pull: PullRequest,
         result: &ReadResult,
@@ -230,7 +88,7 @@ impl RocketmqConnection {
                 next: pull.began,
                 ..result.clone()
             };
-            return self.answer_pull(responder, &pull, &again, scope);
+            return self.answer_pull(caller, responder, &pull, &again, scope);
         }
         let may_wait = pull.hold_until.is_some_and(|until| until > scope.cx.now);
         let waits = match result.outcome {
@@ -244,35 +102,38 @@ impl RocketmqConnection {
         // again.
         if waits && !(pull.is_held && result.outcome != ReadOutcome::NoneMatched) {
             let is_counted = scope.shared.pending.count() >= UNCOUNTED_MAX;
-            let user = is_counted.then(|| scope.shared.connections.user(self.session));
+            let user = is_counted.then(|| scope.shared.connections.user(caller.session));
             if let Some(user) = &user
                 && !scope.shared.held_pulls.has_room(user, HELD_MAX)
             {
-                return self.answer_pull(responder, &pull, result, scope);
+                return self.answer_pull(caller, responder, &pull, result, scope);
             }
             if result.outcome == ReadOutcome::NoneMatched {
                 pull.offset = result.next;
             }
             pull.is_held = true;
-            match (self.start_read(responder, pull, scope), user) {
-                (Ok(token), Some(user)) => scope.shared.held_pulls.take(token, self.session, user),
+            match (start_read(caller, responder, pull, scope), user) {
+                (Ok(token), Some(user)) => {
+                    scope.shared.held_pulls.take(token, caller.session, user)
+                }
                 (Ok(_), None) => {}
                 (Err(refused), _) => refuse(responder, &refused, scope.cx),
             }
             return;
         }
-        self.answer_pull(responder, &pull, result, scope);
+        self.answer_pull(caller, responder, &pull, result, scope);
     }
 
     fn answer_pull(
         &mut self,
+        caller: &RocketmqCaller,
         responder: Responder,
         pull: &PullRequest,
         result: &ReadResult,
         scope: &mut RocketmqScope<'_, '_>,
     ) {
         use ResponseCode::{PullNotFound, PullOffsetMoved, PullRetryImmediately, Success};
-        self.count_pull(result.messages.len(), scope);
+        self.count_pull(caller, result.messages.len(), scope);
         let bounds = &result.bounds;
         let (code, remark, next) = match result.outcome {
             ReadOutcome::Found => (Success, "FOUND", result.next),
@@ -313,7 +174,7 @@ impl RocketmqConnection {
         let lag = bounds.next.0.saturating_sub(next.0);
         let pace = &mut scope.shared.catch_up;
         pace.pulled(reader, count, lag, scope.cx.now);
-        let (host, own_host) = (self.host, scope.shared.settings.own_host());
+        let (host, own_host) = (caller.host, scope.shared.settings.own_host());
         let mut bytes = 0;
         responder.fields_and_body(Some(remark), &header, scope.cx, |out, records| {
             let start = out.len();
@@ -335,7 +196,7 @@ impl RocketmqConnection {
         scope
             .shared
             .traffic
-            .of_mut(self.broker_group)
+            .of_mut(caller.broker_group)
             .topics
             .add_pulled(
                 pull.partition.address,
@@ -346,6 +207,152 @@ impl RocketmqConnection {
                 || scope.shared.connections.user(responder.session),
             );
     }
+}
+
+pub fn pull(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    match start_pull(caller, request, scope) {
+        // Clients decode the header fields before they check the code.
+        Err(RequestError::Refused(refused)) => {
+            refuse(request.responder, &refused, scope.cx);
+            Ok(())
+        }
+        other => other,
+    }
+}
+
+fn start_pull(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let responder = request.responder;
+    let header = PullMessage::parse(&request.command.ext)?;
+    let group_name: &str = &header.consumer_group;
+    caller.authorize(Action::Read, Resource::Group(group_name), scope)?;
+    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    let group = find(
+        scope.cx.names,
+        group_name,
+        scope.shared.settings.auto_create_groups,
+    )?;
+    let tools = &scope.shared.tools;
+    tools.check_readable(caller.broker_group, group.id, &header.topic)?;
+    let config = scope.shared.configs.of(group);
+    if !config.consume_enable {
+        let remark = format!("subscription group no permission, {group_name}");
+        return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
+    }
+    let (address, partitions) =
+        match topic::find_in(scope.cx.names, &header.topic, caller.broker_group) {
+            TopicLookup::Topic(address, partitions) => (address, partitions),
+            TopicLookup::Taken => return Err(scope.shared.name_taken(&header.topic).into()),
+            TopicLookup::Absent => return Err(RocketmqError::no_topic(&header.topic).into()),
+        };
+    if partitions.permissions & topic::READ == 0 {
+        let remark = format!("the topic[{}] pulling message is forbidden", header.topic);
+        return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
+    }
+    let number = u32::try_from(header.queue_id)
+        .ok()
+        .filter(|id| *id < partitions.read);
+    let Some(number) = number else {
+        let remark = format!(
+            "queueId[{}] is illegal, topic:[{}] topicConfig.readQueueNums:[{}]",
+            header.queue_id, header.topic, partitions.read
+        );
+        return Err(RocketmqError::invalid(responder.version, remark).into());
+    };
+    let (selection, version) = selection(
+        &header,
+        config.consume_broadcast_enable,
+        &scope.shared.clients,
+    )?;
+    let partition = PartitionId::new(address.id, caller.broker_group, number);
+    scope
+        .shared
+        .readers
+        .pulled(group.id, partition, caller.session);
+    if header.sys_flag & pull_flag::COMMIT_OFFSET != 0
+        && let Ok(offset) = u64::try_from(header.commit_offset)
+    {
+        offset::set_cursor(
+            caller,
+            responder.session,
+            group.id,
+            partition,
+            Position(offset),
+            scope,
+        )?;
+    }
+    let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
+    let resets = &mut scope.shared.resets;
+    if let Some(moved) = resets.redirect(group.id, partition, offset, scope.cx.now) {
+        let header = PullMessageResponse {
+            next_begin_offset: moved.0 as i64,
+            ..PullMessageResponse::default()
+        };
+        let code = ResponseCode::PullOffsetMoved;
+        responder.fields_under(code, Some("OFFSET_RESET"), &header, scope.cx);
+        return Ok(());
+    }
+    let may_wait = header.sys_flag & pull_flag::SUSPEND != 0;
+    let hold_ms = u64::try_from(header.suspend_timeout_millis)
+        .unwrap_or(0)
+        .min(HOLD_MS_MAX);
+    let bytes_max = header.max_msg_bytes.and_then(|max| u32::try_from(max).ok());
+    let offset = Position(u64::try_from(header.queue_offset).unwrap_or(0));
+    let pull = PullRequest {
+        group: group.id,
+        partition,
+        topic: Arc::clone(&address.spec.name),
+        offset,
+        began: offset,
+        messages_max: u32::try_from(header.max_msg_nums)
+            .unwrap_or(1)
+            .clamp(1, MESSAGES_MAX),
+        bytes_max: bytes_max.unwrap_or(BYTES_MAX).clamp(1, BYTES_MAX),
+        selection,
+        subscriber: version.map(|version| (Arc::clone(&group.spec.name), version)),
+        hold_until: may_wait.then(|| scope.cx.now.plus(hold_ms)),
+        is_held: false,
+        topic_sys_flag: topic::TopicExtras::of(partitions).sys_flag,
+        group_sys_flag: config.group_sys_flag,
+    };
+    start_read(caller, responder, pull, scope)?;
+    Ok(())
+}
+
+fn start_read(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    pull: PullRequest,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<Token, RocketmqError> {
+    let (tags, filter) = match &pull.selection {
+        Selection::All => (None, None),
+        Selection::Tags(tags) => (Some(Arc::clone(tags)), None),
+        Selection::Filter(filter) => (None, Some(Arc::clone(filter))),
+    };
+    let read = PartitionRead {
+        partition: pull.partition,
+        offset: pull.offset,
+        messages_max: pull.messages_max,
+        bytes_max: pull.bytes_max,
+        tags,
+        filter,
+        wait_until: if pull.is_held { pull.hold_until } else { None },
+    };
+    let reader = (pull.group, pull.partition);
+    let continuation = RequestContinuation::Pull(Box::new(pull));
+    let read = |token| Command::Read { token, read };
+    let (token, read) = scope.permit(caller.rights().into(), responder, continuation, read)?;
+    let pace = &mut scope.shared.catch_up;
+    pace.read(reader, responder.session, token, read, scope.cx);
+    Ok(token)
 }
 
 /// The filter of a pull: its own, or that of its group's subscription, with the version.

@@ -26,7 +26,7 @@ use remoting::{Language, RequestCode, ResponseCode};
 use crate::clients::once_each;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 use crate::coordinator::{RocketmqCoordinator, token_map};
@@ -202,186 +202,181 @@ pub struct StoredReset {
     is_force: bool,
 }
 
-impl RocketmqConnection {
-    /// Request 222: reset the offsets of a group.
-    pub fn reset_offsets(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ResetOffset::parse(&request.command.ext)?;
-        let responder = request.responder;
-        let name: &str = &header.group;
-        self.authorize(Action::Read, Resource::Group(name), scope)?;
-        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let TopicLookup::Topic(address, partitions) =
-            topic::find_in(scope.cx.names, &header.topic, self.broker_group)
-        else {
-            let remark = format!("Topic {} does not exist", header.topic);
-            return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
-        };
-        let group = find(scope.cx.names, name, false)?;
-        let numbers = match header.queue_id {
-            Some(number) if number >= 0 => {
-                let number = number as u32;
-                number..number.saturating_add(1).min(partitions.read)
-            }
-            Some(_) | None => 0..partitions.read,
-        };
-        if numbers.is_empty() {
-            return Err(
-                RocketmqError::new(ResponseCode::SystemError, "No queues to reset.").into(),
-            );
+/// Request 222: reset the offsets of a group.
+pub fn reset_offsets(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = ResetOffset::parse(&request.command.ext)?;
+    let responder = request.responder;
+    let name: &str = &header.group;
+    caller.authorize(Action::Read, Resource::Group(name), scope)?;
+    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    let TopicLookup::Topic(address, partitions) =
+        topic::find_in(scope.cx.names, &header.topic, caller.broker_group)
+    else {
+        let remark = format!("Topic {} does not exist", header.topic);
+        return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
+    };
+    let group = find(scope.cx.names, name, false)?;
+    let numbers = match header.queue_id {
+        Some(number) if number >= 0 => {
+            let number = number as u32;
+            number..number.saturating_add(1).min(partitions.read)
         }
-        let offset = header.offset.and_then(|offset| u64::try_from(offset).ok());
-        let goal = match (offset, u64::try_from(header.timestamp)) {
-            (Some(offset), _) => ResetTarget::Offset(Position(offset)),
-            (None, Ok(time)) => ResetTarget::Time(Millis(time)),
-            (None, Err(_)) => ResetTarget::End,
-        };
-        let rows: Vec<ResetRow> = numbers
-            .map(|number| ResetRow {
-                queue: PartitionId::new(address.id, self.broker_group, number),
-                bounds: PartitionBounds::default(),
-                at_time: Position(0),
-                cursor: None,
-            })
-            .collect();
-        let reset = OffsetReset {
-            group: group.id,
-            group_name: name.into(),
-            topic: (&*header.topic).into(),
-            timestamp: header.timestamp,
-            target: goal,
-            is_force: header.is_force,
-            unanswered: rows.len() * 2,
-            rows,
-        };
-        self.find_offsets(responder, reset, scope)?;
-        Ok(())
+        Some(_) | None => 0..partitions.read,
+    };
+    if numbers.is_empty() {
+        return Err(RocketmqError::new(ResponseCode::SystemError, "No queues to reset.").into());
     }
+    let offset = header.offset.and_then(|offset| u64::try_from(offset).ok());
+    let goal = match (offset, u64::try_from(header.timestamp)) {
+        (Some(offset), _) => ResetTarget::Offset(Position(offset)),
+        (None, Ok(time)) => ResetTarget::Time(Millis(time)),
+        (None, Err(_)) => ResetTarget::End,
+    };
+    let rows: Vec<ResetRow> = numbers
+        .map(|number| ResetRow {
+            queue: PartitionId::new(address.id, caller.broker_group, number),
+            bounds: PartitionBounds::default(),
+            at_time: Position(0),
+            cursor: None,
+        })
+        .collect();
+    let reset = OffsetReset {
+        group: group.id,
+        group_name: name.into(),
+        topic: (&*header.topic).into(),
+        timestamp: header.timestamp,
+        target: goal,
+        is_force: header.is_force,
+        unanswered: rows.len() * 2,
+        rows,
+    };
+    find_offsets(caller, responder, reset, scope)?;
+    Ok(())
+}
 
-    /// Queries the bounds of each queue, and the group's offsets.
-    fn find_offsets(
-        &mut self,
-        responder: Responder,
-        reset: OffsetReset,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let queues: Vec<PartitionId> = reset.rows.iter().map(|row| row.queue).collect();
-        let (group, goal) = (reset.group, reset.target);
-        let continuation = RequestContinuation::Reset(Box::new(reset));
-        let questions = move |token, (at, partition)| {
-            let part = token_map::with_part(token, at * 2);
-            let target = match goal {
-                ResetTarget::Time(time) => Command::OffsetAt {
-                    token: part,
-                    partition,
-                    time,
-                    boundary: OffsetBoundary::Lower,
-                },
-                ResetTarget::End | ResetTarget::Offset(_) => Command::Bounds {
-                    token: part,
-                    partition,
-                },
-            };
-            let token = token_map::with_part(token, at * 2 + 1);
-            [
-                target,
-                Command::Cursor {
-                    token,
-                    group,
-                    partition,
-                },
-            ]
+/// Queries the bounds of each queue, and the group's offsets.
+fn find_offsets(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    reset: OffsetReset,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let queues: Vec<PartitionId> = reset.rows.iter().map(|row| row.queue).collect();
+    let (group, goal) = (reset.group, reset.target);
+    let continuation = RequestContinuation::Reset(Box::new(reset));
+    let questions = move |token, (at, partition)| {
+        let part = token_map::with_part(token, at * 2);
+        let target = match goal {
+            ResetTarget::Time(time) => Command::OffsetAt {
+                token: part,
+                partition,
+                time,
+                boundary: OffsetBoundary::Lower,
+            },
+            ResetTarget::End | ResetTarget::Offset(_) => Command::Bounds {
+                token: part,
+                partition,
+            },
         };
-        let commands = |token| {
-            queues
-                .into_iter()
-                .enumerate()
-                .flat_map(move |it| questions(token, it))
-        };
-        scope.ask_broker_all(self.rights(), responder, continuation, commands)
-    }
+        let token = token_map::with_part(token, at * 2 + 1);
+        [
+            target,
+            Command::Cursor {
+                token,
+                group,
+                partition,
+            },
+        ]
+    };
+    let commands = |token| {
+        queues
+            .into_iter()
+            .enumerate()
+            .flat_map(move |it| questions(token, it))
+    };
+    scope.ask_broker_all(caller.rights(), responder, continuation, commands)
+}
 
-    /// Moves the offsets once all bounds are known.
-    pub fn offsets_found(
-        &mut self,
-        responder: Responder,
-        reset: OffsetReset,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        if let Err(refused) = self.move_offsets(responder, reset, scope) {
-            responder.refuse(&refused, scope.cx);
-        }
+/// Moves the offsets once all bounds are known.
+pub fn offsets_found(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    reset: OffsetReset,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    if let Err(refused) = move_offsets(caller, responder, reset, scope) {
+        responder.refuse(&refused, scope.cx);
     }
+}
 
-    fn move_offsets(
-        &mut self,
-        responder: Responder,
-        reset: OffsetReset,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let moved = MovedOffsets {
-            offsets: reset.targets()?,
-            group: reset.group_name,
-            topic: reset.topic,
+fn move_offsets(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    reset: OffsetReset,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let moved = MovedOffsets {
+        offsets: reset.targets()?,
+        group: reset.group_name,
+        topic: reset.topic,
+    };
+    let set_cursor = |(partition, offset): (&PartitionId, &Position)| {
+        let command = Command::SetCursor {
+            group: reset.group,
+            partition: *partition,
+            offset: *offset,
         };
-        let set_cursor = |(partition, offset): (&PartitionId, &Position)| {
-            let command = Command::SetCursor {
-                group: reset.group,
-                partition: *partition,
-                offset: *offset,
-            };
-            self.rights().permit(command, scope.cx)
-        };
-        let cursors = moved
-            .offsets
-            .iter()
-            .map(set_cursor)
-            .collect::<Result<Vec<_>, _>>()?;
-        let user = scope.shared.connections.user(self.session);
-        scope
-            .shared
-            .expect_offsets(reset.group, &moved, &user, scope.cx.now)?;
-        for command in cursors {
-            scope.cx.commands.push(responder.session, command);
-        }
-        let stored = StoredReset {
-            moved,
-            timestamp: reset.timestamp,
-            is_force: reset.is_force,
-        };
-        scope.ask_broker(
-            self.rights(),
-            responder,
-            RequestContinuation::Moved(Box::new(stored)),
-            |token| Command::Barrier { token },
-        )?;
-        Ok(())
+        caller.rights().permit(command, scope.cx)
+    };
+    let cursors = moved
+        .offsets
+        .iter()
+        .map(set_cursor)
+        .collect::<Result<Vec<_>, _>>()?;
+    let user = scope.shared.connections.user(caller.session);
+    scope
+        .shared
+        .expect_offsets(reset.group, &moved, &user, scope.cx.now)?;
+    for command in cursors {
+        scope.cx.commands.push(responder.session, command);
     }
+    let stored = StoredReset {
+        moved,
+        timestamp: reset.timestamp,
+        is_force: reset.is_force,
+    };
+    scope.ask_broker(
+        caller.rights(),
+        responder,
+        RequestContinuation::Moved(Box::new(stored)),
+        |token| Command::Barrier { token },
+    )?;
+    Ok(())
+}
 
-    /// The offsets are stored: notify the members and answer the tool.
-    pub fn offsets_moved(
-        &mut self,
-        responder: Responder,
-        stored: &StoredReset,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let StoredReset {
-            moved,
-            timestamp,
-            is_force,
-        } = stored;
-        let header = ResetClientOffset {
-            topic: (&*moved.topic).into(),
-            group: (&*moved.group).into(),
-            timestamp: *timestamp,
-            is_force: *is_force,
-        };
-        let table = scope.shared.send_offsets(moved, &header, scope.cx);
-        responder.body(&table, scope.cx);
-    }
+/// The offsets are stored: notify the members and answer the tool.
+pub fn offsets_moved(
+    responder: Responder,
+    stored: &StoredReset,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let StoredReset {
+        moved,
+        timestamp,
+        is_force,
+    } = stored;
+    let header = ResetClientOffset {
+        topic: (&*moved.topic).into(),
+        group: (&*moved.group).into(),
+        timestamp: *timestamp,
+        is_force: *is_force,
+    };
+    let table = scope.shared.send_offsets(moved, &header, scope.cx);
+    responder.body(&table, scope.cx);
 }
 
 impl RocketmqCoordinator {

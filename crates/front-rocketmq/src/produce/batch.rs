@@ -14,13 +14,15 @@ use remoting::header::send::{SendMessage, SendMessageResponse};
 use remoting::message::properties::{RemotingProperties, append};
 use remoting::message::{BatchItems, sys_flag};
 
+use super::RocketmqProducer;
 use super::message::{DeliveryTime, SystemProperties};
 use super::send::check_size;
+use super::storing;
 use super::storing::{MessageDraft, REGION, broker_properties};
 use super::unique::InlineKey;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::coordinator::token_map::{self, PARTS_MAX};
@@ -58,9 +60,10 @@ impl PendingBatch {
     }
 }
 
-impl RocketmqConnection {
+impl RocketmqProducer {
     pub fn send_batch(
         &mut self,
+        caller: &RocketmqCaller,
         request: &Request<'_>,
         header: &SendMessage<'_>,
         (address, permit): (&Address, SendPermit),
@@ -121,14 +124,16 @@ impl RocketmqConnection {
                 flag: item.flag,
                 sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
                 born_timestamp: header.born_timestamp,
-                reconsume_times: self.reconsume_times(header),
+                reconsume_times: storing::reconsume_times(caller, header),
                 body: item.body,
                 properties: &properties,
                 system_properties: system,
             };
             let unique = scope.shared.unique_of(&system, scope.cx);
             let added = broker_properties(&settings, &system, &unique);
-            if let Err(refused) = self.encode(&draft, added.as_slice(), scope.cx.now, &mut native) {
+            if let Err(refused) =
+                storing::encode(caller, &draft, added.as_slice(), scope.cx.now, &mut native)
+            {
                 // Items already stored remain, as after a crash within a batch.
                 scope.shared.buffers.record = native;
                 if let Some(token) = token {
@@ -147,30 +152,30 @@ impl RocketmqConnection {
         scope.shared.buffers.record = native;
         Ok(())
     }
+}
 
-    pub fn sent_batch(
-        &mut self,
-        responder: Responder,
-        batch: &PendingBatch,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        scope.shared.buffers.message_id.clear();
-        for (at, message) in batch.messages.iter().flatten().enumerate() {
-            let comma = if at == 0 { "" } else { "," };
-            let id = self.offset_id(*message);
-            let _ = write!(scope.shared.buffers.message_id, "{comma}{id}");
-        }
-        let header = SendMessageResponse {
-            msg_id: scope.shared.buffers.message_id.as_str().into(),
-            queue_id: batch.queue_id,
-            queue_offset: batch.first.0 as i64,
-            transaction_id: Some(batch.unique.as_str().into()),
-            msg_region: Some(REGION.into()),
-            trace_on: Some("true".into()),
-            ..SendMessageResponse::default()
-        };
-        responder.fields(&header, scope.cx);
+pub fn sent_batch(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    batch: &PendingBatch,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    scope.shared.buffers.message_id.clear();
+    for (at, message) in batch.messages.iter().flatten().enumerate() {
+        let comma = if at == 0 { "" } else { "," };
+        let id = caller.offset_id(*message);
+        let _ = write!(scope.shared.buffers.message_id, "{comma}{id}");
     }
+    let header = SendMessageResponse {
+        msg_id: scope.shared.buffers.message_id.as_str().into(),
+        queue_id: batch.queue_id,
+        queue_offset: batch.first.0 as i64,
+        transaction_id: Some(batch.unique.as_str().into()),
+        msg_region: Some(REGION.into()),
+        trace_on: Some("true".into()),
+        ..SendMessageResponse::default()
+    };
+    responder.fields(&header, scope.cx);
 }
 
 /// An item's properties, plus those of the batch that the item does not set.

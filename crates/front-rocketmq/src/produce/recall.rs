@@ -21,7 +21,7 @@ use super::message::tick_before;
 use super::storing::REGION;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 
@@ -63,48 +63,46 @@ impl<'a> RecallHandle<'a> {
     }
 }
 
-impl RocketmqConnection {
-    /// Request 370. The errors have Apache's texts and order.
-    pub fn recall(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = RecallMessage::parse(&request.command.ext)?;
-        let (name, names) = (&*header.topic, scope.cx.names);
-        self.authorize(Action::Write, Resource::Address(name), scope)?;
-        let lookup = topic::find_in(names, name, self.broker_group);
-        if !matches!(lookup, TopicLookup::Topic(..)) {
-            let remark = format!("recall failed, the topic[{name}] not exist");
-            return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
-        }
-        let mut buffer = Vec::new();
-        let handle = RecallHandle::decode(&header.recall_handle, &mut buffer)
-            .ok_or_else(|| illegal("recall handle is invalid"))?;
-        if handle.topic != name {
-            return Err(illegal("recall failed, topic not match").into());
-        }
-        if handle.broker != scope.shared.settings.broker_name(self.broker_group) {
-            return Err(illegal("recall failed, broker service not available").into());
-        }
-        // A consumer may write to the topic of its retries, but none of them has a handle.
-        if name.starts_with(topic::RETRY_PREFIX) {
-            return Err(illegal("recall failed, a retry cannot be recalled").into());
-        }
-        let delay_ms_max = scope.shared.settings.timer_delay_ms_max;
-        if !(1..=delay_ms_max).contains(&handle.time.since(scope.cx.now)) {
-            return Err(not_pending().into());
-        }
-        let due = tick_before(handle.time);
-        let continuation = RequestContinuation::Recall(handle.unique.into());
-        let token = scope.shared.pending.add(request.responder, continuation)?;
-        let command = self
-            .rights()
-            .permit_recall(token, (name, handle.unique, due), scope.cx);
-        let command = command.inspect_err(|_| drop(scope.shared.pending.take(token)))?;
-        scope.cx.commands.push(self.session, command);
-        Ok(())
+/// Request 370. The errors have Apache's texts and order.
+pub fn recall(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = RecallMessage::parse(&request.command.ext)?;
+    let (name, names) = (&*header.topic, scope.cx.names);
+    caller.authorize(Action::Write, Resource::Address(name), scope)?;
+    let lookup = topic::find_in(names, name, caller.broker_group);
+    if !matches!(lookup, TopicLookup::Topic(..)) {
+        let remark = format!("recall failed, the topic[{name}] not exist");
+        return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
     }
+    let mut buffer = Vec::new();
+    let handle = RecallHandle::decode(&header.recall_handle, &mut buffer)
+        .ok_or_else(|| illegal("recall handle is invalid"))?;
+    if handle.topic != name {
+        return Err(illegal("recall failed, topic not match").into());
+    }
+    if handle.broker != scope.shared.settings.broker_name(caller.broker_group) {
+        return Err(illegal("recall failed, broker service not available").into());
+    }
+    // A consumer may write to the topic of its retries, but none of them has a handle.
+    if name.starts_with(topic::RETRY_PREFIX) {
+        return Err(illegal("recall failed, a retry cannot be recalled").into());
+    }
+    let delay_ms_max = scope.shared.settings.timer_delay_ms_max;
+    if !(1..=delay_ms_max).contains(&handle.time.since(scope.cx.now)) {
+        return Err(not_pending().into());
+    }
+    let due = tick_before(handle.time);
+    let continuation = RequestContinuation::Recall(handle.unique.into());
+    let token = scope.shared.pending.add(request.responder, continuation)?;
+    let command = caller
+        .rights()
+        .permit_recall(token, (name, handle.unique, due), scope.cx);
+    let command = command.inspect_err(|_| drop(scope.shared.pending.take(token)))?;
+    scope.cx.commands.push(caller.session, command);
+    Ok(())
 }
 
 /// The mark is durable, or was refused.

@@ -13,13 +13,15 @@ use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::sys_flag;
 use remoting::{RequestCode, ResponseCode};
 
+use super::RocketmqProducer;
 use super::message::{DeliveryTime, SystemProperties, with_property};
 use super::send::check_size;
 use super::storing::{MessageDraft, REGION, broker_properties};
+use super::{send, storing};
 use crate::clients::calls::{CallOrigin, CallOutcome, CallPurpose};
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::SharedContinuation;
@@ -87,19 +89,20 @@ impl PendingReply {
     }
 }
 
-impl RocketmqConnection {
+impl RocketmqProducer {
     pub fn send_reply(
         &mut self,
+        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let responder = request.responder;
         let header = SendMessage::parse_as(request.code, &request.command.ext)?;
-        let permit = self.check_topic(request, &header.topic, scope)?;
+        let permit = send::check_topic(caller, request, &header.topic, scope)?;
         let target = scope
             .shared
-            .target_of(request, &header, self.broker_group, scope.cx)?;
-        let permit = self.permit_for(&target, permit, scope)?;
+            .target_of(request, &header, caller.broker_group, scope.cx)?;
+        let permit = send::permit_for(caller, &target, permit, scope)?;
         let partition = scope.shared.partition_of(&target)?;
         let properties = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, properties, &scope.shared.settings)?;
@@ -120,7 +123,7 @@ impl RocketmqConnection {
         };
         let what = SharedContinuation::Client(CallPurpose::Reply(Box::new(reply)));
         let token = scope.shared.pending.add(responder, what)?;
-        if let Err(refused) = self.push_reply(request, &header, session, token, scope) {
+        if let Err(refused) = push_reply(caller, request, &header, session, token, scope) {
             scope.shared.pending.take(token);
             return Err(refused.into());
         }
@@ -134,60 +137,18 @@ impl RocketmqConnection {
             flag: header.flag,
             sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
             born_timestamp: header.born_timestamp,
-            reconsume_times: self.reconsume_times(&header),
+            reconsume_times: storing::reconsume_times(caller, &header),
             body: request.command.body,
             properties,
             system_properties: system,
         };
-        self.store_reply(&draft, token, scope);
+        self.store_reply(caller, &draft, token, scope);
         Ok(())
-    }
-
-    /// Sends request 326 to the producer.
-    fn push_reply(
-        &mut self,
-        request: &Request<'_>,
-        header: &SendMessage<'_>,
-        session: SessionId,
-        token: Token,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let given = header.properties.as_deref().unwrap_or_default();
-        let properties = with_property(given, name::PUSH_REPLY_TIME, &scope.cx.now.0.to_string());
-        let store_host = scope.shared.connections.host(session);
-        let born_host = self.identity.peer().remote;
-        let pushed = PushReplyMessage {
-            producer_group: (&*header.producer_group).into(),
-            topic: (&*header.topic).into(),
-            default_topic: (&*header.default_topic).into(),
-            default_topic_queue_nums: header.default_topic_queue_nums,
-            queue_id: header.queue_id,
-            sys_flag: header.sys_flag,
-            born_timestamp: header.born_timestamp,
-            flag: header.flag,
-            properties: Some(properties.into()),
-            reconsume_times: header.reconsume_times.map(|_| self.reconsume_times(header)),
-            unit_mode: header.unit_mode,
-            born_host: born_host.to_string().into(),
-            store_host: store_host.to_string().into(),
-            store_timestamp: scope.cx.now.0 as i64,
-        };
-        let code = RequestCode::PushReplyMessageToClient;
-        scope.shared.call_client(
-            session,
-            CallOrigin {
-                token,
-                user: self.identity.user_name(),
-            },
-            code,
-            &pushed,
-            request.command.body,
-            scope.cx,
-        )
     }
 
     fn store_reply(
         &mut self,
+        caller: &RocketmqCaller,
         draft: &MessageDraft<'_>,
         token: Token,
         scope: &mut RocketmqScope<'_, '_>,
@@ -196,7 +157,7 @@ impl RocketmqConnection {
         let settings = std::sync::Arc::clone(&scope.shared.settings);
         let added = broker_properties(&settings, &draft.system_properties, &unique);
         let mut native = std::mem::take(&mut scope.shared.buffers.record);
-        let encoded = self.encode(draft, added.as_slice(), scope.cx.now, &mut native);
+        let encoded = storing::encode(caller, draft, added.as_slice(), scope.cx.now, &mut native);
         if encoded.is_ok() && !scope.shared.alarms.any() {
             self.store(
                 &draft.store_target(DeliveryTime::Now),
@@ -209,6 +170,51 @@ impl RocketmqConnection {
         }
         scope.shared.buffers.record = native;
     }
+}
+
+/// Sends request 326 to the producer.
+fn push_reply(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    header: &SendMessage<'_>,
+    session: SessionId,
+    token: Token,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let given = header.properties.as_deref().unwrap_or_default();
+    let properties = with_property(given, name::PUSH_REPLY_TIME, &scope.cx.now.0.to_string());
+    let store_host = scope.shared.connections.host(session);
+    let born_host = caller.identity.peer().remote;
+    let pushed = PushReplyMessage {
+        producer_group: (&*header.producer_group).into(),
+        topic: (&*header.topic).into(),
+        default_topic: (&*header.default_topic).into(),
+        default_topic_queue_nums: header.default_topic_queue_nums,
+        queue_id: header.queue_id,
+        sys_flag: header.sys_flag,
+        born_timestamp: header.born_timestamp,
+        flag: header.flag,
+        properties: Some(properties.into()),
+        reconsume_times: header
+            .reconsume_times
+            .map(|_| storing::reconsume_times(caller, header)),
+        unit_mode: header.unit_mode,
+        born_host: born_host.to_string().into(),
+        store_host: store_host.to_string().into(),
+        store_timestamp: scope.cx.now.0 as i64,
+    };
+    let code = RequestCode::PushReplyMessageToClient;
+    scope.shared.call_client(
+        session,
+        CallOrigin {
+            token,
+            user: caller.identity.user_name(),
+        },
+        code,
+        &pushed,
+        request.command.body,
+        scope.cx,
+    )
 }
 
 impl RocketmqCoordinator {

@@ -22,15 +22,17 @@ use remoting::header::send::ConsumerSendMsgBack;
 use remoting::message::RemotingRecord as Stored;
 use remoting::message::properties::{RemotingProperties, append, name};
 
+use super::RocketmqProducer;
 use super::message::{DeliveryTime, SystemProperties, delay_ms};
 use super::retry_limit::{FIRST_LEVEL, retries_max};
 use super::storing::StoreTarget;
 use crate::connection::deferred::{DeferredPayload, DeferredRequest};
 use crate::connection::dispatch::Request;
+use crate::connection::grpc;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::consume::delivery;
-use crate::coordinator::creation::{RequestError, find};
+use crate::coordinator::creation::{Prerequisite, RequestError, find};
 use crate::coordinator::pending::RequestContinuation;
 
 /// A message to be retried.
@@ -58,96 +60,25 @@ impl SendBack {
     }
 }
 
-impl RocketmqConnection {
-    pub fn send_back(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        if self.identity.is_grpc {
-            return self.dead_letter_leased(request, scope);
-        }
-        let header = ConsumerSendMsgBack::parse(&request.command.ext)?;
-        let responder = request.responder;
-        self.authorize(Action::Read, Resource::Group(&header.group), scope)?;
-        let group = find(
-            scope.cx.names,
-            &header.group,
-            scope.shared.settings.auto_create_groups,
-        )?;
-        let config = scope.shared.configs.of(group);
-        let Some(queues) = u32::try_from(config.retry_queue_nums)
-            .ok()
-            .filter(|n| *n > 0)
-        else {
-            responder.done(scope.cx);
-            return Ok(());
-        };
-        scope
-            .shared
-            .retries_of(&header.group, queues, self.broker_group, scope.cx)?;
-        let message = u64::try_from(header.offset)
-            .ok()
-            .and_then(MessageRef::from_u64);
-        let message = message.ok_or_else(|| unreadable(header.offset))?;
-        let send_back = SendBack {
-            message,
-            is_readable: false,
-            group: header.group.as_ref().into(),
-            delay_level: header.delay_level,
-            retries_max: retries_max(header.max_reconsume_times, responder.version, &config),
-        };
-        self.find_original(responder, send_back, scope)?;
-        Ok(())
-    }
-
-    fn find_original(
-        &mut self,
-        responder: Responder,
-        send_back: SendBack,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let message = send_back.message;
-        scope.ask_broker(
-            Exception::CheckedAnswer,
-            responder,
-            RequestContinuation::SendBack(Box::new(send_back)),
-            |token| Command::Find { token, message },
-        )?;
-        Ok(())
-    }
-
-    /// Continues after the topic was created or refused.
-    pub fn send_back_again(
-        &mut self,
-        responder: Responder,
-        send_back: SendBack,
-        refused: Vec<(Box<str>, RocketmqError)>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let result = match refused.into_iter().next() {
-            Some((_, refused)) => Err(refused),
-            None => self.find_original(responder, send_back, scope),
-        };
-        if let Err(refused) = result {
-            responder.refuse(&refused, scope.cx);
-        }
-    }
-
+impl RocketmqProducer {
     /// The message was fetched. Or its positions were looked up, because of a missing permission on the
-    /// exchange to which it was sent.
+    /// exchange to which it was sent. Returns the request if it must wait for a topic.
     pub fn original_found(
         &mut self,
+        caller: &RocketmqCaller,
         responder: Responder,
         mut send_back: SendBack,
         result: Result<CommandAnswer, Refusal>,
         scope: &mut RocketmqScope<'_, '_>,
-    ) {
+    ) -> Option<(Prerequisite, DeferredRequest)> {
         let message = send_back.message;
         let stop = match result {
             Ok(CommandAnswer::Message(_))
                 if !send_back.is_readable
-                    && self.rights().check_message(message, &[], scope.cx).is_err() =>
+                    && caller
+                        .rights()
+                        .check_message(message, &[], scope.cx)
+                        .is_err() =>
             {
                 let continuation = RequestContinuation::SendBack(Box::new(send_back.clone()));
                 let asked =
@@ -157,35 +88,34 @@ impl RocketmqConnection {
                 asked.map_err(RequestError::from)
             }
             Ok(CommandAnswer::Found(places)) => {
-                let authorized = self.rights().check_message(message, &places, scope.cx);
+                let authorized = caller.rights().check_message(message, &places, scope.cx);
                 send_back.is_readable = authorized.is_ok();
                 let asked = authorized
                     .map_err(RocketmqError::from)
-                    .and_then(|()| self.find_original(responder, send_back.clone(), scope));
+                    .and_then(|()| find_original(responder, send_back.clone(), scope));
                 asked.map_err(RequestError::from)
             }
-            Ok(CommandAnswer::Message(_)) => self.store_back(responder, &send_back, scope),
+            Ok(CommandAnswer::Message(_)) => self.store_back(caller, responder, &send_back, scope),
             Ok(_) | Err(_) => Err(unreadable(send_back.message.as_u64() as i64).into()),
         };
         match stop {
             Ok(()) => {}
             Err(RequestError::Refused(refused)) => responder.refuse(&refused, scope.cx),
             Err(RequestError::Missing(prerequisite)) => {
-                self.defer(
-                    *prerequisite,
-                    DeferredRequest {
-                        responder,
-                        payload: DeferredPayload::SendBack(Box::new(send_back)),
-                        refused: Vec::new(),
-                    },
-                    scope,
-                );
+                let deferred = DeferredRequest {
+                    responder,
+                    payload: DeferredPayload::SendBack(Box::new(send_back)),
+                    refused: Vec::new(),
+                };
+                return Some((*prerequisite, deferred));
             }
         }
+        None
     }
 
     fn store_back(
         &mut self,
+        caller: &RocketmqCaller,
         responder: Responder,
         send_back: &SendBack,
         scope: &mut RocketmqScope<'_, '_>,
@@ -200,7 +130,7 @@ impl RocketmqConnection {
             queue_id: topic::queue_id(record.envelope.partition.unwrap_or(0)),
             queue_offset: 0,
             message: send_back.message,
-            host: self.host,
+            host: caller.host,
             own_host: scope.shared.settings.own_host(),
         };
         let mut seen = Vec::with_capacity(bytes.len());
@@ -212,15 +142,15 @@ impl RocketmqConnection {
         let (address, partitions) = if is_dead {
             scope
                 .shared
-                .dead_letters_of(&send_back.group, self.broker_group, scope.cx)?
+                .dead_letters_of(&send_back.group, caller.broker_group, scope.cx)?
         } else {
             scope
                 .shared
-                .retries_of(&send_back.group, 1, self.broker_group, scope.cx)?
+                .retries_of(&send_back.group, 1, caller.broker_group, scope.cx)?
         };
         let target: &str = &address.spec.name;
         let chooser = &mut scope.shared.routing.chooser;
-        let partition = chooser.choose(address.id, (self.broker_group, partitions), Order::Free);
+        let partition = chooser.choose(address.id, (caller.broker_group, partitions), Order::Free);
         let partition = partition.ok_or_else(|| RocketmqError::no_topic(target))?;
         let level = match send_back.delay_level {
             _ if is_dead => 0,
@@ -233,8 +163,8 @@ impl RocketmqConnection {
         let due = delay.map_or(DeliveryTime::Now, |delay| {
             DeliveryTime::Delayed(scope.cx.now.plus(delay))
         });
-        let origin_id = self.offset_id(send_back.message).to_string();
-        let properties = self.returned_properties(
+        let origin_id = caller.offset_id(send_back.message).to_string();
+        let properties = returned_properties(
             &original,
             &origin_id,
             target,
@@ -248,7 +178,7 @@ impl RocketmqConnection {
             queue_offset: 0,
             physical_offset: 0,
             store_timestamp: scope.cx.now.0 as i64,
-            store_host: self.host,
+            store_host: caller.host,
             reconsume_times: reconsumes.saturating_add(1),
             prepared_transaction_offset: 0,
             properties: &properties,
@@ -261,7 +191,7 @@ impl RocketmqConnection {
         let system = SystemProperties::of(&properties);
         let store_target = StoreTarget {
             session: responder.session,
-            permit: self.rights().permit_return(target, scope.cx)?,
+            permit: caller.rights().permit_return(target, scope.cx)?,
             address,
             partition,
             key: system.key(),
@@ -276,58 +206,130 @@ impl RocketmqConnection {
             Some(scope.shared.pending.add(responder, continuation)?)
         };
         self.store(&store_target, token, &native, scope);
-        count_sent_back(&original, &send_back.group, native.len(), self, scope);
+        count_sent_back(&original, &send_back.group, native.len(), caller, scope);
         Ok(())
     }
+}
 
-    fn returned_properties(
-        &self,
-        original: &Stored<'_>,
-        origin_id: &str,
-        target: &str,
-        queue: u32,
-        level: i32,
-        is_dead: bool,
-    ) -> String {
-        const REPLACED: &[&str] = &[
-            name::DELAY,
-            name::REAL_TOPIC,
-            name::REAL_QUEUE_ID,
-            name::WAIT,
-            name::POP_CK,
-        ];
-        let old = RemotingProperties::new(original.properties);
-        let mut text = String::with_capacity(original.properties.len() + 128);
-        for (key, value) in old.iter().filter(|(key, _)| !REPLACED.contains(key)) {
-            append(&mut text, key, value);
-        }
-        if old.get(name::RETRY_TOPIC).is_none() {
-            append(&mut text, name::RETRY_TOPIC, original.topic);
-        }
-        if old.get(name::ORIGIN_MESSAGE_ID).is_none() {
-            append(&mut text, name::ORIGIN_MESSAGE_ID, origin_id);
-        }
-        append(&mut text, name::WAIT, "false");
-        append(&mut text, name::DELAY, &level.to_string());
-        if is_dead {
-            let first = Cow::Borrowed(old.get(name::RETRY_TOPIC).unwrap_or(original.topic));
-            for (key, value) in [
-                (name::DLQ_ORIGIN_TOPIC, first.as_ref()),
-                (
-                    name::DLQ_ORIGIN_MESSAGE_ID,
-                    old.get(name::ORIGIN_MESSAGE_ID).unwrap_or(origin_id),
-                ),
-            ] {
-                if old.get(key).is_none() {
-                    append(&mut text, key, value);
-                }
-            }
-        } else {
-            append(&mut text, name::REAL_TOPIC, target);
-            append(&mut text, name::REAL_QUEUE_ID, &queue.to_string());
-        }
-        text
+pub fn send_back(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    if caller.identity.is_grpc {
+        return grpc::dead_letter_leased(caller, request, scope);
     }
+    let header = ConsumerSendMsgBack::parse(&request.command.ext)?;
+    let responder = request.responder;
+    caller.authorize(Action::Read, Resource::Group(&header.group), scope)?;
+    let group = find(
+        scope.cx.names,
+        &header.group,
+        scope.shared.settings.auto_create_groups,
+    )?;
+    let config = scope.shared.configs.of(group);
+    let Some(queues) = u32::try_from(config.retry_queue_nums)
+        .ok()
+        .filter(|n| *n > 0)
+    else {
+        responder.done(scope.cx);
+        return Ok(());
+    };
+    scope
+        .shared
+        .retries_of(&header.group, queues, caller.broker_group, scope.cx)?;
+    let message = u64::try_from(header.offset)
+        .ok()
+        .and_then(MessageRef::from_u64);
+    let message = message.ok_or_else(|| unreadable(header.offset))?;
+    let send_back = SendBack {
+        message,
+        is_readable: false,
+        group: header.group.as_ref().into(),
+        delay_level: header.delay_level,
+        retries_max: retries_max(header.max_reconsume_times, responder.version, &config),
+    };
+    find_original(responder, send_back, scope)?;
+    Ok(())
+}
+
+fn find_original(
+    responder: Responder,
+    send_back: SendBack,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let message = send_back.message;
+    scope.ask_broker(
+        Exception::CheckedAnswer,
+        responder,
+        RequestContinuation::SendBack(Box::new(send_back)),
+        |token| Command::Find { token, message },
+    )?;
+    Ok(())
+}
+
+/// Continues after the topic was created or refused.
+pub fn send_back_again(
+    responder: Responder,
+    send_back: SendBack,
+    refused: Vec<(Box<str>, RocketmqError)>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let result = match refused.into_iter().next() {
+        Some((_, refused)) => Err(refused),
+        None => find_original(responder, send_back, scope),
+    };
+    if let Err(refused) = result {
+        responder.refuse(&refused, scope.cx);
+    }
+}
+
+fn returned_properties(
+    original: &Stored<'_>,
+    origin_id: &str,
+    target: &str,
+    queue: u32,
+    level: i32,
+    is_dead: bool,
+) -> String {
+    const REPLACED: &[&str] = &[
+        name::DELAY,
+        name::REAL_TOPIC,
+        name::REAL_QUEUE_ID,
+        name::WAIT,
+        name::POP_CK,
+    ];
+    let old = RemotingProperties::new(original.properties);
+    let mut text = String::with_capacity(original.properties.len() + 128);
+    for (key, value) in old.iter().filter(|(key, _)| !REPLACED.contains(key)) {
+        append(&mut text, key, value);
+    }
+    if old.get(name::RETRY_TOPIC).is_none() {
+        append(&mut text, name::RETRY_TOPIC, original.topic);
+    }
+    if old.get(name::ORIGIN_MESSAGE_ID).is_none() {
+        append(&mut text, name::ORIGIN_MESSAGE_ID, origin_id);
+    }
+    append(&mut text, name::WAIT, "false");
+    append(&mut text, name::DELAY, &level.to_string());
+    if is_dead {
+        let first = Cow::Borrowed(old.get(name::RETRY_TOPIC).unwrap_or(original.topic));
+        for (key, value) in [
+            (name::DLQ_ORIGIN_TOPIC, first.as_ref()),
+            (
+                name::DLQ_ORIGIN_MESSAGE_ID,
+                old.get(name::ORIGIN_MESSAGE_ID).unwrap_or(origin_id),
+            ),
+        ] {
+            if old.get(key).is_none() {
+                append(&mut text, key, value);
+            }
+        }
+    } else {
+        append(&mut text, name::REAL_TOPIC, target);
+        append(&mut text, name::REAL_QUEUE_ID, &queue.to_string());
+    }
+    text
 }
 
 /// Counts the message for the topic to which its producer sent it.
@@ -335,15 +337,15 @@ fn count_sent_back(
     original: &Stored<'_>,
     group: &str,
     bytes: usize,
-    connection: &RocketmqConnection,
+    caller: &RocketmqCaller,
     scope: &mut RocketmqScope<'_, '_>,
 ) {
     let first = RemotingProperties::new(original.properties).get(name::RETRY_TOPIC);
     let names = scope.cx.names;
     let topic = topic::find(names, first.unwrap_or(original.topic));
     if let (TopicLookup::Topic(topic, _), Some(group)) = (topic, names.group(group)) {
-        let user = || scope.shared.connections.user(connection.session);
-        let topics = &mut scope.shared.traffic.of_mut(connection.broker_group).topics;
+        let user = || scope.shared.connections.user(caller.session);
+        let topics = &mut scope.shared.traffic.of_mut(caller.broker_group).topics;
         topics.add_sent_back(topic.id, group.id, bytes, scope.cx.now, user);
     }
 }

@@ -21,14 +21,17 @@ use remoting::header::send::{SendMessage, SendMessageResponse};
 use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::{PROPERTIES_BYTES_MAX, sys_flag};
 
+use super::RocketmqProducer;
 use super::message::{DeliveryTime, SystemProperties, with_property};
 use super::recall::RecallHandle;
 use super::send_target::{SendTarget, is_batch};
+use super::storing;
 use super::storing::{MessageDraft, REGION, broker_properties};
 use super::unique::InlineKey;
 use crate::connection::dispatch::Request;
+use crate::connection::grpc;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::settings::RocketmqSettings;
@@ -55,17 +58,18 @@ impl PendingSend {
     }
 }
 
-impl RocketmqConnection {
+impl RocketmqProducer {
     pub fn send(
         &mut self,
+        caller: &mut RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let responder = request.responder;
         let mut header = SendMessage::parse_as(request.code, &request.command.ext)?;
-        let permit = self.check_topic(request, &header.topic, scope)?;
-        if self.identity.is_grpc {
-            header.queue_id = self.choose_queue(request, &header.topic, scope)?;
+        let permit = check_topic(caller, request, &header.topic, scope)?;
+        if caller.identity.is_grpc {
+            header.queue_id = grpc::choose_queue(caller, request, &header.topic, scope)?;
         }
         // A retry finishes the consumption of a message, so it is allowed during an alarm.
         if !header.topic.starts_with(topic::RETRY_PREFIX)
@@ -75,11 +79,18 @@ impl RocketmqConnection {
         }
         let target = scope
             .shared
-            .target_of(request, &header, self.broker_group, scope.cx)?;
-        let permit = self.permit_for(&target, permit, scope)?;
+            .target_of(request, &header, caller.broker_group, scope.cx)?;
+        let permit = permit_for(caller, &target, permit, scope)?;
         let partition = scope.shared.partition_of(&target)?;
         if is_batch(request, &header) {
-            return self.send_batch(request, &header, (target.address, permit), partition, scope);
+            return self.send_batch(
+                caller,
+                request,
+                &header,
+                (target.address, permit),
+                partition,
+                scope,
+            );
         }
         let given = header.properties.as_deref().unwrap_or_default();
         check_size(request.command.body, given, &scope.shared.settings)?;
@@ -97,7 +108,7 @@ impl RocketmqConnection {
             flag: header.flag,
             sys_flag: sys_flag::with_transaction(header.sys_flag, 0),
             born_timestamp: header.born_timestamp,
-            reconsume_times: self.reconsume_times(&header),
+            reconsume_times: storing::reconsume_times(caller, &header),
             body: request.command.body,
             properties: cleaned.as_deref().unwrap_or(given),
             system_properties: system,
@@ -106,48 +117,16 @@ impl RocketmqConnection {
         let is_returned =
             target.is_dead_letter || draft.reconsume_times > 0 && system.delay_level() > 0;
         if system.is_half && !is_returned {
-            self.send_half(&draft, scope)?;
+            self.send_half(caller, &draft, scope)?;
         } else {
-            self.send_plain(&draft, scope)?;
+            self.send_plain(caller, &draft, scope)?;
         }
         Ok(())
     }
 
-    /// Checks the permission to send to a topic, and its name.
-    pub fn check_topic(
-        &self,
-        request: &Request<'_>,
-        name: &str,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<SendPermit, RocketmqError> {
-        if let Some(fault) = topic::name_error(name) {
-            return Err(RocketmqError::invalid(request.responder.version, fault));
-        }
-        if topic::is_forbidden(name) {
-            let remark = format!("Sending message to topic[{name}] is forbidden.");
-            return Err(RocketmqError::new(ResponseCode::NoPermission, remark));
-        }
-        Ok(self.rights().permit_topic_send(name, scope.cx)?)
-    }
-
-    /// `named` is the permit for the topic that the request names. A retry may go to the dead letters instead.
-    #[inline]
-    pub fn permit_for(
-        &self,
-        target: &SendTarget<'_>,
-        named: SendPermit,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<SendPermit, Forbidden> {
-        match target.is_dead_letter {
-            true => self
-                .rights()
-                .permit_return(&target.address.spec.name, scope.cx),
-            false => Ok(named),
-        }
-    }
-
     fn send_plain(
         &mut self,
+        caller: &RocketmqCaller,
         draft: &MessageDraft<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
@@ -169,7 +148,7 @@ impl RocketmqConnection {
                     added.push(name::TIMER_OUT_MS, &timer_out);
                     let handle = RecallHandle {
                         topic: draft.topic,
-                        broker: settings.broker_name(self.broker_group),
+                        broker: settings.broker_name(caller.broker_group),
                         time: at.plus(1),
                         unique,
                     };
@@ -182,7 +161,7 @@ impl RocketmqConnection {
             }
         }
         let mut native = std::mem::take(&mut scope.shared.buffers.record);
-        let encoded = self.encode(draft, added.as_slice(), scope.cx.now, &mut native);
+        let encoded = storing::encode(caller, draft, added.as_slice(), scope.cx.now, &mut native);
         let result = encoded.and_then(|()| {
             let token = if draft.responder.oneway {
                 None
@@ -207,13 +186,14 @@ impl RocketmqConnection {
     /// form for delivery.
     pub fn send_half(
         &mut self,
+        caller: &RocketmqCaller,
         draft: &MessageDraft<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let TopicLookup::Topic(half_topic, _) = topic::find(scope.cx.names, topic::HALF) else {
             return Err(RocketmqError::no_topic(topic::HALF).into());
         };
-        let user = self.identity.user_name();
+        let user = caller.identity.user_name();
         scope.shared.halves.check_room(&user)?;
         let unique = scope.shared.unique_of(&draft.system_properties, scope.cx);
         let unique = draft.system_properties.unique.unwrap_or(&unique);
@@ -221,7 +201,7 @@ impl RocketmqConnection {
         let mut added = broker_properties(&settings, &draft.system_properties, unique);
         added.push(name::TRANSACTION_ID, unique);
         let mut native = std::mem::take(&mut scope.shared.buffers.record);
-        let encoded = self.encode(draft, added.as_slice(), scope.cx.now, &mut native);
+        let encoded = storing::encode(caller, draft, added.as_slice(), scope.cx.now, &mut native);
         let half = HalfMessage::new(
             draft.topic,
             &draft.system_properties,
@@ -263,7 +243,7 @@ impl RocketmqConnection {
                 producer: None,
                 if_deleted: IfDeleted::Notify,
             };
-            self.count_half_message(half_topic.id, &native, scope);
+            self.count_half_message(caller, half_topic.id, &native, scope);
             let (commands, permit) = (
                 &mut scope.cx.commands,
                 Exception::HalfMessages.permit_send(),
@@ -274,36 +254,69 @@ impl RocketmqConnection {
         scope.shared.buffers.record = native;
         result.map_err(RequestError::from)
     }
+}
 
-    /// The message is stored: send its id and offset.
-    pub fn sent(
-        &mut self,
-        responder: Responder,
-        sent: PendingSend,
-        message: MessageRef,
-        at: Option<(PartitionId, Position)>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let position = at.map(|(_, position)| position).unwrap_or_default();
-        scope.shared.buffers.message_id.clear();
-        // Writing to a string cannot fail.
-        let _ = write!(
-            scope.shared.buffers.message_id,
-            "{}",
-            self.offset_id(message)
-        );
-        let header = SendMessageResponse {
-            msg_id: scope.shared.buffers.message_id.as_str().into(),
-            queue_id: sent.queue_id,
-            queue_offset: position.0 as i64,
-            transaction_id: Some(sent.unique.as_str().into()),
-            recall_handle: sent.recall_handle.as_deref().map(Into::into),
-            msg_region: Some(REGION.into()),
-            trace_on: Some("true".into()),
-            ..SendMessageResponse::default()
-        };
-        responder.fields(&header, scope.cx);
+/// Checks the permission to send to a topic, and its name.
+pub fn check_topic(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    name: &str,
+    scope: &RocketmqScope<'_, '_>,
+) -> Result<SendPermit, RocketmqError> {
+    if let Some(fault) = topic::name_error(name) {
+        return Err(RocketmqError::invalid(request.responder.version, fault));
     }
+    if topic::is_forbidden(name) {
+        let remark = format!("Sending message to topic[{name}] is forbidden.");
+        return Err(RocketmqError::new(ResponseCode::NoPermission, remark));
+    }
+    Ok(caller.rights().permit_topic_send(name, scope.cx)?)
+}
+
+/// `named` is the permit for the topic that the request names. A retry may go to the dead letters instead.
+#[inline]
+pub fn permit_for(
+    caller: &RocketmqCaller,
+    target: &SendTarget<'_>,
+    named: SendPermit,
+    scope: &RocketmqScope<'_, '_>,
+) -> Result<SendPermit, Forbidden> {
+    match target.is_dead_letter {
+        true => caller
+            .rights()
+            .permit_return(&target.address.spec.name, scope.cx),
+        false => Ok(named),
+    }
+}
+
+/// The message is stored: send its id and offset.
+pub fn sent(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    sent: PendingSend,
+    message: MessageRef,
+    at: Option<(PartitionId, Position)>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let position = at.map(|(_, position)| position).unwrap_or_default();
+    scope.shared.buffers.message_id.clear();
+    // Writing to a string cannot fail.
+    let _ = write!(
+        scope.shared.buffers.message_id,
+        "{}",
+        caller.offset_id(message)
+    );
+    let header = SendMessageResponse {
+        msg_id: scope.shared.buffers.message_id.as_str().into(),
+        queue_id: sent.queue_id,
+        queue_offset: position.0 as i64,
+        transaction_id: Some(sent.unique.as_str().into()),
+        recall_handle: sent.recall_handle.as_deref().map(Into::into),
+        msg_region: Some(REGION.into()),
+        trace_on: Some("true".into()),
+        ..SendMessageResponse::default()
+    };
+    responder.fields(&header, scope.cx);
 }
 
 /// Removes properties that a sender must not set; `None` if there are none.

@@ -20,9 +20,10 @@ use remoting::header::send::SendMessage;
 use remoting::message::properties::{RemotingProperties, name};
 use remoting::message::{RemotingRecord as Stored, UniqueKey, body_crc};
 
+use super::RocketmqProducer;
 use super::message::{AddedProperties, DeliveryTime, SystemProperties};
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::settings::RocketmqSettings;
 
@@ -77,62 +78,7 @@ pub struct StoreTarget<'a> {
     pub origin: Option<MessageRef>,
 }
 
-impl RocketmqConnection {
-    fn sends_for_others(&self) -> bool {
-        let sender = self.identity.user().map(MessageSender);
-        sender.is_some_and(MessageSender::is_trusted)
-    }
-
-    /// The count with which a sent message is stored.
-    #[inline]
-    pub fn reconsume_times(&self, header: &SendMessage<'_>) -> i32 {
-        let claim = header.reconsume_times.filter(|times| *times != 0);
-        claim.zip(self.identity.user()).map_or(0, |(times, user)| {
-            let is_retry = header
-                .topic
-                .starts_with(declarations::rocketmq::topic::RETRY_PREFIX);
-            MessageSender(user).reconsume_times(times, is_retry)
-        })
-    }
-
-    /// Encodes the record into an empty buffer.
-    pub fn encode(
-        &self,
-        draft: &MessageDraft<'_>,
-        added: &[(&str, &str)],
-        now: Millis,
-        native: &mut Vec<u8>,
-    ) -> Result<(), RocketmqError> {
-        let born = self.identity.peer().remote;
-        let born_host = SocketAddr::new(born.ip().to_canonical(), born.port());
-        let is_forged = draft.system_properties.claims_user && !self.sends_for_others();
-        let honest =
-            is_forged.then(|| RemotingProperties::new(draft.properties).without(ROCKETMQ_USER));
-        let stored = Stored {
-            body_crc: body_crc(draft.body),
-            // With its broker group, which the commit of a half message needs. Deliveries replace it.
-            queue_id: draft.partition.number as i32,
-            flag: draft.flag,
-            queue_offset: 0,
-            physical_offset: 0,
-            sys_flag: draft.sys_flag,
-            born_timestamp: draft.born_timestamp,
-            born_host,
-            store_timestamp: now.0 as i64,
-            store_host: self.host,
-            reconsume_times: draft.reconsume_times,
-            prepared_transaction_offset: 0,
-            body: draft.body,
-            topic: draft.topic,
-            properties: honest.as_deref().unwrap_or(draft.properties),
-        };
-        native.clear();
-        stored
-            .encode_appending(added, native)
-            .map(|_| ())
-            .map_err(|error| RocketmqError::new(ResponseCode::MessageIllegal, error.to_string()))
-    }
-
+impl RocketmqProducer {
     /// Routes and stores a record that this client caused.
     pub fn store(
         &mut self,
@@ -144,6 +90,63 @@ impl RocketmqConnection {
         self.counters.publish(native.len());
         scope.shared.store(target, token, native, scope.cx);
     }
+}
+
+fn sends_for_others(caller: &RocketmqCaller) -> bool {
+    let sender = caller.identity.user().map(MessageSender);
+    sender.is_some_and(MessageSender::is_trusted)
+}
+
+/// The count with which a sent message is stored.
+#[inline]
+pub fn reconsume_times(caller: &RocketmqCaller, header: &SendMessage<'_>) -> i32 {
+    let claim = header.reconsume_times.filter(|times| *times != 0);
+    claim
+        .zip(caller.identity.user())
+        .map_or(0, |(times, user)| {
+            let is_retry = header
+                .topic
+                .starts_with(declarations::rocketmq::topic::RETRY_PREFIX);
+            MessageSender(user).reconsume_times(times, is_retry)
+        })
+}
+
+/// Encodes the record into an empty buffer.
+pub fn encode(
+    caller: &RocketmqCaller,
+    draft: &MessageDraft<'_>,
+    added: &[(&str, &str)],
+    now: Millis,
+    native: &mut Vec<u8>,
+) -> Result<(), RocketmqError> {
+    let born = caller.identity.peer().remote;
+    let born_host = SocketAddr::new(born.ip().to_canonical(), born.port());
+    let is_forged = draft.system_properties.claims_user && !sends_for_others(caller);
+    let honest =
+        is_forged.then(|| RemotingProperties::new(draft.properties).without(ROCKETMQ_USER));
+    let stored = Stored {
+        body_crc: body_crc(draft.body),
+        // With its broker group, which the commit of a half message needs. Deliveries replace it.
+        queue_id: draft.partition.number as i32,
+        flag: draft.flag,
+        queue_offset: 0,
+        physical_offset: 0,
+        sys_flag: draft.sys_flag,
+        born_timestamp: draft.born_timestamp,
+        born_host,
+        store_timestamp: now.0 as i64,
+        store_host: caller.host,
+        reconsume_times: draft.reconsume_times,
+        prepared_transaction_offset: 0,
+        body: draft.body,
+        topic: draft.topic,
+        properties: honest.as_deref().unwrap_or(draft.properties),
+    };
+    native.clear();
+    stored
+        .encode_appending(added, native)
+        .map(|_| ())
+        .map_err(|error| RocketmqError::new(ResponseCode::MessageIllegal, error.to_string()))
 }
 
 impl RocketmqCoordinator {

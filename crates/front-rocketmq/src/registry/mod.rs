@@ -15,7 +15,7 @@ mod own_address;
 mod registrar;
 mod requests;
 mod round;
-mod route;
+pub(crate) mod route;
 mod session;
 
 use broker::id::Millis;
@@ -29,6 +29,9 @@ use foreign_brokers::ForeignBrokers;
 use found_routes::FoundRoutes;
 
 pub use registrar::Registrar;
+pub use requests::{
+    RegistryVerdict, is_allowed_broker, refuse_large_registration, stranger, take_for_registry,
+};
 
 /// With this field, a registration has all topics of the broker. Apache's brokers also send parts.
 const ALL_TOPICS_FIELD: &str = "troikaAllTopics";

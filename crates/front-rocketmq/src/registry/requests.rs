@@ -2,7 +2,6 @@
 //!
 //! Apache's brokers send no credentials to a name server, so a broker is allowed by its address.
 
-use broker::id::Millis;
 use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic;
@@ -20,9 +19,8 @@ use super::ALL_TOPICS_FIELD;
 use super::foreign_brokers::{BrokerRegistration, ForeignQueues};
 use crate::broker_groups::MASTER;
 use crate::clients::heartbeat::unreadable;
-use crate::connection::input::RocketmqInput;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::settings::RocketmqSettings;
 
 /// Of the name of a broker or a cluster, and of an address.
@@ -34,315 +32,314 @@ const TIMEOUT_MS_MAX: i64 = 3_600_000;
 /// At most one refused registration is logged in this time.
 const REFUSAL_LINE_MS: u64 = 10_000;
 
-impl RocketmqConnection {
-    /// A new connection needs no credentials to stay open if it may be a broker's, or if this is a name server
-    /// only. Each request is still checked.
-    pub fn admit_to_name_server(&mut self, settings: &RocketmqSettings, now: Millis) {
-        if self.is_allowed_broker(settings) {
-            self.input = RocketmqInput::new(now);
-        }
-        if self.is_allowed_broker(settings) || settings.name_server_only {
-            self.identity.admit();
-        }
-    }
+/// What becomes of a request to which foreign brokers or name servers may matter.
+pub enum RegistryVerdict {
+    /// The request is answered, or waits for a route.
+    Taken,
+    /// The request must be executed without credentials.
+    Public,
+    Ordinary,
+}
 
-    fn is_allowed_broker(&self, settings: &RocketmqSettings) -> bool {
-        settings.allows_broker(self.identity.peer().remote.ip())
-    }
+pub fn is_allowed_broker(caller: &RocketmqCaller, settings: &RocketmqSettings) -> bool {
+    settings.allows_broker(caller.identity.peer().remote.ip())
+}
 
-    /// Takes a request before it is authenticated, if foreign brokers or name servers matter to it. Returns whether
-    /// it is answered, or waits.
-    pub fn take_for_registry(
-        &mut self,
-        responder: Responder,
-        frame: &[u8],
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> bool {
-        use RequestCode as Code;
-        let Some(code) = command.request_code() else {
-            return false;
-        };
-        let (settings, brokers) = (&scope.shared.settings, &scope.shared.registry.brokers);
-        let is_alone = settings.name_server_only;
-        let is_allowed = || self.is_allowed_broker(settings);
-        let names_foreign = || {
-            let name = command.ext.get("brokerName");
-            is_alone || name.is_some_and(|name| brokers.has(&name))
-        };
-        let result = match code {
-            Code::RegisterBroker
-            | Code::UnregisterBroker
-            | Code::QueryDataVersion
-            | Code::BrokerHeartbeat
-            | Code::RegisterTopicInNameServer
-                if is_allowed() =>
-            {
-                self.serve_broker(code, responder, command, scope)
-            }
-            Code::RegisterBroker | Code::UnregisterBroker => Err(self.stranger(command, scope)),
-            Code::RegisterTopicInNameServer if is_alone => Err(self.stranger(command, scope)),
-            Code::GetBrokerMemberGroup if is_allowed() || names_foreign() => {
-                if is_own_name(&command.ext.get("brokerName").unwrap_or_default(), settings) {
-                    return false;
-                }
-                self.foreign_members(responder, command, scope)
-            }
-            Code::WipeWritePermOfBroker | Code::AddWritePermOfBroker if names_foreign() => {
-                self.change_foreign_permissions(code, responder, command, scope)
-            }
-            Code::DeleteTopicInNameServer => self.delete_foreign_topic(responder, command, scope),
-            // Nobody would get the list.
-            _ if is_list(code) && command.is_oneway() => Ok(()),
-            _ if is_public(code, settings) || is_list(code) && is_allowed() => {
-                // A client may have the credentials of a foreign broker.
-                if command.access_key().is_some() && !is_alone {
-                    let _ = self.authenticate(command, scope);
-                }
-                self.execute(responder, frame, command, Vec::new(), scope);
-                Ok(())
-            }
-            _ if is_alone && !is_for_name_server(code) => {
-                let remark = format!(" request type {} not supported", command.code);
-                let code = ResponseCode::RequestCodeNotSupported;
-                Err(RocketmqError::new(code, remark))
-            }
-            Code::QueryAssignment => return self.awaits_route(responder, frame, command, scope),
-            _ => return false,
-        };
-        if let Err(error) = result {
-            responder.refuse(&error, scope.cx);
-        }
-        true
-    }
-
-    /// The refusal of a peer that is not among the allowed brokers.
-    pub fn stranger(
-        &self,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> RocketmqError {
-        let ip = self.identity.peer().remote.ip().to_canonical();
-        let remark = format!("{ip} is not in rocketmq.allowed_brokers of this name server");
-        let error = RocketmqError::new(ResponseCode::NoPermission, remark);
-        self.report_refusal(command, &error, scope);
-        error
-    }
-
-    /// Answers a stranger's registration that is larger than its frames may be, if `input` has its header.
-    pub fn refuse_large_registration(&self, input: &[u8], scope: &mut RocketmqScope<'_, '_>) {
-        let Some([_, _, _, _, _, high, middle, low]) = input.first_chunk().copied() else {
-            return;
-        };
-        let bytes = 4 + u32::from_be_bytes([0, high, middle, low]);
-        let Some(header) = input.get(4..4 + bytes as usize) else {
-            return;
-        };
-        let frame = [&bytes.to_be_bytes(), header].concat();
-        if let Ok(Some((_, command))) = RemotingDecoder::default().feed(&frame)
-            && command.request_code() == Some(RequestCode::RegisterBroker)
-            && !command.is_response()
-            && !self.is_allowed_broker(&scope.shared.settings)
+/// Takes a request before it is authenticated, if foreign brokers or name servers matter to it.
+pub fn take_for_registry(
+    caller: &mut RocketmqCaller,
+    responder: Responder,
+    frame: &[u8],
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> RegistryVerdict {
+    use RequestCode as Code;
+    let Some(code) = command.request_code() else {
+        return RegistryVerdict::Ordinary;
+    };
+    let (settings, brokers) = (&scope.shared.settings, &scope.shared.registry.brokers);
+    let is_alone = settings.name_server_only;
+    let is_allowed = || is_allowed_broker(caller, settings);
+    let names_foreign = || {
+        let name = command.ext.get("brokerName");
+        is_alone || name.is_some_and(|name| brokers.has(&name))
+    };
+    let result = match code {
+        Code::RegisterBroker
+        | Code::UnregisterBroker
+        | Code::QueryDataVersion
+        | Code::BrokerHeartbeat
+        | Code::RegisterTopicInNameServer
+            if is_allowed() =>
         {
-            let error = self.stranger(&command, scope);
-            let version = scope.shared.settings.version;
-            Responder::new(self.session, &command, version).refuse(&error, scope.cx);
+            serve_broker(caller, code, responder, command, scope)
+        }
+        Code::RegisterBroker | Code::UnregisterBroker => Err(stranger(caller, command, scope)),
+        Code::RegisterTopicInNameServer if is_alone => Err(stranger(caller, command, scope)),
+        Code::GetBrokerMemberGroup if is_allowed() || names_foreign() => {
+            if is_own_name(&command.ext.get("brokerName").unwrap_or_default(), settings) {
+                return RegistryVerdict::Ordinary;
+            }
+            foreign_members(caller, responder, command, scope)
+        }
+        Code::WipeWritePermOfBroker | Code::AddWritePermOfBroker if names_foreign() => {
+            change_foreign_permissions(caller, code, responder, command, scope)
+        }
+        Code::DeleteTopicInNameServer => delete_foreign_topic(caller, responder, command, scope),
+        // Nobody would get the list.
+        _ if is_list(code) && command.is_oneway() => Ok(()),
+        _ if is_public(code, settings) || is_list(code) && is_allowed() => {
+            // A client may have the credentials of a foreign broker.
+            if command.access_key().is_some() && !is_alone {
+                let _ = caller.authenticate(command, scope);
+            }
+            return RegistryVerdict::Public;
+        }
+        _ if is_alone && !is_for_name_server(code) => {
+            let remark = format!(" request type {} not supported", command.code);
+            let code = ResponseCode::RequestCodeNotSupported;
+            Err(RocketmqError::new(code, remark))
+        }
+        Code::QueryAssignment => match awaits_route(caller, responder, frame, command, scope) {
+            true => Ok(()),
+            false => return RegistryVerdict::Ordinary,
+        },
+        _ => return RegistryVerdict::Ordinary,
+    };
+    if let Err(error) = result {
+        responder.refuse(&error, scope.cx);
+    }
+    RegistryVerdict::Taken
+}
+
+/// The refusal of a peer that is not among the allowed brokers.
+pub fn stranger(
+    caller: &RocketmqCaller,
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> RocketmqError {
+    let ip = caller.identity.peer().remote.ip().to_canonical();
+    let remark = format!("{ip} is not in rocketmq.allowed_brokers of this name server");
+    let error = RocketmqError::new(ResponseCode::NoPermission, remark);
+    report_refusal(caller, command, &error, scope);
+    error
+}
+
+/// Answers a stranger's registration that is larger than its frames may be, if `input` has its header.
+pub fn refuse_large_registration(
+    caller: &RocketmqCaller,
+    input: &[u8],
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let Some([_, _, _, _, _, high, middle, low]) = input.first_chunk().copied() else {
+        return;
+    };
+    let bytes = 4 + u32::from_be_bytes([0, high, middle, low]);
+    let Some(header) = input.get(4..4 + bytes as usize) else {
+        return;
+    };
+    let frame = [&bytes.to_be_bytes(), header].concat();
+    if let Ok(Some((_, command))) = RemotingDecoder::default().feed(&frame)
+        && command.request_code() == Some(RequestCode::RegisterBroker)
+        && !command.is_response()
+        && !is_allowed_broker(caller, &scope.shared.settings)
+    {
+        let error = stranger(caller, &command, scope);
+        let version = scope.shared.settings.version;
+        Responder::new(caller.session, &command, version).refuse(&error, scope.cx);
+    }
+}
+
+fn report_refusal(
+    caller: &RocketmqCaller,
+    command: &CommandRef<'_>,
+    error: &RocketmqError,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let next_line = &mut scope.shared.registry.next_refusal_line;
+    if scope.cx.now < *next_line {
+        return;
+    }
+    *next_line = scope.cx.now.plus(REFUSAL_LINE_MS);
+    let name = command.ext.get("brokerName").unwrap_or_default();
+    let name: String = name.chars().take(NAME_BYTES_MAX).collect();
+    let reason = error.remark.to_string();
+    let line = format!("registration of the RocketMQ broker {name:?} refused: {reason}");
+    scope.shared.add_log_line(line);
+    let kind = ChangeKind::RegisterBroker;
+    let refused = RefusedChange { kind, name, reason };
+    scope.cx.connections.change_refused(caller.session, refused);
+}
+
+/// The peer is an allowed broker.
+fn serve_broker(
+    caller: &RocketmqCaller,
+    code: RequestCode,
+    responder: Responder,
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let (brokers, now) = (&mut scope.shared.registry.brokers, scope.cx.now);
+    match code {
+        RequestCode::RegisterBroker => {
+            let result = register_broker(caller, responder, command, scope);
+            return result.inspect_err(|error| report_refusal(caller, command, error, scope));
+        }
+        RequestCode::UnregisterBroker => {
+            let header = directory::UnregisterBroker::parse(&command.ext)?;
+            brokers.unregister(&header.broker_name, &header.broker_addr);
+        }
+        RequestCode::QueryDataVersion => {
+            let header = directory::QueryDataVersion::parse(&command.ext)?;
+            let version: DataVersion = from_slice(command.body).map_err(unreadable)?;
+            let stored = brokers.renew(&header.broker_name, &header.broker_addr, now);
+            let changed = stored != Some(&version);
+            let body = stored.map(to_vec).unwrap_or_default();
+            let answer = directory::QueryDataVersionResponse { changed };
+            responder.fields_and_body(None, &answer, scope.cx, |out, _| out.extend(body));
+            return Ok(());
+        }
+        RequestCode::BrokerHeartbeat => {
+            let header = directory::BrokerHeartbeat::parse(&command.ext)?;
+            brokers.renew(&header.broker_name, &header.broker_addr, now);
+        }
+        _ => {
+            let header = Topic::parse(&command.ext)?;
+            check_topic(&header.topic)?;
+            let route: TopicRouteData = from_slice(command.body).map_err(unreadable)?;
+            for data in &route.queue_datas {
+                check_name("brokerName", &data.broker_name)?;
+                check_foreign(&data.broker_name, &scope.shared.settings)?;
+            }
+            let result = brokers.set_topic(&header.topic, &route.queue_datas);
+            result.map_err(failure)?;
         }
     }
+    responder.done(scope.cx);
+    Ok(())
+}
 
-    fn report_refusal(
-        &self,
-        command: &CommandRef<'_>,
-        error: &RocketmqError,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let next_line = &mut scope.shared.registry.next_refusal_line;
-        if scope.cx.now < *next_line {
-            return;
-        }
-        *next_line = scope.cx.now.plus(REFUSAL_LINE_MS);
-        let name = command.ext.get("brokerName").unwrap_or_default();
-        let name: String = name.chars().take(NAME_BYTES_MAX).collect();
-        let reason = error.remark.to_string();
-        let line = format!("registration of the RocketMQ broker {name:?} refused: {reason}");
-        scope.shared.add_log_line(line);
-        let kind = ChangeKind::RegisterBroker;
-        let refused = RefusedChange { kind, name, reason };
-        scope.cx.connections.change_refused(self.session, refused);
+/// Request 103. A slave learns the addresses of its master.
+fn register_broker(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let header = directory::RegisterBroker::parse(&command.ext)?;
+    let (name, id, address) = (&*header.broker_name, header.broker_id, &header.broker_addr);
+    check_foreign(name, &scope.shared.settings)?;
+    let new = read_registration(&header, command)?;
+    let brokers = &mut scope.shared.registry.brokers;
+    let replaced = brokers.register(new, caller.session, scope.cx.now);
+    let replaced = replaced.map_err(failure)?;
+    let master = brokers.master(name).filter(|_| id != MASTER);
+    let answer = directory::RegisterBrokerResponse {
+        ha_server_addr: master.map(|master| master.ha_address.as_str().into()),
+        master_addr: master.map(|master| master.address.as_str().into()),
+    };
+    responder.fields(&answer, scope.cx);
+    if let Some(old) = replaced {
+        scope.shared.add_log_line(format!(
+            "RocketMQ broker {name:?} with id {id} is at {address} instead of {old}: unless that is a failover, \
+             two brokers have one name"
+        ));
     }
+    Ok(())
+}
 
-    /// The peer is an allowed broker.
-    fn serve_broker(
-        &self,
-        code: RequestCode,
-        responder: Responder,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let (brokers, now) = (&mut scope.shared.registry.brokers, scope.cx.now);
-        match code {
-            RequestCode::RegisterBroker => {
-                let result = self.register_broker(responder, command, scope);
-                return result.inspect_err(|error| self.report_refusal(command, error, scope));
-            }
-            RequestCode::UnregisterBroker => {
-                let header = directory::UnregisterBroker::parse(&command.ext)?;
-                brokers.unregister(&header.broker_name, &header.broker_addr);
-            }
-            RequestCode::QueryDataVersion => {
-                let header = directory::QueryDataVersion::parse(&command.ext)?;
-                let version: DataVersion = from_slice(command.body).map_err(unreadable)?;
-                let stored = brokers.renew(&header.broker_name, &header.broker_addr, now);
-                let changed = stored != Some(&version);
-                let body = stored.map(to_vec).unwrap_or_default();
-                let answer = directory::QueryDataVersionResponse { changed };
-                responder.fields_and_body(None, &answer, scope.cx, |out, _| out.extend(body));
-                return Ok(());
-            }
-            RequestCode::BrokerHeartbeat => {
-                let header = directory::BrokerHeartbeat::parse(&command.ext)?;
-                brokers.renew(&header.broker_name, &header.broker_addr, now);
-            }
-            _ => {
-                let header = Topic::parse(&command.ext)?;
-                check_topic(&header.topic)?;
-                let route: TopicRouteData = from_slice(command.body).map_err(unreadable)?;
-                for data in &route.queue_datas {
-                    check_name("brokerName", &data.broker_name)?;
-                    check_foreign(&data.broker_name, &scope.shared.settings)?;
-                }
-                let result = brokers.set_topic(&header.topic, &route.queue_datas);
-                result.map_err(failure)?;
-            }
-        }
-        responder.done(scope.cx);
-        Ok(())
+/// Request 901.
+fn foreign_members(
+    caller: &mut RocketmqCaller,
+    responder: Responder,
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let settings = &scope.shared.settings;
+    if !settings.name_server_only && !is_allowed_broker(caller, settings) {
+        caller.authenticate(command, scope)?;
     }
+    let header = directory::MemberGroup::parse(&command.ext)?;
+    let broker_member_group = Some(MemberGroup {
+        broker_addrs: scope.shared.registry.brokers.addresses(&header.broker_name),
+        broker_name: header.broker_name.into(),
+        cluster: header.cluster_name.into(),
+    });
+    let body = MemberGroupBody {
+        broker_member_group,
+    };
+    responder.body(&to_vec(&body), scope.cx);
+    Ok(())
+}
 
-    /// Request 103. A slave learns the addresses of its master.
-    fn register_broker(
-        &self,
-        responder: Responder,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let header = directory::RegisterBroker::parse(&command.ext)?;
-        let (name, id, address) = (&*header.broker_name, header.broker_id, &header.broker_addr);
-        check_foreign(name, &scope.shared.settings)?;
-        let new = read_registration(&header, command)?;
-        let brokers = &mut scope.shared.registry.brokers;
-        let replaced = brokers.register(new, self.session, scope.cx.now);
-        let replaced = replaced.map_err(failure)?;
-        let master = brokers.master(name).filter(|_| id != MASTER);
-        let answer = directory::RegisterBrokerResponse {
-            ha_server_addr: master.map(|master| master.ha_address.as_str().into()),
-            master_addr: master.map(|master| master.address.as_str().into()),
-        };
+/// Requests 205 and 327. They last until the broker registers changed topics.
+fn change_foreign_permissions(
+    caller: &mut RocketmqCaller,
+    code: RequestCode,
+    responder: Responder,
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    if !is_allowed_broker(caller, &scope.shared.settings) {
+        caller.authenticate(command, scope)?;
+        let checked = caller.require_administrator(scope);
+        checked.inspect_err(|error| report_refusal(caller, command, error, scope))?;
+    }
+    let name = directory::BrokerName::parse(&command.ext)?.broker_name;
+    let brokers = &mut scope.shared.registry.brokers;
+    let (read, write) = (topic::READ as i32, topic::WRITE as i32);
+    if code == RequestCode::WipeWritePermOfBroker {
+        let wipe_topic_count = brokers.change_permissions(&name, |old| old & !write) as i32;
+        let answer = directory::WipeWritePermResponse { wipe_topic_count };
         responder.fields(&answer, scope.cx);
-        if let Some(old) = replaced {
-            scope.shared.add_log_line(format!(
-                "RocketMQ broker {name:?} with id {id} is at {address} instead of {old}: unless that is a failover, \
-                 two brokers have one name"
-            ));
-        }
-        Ok(())
+    } else {
+        let add_topic_count = brokers.change_permissions(&name, |old| old | read | write) as i32;
+        let answer = directory::AddWritePermResponse { add_topic_count };
+        responder.fields(&answer, scope.cx);
     }
+    Ok(())
+}
 
-    /// Request 901.
-    fn foreign_members(
-        &mut self,
-        responder: Responder,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let settings = &scope.shared.settings;
-        if !settings.name_server_only && !self.is_allowed_broker(settings) {
-            self.authenticate(command, scope)?;
-        }
-        let header = directory::MemberGroup::parse(&command.ext)?;
-        let broker_member_group = Some(MemberGroup {
-            broker_addrs: scope.shared.registry.brokers.addresses(&header.broker_name),
-            broker_name: header.broker_name.into(),
-            cluster: header.cluster_name.into(),
-        });
-        let body = MemberGroupBody {
-            broker_member_group,
-        };
-        responder.body(&to_vec(&body), scope.cx);
-        Ok(())
+/// Request 216. The own routes contain no deleted topics.
+fn delete_foreign_topic(
+    caller: &mut RocketmqCaller,
+    responder: Responder,
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RocketmqError> {
+    let header = directory::DeleteTopic::parse(&command.ext)?;
+    if !is_allowed_broker(caller, &scope.shared.settings) {
+        caller.authenticate(command, scope)?;
+        caller.authorize(Action::Configure, Resource::Address(&header.topic), scope)?;
     }
+    let cluster = header.cluster_name.as_deref().filter(|it| !it.is_empty());
+    let brokers = &mut scope.shared.registry.brokers;
+    brokers.delete_topic(&header.topic, cluster);
+    responder.done(scope.cx);
+    Ok(())
+}
 
-    /// Requests 205 and 327. They last until the broker registers changed topics.
-    fn change_foreign_permissions(
-        &mut self,
-        code: RequestCode,
-        responder: Responder,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        if !self.is_allowed_broker(&scope.shared.settings) {
-            self.authenticate(command, scope)?;
-            let checked = self.require_administrator(scope);
-            checked.inspect_err(|error| self.report_refusal(command, error, scope))?;
-        }
-        let name = directory::BrokerName::parse(&command.ext)?.broker_name;
-        let brokers = &mut scope.shared.registry.brokers;
-        let (read, write) = (topic::READ as i32, topic::WRITE as i32);
-        if code == RequestCode::WipeWritePermOfBroker {
-            let wipe_topic_count = brokers.change_permissions(&name, |old| old & !write) as i32;
-            let answer = directory::WipeWritePermResponse { wipe_topic_count };
-            responder.fields(&answer, scope.cx);
-        } else {
-            let add_topic_count =
-                brokers.change_permissions(&name, |old| old | read | write) as i32;
-            let answer = directory::AddWritePermResponse { add_topic_count };
-            responder.fields(&answer, scope.cx);
-        }
-        Ok(())
+/// Whether a request 400 waits for the route of its topic. One that will be refused does not.
+fn awaits_route(
+    caller: &mut RocketmqCaller,
+    responder: Responder,
+    frame: &[u8],
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> bool {
+    if scope.shared.settings.name_servers.is_empty() || caller.authenticate(command, scope).is_err()
+    {
+        return false;
     }
-
-    /// Request 216. The own routes contain no deleted topics.
-    fn delete_foreign_topic(
-        &mut self,
-        responder: Responder,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RocketmqError> {
-        let header = directory::DeleteTopic::parse(&command.ext)?;
-        if !self.is_allowed_broker(&scope.shared.settings) {
-            self.authenticate(command, scope)?;
-            self.authorize(Action::Configure, Resource::Address(&header.topic), scope)?;
-        }
-        let cluster = header.cluster_name.as_deref().filter(|it| !it.is_empty());
-        let brokers = &mut scope.shared.registry.brokers;
-        brokers.delete_topic(&header.topic, cluster);
-        responder.done(scope.cx);
-        Ok(())
-    }
-
-    /// Whether a request 400 waits for the route of its topic. One that will be refused does not.
-    fn awaits_route(
-        &mut self,
-        responder: Responder,
-        frame: &[u8],
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> bool {
-        if scope.shared.settings.name_servers.is_empty()
-            || self.authenticate(command, scope).is_err()
-        {
-            return false;
-        }
-        let Ok(body) = from_slice::<QueryAssignmentBody>(command.body) else {
-            return false;
-        };
-        let group = Resource::Group(&body.consumer_group);
-        let may_ask = self.authorize(Action::Read, group, scope).is_ok();
-        let routes = &mut scope.shared.registry.routes;
-        may_ask
-            && check_topic(&body.topic).is_ok()
-            && routes.need(&body.topic, responder, frame, scope.cx.now)
-    }
+    let Ok(body) = from_slice::<QueryAssignmentBody>(command.body) else {
+        return false;
+    };
+    let group = Resource::Group(&body.consumer_group);
+    let may_ask = caller.authorize(Action::Read, group, scope).is_ok();
+    let routes = &mut scope.shared.registry.routes;
+    may_ask
+        && check_topic(&body.topic).is_ok()
+        && routes.need(&body.topic, responder, frame, scope.cx.now)
 }
 
 fn read_registration(

@@ -15,179 +15,179 @@ use remoting::{CommandRef, RequestCode, ResponseCode};
 use crate::broker_groups::RoutedGroup;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::tools;
 
-impl RocketmqConnection {
-    /// Request 105: the route of a topic.
-    pub fn route_of(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = RouteInfo::parse(&request.command.ext)?;
-        // Beside foreign brokers or name servers, routes are public.
-        if !scope.shared.settings.has_foreign_peers() && !self.sees_topic(&header.topic, scope.cx) {
-            self.route_to_refusal(request.responder, request.command, scope);
-            return Ok(());
-        }
-        let found = topic::find(scope.cx.names, &header.topic);
-        let settings = &scope.shared.settings;
-        let only = scope.shared.groups.only_group_of(&header.topic, settings);
-        let mut route = self.route(scope.shared, |group| {
-            let TopicLookup::Topic(address, _) = found else {
-                return None;
-            };
-            let stored = address.spec.partitions_in(group);
-            let stored = stored.filter(|_| only.is_none_or(|only| only == group))?;
-            settings.routed_partitions(&header.topic, stored)
-        });
-        let foreign = &scope.shared.registry.brokers;
-        foreign.add_to_route(&header.topic, &mut route);
-        if route.broker_datas.is_empty() {
-            return Err(match found {
-                TopicLookup::Taken => scope.shared.name_taken(&header.topic).into(),
-                TopicLookup::Topic(..) | TopicLookup::Absent => no_route(&header.topic).into(),
-            });
-        }
-        route.order_topic_conf =
-            tools::order_of(&scope.shared.settings, scope.cx.topology, &header.topic);
-        send_route(request.responder, request.command, &route, scope.cx);
-        Ok(())
+/// Request 105: the route of a topic.
+pub fn route_of(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = RouteInfo::parse(&request.command.ext)?;
+    // Beside foreign brokers or name servers, routes are public.
+    if !scope.shared.settings.has_foreign_peers() && !caller.sees_topic(&header.topic, scope.cx) {
+        route_to_refusal(caller, request.responder, request.command, scope);
+        return Ok(());
     }
-
-    /// Request 105 with missing or wrong credentials, or without any right for the topic.
-    /// Apache's NameServer requires none, and
-    /// clients report a missing route as a missing topic. So the client gets a route to the broker,
-    /// which then refuses its requests with the real reason. This route is the same for all topics
-    /// and reveals nothing about them.
-    pub fn route_to_refusal(
-        &self,
-        responder: Responder,
-        command: &CommandRef<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let partitions = topic::plain(1, topic::READ | topic::WRITE);
-        let is_first = |group| group == BrokerGroup::FIRST;
-        let route = self.route(scope.shared, |group| {
-            is_first(group).then_some(Cow::Borrowed(&partitions))
-        });
-        send_route(responder, command, &route, scope.cx);
-    }
-
-    /// A route over the broker groups that have queues.
-    fn route<'p>(
-        &self,
-        shared: &RocketmqCoordinator,
-        queues_of: impl Fn(BrokerGroup) -> Option<Cow<'p, PartitionsSpec>>,
-    ) -> TopicRouteData {
-        let mut route = TopicRouteData::default();
-        for RoutedGroup { group, data } in
-            shared.groups.routed(self.identity.peer(), &shared.settings)
-        {
-            let Some(partitions) = queues_of(group) else {
-                continue;
-            };
-            route.queue_datas.push(QueueData {
-                broker_name: data.broker_name.clone(),
-                perm: shared
-                    .tools
-                    .routed_permissions(group, partitions.permissions) as i32,
-                read_queue_nums: partitions.read as i32,
-                topic_sys_flag: TopicExtras::of(&partitions).sys_flag,
-                write_queue_nums: partitions.write as i32,
-            });
-            route.broker_datas.push(data);
-        }
-        route
-    }
-
-    /// Request 106: the brokers of the cluster.
-    pub fn cluster_info(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let shared = &*scope.shared;
-        let mut info = ClusterInfo::default();
-        for RoutedGroup { data, .. } in shared.groups.routed(self.identity.peer(), &shared.settings)
-        {
-            let brokers = info.cluster_addr_table.entry(data.cluster.clone());
-            brokers.or_default().push(data.broker_name.clone());
-            info.broker_addr_table
-                .insert(data.broker_name.clone(), data);
-        }
-        let foreign = &shared.registry.brokers;
-        foreign.add_to_clusters(&mut info);
-        request.responder.body(&to_vec(&info), scope.cx);
-        Ok(())
-    }
-
-    /// Requests 206 and 224: all topics.
-    pub fn topic_list(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let cluster = match request.code {
-            RequestCode::GetTopicsByCluster => Some(Cluster::parse(&request.command.ext)?.cluster),
-            _ => None,
+    let found = topic::find(scope.cx.names, &header.topic);
+    let settings = &scope.shared.settings;
+    let only = scope.shared.groups.only_group_of(&header.topic, settings);
+    let mut route = route(caller, scope.shared, |group| {
+        let TopicLookup::Topic(address, _) = found else {
+            return None;
         };
-        let (cluster, settings) = (cluster.as_deref(), &scope.shared.settings);
-        let is_ours =
-            !settings.name_server_only && cluster.is_none_or(|it| *it == *settings.cluster);
-        let topics = topic::all(scope.cx.names)
-            .filter(|(it, _)| is_ours && self.sees_topic(&it.spec.name, scope.cx));
-        let mut topic_list = topics
-            .map(|(address, _)| address.spec.name.to_string())
-            .collect();
-        let foreign = &scope.shared.registry.brokers;
-        foreign.add_topics(cluster, &mut topic_list);
-        request.responder.body(
-            &to_vec(&TopicList {
-                broker_addr: None,
-                topic_list,
-            }),
-            scope.cx,
-        );
-        Ok(())
+        let stored = address.spec.partitions_in(group);
+        let stored = stored.filter(|_| only.is_none_or(|only| only == group))?;
+        settings.routed_partitions(&header.topic, stored)
+    });
+    let foreign = &scope.shared.registry.brokers;
+    foreign.add_to_route(&header.topic, &mut route);
+    if route.broker_datas.is_empty() {
+        return Err(match found {
+            TopicLookup::Taken => scope.shared.name_taken(&header.topic).into(),
+            TopicLookup::Topic(..) | TopicLookup::Absent => no_route(&header.topic).into(),
+        });
     }
+    route.order_topic_conf =
+        tools::order_of(&scope.shared.settings, scope.cx.topology, &header.topic);
+    send_route(request.responder, request.command, &route, scope.cx);
+    Ok(())
+}
 
-    /// Requests 304 and 305: system topics, which tools hide.
-    pub fn system_topics(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let of_broker = request.code == RequestCode::GetSystemTopicListFromBroker;
-        let mut topic_list: Vec<String> = topic::all(scope.cx.names)
-            .filter(|(_, partitions)| of_broker && partitions.system)
-            .map(|(address, _)| address.spec.name.to_string())
-            .collect();
-        let has_broker = !scope.shared.settings.name_server_only;
-        if !of_broker && has_broker {
-            topic_list.push(scope.shared.settings.cluster.to_string());
-            topic_list.extend(scope.shared.settings.broker_names().map(str::to_owned));
-        }
-        let foreign = &scope.shared.registry.brokers;
-        if !of_broker {
-            foreign.add_names(&mut topic_list);
-        }
-        let broker_addr = match has_broker {
-            true => (!of_broker).then(|| self.host.to_string()),
-            false => foreign.any_address(),
+/// Request 105 with missing or wrong credentials, or without any right for the topic.
+/// Apache's NameServer requires none, and
+/// clients report a missing route as a missing topic. So the client gets a route to the broker,
+/// which then refuses its requests with the real reason. This route is the same for all topics
+/// and reveals nothing about them.
+pub fn route_to_refusal(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    command: &CommandRef<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let partitions = topic::plain(1, topic::READ | topic::WRITE);
+    let is_first = |group| group == BrokerGroup::FIRST;
+    let route = route(caller, scope.shared, |group| {
+        is_first(group).then_some(Cow::Borrowed(&partitions))
+    });
+    send_route(responder, command, &route, scope.cx);
+}
+
+/// A route over the broker groups that have queues.
+fn route<'p>(
+    caller: &RocketmqCaller,
+    shared: &RocketmqCoordinator,
+    queues_of: impl Fn(BrokerGroup) -> Option<Cow<'p, PartitionsSpec>>,
+) -> TopicRouteData {
+    let mut route = TopicRouteData::default();
+    for RoutedGroup { group, data } in shared
+        .groups
+        .routed(caller.identity.peer(), &shared.settings)
+    {
+        let Some(partitions) = queues_of(group) else {
+            continue;
         };
-        request.responder.body(
-            &to_vec(&TopicList {
-                broker_addr,
-                topic_list,
-            }),
-            scope.cx,
-        );
-        Ok(())
+        route.queue_datas.push(QueueData {
+            broker_name: data.broker_name.clone(),
+            perm: shared
+                .tools
+                .routed_permissions(group, partitions.permissions) as i32,
+            read_queue_nums: partitions.read as i32,
+            topic_sys_flag: TopicExtras::of(&partitions).sys_flag,
+            write_queue_nums: partitions.write as i32,
+        });
+        route.broker_datas.push(data);
     }
+    route
+}
+
+/// Request 106: the brokers of the cluster.
+pub fn cluster_info(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let shared = &*scope.shared;
+    let mut info = ClusterInfo::default();
+    for RoutedGroup { data, .. } in shared
+        .groups
+        .routed(caller.identity.peer(), &shared.settings)
+    {
+        let brokers = info.cluster_addr_table.entry(data.cluster.clone());
+        brokers.or_default().push(data.broker_name.clone());
+        info.broker_addr_table
+            .insert(data.broker_name.clone(), data);
+    }
+    let foreign = &shared.registry.brokers;
+    foreign.add_to_clusters(&mut info);
+    request.responder.body(&to_vec(&info), scope.cx);
+    Ok(())
+}
+
+/// Requests 206 and 224: all topics.
+pub fn topic_list(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let cluster = match request.code {
+        RequestCode::GetTopicsByCluster => Some(Cluster::parse(&request.command.ext)?.cluster),
+        _ => None,
+    };
+    let (cluster, settings) = (cluster.as_deref(), &scope.shared.settings);
+    let is_ours = !settings.name_server_only && cluster.is_none_or(|it| *it == *settings.cluster);
+    let topics = topic::all(scope.cx.names)
+        .filter(|(it, _)| is_ours && caller.sees_topic(&it.spec.name, scope.cx));
+    let mut topic_list = topics
+        .map(|(address, _)| address.spec.name.to_string())
+        .collect();
+    let foreign = &scope.shared.registry.brokers;
+    foreign.add_topics(cluster, &mut topic_list);
+    request.responder.body(
+        &to_vec(&TopicList {
+            broker_addr: None,
+            topic_list,
+        }),
+        scope.cx,
+    );
+    Ok(())
+}
+
+/// Requests 304 and 305: system topics, which tools hide.
+pub fn system_topics(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let of_broker = request.code == RequestCode::GetSystemTopicListFromBroker;
+    let mut topic_list: Vec<String> = topic::all(scope.cx.names)
+        .filter(|(_, partitions)| of_broker && partitions.system)
+        .map(|(address, _)| address.spec.name.to_string())
+        .collect();
+    let has_broker = !scope.shared.settings.name_server_only;
+    if !of_broker && has_broker {
+        topic_list.push(scope.shared.settings.cluster.to_string());
+        topic_list.extend(scope.shared.settings.broker_names().map(str::to_owned));
+    }
+    let foreign = &scope.shared.registry.brokers;
+    if !of_broker {
+        foreign.add_names(&mut topic_list);
+    }
+    let broker_addr = match has_broker {
+        true => (!of_broker).then(|| caller.host.to_string()),
+        false => foreign.any_address(),
+    };
+    request.responder.body(
+        &to_vec(&TopicList {
+            broker_addr,
+            topic_list,
+        }),
+        scope.cx,
+    );
+    Ok(())
 }
 
 fn send_route(

@@ -9,7 +9,7 @@ use broker::id::{Millis, SessionId};
 use gateway::frontend::Context;
 use remoting::body::{TopicRouteData, from_slice, register_checksum};
 use remoting::header::directory::{DeleteTopic, OwnRegistration, RouteInfo};
-use remoting::header::{Header, NoFields};
+use remoting::header::{EmptyHeader, Header};
 use remoting::json::Json;
 use remoting::outgoing::{OutgoingCalls, RequestFailure};
 use remoting::{CommandRef, RequestCode, ResponseCode};
@@ -248,7 +248,7 @@ impl NameServerLink {
                 self.call((RequestCode::UnregisterBroker, &header, &[]), call, cx)
             }
             RegistrationStep::List | RegistrationStep::Verify => self.call(
-                (RequestCode::GetBrokerClusterInfo, &NoFields, &[]),
+                (RequestCode::GetBrokerClusterInfo, &EmptyHeader, &[]),
                 call,
                 cx,
             ),

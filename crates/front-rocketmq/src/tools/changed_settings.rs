@@ -17,9 +17,10 @@ use remoting::header::directory::{AddWritePermResponse, BrokerName, WipeWritePer
 
 use super::lists::ListedAnswer;
 use super::setting_keys::{self, BROKER_KEYS, NAME_SERVER_KEYS, PERMISSION};
+use crate::admin::broker_settings;
 use crate::admin::topic_change::WantedChange;
 use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::{PermittedChange, RequestError};
 
@@ -123,124 +124,126 @@ fn parse(body: &[u8]) -> Result<BTreeMap<&str, &str>, String> {
         .collect()
 }
 
-impl RocketmqConnection {
-    fn name_server_properties(
-        &self,
-        shared: &RocketmqCoordinator,
-    ) -> BTreeMap<&'static str, String> {
-        let mut properties = BTreeMap::from([
-            ("clusterTest", "false".to_owned()),
-            ("enableAllTopicList", "true".to_owned()),
-            ("enableControllerInNamesrv", "false".to_owned()),
-            ("enableTopicList", "true".to_owned()),
-            ("listenPort", self.identity.peer().local.port().to_string()),
-            ("needWaitForService", "false".to_owned()),
-            ("supportActingMaster", "false".to_owned()),
-        ]);
-        properties.extend(
-            NAME_SERVER_KEYS
-                .iter()
-                .map(|key| (key.name, (key.get)(&shared.settings))),
-        );
-        properties
-    }
+fn name_server_properties(
+    caller: &RocketmqCaller,
+    shared: &RocketmqCoordinator,
+) -> BTreeMap<&'static str, String> {
+    let mut properties = BTreeMap::from([
+        ("clusterTest", "false".to_owned()),
+        ("enableAllTopicList", "true".to_owned()),
+        ("enableControllerInNamesrv", "false".to_owned()),
+        ("enableTopicList", "true".to_owned()),
+        (
+            "listenPort",
+            caller.identity.peer().local.port().to_string(),
+        ),
+        ("needWaitForService", "false".to_owned()),
+        ("supportActingMaster", "false".to_owned()),
+    ]);
+    properties.extend(
+        NAME_SERVER_KEYS
+            .iter()
+            .map(|key| (key.name, (key.get)(&shared.settings))),
+    );
+    properties
+}
 
-    /// Request 319.
-    pub fn name_server_settings(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let text = properties_text(&self.name_server_properties(scope.shared));
-        request.responder.body(text.as_bytes(), scope.cx);
-        Ok(())
-    }
+/// Request 319.
+pub fn name_server_settings(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let text = properties_text(&name_server_properties(caller, scope.shared));
+    request.responder.body(text.as_bytes(), scope.cx);
+    Ok(())
+}
 
-    /// Requests 25 and 318.
-    pub fn update_settings(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let permit = self.require_administrator(scope)?;
-        let edit = self
-            .settings_edit(request, scope.shared)
-            .map_err(|reason| {
-                RocketmqError::invalid(
-                    request.responder.version,
-                    format!("nothing was changed: {reason}"),
-                )
-            })?;
-        scope.request_change(edit.wanted(permit), request.responder);
-        Ok(())
-    }
+/// Requests 25 and 318.
+pub fn update_settings(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let permit = caller.require_administrator(scope)?;
+    let edit = settings_edit(caller, request, scope.shared).map_err(|reason| {
+        RocketmqError::invalid(
+            request.responder.version,
+            format!("nothing was changed: {reason}"),
+        )
+    })?;
+    scope.request_change(edit.wanted(permit), request.responder);
+    Ok(())
+}
 
-    fn settings_edit(
-        &self,
-        request: &Request<'_>,
-        shared: &RocketmqCoordinator,
-    ) -> Result<SettingsEdit, String> {
-        let is_of_broker = request.code == RequestCode::UpdateBrokerConfig;
-        let (keys, shown) = match is_of_broker {
-            true => (BROKER_KEYS, self.broker_properties(shared)),
-            false => (NAME_SERVER_KEYS, self.name_server_properties(shared)),
-        };
-        let configured = shared.configured_settings();
-        let mut changed = configured.clone();
-        let mut edit = SettingsEdit::default();
-        for (name, text) in parse(request.command.body)? {
-            let wrong = |expected: String| format!("{name} must be {expected}, not \"{text}\"");
-            if let Some(key) = keys.iter().find(|key| key.name == name) {
-                (key.set)(&mut changed, text).map_err(wrong)?;
-                edit.set(name.to_owned(), (key.get)(configured), (key.get)(&changed));
-            } else if is_of_broker && name == PERMISSION {
-                let bits = setting_keys::number(text, 0..=u64::from(READ | WRITE | INHERIT))
-                    .map_err(wrong)?;
-                let name = format!("{PERMISSION}@{}", self.broker_group.0);
-                edit.set(name, (READ | WRITE).to_string(), bits.to_string());
-                // Apache's broker registers again, which ends `wipeWritePerm`. The tool 4.4 has no other way.
-                edit.set_wiped(self.broker_group, false);
-            } else if shown.get(name).is_none_or(|value| value != text) {
-                let mut names: Vec<_> = keys.iter().map(|key| key.name).collect();
-                names.extend(is_of_broker.then_some(PERMISSION));
-                return Err(match name {
-                    "fileReservedTime" => format!("{name} is retention.hours in troika.toml"),
-                    _ => format!("tools cannot change {name}, only {}", names.join(", ")),
-                });
-            }
+fn settings_edit(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    shared: &RocketmqCoordinator,
+) -> Result<SettingsEdit, String> {
+    let is_of_broker = request.code == RequestCode::UpdateBrokerConfig;
+    let (keys, shown) = match is_of_broker {
+        true => (
+            BROKER_KEYS,
+            broker_settings::broker_properties(caller, shared),
+        ),
+        false => (NAME_SERVER_KEYS, name_server_properties(caller, shared)),
+    };
+    let configured = shared.configured_settings();
+    let mut changed = configured.clone();
+    let mut edit = SettingsEdit::default();
+    for (name, text) in parse(request.command.body)? {
+        let wrong = |expected: String| format!("{name} must be {expected}, not \"{text}\"");
+        if let Some(key) = keys.iter().find(|key| key.name == name) {
+            (key.set)(&mut changed, text).map_err(wrong)?;
+            edit.set(name.to_owned(), (key.get)(configured), (key.get)(&changed));
+        } else if is_of_broker && name == PERMISSION {
+            let bits =
+                setting_keys::number(text, 0..=u64::from(READ | WRITE | INHERIT)).map_err(wrong)?;
+            let name = format!("{PERMISSION}@{}", caller.broker_group.0);
+            edit.set(name, (READ | WRITE).to_string(), bits.to_string());
+            // Apache's broker registers again, which ends `wipeWritePerm`. The tool 4.4 has no other way.
+            edit.set_wiped(caller.broker_group, false);
+        } else if shown.get(name).is_none_or(|value| value != text) {
+            let mut names: Vec<_> = keys.iter().map(|key| key.name).collect();
+            names.extend(is_of_broker.then_some(PERMISSION));
+            return Err(match name {
+                "fileReservedTime" => format!("{name} is retention.hours in troika.toml"),
+                _ => format!("tools cannot change {name}, only {}", names.join(", ")),
+            });
         }
-        Ok(edit)
     }
+    Ok(edit)
+}
 
-    /// Requests 205 and 327. The answer has the number of the broker's topics.
-    pub fn set_write_permission(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let permit = self.require_administrator(scope)?;
-        let header = BrokerName::parse(&request.command.ext)?;
-        let group = scope
-            .shared
-            .groups
-            .named(&header.broker_name, &scope.shared.settings);
-        let count = group.map_or(0, |group| {
-            topic::all_in(scope.cx.names, group).count() as i32
-        });
-        let is_wiped = request.code == RequestCode::WipeWritePermOfBroker;
-        let answer = match is_wiped {
-            true => ListedAnswer::Wiped(WipeWritePermResponse {
-                wipe_topic_count: count,
-            }),
-            false => ListedAnswer::Added(AddWritePermResponse {
-                add_topic_count: count,
-            }),
-        };
-        let wanted = group.map(|group| {
-            let mut edit = SettingsEdit::default();
-            edit.set_wiped(group, is_wiped);
-            edit.wanted(permit)
-        });
-        Ok(scope.request_changes(Vec::from_iter(wanted), answer, request.responder)?)
-    }
+/// Requests 205 and 327. The answer has the number of the broker's topics.
+pub fn set_write_permission(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let permit = caller.require_administrator(scope)?;
+    let header = BrokerName::parse(&request.command.ext)?;
+    let group = scope
+        .shared
+        .groups
+        .named(&header.broker_name, &scope.shared.settings);
+    let count = group.map_or(0, |group| {
+        topic::all_in(scope.cx.names, group).count() as i32
+    });
+    let is_wiped = request.code == RequestCode::WipeWritePermOfBroker;
+    let answer = match is_wiped {
+        true => ListedAnswer::Wiped(WipeWritePermResponse {
+            wipe_topic_count: count,
+        }),
+        false => ListedAnswer::Added(AddWritePermResponse {
+            add_topic_count: count,
+        }),
+    };
+    let wanted = group.map(|group| {
+        let mut edit = SettingsEdit::default();
+        edit.set_wiped(group, is_wiped);
+        edit.wanted(permit)
+    });
+    Ok(scope.request_changes(Vec::from_iter(wanted), answer, request.responder)?)
 }

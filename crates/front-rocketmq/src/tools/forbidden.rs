@@ -12,7 +12,7 @@ use remoting::header::client::GroupForbidden;
 
 use super::lists::ListedAnswer;
 use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{PermittedChange, RequestError, find};
 
 pub const FOLDER: &str = "\0rocketmq.forbidden/";
@@ -27,49 +27,47 @@ pub fn parse(name: &str) -> Option<(ConsumerGroupId, &str)> {
     Some((ConsumerGroupId(group.parse().ok()?), topic))
 }
 
-impl RocketmqConnection {
-    /// Request 353. Without `readable`, it only asks.
-    pub fn forbid_topic(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = GroupForbidden::parse(&request.command.ext)?;
-        let action = header.readable.map_or(Action::Read, |_| Action::Configure);
-        self.authorize(action, Resource::Group(&header.group), scope)?;
-        if let Some(fault) = topic::name_error(&header.topic) {
-            return Err(RocketmqError::invalid(request.responder.version, fault).into());
-        }
-        let mut wanted = Vec::new();
-        if let Some(is_readable) = header.readable {
-            let permit = self
-                .rights()
-                .permit_changes_of(Resource::Group(&header.group), scope.cx)?;
-            let group = find(
-                scope.cx.names,
-                &header.group,
-                scope.shared.settings.auto_create_groups,
-            )?;
-            let name = parameter_name(group.id, &header.topic);
-            let (key, name) = (name.as_str().into(), name.into());
-            let change = match is_readable {
-                true => TopologyChange::DeleteParameter { name },
-                false => scope.owned_parameter(self.session, FOLDER, name, "")?,
-            };
-            wanted.push(PermittedChange {
-                key,
-                change: change.into(),
-                permit,
-            });
-        }
-        let known = scope.cx.names.group(&header.group);
-        let is_forbidden =
-            known.is_some_and(|group| scope.shared.tools.is_forbidden(group.id, &header.topic));
-        let body = to_vec(&GroupReadability {
-            group: header.group.into(),
-            readable: header.readable.unwrap_or(!is_forbidden),
-            topic: header.topic.into(),
-        });
-        Ok(scope.request_changes(wanted, ListedAnswer::Body(body), request.responder)?)
+/// Request 353. Without `readable`, it only asks.
+pub fn forbid_topic(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = GroupForbidden::parse(&request.command.ext)?;
+    let action = header.readable.map_or(Action::Read, |_| Action::Configure);
+    caller.authorize(action, Resource::Group(&header.group), scope)?;
+    if let Some(fault) = topic::name_error(&header.topic) {
+        return Err(RocketmqError::invalid(request.responder.version, fault).into());
     }
+    let mut wanted = Vec::new();
+    if let Some(is_readable) = header.readable {
+        let permit = caller
+            .rights()
+            .permit_changes_of(Resource::Group(&header.group), scope.cx)?;
+        let group = find(
+            scope.cx.names,
+            &header.group,
+            scope.shared.settings.auto_create_groups,
+        )?;
+        let name = parameter_name(group.id, &header.topic);
+        let (key, name) = (name.as_str().into(), name.into());
+        let change = match is_readable {
+            true => TopologyChange::DeleteParameter { name },
+            false => scope.owned_parameter(caller.session, FOLDER, name, "")?,
+        };
+        wanted.push(PermittedChange {
+            key,
+            change: change.into(),
+            permit,
+        });
+    }
+    let known = scope.cx.names.group(&header.group);
+    let is_forbidden =
+        known.is_some_and(|group| scope.shared.tools.is_forbidden(group.id, &header.topic));
+    let body = to_vec(&GroupReadability {
+        group: header.group.into(),
+        readable: header.readable.unwrap_or(!is_forbidden),
+        topic: header.topic.into(),
+    });
+    Ok(scope.request_changes(wanted, ListedAnswer::Body(body), request.responder)?)
 }

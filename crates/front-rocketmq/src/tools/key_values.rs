@@ -12,7 +12,7 @@ use remoting::{RequestCode, ResponseCode};
 
 use super::owned_value;
 use crate::connection::dispatch::Request;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{PermittedChange, RequestError};
 use crate::settings::RocketmqSettings;
 
@@ -57,157 +57,150 @@ fn no_entry(remark: String) -> RequestError {
     RocketmqError::new(ResponseCode::QueryNotFound, remark).into()
 }
 
-impl RocketmqConnection {
-    /// The order of a topic belongs to its configuration: `updateTopic` sets it, and `deleteTopic` deletes it.
-    fn authorize_entry(
-        &self,
-        namespace: &str,
-        key: &str,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<ChangePermit, RocketmqError> {
-        match namespace {
-            ORDER_NAMESPACE => Ok(self
-                .rights()
-                .permit_changes_of(Resource::Address(key), scope.cx)?),
-            _ => self.require_administrator(scope),
-        }
+/// The order of a topic belongs to its configuration: `updateTopic` sets it, and `deleteTopic` deletes it.
+fn authorize_entry(
+    caller: &RocketmqCaller,
+    namespace: &str,
+    key: &str,
+    scope: &RocketmqScope<'_, '_>,
+) -> Result<ChangePermit, RocketmqError> {
+    match namespace {
+        ORDER_NAMESPACE => Ok(caller
+            .rights()
+            .permit_changes_of(Resource::Address(key), scope.cx)?),
+        _ => caller.require_administrator(scope),
     }
+}
 
-    /// Request 100.
-    pub fn put_entry(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let PutKvConfig {
-            namespace,
+/// Request 100.
+pub fn put_entry(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let PutKvConfig {
+        namespace,
+        key,
+        value,
+    } = PutKvConfig::parse(&request.command.ext)?;
+    let permit = authorize_entry(caller, &namespace, &key, scope)?;
+    let invalid =
+        |remark: String| Err(RocketmqError::invalid(request.responder.version, remark).into());
+    if namespace.len() + key.len() > NAME_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
+        return invalid(format!(
+            "namespace and key have at most {NAME_BYTES_MAX} bytes together, and a value has {VALUE_BYTES_MAX}"
+        ));
+    }
+    if namespace == ORDER_NAMESPACE && !is_order(&value) {
+        return invalid(format!(
+            "the order of a topic is BROKER:QUEUES;…, with 0 to {QUEUES_MAX} queues in all"
+        ));
+    }
+    let name = parameter_name(&namespace, &key);
+    let (key, name) = (name.as_str().into(), name.into());
+    let change = scope
+        .owned_parameter(caller.session, FOLDER, name, &value)?
+        .into();
+    scope.request_change(
+        PermittedChange {
             key,
-            value,
-        } = PutKvConfig::parse(&request.command.ext)?;
-        let permit = self.authorize_entry(&namespace, &key, scope)?;
-        let invalid =
-            |remark: String| Err(RocketmqError::invalid(request.responder.version, remark).into());
-        if namespace.len() + key.len() > NAME_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
-            return invalid(format!(
-                "namespace and key have at most {NAME_BYTES_MAX} bytes together, and a value has {VALUE_BYTES_MAX}"
-            ));
-        }
-        if namespace == ORDER_NAMESPACE && !is_order(&value) {
-            return invalid(format!(
-                "the order of a topic is BROKER:QUEUES;…, with 0 to {QUEUES_MAX} queues in all"
-            ));
-        }
-        let name = parameter_name(&namespace, &key);
-        let (key, name) = (name.as_str().into(), name.into());
-        let change = scope
-            .owned_parameter(self.session, FOLDER, name, &value)?
-            .into();
-        scope.request_change(
-            PermittedChange {
-                key,
-                change,
-                permit,
-            },
-            request.responder,
-        );
-        Ok(())
-    }
+            change,
+            permit,
+        },
+        request.responder,
+    );
+    Ok(())
+}
 
-    /// Request 102.
-    pub fn delete_entry(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = KvKey::parse(&request.command.ext)?;
-        let name = parameter_name(&header.namespace, &header.key);
-        if scope.cx.topology.parameter(&name).is_none() {
-            request.responder.done(scope.cx);
-            return Ok(());
-        }
-        let permit = self.authorize_entry(&header.namespace, &header.key, scope)?;
-        let (key, name) = (name.as_str().into(), name.into());
-        let change = TopologyChange::DeleteParameter { name }.into();
-        scope.request_change(
-            PermittedChange {
-                key,
-                change,
-                permit,
-            },
-            request.responder,
-        );
-        Ok(())
+/// Request 102.
+pub fn delete_entry(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = KvKey::parse(&request.command.ext)?;
+    let name = parameter_name(&header.namespace, &header.key);
+    if scope.cx.topology.parameter(&name).is_none() {
+        request.responder.done(scope.cx);
+        return Ok(());
     }
+    let permit = authorize_entry(caller, &header.namespace, &header.key, scope)?;
+    let (key, name) = (name.as_str().into(), name.into());
+    let change = TopologyChange::DeleteParameter { name }.into();
+    scope.request_change(
+        PermittedChange {
+            key,
+            change,
+            permit,
+        },
+        request.responder,
+    );
+    Ok(())
+}
 
-    /// Request 101.
-    pub fn entry(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let KvKey { namespace, key } = KvKey::parse(&request.command.ext)?;
-        let value = scope
-            .cx
-            .topology
-            .parameter(&parameter_name(&namespace, &key));
-        let value = value.ok_or_else(|| {
-            no_entry(format!("No config item, Namespace: {namespace} Key: {key}"))
-        })?;
-        let value = Some(owned_value(value).into());
-        request.responder.fields(&KvValue { value }, scope.cx);
-        Ok(())
-    }
+/// Request 101.
+pub fn entry(request: &Request<'_>, scope: &mut RocketmqScope<'_, '_>) -> Result<(), RequestError> {
+    let KvKey { namespace, key } = KvKey::parse(&request.command.ext)?;
+    let value = scope
+        .cx
+        .topology
+        .parameter(&parameter_name(&namespace, &key));
+    let value = value
+        .ok_or_else(|| no_entry(format!("No config item, Namespace: {namespace} Key: {key}")))?;
+    let value = Some(owned_value(value).into());
+    request.responder.fields(&KvValue { value }, scope.cx);
+    Ok(())
+}
 
-    /// Request 219.
-    pub fn entries(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let KvNamespace { namespace } = KvNamespace::parse(&request.command.ext)?;
-        let prefix = parameter_name(&namespace, "");
-        let found = scope.cx.topology.parameters_under(&prefix);
-        let is_shown = |key: &str| *namespace != *ORDER_NAMESPACE || self.sees_topic(key, scope.cx);
-        let found = found.filter(|(name, _)| is_shown(&name[prefix.len()..]));
-        let found = found.map(|(name, value)| {
-            (
-                name[prefix.len()..].to_owned(),
-                owned_value(value).to_owned(),
-            )
-        });
-        let body = KvTable {
-            table: found.collect(),
-        };
-        if body.table.is_empty() {
-            return Err(no_entry(format!("No config item, Namespace: {namespace}")));
-        }
-        request.responder.body(&to_vec(&body), scope.cx);
-        Ok(())
+/// Request 219.
+pub fn entries(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let KvNamespace { namespace } = KvNamespace::parse(&request.command.ext)?;
+    let prefix = parameter_name(&namespace, "");
+    let found = scope.cx.topology.parameters_under(&prefix);
+    let is_shown = |key: &str| *namespace != *ORDER_NAMESPACE || caller.sees_topic(key, scope.cx);
+    let found = found.filter(|(name, _)| is_shown(&name[prefix.len()..]));
+    let found = found.map(|(name, value)| {
+        (
+            name[prefix.len()..].to_owned(),
+            owned_value(value).to_owned(),
+        )
+    });
+    let body = KvTable {
+        table: found.collect(),
+    };
+    if body.table.is_empty() {
+        return Err(no_entry(format!("No config item, Namespace: {namespace}")));
     }
+    request.responder.body(&to_vec(&body), scope.cx);
+    Ok(())
+}
 
-    /// Requests 311, 312 and 313: the topics with some bits in their system flag.
-    pub fn unit_topics(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let (mask, bits) = match request.code {
-            RequestCode::GetUnitTopicList => (UNIT, UNIT),
-            RequestCode::GetHasUnitSubTopicList => (HAS_UNIT_SUBSCRIBER, HAS_UNIT_SUBSCRIBER),
-            _ => (UNIT | HAS_UNIT_SUBSCRIBER, HAS_UNIT_SUBSCRIBER),
-        };
-        let topic_list = topic::all(scope.cx.names)
-            .filter(|(_, partitions)| TopicExtras::of(partitions).sys_flag & mask == bits)
-            .filter(|(address, _)| self.sees_topic(&address.spec.name, scope.cx))
-            .map(|(address, _)| address.spec.name.to_string())
-            .collect();
-        let body = to_vec(&TopicList {
-            broker_addr: None,
-            topic_list,
-        });
-        request.responder.body(&body, scope.cx);
-        Ok(())
-    }
+/// Requests 311, 312 and 313: the topics with some bits in their system flag.
+pub fn unit_topics(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let (mask, bits) = match request.code {
+        RequestCode::GetUnitTopicList => (UNIT, UNIT),
+        RequestCode::GetHasUnitSubTopicList => (HAS_UNIT_SUBSCRIBER, HAS_UNIT_SUBSCRIBER),
+        _ => (UNIT | HAS_UNIT_SUBSCRIBER, HAS_UNIT_SUBSCRIBER),
+    };
+    let topic_list = topic::all(scope.cx.names)
+        .filter(|(_, partitions)| TopicExtras::of(partitions).sys_flag & mask == bits)
+        .filter(|(address, _)| caller.sees_topic(&address.spec.name, scope.cx))
+        .map(|(address, _)| address.spec.name.to_string())
+        .collect();
+    let body = to_vec(&TopicList {
+        broker_addr: None,
+        topic_list,
+    });
+    request.responder.body(&body, scope.cx);
+    Ok(())
 }
 
 #[cfg(test)]

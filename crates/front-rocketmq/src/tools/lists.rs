@@ -19,10 +19,11 @@ use remoting::header::client::{AllSubscriptionGroups, AllSubscriptionGroupsRespo
 use remoting::header::directory::{AddWritePermResponse, WipeWritePermResponse};
 use remoting::header::topic::{AllTopicConfig, AllTopicConfigResponse, CreateTopic};
 
+use crate::admin;
 use crate::clients::heartbeat::unreadable;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{ChangeWaiter, PermittedChange, RequestError};
 
 /// Topics or groups in one request that changes them.
@@ -188,113 +189,110 @@ fn page_of<'n>(
     (start..end, version(hasher.finish()))
 }
 
-impl RocketmqConnection {
-    /// Request 18. If one entry is invalid, none is applied.
-    pub fn update_topics(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let responder = request.responder;
-        let list: TopicConfigList = from_slice(request.command.body).map_err(unreadable)?;
-        let list = list.topic_config_list;
-        check_names(list.iter().map(|it| it.topic_name.as_str()), responder)?;
-        let mut wanted = Vec::new();
-        for config in &list {
-            let change = self.wanted_topic(&creation_of(config), responder, scope);
-            wanted.push(change.map_err(|error| naming(&config.topic_name, error))?);
-        }
-        Ok(scope.request_changes(wanted, ListedAnswer::Done, responder)?)
+/// Request 18. If one entry is invalid, none is applied.
+pub fn update_topics(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let responder = request.responder;
+    let list: TopicConfigList = from_slice(request.command.body).map_err(unreadable)?;
+    let list = list.topic_config_list;
+    check_names(list.iter().map(|it| it.topic_name.as_str()), responder)?;
+    let mut wanted = Vec::new();
+    for config in &list {
+        let change = admin::wanted_topic(caller, &creation_of(config), responder, scope);
+        wanted.push(change.map_err(|error| naming(&config.topic_name, error))?);
     }
+    Ok(scope.request_changes(wanted, ListedAnswer::Done, responder)?)
+}
 
-    /// Request 225. If one entry is invalid, none is applied.
-    pub fn update_groups(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let responder = request.responder;
-        let list: SubscriptionGroupList = from_slice(request.command.body).map_err(unreadable)?;
-        let list = list.group_config_list;
-        check_names(list.iter().map(|it| it.group_name.as_str()), responder)?;
-        let mut wanted = Vec::new();
-        for config in list {
-            let name = config.group_name.clone();
-            let change = self.wanted_group(config, responder, scope);
-            wanted.push(change.map_err(|error| naming(&name, error))?);
-        }
-        Ok(scope.request_changes(wanted, ListedAnswer::Done, responder)?)
+/// Request 225. If one entry is invalid, none is applied.
+pub fn update_groups(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let responder = request.responder;
+    let list: SubscriptionGroupList = from_slice(request.command.body).map_err(unreadable)?;
+    let list = list.group_config_list;
+    check_names(list.iter().map(|it| it.group_name.as_str()), responder)?;
+    let mut wanted = Vec::new();
+    for config in list {
+        let name = config.group_name.clone();
+        let change = admin::wanted_group(caller, config, responder, scope);
+        wanted.push(change.map_err(|error| naming(&name, error))?);
     }
+    Ok(scope.request_changes(wanted, ListedAnswer::Done, responder)?)
+}
 
-    /// Request 21: the configurations of topics.
-    pub fn all_topics(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = AllTopicConfig::parse(&request.command.ext)?;
-        let all = topic::all_in(scope.cx.names, self.broker_group);
-        let all: Vec<_> = all
-            .filter(|(it, _)| self.sees_topic(&it.spec.name, scope.cx))
-            .map(|(address, partitions)| (&*address.spec.name, partitions))
-            .collect();
-        let names = all.iter().map(|(name, _)| *name);
-        let (page, version) = page_of(names, (header.topic_seq, header.max_topic_num), scope.cx);
-        let configs = all[page]
-            .iter()
-            .map(|(name, it)| ((*name).to_owned(), topic::config(name, it)));
-        let body = to_vec(&TopicConfigAndMapping {
-            mapping_data_version: Some(version.clone()),
-            data_version: version,
-            topic_config_table: configs.collect(),
-            ..TopicConfigAndMapping::default()
+/// Request 21: the configurations of topics.
+pub fn all_topics(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = AllTopicConfig::parse(&request.command.ext)?;
+    let all = topic::all_in(scope.cx.names, caller.broker_group);
+    let all: Vec<_> = all
+        .filter(|(it, _)| caller.sees_topic(&it.spec.name, scope.cx))
+        .map(|(address, partitions)| (&*address.spec.name, partitions))
+        .collect();
+    let names = all.iter().map(|(name, _)| *name);
+    let (page, version) = page_of(names, (header.topic_seq, header.max_topic_num), scope.cx);
+    let configs = all[page]
+        .iter()
+        .map(|(name, it)| ((*name).to_owned(), topic::config(name, it)));
+    let body = to_vec(&TopicConfigAndMapping {
+        mapping_data_version: Some(version.clone()),
+        data_version: version,
+        topic_config_table: configs.collect(),
+        ..TopicConfigAndMapping::default()
+    });
+    let header = AllTopicConfigResponse {
+        total_topic_num: i32::try_from(all.len()).ok(),
+    };
+    request
+        .responder
+        .fields_and_body(None, &header, scope.cx, |out, _| {
+            out.extend_from_slice(&body)
         });
-        let header = AllTopicConfigResponse {
-            total_topic_num: i32::try_from(all.len()).ok(),
-        };
-        request
-            .responder
-            .fields_and_body(None, &header, scope.cx, |out, _| {
-                out.extend_from_slice(&body)
-            });
-        Ok(())
-    }
+    Ok(())
+}
 
-    /// Request 201: the configurations of groups.
-    pub fn all_groups(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = AllSubscriptionGroups::parse(&request.command.ext)?;
-        let is_shown = |name: &str| self.rights().may_list(Resource::Group(name), scope.cx);
-        let all = Vec::from_iter(scope.cx.names.groups().filter(|it| is_shown(&it.spec.name)));
-        let names = all.iter().map(|group| &*group.spec.name);
-        let (page, data_version) =
-            page_of(names, (header.group_seq, header.max_group_num), scope.cx);
-        let (mut configs, mut forbidden) = (BTreeMap::new(), BTreeMap::new());
-        for group in &all[page] {
-            let name = group.spec.name.to_string();
-            let topics = scope.shared.tools.forbidden.get(&group.id);
-            if let Some(topics) = topics.filter(|topics| !topics.is_empty()) {
-                let rows = topics.iter().map(|it| (it.to_string(), topic::READ as i32));
-                forbidden.insert(name.clone(), rows.collect());
-            }
-            configs.insert(name, (*scope.shared.configs.of(group)).clone());
+/// Request 201: the configurations of groups.
+pub fn all_groups(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = AllSubscriptionGroups::parse(&request.command.ext)?;
+    let is_shown = |name: &str| caller.rights().may_list(Resource::Group(name), scope.cx);
+    let all = Vec::from_iter(scope.cx.names.groups().filter(|it| is_shown(&it.spec.name)));
+    let names = all.iter().map(|group| &*group.spec.name);
+    let (page, data_version) = page_of(names, (header.group_seq, header.max_group_num), scope.cx);
+    let (mut configs, mut forbidden) = (BTreeMap::new(), BTreeMap::new());
+    for group in &all[page] {
+        let name = group.spec.name.to_string();
+        let topics = scope.shared.tools.forbidden.get(&group.id);
+        if let Some(topics) = topics.filter(|topics| !topics.is_empty()) {
+            let rows = topics.iter().map(|it| (it.to_string(), topic::READ as i32));
+            forbidden.insert(name.clone(), rows.collect());
         }
-        let body = to_vec(&SubscriptionGroupWrapper {
-            data_version,
-            forbidden_table: Some(forbidden),
-            subscription_group_table: configs,
-        });
-        let header = AllSubscriptionGroupsResponse {
-            total_group_num: i32::try_from(all.len()).ok(),
-        };
-        request
-            .responder
-            .fields_and_body(None, &header, scope.cx, |out, _| {
-                out.extend_from_slice(&body)
-            });
-        Ok(())
+        configs.insert(name, (*scope.shared.configs.of(group)).clone());
     }
+    let body = to_vec(&SubscriptionGroupWrapper {
+        data_version,
+        forbidden_table: Some(forbidden),
+        subscription_group_table: configs,
+    });
+    let header = AllSubscriptionGroupsResponse {
+        total_group_num: i32::try_from(all.len()).ok(),
+    };
+    request
+        .responder
+        .fields_and_body(None, &header, scope.cx, |out, _| {
+            out.extend_from_slice(&body)
+        });
+    Ok(())
 }

@@ -21,8 +21,9 @@ use remoting::message::{OffsetMessageId, RemotingRecord};
 use super::ToolRequest;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
+use crate::produce::RocketmqProducer;
 use crate::produce::message::SystemProperties;
 use crate::produce::send::alarm_error;
 use crate::produce::storing::MessageDraft;
@@ -43,137 +44,135 @@ fn not_given_up() -> RocketmqError {
     RocketmqError::new(ResponseCode::SystemError, remark)
 }
 
-impl RocketmqConnection {
-    /// Requests 306, 316 and 329. Nothing waits for them: retention runs with the broker's commands, at most once a
-    /// second, and a queue loses its index with its messages or its topic.
-    pub fn clean(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        self.require_administrator(scope)?;
-        let question = |token| Command::Barrier { token };
-        Ok(scope.ask_broker(
-            self.rights(),
-            request.responder,
-            ToolRequest::Durable.into(),
-            question,
-        )?)
-    }
+/// Requests 306, 316 and 329. Nothing waits for them: retention runs with the broker's commands, at most once a
+/// second, and a queue loses its index with its messages or its topic.
+pub fn clean(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    caller.require_administrator(scope)?;
+    let question = |token| Command::Barrier { token };
+    Ok(scope.ask_broker(
+        caller.rights(),
+        request.responder,
+        ToolRequest::Durable.into(),
+        question,
+    )?)
+}
 
-    /// Request 45. Delayed messages are kept by their due time, so no level has an offset.
-    pub fn delay_offsets(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let body = DelayOffsets {
-            data_version: Some(DataVersion::default()),
-            ..DelayOffsets::default()
-        };
-        request.responder.body(&to_vec(&body), scope.cx);
-        Ok(())
-    }
+/// Request 45. Delayed messages are kept by their due time, so no level has an offset.
+pub fn delay_offsets(
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let body = DelayOffsets {
+        data_version: Some(DataVersion::default()),
+        ..DelayOffsets::default()
+    };
+    request.responder.body(&to_vec(&body), scope.cx);
+    Ok(())
+}
 
-    /// What the running members of a group have subscribed to.
-    pub(super) fn subscription(
-        &self,
-        group: &str,
-        topic: &str,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<Option<SubscriptionData>, RocketmqError> {
-        self.authorize(Action::Read, Resource::Group(group), scope)?;
-        let online = scope.shared.clients.consumer_group(group);
-        Ok(online
-            .and_then(|it| it.subscriptions.get(topic))
-            .map(|it| it.data.clone()))
-    }
+/// What the running members of a group have subscribed to.
+pub fn subscription(
+    caller: &RocketmqCaller,
+    group: &str,
+    topic: &str,
+    scope: &RocketmqScope<'_, '_>,
+) -> Result<Option<SubscriptionData>, RocketmqError> {
+    caller.authorize(Action::Read, Resource::Group(group), scope)?;
+    let online = scope.shared.clients.consumer_group(group);
+    Ok(online
+        .and_then(|it| it.subscriptions.get(topic))
+        .map(|it| it.data.clone()))
+}
 
-    /// Request 345.
-    pub fn subscription_of(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = GroupAndTopic::parse(&request.command.ext)?;
-        let topic = header.topic.unwrap_or_default();
-        let body = to_vec(&QuerySubscriptionResponse {
-            subscription_data: self.subscription(&header.group, &topic, scope)?,
-            group: header.group.into(),
-            topic: topic.into(),
-        });
-        request.responder.body(&body, scope.cx);
-        Ok(())
-    }
+/// Request 345.
+pub fn subscription_of(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = GroupAndTopic::parse(&request.command.ext)?;
+    let topic = header.topic.unwrap_or_default();
+    let body = to_vec(&QuerySubscriptionResponse {
+        subscription_data: subscription(caller, &header.group, &topic, scope)?,
+        group: header.group.into(),
+        topic: topic.into(),
+    });
+    request.responder.body(&body, scope.cx);
+    Ok(())
+}
 
-    /// Request 323: makes a new half message of one that was checked too often.
-    pub fn resume_checks(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        self.require_administrator(scope)?;
-        let id = request
-            .command
-            .ext
-            .get("msgId")
-            .and_then(|text| text.parse::<OffsetMessageId>().ok());
-        let message = id.and_then(|id| MessageRef::from_u64(id.physical_offset.try_into().ok()?));
-        let message = message.ok_or_else(not_given_up)?;
-        let question = |token| Command::Find { token, message };
-        Ok(scope.search_log(
-            Exception::CheckedAnswer,
-            request.responder,
-            ToolRequest::Resume.into(),
-            question,
-        )?)
-    }
+/// Request 323: makes a new half message of one that was checked too often.
+pub fn resume_checks(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    caller.require_administrator(scope)?;
+    let id = request
+        .command
+        .ext
+        .get("msgId")
+        .and_then(|text| text.parse::<OffsetMessageId>().ok());
+    let message = id.and_then(|id| MessageRef::from_u64(id.physical_offset.try_into().ok()?));
+    let message = message.ok_or_else(not_given_up)?;
+    let question = |token| Command::Find { token, message };
+    Ok(scope.search_log(
+        Exception::CheckedAnswer,
+        request.responder,
+        ToolRequest::Resume.into(),
+        question,
+    )?)
+}
 
-    pub(super) fn resume_found(
-        &mut self,
-        responder: Responder,
-        result: Result<CommandAnswer, Refusal>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let Ok(CommandAnswer::Message(message)) = result else {
-            return Err(not_given_up().into());
-        };
-        let names = scope.cx.names;
-        let record = scope.cx.record(message).filter(|it| {
-            it.envelope.address == topic::CHECKED_OUT && it.envelope.namespace == names.namespace()
-        });
-        let stored = record.and_then(|record| RemotingRecord::decode(record.native).ok());
-        let (stored, _) = stored.ok_or_else(not_given_up)?;
-        let [target, queue] = stored
-            .properties()
-            .values([name::REAL_TOPIC, name::REAL_QUEUE_ID]);
-        let permit = self.rights().permit_topic_send(target, scope.cx)?;
-        if let Some(refused) = alarm_error(scope.shared.alarms) {
-            return Err(refused.into());
-        }
-        let TopicLookup::Topic(address, _) = topic::find(names, target) else {
-            return Err(RocketmqError::no_topic(target).into());
-        };
-        let queue = queue.parse().map_err(|_| not_given_up())?;
-        let partition = topic::partition_in(names, target, self.broker_group, queue);
-        let without = |text: String, key: &str| RemotingProperties::new(&text).without(key);
-        let properties = ADDED_PROPERTIES
-            .into_iter()
-            .fold(stored.properties.to_owned(), without);
-        let draft = MessageDraft {
-            responder,
-            permit,
-            address,
-            partition: partition.ok_or_else(|| RocketmqError::no_topic(target))?,
-            topic: target,
-            flag: stored.flag,
-            sys_flag: stored.sys_flag,
-            born_timestamp: stored.born_timestamp,
-            reconsume_times: stored.reconsume_times,
-            body: stored.body,
-            properties: &properties,
-            system_properties: SystemProperties::of(&properties),
-        };
-        self.send_half(&draft, scope)
+pub fn resume_found(
+    producer: &mut RocketmqProducer,
+    caller: &RocketmqCaller,
+    responder: Responder,
+    result: Result<CommandAnswer, Refusal>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let Ok(CommandAnswer::Message(message)) = result else {
+        return Err(not_given_up().into());
+    };
+    let names = scope.cx.names;
+    let record = scope.cx.record(message).filter(|it| {
+        it.envelope.address == topic::CHECKED_OUT && it.envelope.namespace == names.namespace()
+    });
+    let stored = record.and_then(|record| RemotingRecord::decode(record.native).ok());
+    let (stored, _) = stored.ok_or_else(not_given_up)?;
+    let [target, queue] = stored
+        .properties()
+        .values([name::REAL_TOPIC, name::REAL_QUEUE_ID]);
+    let permit = caller.rights().permit_topic_send(target, scope.cx)?;
+    if let Some(refused) = alarm_error(scope.shared.alarms) {
+        return Err(refused.into());
     }
+    let TopicLookup::Topic(address, _) = topic::find(names, target) else {
+        return Err(RocketmqError::no_topic(target).into());
+    };
+    let queue = queue.parse().map_err(|_| not_given_up())?;
+    let partition = topic::partition_in(names, target, caller.broker_group, queue);
+    let without = |text: String, key: &str| RemotingProperties::new(&text).without(key);
+    let properties = ADDED_PROPERTIES
+        .into_iter()
+        .fold(stored.properties.to_owned(), without);
+    let draft = MessageDraft {
+        responder,
+        permit,
+        address,
+        partition: partition.ok_or_else(|| RocketmqError::no_topic(target))?,
+        topic: target,
+        flag: stored.flag,
+        sys_flag: stored.sys_flag,
+        born_timestamp: stored.born_timestamp,
+        reconsume_times: stored.reconsume_times,
+        body: stored.body,
+        properties: &properties,
+        system_properties: SystemProperties::of(&properties),
+    };
+    producer.send_half(caller, &draft, scope)
 }

@@ -8,14 +8,14 @@
 //! [`lists`] changes and pages many topics or groups. [`offsets`] goes through the offsets of all groups, and
 //! [`queues`] asks for the bounds and times of queues. [`maintenance`] has the rest.
 
-mod changed_settings;
-mod forbidden;
-mod key_values;
-mod lists;
-mod maintenance;
-mod offsets;
+pub(crate) mod changed_settings;
+pub(crate) mod forbidden;
+pub(crate) mod key_values;
+pub(crate) mod lists;
+pub(crate) mod maintenance;
+pub(crate) mod offsets;
 mod owned_parameters;
-mod queues;
+pub(crate) mod queues;
 mod setting_keys;
 mod state;
 
@@ -26,11 +26,13 @@ use declarations::rocketmq::error::RocketmqError;
 use gateway::refused_change::ChangeKind;
 use remoting::RequestCode;
 
+use crate::admin::runtime;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
+use crate::produce::RocketmqProducer;
 use offsets::OffsetSurvey;
 use queues::{EntriesQuery, QueueSurvey};
 
@@ -84,43 +86,54 @@ impl ToolRequest {
     }
 }
 
-impl RocketmqConnection {
-    pub fn tool_answered(
-        &mut self,
-        responder: Responder,
-        request: ToolRequest,
-        result: Result<CommandAnswer, Refusal>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let continued = match (request, result) {
-            (ToolRequest::Queues(survey), _) => self.continue_queues(responder, survey, scope),
-            (ToolRequest::Resume, result) => self.resume_found(responder, result, scope),
-            (_, Err(refusal)) => Err(RocketmqError::from(&refusal).into()),
-            (ToolRequest::Offsets(survey), Ok(CommandAnswer::Cursors(cursors))) => {
-                self.continue_offsets(responder, survey, &cursors, scope)
-            }
-            (ToolRequest::Runtime, Ok(CommandAnswer::OldestTime(oldest))) => {
-                return self.send_runtime_info(responder, oldest, scope);
-            }
-            // The others have no further kind of answer.
-            (_, Ok(_)) => return responder.done(scope.cx),
-        };
-        if let Err(RequestError::Refused(refused)) = continued {
-            responder.refuse(&refused, scope.cx);
+pub fn tool_answered(
+    producer: &mut RocketmqProducer,
+    caller: &RocketmqCaller,
+    responder: Responder,
+    request: ToolRequest,
+    result: Result<CommandAnswer, Refusal>,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    let continued = match (request, result) {
+        (ToolRequest::Queues(survey), _) => {
+            queues::continue_queues(caller, responder, survey, scope)
         }
+        (ToolRequest::Resume, result) => {
+            maintenance::resume_found(producer, caller, responder, result, scope)
+        }
+        (_, Err(refusal)) => Err(RocketmqError::from(&refusal).into()),
+        (ToolRequest::Offsets(survey), Ok(CommandAnswer::Cursors(cursors))) => {
+            offsets::continue_offsets(caller, responder, survey, &cursors, scope)
+        }
+        (ToolRequest::Runtime, Ok(CommandAnswer::OldestTime(oldest))) => {
+            return runtime::send_runtime_info(caller, responder, oldest, scope);
+        }
+        // The others have no further kind of answer.
+        (_, Ok(_)) => return responder.done(scope.cx),
+    };
+    if let Err(RequestError::Refused(refused)) = continued {
+        responder.refuse(&refused, scope.cx);
     }
+}
 
-    pub fn tool_read(
-        &mut self,
-        responder: Responder,
-        request: ToolRequest,
-        result: &ReadResult,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        match request {
-            ToolRequest::Entries(query) => query.respond(responder, result, scope.cx),
-            other => self.tool_answered(responder, other, Ok(CommandAnswer::Done), scope),
-        }
+pub fn tool_read(
+    producer: &mut RocketmqProducer,
+    caller: &RocketmqCaller,
+    responder: Responder,
+    request: ToolRequest,
+    result: &ReadResult,
+    scope: &mut RocketmqScope<'_, '_>,
+) {
+    match request {
+        ToolRequest::Entries(query) => query.respond(responder, result, scope.cx),
+        other => tool_answered(
+            producer,
+            caller,
+            responder,
+            other,
+            Ok(CommandAnswer::Done),
+            scope,
+        ),
     }
 }
 

@@ -20,10 +20,11 @@ use remoting::header::client::Group;
 use remoting::header::offset::{CloneGroupOffset, CorrectionOffset};
 
 use super::ToolRequest;
+use super::queues;
 use super::queues::{QueueSurvey, QueuesPurpose, ROWS_MAX, SurveyedQueue};
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{RequestError, find};
 
 /// Offsets in one answer.
@@ -57,210 +58,204 @@ enum OffsetsPurpose {
     },
 }
 
-impl RocketmqConnection {
-    pub fn survey_offsets(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let (fields, names) = (&request.command.ext, scope.cx.names);
-        let may_read = |name: &str| self.authorize(Action::Read, Resource::Group(name), scope);
-        let one = |name: &str| {
-            may_read(name).map(|()| BTreeSet::from_iter(names.group(name).map(|it| it.id)))
-        };
-        let all_but = |skipped: &str| {
-            let skipped: BTreeSet<&str> = skipped.split(',').collect();
-            let groups = names.groups().filter(|it| {
-                let name = &*it.spec.name;
-                !group::is_internal_group(name) && !skipped.contains(name) && may_read(name).is_ok()
+pub fn survey_offsets(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let (fields, names) = (&request.command.ext, scope.cx.names);
+    let may_read = |name: &str| caller.authorize(Action::Read, Resource::Group(name), scope);
+    let one = |name: &str| {
+        may_read(name).map(|()| BTreeSet::from_iter(names.group(name).map(|it| it.id)))
+    };
+    let all_but = |skipped: &str| {
+        let skipped: BTreeSet<&str> = skipped.split(',').collect();
+        let groups = names.groups().filter(|it| {
+            let name = &*it.spec.name;
+            !group::is_internal_group(name) && !skipped.contains(name) && may_read(name).is_ok()
+        });
+        BTreeSet::from_iter(groups.map(|it| it.id))
+    };
+    let (purpose, groups, topic) = match request.code {
+        RequestCode::GetAllConsumerOffset => (OffsetsPurpose::All, all_but(""), None),
+        RequestCode::QueryTopicsByConsumer => (
+            OffsetsPurpose::Topics,
+            one(&Group::parse(fields)?.group)?,
+            None,
+        ),
+        RequestCode::GetBrokerConsumeStats => {
+            let only_ordered = BrokerConsumeStats::parse(fields)?.is_order;
+            (OffsetsPurpose::Progress { only_ordered }, all_but(""), None)
+        }
+        RequestCode::QueryCorrectionOffset => {
+            let header = CorrectionOffset::parse(fields)?;
+            caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+            may_read(&header.compare_group)?;
+            let groups = all_but(header.filter_groups.as_deref().unwrap_or_default());
+            (OffsetsPurpose::Correction, groups, Some(header.topic))
+        }
+        _ => {
+            let header = CloneGroupOffset::parse(fields)?;
+            let source = one(&header.src_group)?;
+            may_read(&header.dest_group)?;
+            let to = find(
+                names,
+                &header.dest_group,
+                scope.shared.settings.auto_create_groups,
+            )?
+            .id;
+            let only_subscribed = header.offline != Some(true);
+            let topic = header.topic.filter(|name| !name.is_empty());
+            (
+                OffsetsPurpose::Clone {
+                    to,
+                    only_subscribed,
+                },
+                source,
+                topic,
+            )
+        }
+    };
+    let survey = OffsetSurvey {
+        purpose,
+        groups,
+        topic: topic.map(Box::from),
+        found: OffsetTable::new(),
+        count: 0,
+    };
+    let question = |token| Command::ListCursors { token, after: None };
+    Ok(scope.ask_broker(
+        Exception::CheckedAnswer,
+        request.responder,
+        ToolRequest::Offsets(survey).into(),
+        question,
+    )?)
+}
+
+pub fn continue_offsets(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    mut survey: OffsetSurvey,
+    cursors: &[(PartitionId, ConsumerGroupId, Position)],
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let Some(&(partition, group, _)) = cursors.last() else {
+        return offsets_listed(caller, responder, survey, scope);
+    };
+    let after = Some((partition, group));
+    let topology = scope.cx.topology;
+    for &(partition, group, offset) in cursors {
+        if partition.broker_group() == caller.broker_group
+            && survey.groups.contains(&group)
+            && let Some(group) = topology.group_by_id(group)
+            && let Some(address) = topology.address_by_id(partition.address)
+            && address.spec.partitions_in(caller.broker_group).is_some()
+            && caller.rights().permits(
+                Action::Read,
+                Resource::Address(&address.spec.name),
+                scope.cx,
+            )
+            && survey
+                .topic
+                .as_ref()
+                .is_none_or(|name| **name == *address.spec.name)
+        {
+            let key = (Arc::clone(&group.spec.name), Arc::clone(&address.spec.name));
+            survey
+                .found
+                .entry(key)
+                .or_default()
+                .insert(partition, offset);
+            survey.count += 1;
+        }
+    }
+    if survey.count > OFFSETS_MAX {
+        return Err(RocketmqError::busy("offsets in one request").into());
+    }
+    let question = |token| Command::ListCursors { token, after };
+    Ok(scope.ask_broker(
+        Exception::CheckedAnswer,
+        responder,
+        ToolRequest::Offsets(survey).into(),
+        question,
+    )?)
+}
+
+fn offsets_listed(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    survey: OffsetSurvey,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let mut found = survey.found;
+    let clients = &scope.shared.clients;
+    let is_subscribed = |(group, topic): &(Arc<str>, Arc<str>)| {
+        let online = clients.consumer_group(group).map(|it| &it.subscriptions);
+        online.is_none_or(|all| all.is_empty() || all.contains_key(&**topic))
+    };
+    let body = match survey.purpose {
+        OffsetsPurpose::All => all_offsets(&found),
+        OffsetsPurpose::Topics => to_vec(&TopicList {
+            broker_addr: Some(caller.host.to_string()),
+            topic_list: found.keys().map(|(_, topic)| topic.to_string()).collect(),
+        }),
+        OffsetsPurpose::Correction => corrections(&found),
+        OffsetsPurpose::Progress { only_ordered } => {
+            found.retain(|key, _| is_subscribed(key));
+            let rows = progress_rows(caller, &found, only_ordered, scope)?;
+            return queues::continue_queues(
+                caller,
+                responder,
+                QueueSurvey::new(QueuesPurpose::Progress, rows),
+                scope,
+            );
+        }
+        OffsetsPurpose::Clone {
+            to,
+            only_subscribed,
+        } => {
+            found.retain(|key, _| !only_subscribed || is_subscribed(key));
+            // Setting a group's own offsets again would void its leases.
+            let target = scope.cx.topology.group_by_id(to);
+            found.retain(|(group, _), _| target.is_none_or(|it| it.spec.name != *group));
+            let cursors = found.into_values().flatten();
+            let copies = cursors.map(|(partition, offset)| Command::SetCursor {
+                group: to,
+                partition,
+                offset,
             });
-            BTreeSet::from_iter(groups.map(|it| it.id))
-        };
-        let (purpose, groups, topic) = match request.code {
-            RequestCode::GetAllConsumerOffset => (OffsetsPurpose::All, all_but(""), None),
-            RequestCode::QueryTopicsByConsumer => (
-                OffsetsPurpose::Topics,
-                one(&Group::parse(fields)?.group)?,
-                None,
-            ),
-            RequestCode::GetBrokerConsumeStats => {
-                let only_ordered = BrokerConsumeStats::parse(fields)?.is_order;
-                (OffsetsPurpose::Progress { only_ordered }, all_but(""), None)
-            }
-            RequestCode::QueryCorrectionOffset => {
-                let header = CorrectionOffset::parse(fields)?;
-                self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-                may_read(&header.compare_group)?;
-                let groups = all_but(header.filter_groups.as_deref().unwrap_or_default());
-                (OffsetsPurpose::Correction, groups, Some(header.topic))
-            }
-            _ => {
-                let header = CloneGroupOffset::parse(fields)?;
-                let source = one(&header.src_group)?;
-                may_read(&header.dest_group)?;
-                let to = find(
-                    names,
-                    &header.dest_group,
-                    scope.shared.settings.auto_create_groups,
-                )?
-                .id;
-                let only_subscribed = header.offline != Some(true);
-                let topic = header.topic.filter(|name| !name.is_empty());
-                (
-                    OffsetsPurpose::Clone {
-                        to,
-                        only_subscribed,
-                    },
-                    source,
-                    topic,
-                )
-            }
-        };
-        let survey = OffsetSurvey {
-            purpose,
-            groups,
-            topic: topic.map(Box::from),
-            found: OffsetTable::new(),
-            count: 0,
-        };
-        let question = |token| Command::ListCursors { token, after: None };
-        Ok(scope.ask_broker(
-            Exception::CheckedAnswer,
-            request.responder,
-            ToolRequest::Offsets(survey).into(),
-            question,
-        )?)
-    }
-
-    pub(super) fn continue_offsets(
-        &mut self,
-        responder: Responder,
-        mut survey: OffsetSurvey,
-        cursors: &[(PartitionId, ConsumerGroupId, Position)],
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let Some(&(partition, group, _)) = cursors.last() else {
-            return self.offsets_listed(responder, survey, scope);
-        };
-        let after = Some((partition, group));
-        let topology = scope.cx.topology;
-        for &(partition, group, offset) in cursors {
-            if partition.broker_group() == self.broker_group
-                && survey.groups.contains(&group)
-                && let Some(group) = topology.group_by_id(group)
-                && let Some(address) = topology.address_by_id(partition.address)
-                && address.spec.partitions_in(self.broker_group).is_some()
-                && self.rights().permits(
-                    Action::Read,
-                    Resource::Address(&address.spec.name),
-                    scope.cx,
-                )
-                && survey
-                    .topic
-                    .as_ref()
-                    .is_none_or(|name| **name == *address.spec.name)
-            {
-                let key = (Arc::clone(&group.spec.name), Arc::clone(&address.spec.name));
-                survey
-                    .found
-                    .entry(key)
-                    .or_default()
-                    .insert(partition, offset);
-                survey.count += 1;
-            }
+            let commands = |token| copies.chain([Command::Barrier { token }]);
+            let continuation = ToolRequest::Durable.into();
+            return Ok(scope.ask_broker_all(caller.rights(), responder, continuation, commands)?);
         }
-        if survey.count > OFFSETS_MAX {
-            return Err(RocketmqError::busy("offsets in one request").into());
-        }
-        let question = |token| Command::ListCursors { token, after };
-        Ok(scope.ask_broker(
-            Exception::CheckedAnswer,
-            responder,
-            ToolRequest::Offsets(survey).into(),
-            question,
-        )?)
-    }
+    };
+    responder.body(&body, scope.cx);
+    Ok(())
+}
 
-    fn offsets_listed(
-        &mut self,
-        responder: Responder,
-        survey: OffsetSurvey,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let mut found = survey.found;
-        let clients = &scope.shared.clients;
-        let is_subscribed = |(group, topic): &(Arc<str>, Arc<str>)| {
-            let online = clients.consumer_group(group).map(|it| &it.subscriptions);
-            online.is_none_or(|all| all.is_empty() || all.contains_key(&**topic))
-        };
-        let body = match survey.purpose {
-            OffsetsPurpose::All => all_offsets(&found),
-            OffsetsPurpose::Topics => to_vec(&TopicList {
-                broker_addr: Some(self.host.to_string()),
-                topic_list: found.keys().map(|(_, topic)| topic.to_string()).collect(),
-            }),
-            OffsetsPurpose::Correction => corrections(&found),
-            OffsetsPurpose::Progress { only_ordered } => {
-                found.retain(|key, _| is_subscribed(key));
-                let rows = self.progress_rows(&found, only_ordered, scope)?;
-                return self.continue_queues(
-                    responder,
-                    QueueSurvey::new(QueuesPurpose::Progress, rows),
-                    scope,
-                );
+/// All queues of the topics in which a group has an offset.
+fn progress_rows(
+    caller: &RocketmqCaller,
+    found: &OffsetTable,
+    only_ordered: bool,
+    scope: &RocketmqScope<'_, '_>,
+) -> Result<Vec<SurveyedQueue>, RocketmqError> {
+    let mut rows = Vec::new();
+    for (group, name) in found.keys() {
+        if let TopicLookup::Topic(address, partitions) =
+            topic::find_in(scope.cx.names, name, caller.broker_group)
+            && (partitions.ordered || !only_ordered)
+        {
+            if rows.len() + partitions.write as usize > ROWS_MAX {
+                return Err(RocketmqError::busy("queues in one request"));
             }
-            OffsetsPurpose::Clone {
-                to,
-                only_subscribed,
-            } => {
-                found.retain(|key, _| !only_subscribed || is_subscribed(key));
-                // Setting a group's own offsets again would void its leases.
-                let target = scope.cx.topology.group_by_id(to);
-                found.retain(|(group, _), _| target.is_none_or(|it| it.spec.name != *group));
-                let cursors = found.into_values().flatten();
-                let copies = cursors.map(|(partition, offset)| Command::SetCursor {
-                    group: to,
-                    partition,
-                    offset,
-                });
-                let commands = |token| copies.chain([Command::Barrier { token }]);
-                let continuation = ToolRequest::Durable.into();
-                return Ok(scope.ask_broker_all(
-                    self.rights(),
-                    responder,
-                    continuation,
-                    commands,
-                )?);
-            }
-        };
-        responder.body(&body, scope.cx);
-        Ok(())
-    }
-
-    /// All queues of the topics in which a group has an offset.
-    fn progress_rows(
-        &self,
-        found: &OffsetTable,
-        only_ordered: bool,
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<Vec<SurveyedQueue>, RocketmqError> {
-        let mut rows = Vec::new();
-        for (group, name) in found.keys() {
-            if let TopicLookup::Topic(address, partitions) =
-                topic::find_in(scope.cx.names, name, self.broker_group)
-                && (partitions.ordered || !only_ordered)
-            {
-                if rows.len() + partitions.write as usize > ROWS_MAX {
-                    return Err(RocketmqError::busy("queues in one request"));
-                }
-                rows.extend((0..partitions.write).map(|number| {
-                    let partition = PartitionId::new(address.id, self.broker_group, number);
-                    SurveyedQueue::new(group, name, partition)
-                }));
-            }
+            rows.extend((0..partitions.write).map(|number| {
+                let partition = PartitionId::new(address.id, caller.broker_group, number);
+                SurveyedQueue::new(group, name, partition)
+            }));
         }
-        Ok(rows)
     }
+    Ok(rows)
 }
 
 fn all_offsets(found: &OffsetTable) -> Vec<u8> {

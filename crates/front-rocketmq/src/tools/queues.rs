@@ -23,9 +23,10 @@ use remoting::header::pull::QueryConsumeQueue;
 use remoting::java::tag_code;
 
 use super::ToolRequest;
+use super::maintenance;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 use crate::coordinator::token_map;
@@ -244,168 +245,169 @@ impl EntriesQuery {
     }
 }
 
-impl RocketmqConnection {
-    /// Request 303: how old the messages of a topic are, and how far a group is behind in time.
-    pub fn time_spans(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = TimeSpanOf::parse(&request.command.ext)?;
-        self.authorize(Action::Read, Resource::Group(&header.group), scope)?;
-        self.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
-        let TopicLookup::Topic(address, partitions) =
-            topic::find_in(scope.cx.names, &header.topic, self.broker_group)
-        else {
-            let remark = format!("topic[{}] not exist", header.topic);
-            return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
-        };
-        if partitions.write as usize * PARTS > READS_MAX {
-            return Err(RocketmqError::busy("queues in one request").into());
+/// Request 303: how old the messages of a topic are, and how far a group is behind in time.
+pub fn time_spans(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = TimeSpanOf::parse(&request.command.ext)?;
+    caller.authorize(Action::Read, Resource::Group(&header.group), scope)?;
+    caller.authorize(Action::Read, Resource::Address(&header.topic), scope)?;
+    let TopicLookup::Topic(address, partitions) =
+        topic::find_in(scope.cx.names, &header.topic, caller.broker_group)
+    else {
+        let remark = format!("topic[{}] not exist", header.topic);
+        return Err(RocketmqError::new(ResponseCode::TopicNotExist, remark).into());
+    };
+    if partitions.write as usize * PARTS > READS_MAX {
+        return Err(RocketmqError::busy("queues in one request").into());
+    }
+    let group = Arc::from(&*header.group);
+    let rows = (0..partitions.write).map(|number| {
+        let partition = PartitionId::new(address.id, caller.broker_group, number);
+        SurveyedQueue::new(&group, &address.spec.name, partition)
+    });
+    let survey = QueueSurvey::new(QueuesPurpose::TimeSpans, rows.collect());
+    continue_queues(caller, request.responder, survey, scope)
+}
+
+/// Asks the next questions, or answers.
+pub fn continue_queues(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    mut survey: QueueSurvey,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    if survey.next == QueuesStep::Answer {
+        let body = queues_body(caller, &survey, scope);
+        responder.body(&body, scope.cx);
+        return Ok(());
+    }
+    let questions = survey.take_step(scope.cx);
+    if questions.is_empty() {
+        return continue_queues(caller, responder, survey, scope);
+    }
+    survey.unanswered = questions.len();
+    let continuation = RequestContinuation::from(ToolRequest::Queues(survey));
+    let command = |token, (part, partition, question)| {
+        let token = token_map::with_part(token, part);
+        match question {
+            QueueQuestion::Bounds => Command::Bounds { token, partition },
+            QueueQuestion::Cursor(group) => Command::from(LeaseCommand::Progress {
+                token,
+                group,
+                partition,
+            }),
+            QueueQuestion::Time(offset) => Command::Read {
+                token,
+                read: read(partition, offset, 1, 1),
+            },
         }
-        let group = Arc::from(&*header.group);
-        let rows = (0..partitions.write).map(|number| {
-            let partition = PartitionId::new(address.id, self.broker_group, number);
-            SurveyedQueue::new(&group, &address.spec.name, partition)
+    };
+    let commands = |token| questions.into_iter().map(move |it| command(token, it));
+    Ok(scope.ask_broker_all(caller.rights(), responder, continuation, commands)?)
+}
+
+fn queues_body(
+    caller: &RocketmqCaller,
+    survey: &QueueSurvey,
+    scope: &RocketmqScope<'_, '_>,
+) -> Vec<u8> {
+    let (broker, now) = (
+        scope.shared.settings.broker_name(caller.broker_group),
+        scope.cx.now,
+    );
+    if survey.purpose == QueuesPurpose::TimeSpans {
+        let spans = survey.rows.iter().map(|row| row.time_span(broker, now));
+        return to_vec(&ConsumeTimeSpans {
+            consume_time_span_set: spans.collect(),
         });
-        let survey = QueueSurvey::new(QueuesPurpose::TimeSpans, rows.collect());
-        self.continue_queues(request.responder, survey, scope)
     }
-
-    /// Asks the next questions, or answers.
-    pub(super) fn continue_queues(
-        &mut self,
-        responder: Responder,
-        mut survey: QueueSurvey,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        if survey.next == QueuesStep::Answer {
-            let body = self.queues_body(&survey, scope);
-            responder.body(&body, scope.cx);
-            return Ok(());
-        }
-        let questions = survey.take_step(scope.cx);
-        if questions.is_empty() {
-            return self.continue_queues(responder, survey, scope);
-        }
-        survey.unanswered = questions.len();
-        let continuation = RequestContinuation::from(ToolRequest::Queues(survey));
-        let command = |token, (part, partition, question)| {
-            let token = token_map::with_part(token, part);
-            match question {
-                QueueQuestion::Bounds => Command::Bounds { token, partition },
-                QueueQuestion::Cursor(group) => Command::from(LeaseCommand::Progress {
-                    token,
-                    group,
-                    partition,
-                }),
-                QueueQuestion::Time(offset) => Command::Read {
-                    token,
-                    read: read(partition, offset, 1, 1),
-                },
-            }
-        };
-        let commands = |token| questions.into_iter().map(move |it| command(token, it));
-        Ok(scope.ask_broker_all(self.rights(), responder, continuation, commands)?)
-    }
-
-    fn queues_body(&self, survey: &QueueSurvey, scope: &RocketmqScope<'_, '_>) -> Vec<u8> {
-        let (broker, now) = (
-            scope.shared.settings.broker_name(self.broker_group),
-            scope.cx.now,
-        );
-        if survey.purpose == QueuesPurpose::TimeSpans {
-            let spans = survey.rows.iter().map(|row| row.time_span(broker, now));
-            return to_vec(&ConsumeTimeSpans {
-                consume_time_span_set: spans.collect(),
-            });
-        }
-        let traffic = &scope.shared.traffic.of(self.broker_group).topics;
-        let (mut groups, mut total_diff) = (BTreeMap::<String, Vec<ConsumeStats>>::new(), 0);
-        let mut total_inflight_diff = 0;
-        for rows in survey
-            .rows
-            .chunk_by(|a, b| a.group == b.group && a.topic == b.topic)
-        {
-            let mut stats = ConsumeStats::default();
-            for row in rows {
-                let (end, cursor) = (
-                    row.bounds.next.0 as i64,
-                    row.cursor.unwrap_or_default().0 as i64,
-                );
-                total_diff = (end - cursor).saturating_add(total_diff);
-                let popped = row.popped.map_or(cursor, |next| next.0 as i64);
-                total_inflight_diff += popped - cursor;
-                let offsets = OffsetWrapper {
-                    broker_offset: end,
-                    consumer_offset: cursor,
-                    last_timestamp: row.times[CONSUMED].unwrap_or_default().0 as i64,
-                    pull_offset: Some(popped),
-                };
-                stats.offset_table.insert(row.queue(broker), offsets);
-            }
-            let first = &rows[0];
-            if let Some(group) = scope.cx.names.group(&first.group) {
-                stats.consume_tps = traffic.pulled_rate(first.partition.address, group.id, now);
-            }
-            groups
-                .entry(first.group.to_string())
-                .or_default()
-                .push(stats);
-        }
-        to_vec(&ConsumeStatsList {
-            broker_addr: Some(self.host.to_string()),
-            consume_stats_list: groups
-                .into_iter()
-                .map(|row| BTreeMap::from([row]))
-                .collect(),
-            total_diff,
-            total_inflight_diff,
-        })
-    }
-
-    /// Request 321: where the messages of a queue are in the log.
-    pub fn queue_entries(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = QueryConsumeQueue::parse(&request.command.ext)?;
-        let (name, queue_id) = (header.topic.as_deref().unwrap_or_default(), header.queue_id);
-        self.authorize(Action::Read, Resource::Address(name), scope)?;
-        let partition = match (
-            topic::find_in(scope.cx.names, name, self.broker_group),
-            u32::try_from(queue_id),
-        ) {
-            (TopicLookup::Topic(address, it), Ok(number)) if number < it.read.max(it.write) => {
-                PartitionId::new(address.id, self.broker_group, number)
-            }
-            (_, _) => {
-                let remark = format!("{queue_id}@{name} is not exist!");
-                return Err(RocketmqError::new(ResponseCode::SystemError, remark).into());
-            }
-        };
-        let count = u32::try_from(header.count)
-            .ok()
-            .filter(|count| (1..=READS_MAX as u32).contains(count));
-        let (Ok(index), Some(count)) = (u64::try_from(header.index), count) else {
-            let remark = format!(
-                "the index must not be negative, and the count must be from 1 to {READS_MAX}"
+    let traffic = &scope.shared.traffic.of(caller.broker_group).topics;
+    let (mut groups, mut total_diff) = (BTreeMap::<String, Vec<ConsumeStats>>::new(), 0);
+    let mut total_inflight_diff = 0;
+    for rows in survey
+        .rows
+        .chunk_by(|a, b| a.group == b.group && a.topic == b.topic)
+    {
+        let mut stats = ConsumeStats::default();
+        for row in rows {
+            let (end, cursor) = (
+                row.bounds.next.0 as i64,
+                row.cursor.unwrap_or_default().0 as i64,
             );
-            return Err(RocketmqError::invalid(request.responder.version, remark).into());
-        };
-        let mut answer = QueryConsumeQueueResponse::default();
-        if let Some(group) = header.consumer_group.as_deref() {
-            answer.subscription_data = self.subscription(group, name, scope)?;
-            let is_offline = answer.subscription_data.is_none();
-            answer.filter_data = is_offline.then(|| format!("{group}@{name} is not online!"));
+            total_diff = (end - cursor).saturating_add(total_diff);
+            let popped = row.popped.map_or(cursor, |next| next.0 as i64);
+            total_inflight_diff += popped - cursor;
+            let offsets = OffsetWrapper {
+                broker_offset: end,
+                consumer_offset: cursor,
+                last_timestamp: row.times[CONSUMED].unwrap_or_default().0 as i64,
+                pull_offset: Some(popped),
+            };
+            stats.offset_table.insert(row.queue(broker), offsets);
         }
-        let read = read(partition, Position(index), count, ENTRIES_BYTES_MAX);
-        let continuation = ToolRequest::Entries(EntriesQuery(answer)).into();
-        Ok(
-            scope.ask_broker(self.rights(), request.responder, continuation, |token| {
-                Command::Read { token, read }
-            })?,
-        )
+        let first = &rows[0];
+        if let Some(group) = scope.cx.names.group(&first.group) {
+            stats.consume_tps = traffic.pulled_rate(first.partition.address, group.id, now);
+        }
+        groups
+            .entry(first.group.to_string())
+            .or_default()
+            .push(stats);
     }
+    to_vec(&ConsumeStatsList {
+        broker_addr: Some(caller.host.to_string()),
+        consume_stats_list: groups
+            .into_iter()
+            .map(|row| BTreeMap::from([row]))
+            .collect(),
+        total_diff,
+        total_inflight_diff,
+    })
+}
+
+/// Request 321: where the messages of a queue are in the log.
+pub fn queue_entries(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = QueryConsumeQueue::parse(&request.command.ext)?;
+    let (name, queue_id) = (header.topic.as_deref().unwrap_or_default(), header.queue_id);
+    caller.authorize(Action::Read, Resource::Address(name), scope)?;
+    let partition = match (
+        topic::find_in(scope.cx.names, name, caller.broker_group),
+        u32::try_from(queue_id),
+    ) {
+        (TopicLookup::Topic(address, it), Ok(number)) if number < it.read.max(it.write) => {
+            PartitionId::new(address.id, caller.broker_group, number)
+        }
+        (_, _) => {
+            let remark = format!("{queue_id}@{name} is not exist!");
+            return Err(RocketmqError::new(ResponseCode::SystemError, remark).into());
+        }
+    };
+    let count = u32::try_from(header.count)
+        .ok()
+        .filter(|count| (1..=READS_MAX as u32).contains(count));
+    let (Ok(index), Some(count)) = (u64::try_from(header.index), count) else {
+        let remark =
+            format!("the index must not be negative, and the count must be from 1 to {READS_MAX}");
+        return Err(RocketmqError::invalid(request.responder.version, remark).into());
+    };
+    let mut answer = QueryConsumeQueueResponse::default();
+    if let Some(group) = header.consumer_group.as_deref() {
+        answer.subscription_data = maintenance::subscription(caller, group, name, scope)?;
+        let is_offline = answer.subscription_data.is_none();
+        answer.filter_data = is_offline.then(|| format!("{group}@{name} is not online!"));
+    }
+    let read = read(partition, Position(index), count, ENTRIES_BYTES_MAX);
+    let continuation = ToolRequest::Entries(EntriesQuery(answer)).into();
+    Ok(
+        scope.ask_broker(caller.rights(), request.responder, continuation, |token| {
+            Command::Read { token, read }
+        })?,
+    )
 }

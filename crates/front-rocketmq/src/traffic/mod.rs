@@ -7,12 +7,12 @@ pub(crate) mod topics;
 
 use std::sync::Arc;
 
+use broker::counters::DeliveryCounters;
 use broker::counters::{ClientCounters, ProducerCounters};
-use broker::id::{AddressId, BrokerGroup, MessageRef, Millis, PartitionId};
+use broker::id::{BrokerGroup, MessageRef, Millis, PartitionId};
 use broker::shared_table::TableUsage;
 use formats::rocketmq::body::body_range;
 
-use crate::connection::{RocketmqConnection, RocketmqScope};
 use recent_totals::RecentTotals;
 use topics::TopicTraffic;
 
@@ -184,6 +184,25 @@ impl Traffic {
         &self.yesterday
     }
 
+    /// Counts messages that are stored, of which the producer is informed.
+    pub fn confirmed(&mut self, messages: usize) {
+        self.total.clients.confirmed += messages as u64;
+    }
+
+    /// Counts an answered pull.
+    pub fn pulled(&mut self, messages: usize, now: Millis) {
+        let total = self.at(now);
+        match messages {
+            0 => total.missed += 1,
+            _ => total.found += 1,
+        }
+        total.clients.deliveries.delivered += messages as u64;
+    }
+
+    pub fn deliveries_at(&mut self, now: Millis) -> &mut DeliveryCounters {
+        &mut self.at(now).clients.deliveries
+    }
+
     /// Rates for `10s 60s 600s`.
     pub fn rates(&self, now: Millis, of: impl Fn(&TrafficCounts) -> u64) -> String {
         let rate = |window: usize| {
@@ -193,67 +212,6 @@ impl Traffic {
         WINDOWS_S
             .map(|window| format!("{:?}", rate(window)))
             .join(" ")
-    }
-}
-
-impl RocketmqConnection {
-    /// Counts a half message from this producer. It is stored in `half_topic`.
-    pub fn count_half_message(
-        &mut self,
-        half_topic: AddressId,
-        native: &[u8],
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let traffic = &mut scope.shared.traffic;
-        let user = || scope.shared.connections.user(self.session);
-        let counted = PartitionId::new(half_topic, self.broker_group, 0);
-        traffic.put(counted, native, 1, false, scope.cx.now, user);
-        self.counters.publish(native.len());
-    }
-
-    /// Counts messages that are stored, of which the producer is informed.
-    pub fn count_confirmed(&mut self, messages: usize, scope: &mut RocketmqScope<'_, '_>) {
-        scope
-            .shared
-            .traffic
-            .of_mut(self.broker_group)
-            .total
-            .clients
-            .confirmed += messages as u64;
-        self.counters.confirmed += messages as u64;
-    }
-
-    /// Counts an answered pull.
-    pub fn count_pull(&mut self, messages: usize, scope: &mut RocketmqScope<'_, '_>) {
-        let total = scope
-            .shared
-            .traffic
-            .of_mut(self.broker_group)
-            .at(scope.cx.now);
-        match messages {
-            0 => total.missed += 1,
-            _ => total.found += 1,
-        }
-        total.clients.deliveries.delivered += messages as u64;
-        self.counters.deliveries.delivered += messages as u64;
-    }
-
-    /// Counts messages of POP consumers that were delivered again, or acknowledged.
-    pub fn count_receipts(
-        &mut self,
-        redelivered: u64,
-        acknowledged: u64,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) {
-        let total = scope
-            .shared
-            .traffic
-            .of_mut(self.broker_group)
-            .at(scope.cx.now);
-        for counters in [&mut total.clients.deliveries, &mut self.counters.deliveries] {
-            counters.redelivered += redelivered;
-            counters.acknowledged += acknowledged;
-        }
     }
 }
 

@@ -34,7 +34,7 @@ use remoting::{Language, Opaque, ResponseCode, Serialization};
 use crate::connection::dispatch::Request;
 use crate::connection::identity::RequestIdentity;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::RocketmqCoordinator;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::SharedContinuation;
@@ -96,61 +96,59 @@ pub enum TransactionOutcome {
     CheckedOut,
 }
 
-impl RocketmqConnection {
-    /// Request 37: a producer's decision.
-    pub fn end_transaction(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = EndTransaction::parse(&request.command.ext)?;
-        let responder = request.responder;
-        let decision = match header.commit_or_rollback {
-            sys_flag::COMMIT => TransactionOutcome::Commit,
-            sys_flag::ROLLBACK => TransactionOutcome::Rollback,
-            // The producer has not decided yet; it is checked again later.
-            _ => {
-                responder.done(scope.cx);
-                return Ok(());
-            }
-        };
-        let position = Position(u64::try_from(header.tran_state_table_offset).unwrap_or(u64::MAX));
-        if let Some(half) = scope.shared.halves.get(position) {
-            self.authorize(Action::Write, Resource::Address(half.topic()), scope)?;
-        }
-        let halves = &mut scope.shared.halves;
-        // It is compared with a time of the producer.
-        let now = Millis(scope.cx.now.0 - scope.cx.ahead_ms);
-        let Some(message) = halves.begin_decision(position, &header, now)? else {
+/// Request 37: a producer's decision.
+pub fn end_transaction(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = EndTransaction::parse(&request.command.ext)?;
+    let responder = request.responder;
+    let decision = match header.commit_or_rollback {
+        sys_flag::COMMIT => TransactionOutcome::Commit,
+        sys_flag::ROLLBACK => TransactionOutcome::Rollback,
+        // The producer has not decided yet; it is checked again later.
+        _ => {
             responder.done(scope.cx);
             return Ok(());
-        };
-        let is_kept = decision == TransactionOutcome::Commit;
-        let task = if is_kept {
-            TransactionTask::Fetch { position, decision }
-        } else {
-            TransactionTask::Decide { position }
-        };
-        let continuation = SharedContinuation::Transaction(task);
-        let token = match scope.shared.pending.add(responder, continuation) {
-            Ok(token) => token,
-            Err(refused) => {
-                scope.shared.postpone(task, scope.cx);
-                return Err(refused.into());
-            }
-        };
-        if is_kept {
-            // Uses the internal session: the decision must continue if the connection is closed.
-            let find = Command::Find { token, message };
-            scope
-                .cx
-                .commands
-                .push(TRANSACTION_SESSION, Exception::HalfMessages.permit(find));
-        } else {
-            scope.shared.write_decision(position, Some(token), scope.cx);
         }
-        Ok(())
+    };
+    let position = Position(u64::try_from(header.tran_state_table_offset).unwrap_or(u64::MAX));
+    if let Some(half) = scope.shared.halves.get(position) {
+        caller.authorize(Action::Write, Resource::Address(half.topic()), scope)?;
     }
+    let halves = &mut scope.shared.halves;
+    // It is compared with a time of the producer.
+    let now = Millis(scope.cx.now.0 - scope.cx.ahead_ms);
+    let Some(message) = halves.begin_decision(position, &header, now)? else {
+        responder.done(scope.cx);
+        return Ok(());
+    };
+    let is_kept = decision == TransactionOutcome::Commit;
+    let task = if is_kept {
+        TransactionTask::Fetch { position, decision }
+    } else {
+        TransactionTask::Decide { position }
+    };
+    let continuation = SharedContinuation::Transaction(task);
+    let token = match scope.shared.pending.add(responder, continuation) {
+        Ok(token) => token,
+        Err(refused) => {
+            scope.shared.postpone(task, scope.cx);
+            return Err(refused.into());
+        }
+    };
+    if is_kept {
+        // Uses the internal session: the decision must continue if the connection is closed.
+        let find = Command::Find { token, message };
+        scope
+            .cx
+            .commands
+            .push(TRANSACTION_SESSION, Exception::HalfMessages.permit(find));
+    } else {
+        scope.shared.write_decision(position, Some(token), scope.cx);
+    }
+    Ok(())
 }
 
 impl RocketmqCoordinator {

@@ -34,13 +34,13 @@ pub trait Header<'a>: Sized {
 }
 
 /// The header of a request that has no fields.
-pub struct NoFields;
+pub struct EmptyHeader;
 
-impl<'a> Header<'a> for NoFields {
+impl<'a> Header<'a> for EmptyHeader {
     const FIELDS: &'static [&'static str] = &[];
 
     fn parse(_ext: &ExtFields<'a>) -> Result<Self, HeaderError> {
-        Ok(NoFields)
+        Ok(EmptyHeader)
     }
 
     fn emit(&self, _out: &mut FrameWriter<'_, '_>) {}

@@ -20,7 +20,8 @@ use remoting::header::pop::{NotificationResponse, PollingInfoResponse};
 
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::consume::RocketmqConsumer;
 use crate::coordinator::creation::RequestError;
 use receipts::ReceiptRequest;
 use response::PopRequest;
@@ -37,22 +38,29 @@ pub enum PopContinuation {
     Receipt(ReceiptRequest),
 }
 
-impl RocketmqConnection {
+impl RocketmqConsumer {
     pub fn dispatch_pop(
         &mut self,
+        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let result = match request.code {
-            RequestCode::PopMessage => self.pop(request, scope),
-            RequestCode::PeekMessage => self.peek(request, scope),
-            RequestCode::AckMessage => return self.ack(request, scope),
-            RequestCode::BatchAckMessage => return self.batch_ack(request, scope),
-            RequestCode::ChangeMessageInvisibleTime => self.change_invisible_time(request, scope),
-            RequestCode::Notification => return self.notification(request, scope),
-            RequestCode::PollingInfo => return self.polling_info(request, scope),
-            RequestCode::SetMessageRequestMode => return self.set_consume_mode(request, scope),
-            RequestCode::GetAllMessageRequestMode => return self.consume_modes(request, scope),
+            RequestCode::PopMessage => self.pop(caller, request, scope),
+            RequestCode::PeekMessage => self.peek(caller, request, scope),
+            RequestCode::AckMessage => return receipts::ack(caller, request, scope),
+            RequestCode::BatchAckMessage => return receipts::batch_ack(caller, request, scope),
+            RequestCode::ChangeMessageInvisibleTime => {
+                receipts::change_invisible_time(caller, request, scope)
+            }
+            RequestCode::Notification => return self.notification(caller, request, scope),
+            RequestCode::PollingInfo => return take::polling_info(caller, request, scope),
+            RequestCode::SetMessageRequestMode => {
+                return modes::set_consume_mode(caller, request, scope);
+            }
+            RequestCode::GetAllMessageRequestMode => {
+                return modes::consume_modes(caller, request, scope);
+            }
             // It moves Apache's leases from one of its two stores to the other.
             RequestCode::PopRollback => {
                 request.responder.done(scope.cx);
@@ -71,6 +79,7 @@ impl RocketmqConnection {
 
     pub fn pop_answered(
         &mut self,
+        caller: &RocketmqCaller,
         responder: Responder,
         continuation: PopContinuation,
         result: Result<CommandAnswer, Refusal>,
@@ -87,7 +96,7 @@ impl RocketmqConnection {
         };
         match (continuation, result) {
             (PopContinuation::Take(pop), Ok(LeaseAnswer::Taken(taken))) => {
-                self.popped(responder, &pop, &taken, scope);
+                self.popped(caller, responder, &pop, &taken, scope);
             }
             (PopContinuation::Notification, Ok(LeaseAnswer::Taken(taken))) => {
                 responder.fields(&notified(taken.is_available, false), scope.cx);
@@ -100,7 +109,7 @@ impl RocketmqConnection {
                 responder.fields(&PollingInfoResponse { polling_num }, scope.cx);
             }
             (PopContinuation::Receipt(asked), Ok(LeaseAnswer::Receipt(outcome))) => {
-                self.receipt_answered(responder, asked, outcome, scope);
+                self.receipt_answered(caller, responder, asked, outcome, scope);
             }
             (_, Err(refusal)) => response::refuse(responder, &response::error(&refusal), scope.cx),
             (continuation, Ok(answer)) => unreachable!("{answer:?} answers no {continuation:?}"),

@@ -20,7 +20,7 @@ use remoting::body::{
 use crate::clients::heartbeat::unreadable;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
 use crate::coordinator::creation::{PermittedChange, RequestError, find};
 use crate::tools::owned_value;
 
@@ -85,90 +85,85 @@ pub fn popped_queues(
     })
 }
 
-impl RocketmqConnection {
-    /// Request 401.
-    pub(super) fn set_consume_mode(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let body: SetMessageRequestModeBody =
-            from_slice(request.command.body).map_err(unreadable)?;
-        let (responder, names) = (request.responder, scope.cx.names);
-        let permit = self
-            .rights()
-            .permit_changes_of(Resource::Group(&body.consumer_group), scope.cx)?;
-        if body.topic.starts_with(topic::RETRY_PREFIX) {
-            let remark = "retry topic is not allowed to set mode";
-            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
-        }
-        let TopicLookup::Topic(address, _) = topic::find_in(names, &body.topic, self.broker_group)
-        else {
-            return Err(RocketmqError::no_topic(&body.topic).into());
-        };
-        let Some(mode) = body.mode else {
-            return Err(
-                RocketmqError::invalid(responder.version, "the mode is PULL or POP").into(),
-            );
-        };
-        let version = names
-            .topology()
-            .require_version(MACHINE_VERSION_THIRD, "a consume mode");
-        version.map_err(|refusal| RocketmqError::from(&refusal))?;
-        let group = find(
-            names,
-            &body.consumer_group,
-            scope.shared.settings.auto_create_groups,
-        )?;
-        let change = |change: TopologyChange, responder, scope: &mut RocketmqScope<'_, '_>| {
-            let (key, change, permit) = ("consume mode".into(), change.into(), permit.clone());
-            scope.request_change(
-                PermittedChange {
-                    key,
-                    change,
-                    permit,
-                },
-                responder,
-            );
-        };
-        let outdated = all_modes(names.topology()).filter(|(_, setting)| setting.is_none());
-        for (name, _) in outdated.take(OUTDATED_MAX) {
-            let unanswered = Responder {
-                oneway: true,
-                ..responder
-            };
-            let name = Arc::clone(name);
-            change(TopologyChange::DeleteParameter { name }, unanswered, scope);
-        }
-        let name = parameter_name(address.id, group.id).into();
-        let value = format!("{} {}", mode.name(), body.pop_share_queue_num);
-        let wanted = match mode {
-            AssignmentMode::Pop => scope.owned_parameter(self.session, FOLDER, name, &value)?,
-            AssignmentMode::Pull => TopologyChange::DeleteParameter { name },
-        };
-        change(wanted, responder, scope);
-        Ok(())
+/// Request 401.
+pub fn set_consume_mode(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let body: SetMessageRequestModeBody = from_slice(request.command.body).map_err(unreadable)?;
+    let (responder, names) = (request.responder, scope.cx.names);
+    let permit = caller
+        .rights()
+        .permit_changes_of(Resource::Group(&body.consumer_group), scope.cx)?;
+    if body.topic.starts_with(topic::RETRY_PREFIX) {
+        let remark = "retry topic is not allowed to set mode";
+        return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
     }
+    let TopicLookup::Topic(address, _) = topic::find_in(names, &body.topic, caller.broker_group)
+    else {
+        return Err(RocketmqError::no_topic(&body.topic).into());
+    };
+    let Some(mode) = body.mode else {
+        return Err(RocketmqError::invalid(responder.version, "the mode is PULL or POP").into());
+    };
+    let version = names
+        .topology()
+        .require_version(MACHINE_VERSION_THIRD, "a consume mode");
+    version.map_err(|refusal| RocketmqError::from(&refusal))?;
+    let group = find(
+        names,
+        &body.consumer_group,
+        scope.shared.settings.auto_create_groups,
+    )?;
+    let change = |change: TopologyChange, responder, scope: &mut RocketmqScope<'_, '_>| {
+        let (key, change, permit) = ("consume mode".into(), change.into(), permit.clone());
+        scope.request_change(
+            PermittedChange {
+                key,
+                change,
+                permit,
+            },
+            responder,
+        );
+    };
+    let outdated = all_modes(names.topology()).filter(|(_, setting)| setting.is_none());
+    for (name, _) in outdated.take(OUTDATED_MAX) {
+        let unanswered = Responder {
+            oneway: true,
+            ..responder
+        };
+        let name = Arc::clone(name);
+        change(TopologyChange::DeleteParameter { name }, unanswered, scope);
+    }
+    let name = parameter_name(address.id, group.id).into();
+    let value = format!("{} {}", mode.name(), body.pop_share_queue_num);
+    let wanted = match mode {
+        AssignmentMode::Pop => scope.owned_parameter(caller.session, FOLDER, name, &value)?,
+        AssignmentMode::Pull => TopologyChange::DeleteParameter { name },
+    };
+    change(wanted, responder, scope);
+    Ok(())
+}
 
-    /// Request 402. It lists the groups that the user may read.
-    pub(super) fn consume_modes(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let mut modes = MessageRequestModes::default();
-        for setting in all_modes(scope.cx.names.topology()).filter_map(|(_, setting)| setting) {
-            let group = Resource::Group(&setting.consumer_group);
-            if self.authorize(Action::Read, group, scope).is_ok() {
-                let of_topic = modes.message_request_mode_map.entry(setting.topic.clone());
-                of_topic
-                    .or_default()
-                    .insert(setting.consumer_group.clone(), setting);
-            }
+/// Request 402. It lists the groups that the user may read.
+pub fn consume_modes(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let mut modes = MessageRequestModes::default();
+    for setting in all_modes(scope.cx.names.topology()).filter_map(|(_, setting)| setting) {
+        let group = Resource::Group(&setting.consumer_group);
+        if caller.authorize(Action::Read, group, scope).is_ok() {
+            let of_topic = modes.message_request_mode_map.entry(setting.topic.clone());
+            of_topic
+                .or_default()
+                .insert(setting.consumer_group.clone(), setting);
         }
-        request.responder.body(&to_vec(&modes), scope.cx);
-        Ok(())
     }
+    request.responder.body(&to_vec(&modes), scope.cx);
+    Ok(())
 }
 
 #[cfg(test)]

@@ -20,7 +20,8 @@ use super::{ORDERED_REVIVE_QUEUE, PopContinuation, response};
 use crate::clients::heartbeat::unreadable;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope};
+use crate::connection::{RocketmqCaller, RocketmqScope};
+use crate::consume::RocketmqConsumer;
 use crate::coordinator::creation::RequestError;
 use crate::coordinator::pending::RequestContinuation;
 
@@ -89,161 +90,10 @@ pub(super) fn invisible_ms(asked: i64, responder: Responder) -> Result<u64, Rock
     })
 }
 
-impl RocketmqConnection {
-    /// The group, if it exists, and the queue that a handle is for.
-    fn leased_queue(
-        &self,
-        (group, topic_name, queue): (&str, &str, i32),
-        scope: &RocketmqScope<'_, '_>,
-    ) -> Result<(Option<ConsumerGroupId>, PartitionId), RocketmqError> {
-        self.authorize(Action::Read, Resource::Group(group), scope)?;
-        self.authorize(Action::Read, Resource::Address(topic_name), scope)?;
-        let names = scope.cx.names;
-        let TopicLookup::Topic(address, partitions) =
-            topic::find_in(names, topic_name, self.broker_group)
-        else {
-            return Err(RocketmqError::no_topic(topic_name));
-        };
-        let Some(number) = u32::try_from(queue)
-            .ok()
-            .filter(|number| *number < partitions.read)
-        else {
-            let remark = illegal_queue(queue, topic_name, partitions.read);
-            return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark));
-        };
-        let partition = PartitionId::new(address.id, self.broker_group, number);
-        Ok((names.group(group).map(|group| group.id), partition))
-    }
-
-    pub(super) fn ack(
+impl RocketmqConsumer {
+    pub fn receipt_answered(
         &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = AckMessage::parse(&request.command.ext)?;
-        let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (group, partition) = self.leased_queue(named, scope)?;
-        let handle = PopHandle::parse(&header.extra_info)?;
-        let Some(group) = group else {
-            request.responder.done(scope.cx);
-            return Ok(());
-        };
-        let receipt = handle.receipt(group, partition, header.offset);
-        let asked = continuation(ReceiptRequest::Ack);
-        scope.ask_broker(self.rights(), request.responder, asked, |token| {
-            let token = Some(token);
-            LeaseCommand::Acknowledge { token, receipt }.into()
-        })?;
-        Ok(())
-    }
-
-    /// As in Apache, acks for queues that do not exist are skipped. Any other fault refuses the whole request.
-    pub(super) fn batch_ack(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let (responder, body) = (request.responder, request.command.body);
-        let too_large = || {
-            let remark =
-                format!("a batch has at most {BATCH_MESSAGES_MAX} acks in {BATCH_BYTES_MAX} bytes");
-            RocketmqError::invalid(responder.version, remark)
-        };
-        let acks = match body.len() {
-            0 => Vec::new(),
-            1..=BATCH_BYTES_MAX => from_slice::<BatchAckBody>(body).map_err(unreadable)?.acks,
-            _ => return Err(too_large().into()),
-        };
-        if acks.is_empty() {
-            return Err(
-                RocketmqError::new(ResponseCode::NoMessage, "the batch has no acks").into(),
-            );
-        }
-        let (mut receipts, mut messages) = (Vec::new(), 0);
-        for ack in &acks {
-            let named = (
-                ack.consumer_group.as_str(),
-                ack.topic.as_str(),
-                ack.queue_id,
-            );
-            let (group, partition) = match self.leased_queue(named, scope) {
-                Ok((Some(group), partition)) => (group, partition),
-                Err(refused) if refused.code == ResponseCode::NoPermission => {
-                    return Err(refused.into());
-                }
-                Ok((None, _)) | Err(_) => continue,
-            };
-            let numbers = (u64::try_from(ack.start_offset), u64::try_from(ack.pop_time));
-            let (Ok(bits), (Ok(start), Ok(pop_time))) = (BASE64.decode(&ack.bit_set), numbers)
-            else {
-                let remark = "an ack has a negative number, or a bit set that is not base64";
-                return Err(RocketmqError::new(ResponseCode::SystemError, remark).into());
-            };
-            messages += bits.iter().map(|byte| byte.count_ones()).sum::<u32>();
-            if messages > BATCH_MESSAGES_MAX {
-                return Err(too_large().into());
-            }
-            receipts.extend(
-                runs_of(&bits, start)
-                    .into_iter()
-                    .map(|positions| LeaseReceipt {
-                        group,
-                        partition,
-                        positions,
-                        stamp: Millis(pop_time),
-                    }),
-            );
-        }
-        let Some(last) = receipts.len().checked_sub(1) else {
-            responder.done(scope.cx);
-            return Ok(());
-        };
-        let asked = continuation(ReceiptRequest::BatchAck { messages });
-        let commands = |token| {
-            receipts.into_iter().enumerate().map(move |(at, receipt)| {
-                let token = (at == last).then_some(token);
-                LeaseCommand::Acknowledge { token, receipt }.into()
-            })
-        };
-        Ok(scope.ask_broker_all(self.rights(), responder, asked, commands)?)
-    }
-
-    /// With the field `keepHandle`, which Apache does not have, the old handle stays valid.
-    pub(super) fn change_invisible_time(
-        &mut self,
-        request: &Request<'_>,
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(), RequestError> {
-        let header = ChangeInvisibleTime::parse(&request.command.ext)?;
-        let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (group, partition) = self.leased_queue(named, scope)?;
-        let handle = PopHandle::parse(&header.extra_info)?;
-        let duration_ms = invisible_ms(header.invisible_time, request.responder)?;
-        let receipt = handle.receipt(group.ok_or_else(dead_handle)?, partition, header.offset);
-        let (until, revive_queue) = (scope.cx.now.plus(duration_ms), handle.revive_queue);
-        let renewal = match revive_queue == ORDERED_REVIVE_QUEUE || header.keep_handle == Some(true)
-        {
-            true => ReceiptRenewal::Keep,
-            false => ReceiptRenewal::Replace,
-        };
-        let asked = continuation(ReceiptRequest::Change {
-            until,
-            revive_queue,
-        });
-        scope.ask_broker(self.rights(), request.responder, asked, |token| {
-            let command = LeaseCommand::Extend {
-                token,
-                receipt,
-                until,
-                renewal,
-            };
-            command.into()
-        })?;
-        Ok(())
-    }
-
-    pub(super) fn receipt_answered(
-        &mut self,
+        caller: &RocketmqCaller,
         responder: Responder,
         asked: ReceiptRequest,
         outcome: ReceiptOutcome,
@@ -252,16 +102,16 @@ impl RocketmqConnection {
         use ReceiptOutcome::{NotLeased, Outside, Replaced, Valid};
         let refused = match (asked, outcome) {
             (ReceiptRequest::BatchAck { messages }, _) => {
-                self.count_receipts(0, messages.into(), scope);
+                self.count_receipts(caller, 0, messages.into(), scope);
                 return responder.done(scope.cx);
             }
             (_, Outside { first, next }) => {
                 let remark = format!("offset is illegal, store:{first}~{next}");
                 RocketmqError::new(ResponseCode::NoMessage, remark)
             }
-            (ReceiptRequest::Ack, Replaced) if self.identity.is_grpc => dead_handle(),
+            (ReceiptRequest::Ack, Replaced) if caller.identity.is_grpc => dead_handle(),
             (ReceiptRequest::Ack, Valid(_) | Replaced | NotLeased) => {
-                self.count_receipts(0, matches!(outcome, Valid(_)).into(), scope);
+                self.count_receipts(caller, 0, matches!(outcome, Valid(_)).into(), scope);
                 return responder.done(scope.cx);
             }
             (ReceiptRequest::Change { .. }, Replaced | NotLeased) => dead_handle(),
@@ -282,6 +132,154 @@ impl RocketmqConnection {
         };
         response::refuse(responder, &refused, scope.cx);
     }
+}
+
+/// The group, if it exists, and the queue that a handle is for.
+fn leased_queue(
+    caller: &RocketmqCaller,
+    (group, topic_name, queue): (&str, &str, i32),
+    scope: &RocketmqScope<'_, '_>,
+) -> Result<(Option<ConsumerGroupId>, PartitionId), RocketmqError> {
+    caller.authorize(Action::Read, Resource::Group(group), scope)?;
+    caller.authorize(Action::Read, Resource::Address(topic_name), scope)?;
+    let names = scope.cx.names;
+    let TopicLookup::Topic(address, partitions) =
+        topic::find_in(names, topic_name, caller.broker_group)
+    else {
+        return Err(RocketmqError::no_topic(topic_name));
+    };
+    let Some(number) = u32::try_from(queue)
+        .ok()
+        .filter(|number| *number < partitions.read)
+    else {
+        let remark = illegal_queue(queue, topic_name, partitions.read);
+        return Err(RocketmqError::new(ResponseCode::MessageIllegal, remark));
+    };
+    let partition = PartitionId::new(address.id, caller.broker_group, number);
+    Ok((names.group(group).map(|group| group.id), partition))
+}
+
+pub fn ack(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = AckMessage::parse(&request.command.ext)?;
+    let named = (&*header.consumer_group, &*header.topic, header.queue_id);
+    let (group, partition) = leased_queue(caller, named, scope)?;
+    let handle = PopHandle::parse(&header.extra_info)?;
+    let Some(group) = group else {
+        request.responder.done(scope.cx);
+        return Ok(());
+    };
+    let receipt = handle.receipt(group, partition, header.offset);
+    let asked = continuation(ReceiptRequest::Ack);
+    scope.ask_broker(caller.rights(), request.responder, asked, |token| {
+        let token = Some(token);
+        LeaseCommand::Acknowledge { token, receipt }.into()
+    })?;
+    Ok(())
+}
+
+/// As in Apache, acks for queues that do not exist are skipped. Any other fault refuses the whole request.
+pub fn batch_ack(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let (responder, body) = (request.responder, request.command.body);
+    let too_large = || {
+        let remark =
+            format!("a batch has at most {BATCH_MESSAGES_MAX} acks in {BATCH_BYTES_MAX} bytes");
+        RocketmqError::invalid(responder.version, remark)
+    };
+    let acks = match body.len() {
+        0 => Vec::new(),
+        1..=BATCH_BYTES_MAX => from_slice::<BatchAckBody>(body).map_err(unreadable)?.acks,
+        _ => return Err(too_large().into()),
+    };
+    if acks.is_empty() {
+        return Err(RocketmqError::new(ResponseCode::NoMessage, "the batch has no acks").into());
+    }
+    let (mut receipts, mut messages) = (Vec::new(), 0);
+    for ack in &acks {
+        let named = (
+            ack.consumer_group.as_str(),
+            ack.topic.as_str(),
+            ack.queue_id,
+        );
+        let (group, partition) = match leased_queue(caller, named, scope) {
+            Ok((Some(group), partition)) => (group, partition),
+            Err(refused) if refused.code == ResponseCode::NoPermission => {
+                return Err(refused.into());
+            }
+            Ok((None, _)) | Err(_) => continue,
+        };
+        let numbers = (u64::try_from(ack.start_offset), u64::try_from(ack.pop_time));
+        let (Ok(bits), (Ok(start), Ok(pop_time))) = (BASE64.decode(&ack.bit_set), numbers) else {
+            let remark = "an ack has a negative number, or a bit set that is not base64";
+            return Err(RocketmqError::new(ResponseCode::SystemError, remark).into());
+        };
+        messages += bits.iter().map(|byte| byte.count_ones()).sum::<u32>();
+        if messages > BATCH_MESSAGES_MAX {
+            return Err(too_large().into());
+        }
+        receipts.extend(
+            runs_of(&bits, start)
+                .into_iter()
+                .map(|positions| LeaseReceipt {
+                    group,
+                    partition,
+                    positions,
+                    stamp: Millis(pop_time),
+                }),
+        );
+    }
+    let Some(last) = receipts.len().checked_sub(1) else {
+        responder.done(scope.cx);
+        return Ok(());
+    };
+    let asked = continuation(ReceiptRequest::BatchAck { messages });
+    let commands = |token| {
+        receipts.into_iter().enumerate().map(move |(at, receipt)| {
+            let token = (at == last).then_some(token);
+            LeaseCommand::Acknowledge { token, receipt }.into()
+        })
+    };
+    Ok(scope.ask_broker_all(caller.rights(), responder, asked, commands)?)
+}
+
+/// With the field `keepHandle`, which Apache does not have, the old handle stays valid.
+pub fn change_invisible_time(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = ChangeInvisibleTime::parse(&request.command.ext)?;
+    let named = (&*header.consumer_group, &*header.topic, header.queue_id);
+    let (group, partition) = leased_queue(caller, named, scope)?;
+    let handle = PopHandle::parse(&header.extra_info)?;
+    let duration_ms = invisible_ms(header.invisible_time, request.responder)?;
+    let receipt = handle.receipt(group.ok_or_else(dead_handle)?, partition, header.offset);
+    let (until, revive_queue) = (scope.cx.now.plus(duration_ms), handle.revive_queue);
+    let renewal = match revive_queue == ORDERED_REVIVE_QUEUE || header.keep_handle == Some(true) {
+        true => ReceiptRenewal::Keep,
+        false => ReceiptRenewal::Replace,
+    };
+    let asked = continuation(ReceiptRequest::Change {
+        until,
+        revive_queue,
+    });
+    scope.ask_broker(caller.rights(), request.responder, asked, |token| {
+        let command = LeaseCommand::Extend {
+            token,
+            receipt,
+            until,
+            renewal,
+        };
+        command.into()
+    })?;
+    Ok(())
 }
 
 fn continuation(asked: ReceiptRequest) -> RequestContinuation {

@@ -10,7 +10,10 @@ use declarations::resource::Resource;
 use declarations::rocketmq::error::RocketmqError;
 use declarations::rocketmq::topic::{self, TopicLookup};
 use gateway::access::Action;
+use gateway::guard::SessionCommand;
+use remoting::CommandRef;
 use remoting::ResponseCode;
+use remoting::grpc::GrpcCancelPop;
 use remoting::header::Header;
 use remoting::header::pop::{Notification, PeekMessage, PollingInfo, PopMessage};
 
@@ -19,7 +22,8 @@ use super::receipts::invisible_ms;
 use super::response::PopRequest;
 use crate::connection::dispatch::Request;
 use crate::connection::responder::Responder;
-use crate::connection::{RocketmqConnection, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::connection::{RocketmqCaller, RocketmqScope, UNSENT_BYTES_MAX};
+use crate::consume::RocketmqConsumer;
 use crate::consume::offset::NEAR_MESSAGES_MAX;
 use crate::consume::pull::{BYTES_MAX, HELD_MAX, HOLD_MS_MAX, MESSAGES_MAX, UNCOUNTED_MAX};
 use crate::consume::selection::Selection;
@@ -31,49 +35,10 @@ const FROM_FIRST: i32 = 0;
 /// A pop that arrives this long after the end of its poll time gets no messages: its client has given up.
 const LATE_MS: i64 = 500;
 
-impl RocketmqConnection {
-    /// Checks that the group may consume the queue, or with a negative number all queues. Also returns the name of
-    /// the topic.
-    fn pop_source(
-        &self,
-        responder: Responder,
-        (group_name, topic_name, queue): (&str, &str, i32),
-        scope: &mut RocketmqScope<'_, '_>,
-    ) -> Result<(LeaseSource, Arc<str>), RequestError> {
-        self.authorize(Action::Read, Resource::Group(group_name), scope)?;
-        self.authorize(Action::Read, Resource::Address(topic_name), scope)?;
-        let names = scope.cx.names;
-        let (address, partitions) = match topic::find_in(names, topic_name, self.broker_group) {
-            TopicLookup::Topic(address, partitions) => (address, partitions),
-            TopicLookup::Taken => return Err(scope.shared.name_taken(topic_name).into()),
-            TopicLookup::Absent => return Err(RocketmqError::no_topic(topic_name).into()),
-        };
-        if partitions.permissions & topic::READ == 0 {
-            let remark = format!("the topic[{topic_name}] peeking message is forbidden");
-            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
-        }
-        let number = u32::try_from(queue).ok();
-        if number.unwrap_or(0) >= partitions.read {
-            let remark = illegal_queue(queue, topic_name, partitions.read);
-            return Err(RocketmqError::invalid(responder.version, remark).into());
-        }
-        let group = find(names, group_name, scope.shared.settings.auto_create_groups)?;
-        let tools = &scope.shared.tools;
-        tools.check_readable(self.broker_group, group.id, topic_name)?;
-        if !scope.shared.configs.of(group).consume_enable {
-            let remark = format!("subscription group no permission, {group_name}");
-            return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
-        }
-        let source = LeaseSource {
-            group: group.id,
-            first: PartitionId::new(address.id, self.broker_group, number.unwrap_or(0)),
-            any_of: number.is_none().then_some(partitions.read),
-        };
-        Ok((source, Arc::clone(&address.spec.name)))
-    }
-
-    pub(super) fn pop(
+impl RocketmqConsumer {
+    pub fn pop(
         &mut self,
+        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
@@ -82,7 +47,7 @@ impl RocketmqConnection {
         let messages_max = messages_max(header.max_msg_nums, responder)?;
         let duration_ms = invisible_ms(header.invisible_time, responder)?;
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (source, topic) = self.pop_source(responder, named, scope)?;
+        let (source, topic) = pop_source(caller, responder, named, scope)?;
         let born_time = broker_time(header.born_time, scope);
         let end = born_time.saturating_add(header.poll_time);
         if born_time != 0 && end.saturating_add(LATE_MS) < now.0 as i64 {
@@ -109,38 +74,52 @@ impl RocketmqConnection {
             tags,
             filter,
             wait_until: poll_end(born_time, header.poll_time, now),
-            user: scope.shared.connections.user(self.session),
+            user: scope.shared.connections.user(caller.session),
             ..peek_of(source)
         };
         let pop = PopRequest::new(&take, topic);
-        Ok(self.start_take(responder, PopContinuation::Take(Box::new(pop)), take, scope)?)
+        Ok(self.start_take(
+            caller,
+            responder,
+            PopContinuation::Take(Box::new(pop)),
+            take,
+            scope,
+        )?)
     }
 
-    pub(super) fn peek(
+    pub fn peek(
         &mut self,
+        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = PeekMessage::parse(&request.command.ext)?;
         let responder = request.responder;
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (source, topic) = self.pop_source(responder, named, scope)?;
+        let (source, topic) = pop_source(caller, responder, named, scope)?;
         let take = LeaseTake {
             messages_max: messages_max(header.max_msg_nums.min(MESSAGES_MAX as i32), responder)?,
             ..peek_of(source)
         };
         let pop = PopRequest::new(&take, topic);
-        Ok(self.start_take(responder, PopContinuation::Take(Box::new(pop)), take, scope)?)
+        Ok(self.start_take(
+            caller,
+            responder,
+            PopContinuation::Take(Box::new(pop)),
+            take,
+            scope,
+        )?)
     }
 
-    pub(super) fn notification(
+    pub fn notification(
         &mut self,
+        caller: &RocketmqCaller,
         request: &Request<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
         let header = Notification::parse(&request.command.ext)?;
         let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (source, _) = self.pop_source(request.responder, named, scope)?;
+        let (source, _) = pop_source(caller, request.responder, named, scope)?;
         let take = LeaseTake {
             mode: TakeMode::Watch,
             order: order(header.order, header.attempt_id.as_deref()),
@@ -152,6 +131,7 @@ impl RocketmqConnection {
             ..peek_of(source)
         };
         Ok(self.start_take(
+            caller,
             request.responder,
             PopContinuation::Notification,
             take,
@@ -159,33 +139,37 @@ impl RocketmqConnection {
         )?)
     }
 
-    pub(super) fn polling_info(
+    /// Waiting pops count for their user like waiting pulls.
+    /// [`remoting::grpc::CANCEL_POP`].
+    pub fn cancel_pop(
         &mut self,
-        request: &Request<'_>,
+        responder: Responder,
+        command: &CommandRef<'_>,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RequestError> {
-        let header = PollingInfo::parse(&request.command.ext)?;
-        let named = (&*header.consumer_group, &*header.topic, header.queue_id);
-        let (source, _) = self.pop_source(request.responder, named, scope)?;
-        let continuation = RequestContinuation::Pop(PopContinuation::PollingInfo);
-        let command = |token| LeaseCommand::CountWaiting { token, source }.into();
-        Ok(scope.ask_broker(self.rights(), request.responder, continuation, command)?)
+        let header = GrpcCancelPop::parse(&command.ext)?;
+        if let Some((take, source)) = self.cancellable_pops.remove(&header.opaque) {
+            let cancel = SessionCommand::CancelTake { take, source };
+            scope.cx.commands.push(responder.session, cancel);
+        }
+        responder.done(scope.cx);
+        Ok(())
     }
 
-    /// Waiting pops count for their user like waiting pulls.
     fn start_take(
         &mut self,
+        caller: &RocketmqCaller,
         responder: Responder,
         continuation: PopContinuation,
         take: LeaseTake,
         scope: &mut RocketmqScope<'_, '_>,
     ) -> Result<(), RocketmqError> {
-        if scope.cx.connections.unsent(self.session) > UNSENT_BYTES_MAX {
+        if scope.cx.connections.unsent(caller.session) > UNSENT_BYTES_MAX {
             return Err(RocketmqError::busy("unsent bytes on this connection"));
         }
         let shared = &*scope.shared;
         let is_counted = take.wait_until.is_some() && shared.pending.count() >= UNCOUNTED_MAX;
-        let user = is_counted.then(|| shared.connections.user(self.session));
+        let user = is_counted.then(|| shared.connections.user(caller.session));
         if user
             .as_ref()
             .is_some_and(|user| !shared.held_pulls.has_room(user, HELD_MAX))
@@ -195,17 +179,71 @@ impl RocketmqConnection {
         }
         let (source, continuation) = (take.source, RequestContinuation::Pop(continuation));
         let take = |token| LeaseCommand::Take { token, take }.into();
-        let (token, command) = scope.permit(self.rights().into(), responder, continuation, take)?;
+        let (token, command) =
+            scope.permit(caller.rights().into(), responder, continuation, take)?;
         if let Some(user) = user {
-            scope.shared.held_pulls.take(token, self.session, user);
+            scope.shared.held_pulls.take(token, caller.session, user);
         }
-        if self.identity.is_grpc {
+        if caller.identity.is_grpc {
             let pop = (token, source);
             self.cancellable_pops.insert(responder.opaque.0, pop);
         }
-        scope.cx.commands.push(self.session, command);
+        scope.cx.commands.push(caller.session, command);
         Ok(())
     }
+}
+
+/// Checks that the group may consume the queue, or with a negative number all queues. Also returns the name of
+/// the topic.
+fn pop_source(
+    caller: &RocketmqCaller,
+    responder: Responder,
+    (group_name, topic_name, queue): (&str, &str, i32),
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(LeaseSource, Arc<str>), RequestError> {
+    caller.authorize(Action::Read, Resource::Group(group_name), scope)?;
+    caller.authorize(Action::Read, Resource::Address(topic_name), scope)?;
+    let names = scope.cx.names;
+    let (address, partitions) = match topic::find_in(names, topic_name, caller.broker_group) {
+        TopicLookup::Topic(address, partitions) => (address, partitions),
+        TopicLookup::Taken => return Err(scope.shared.name_taken(topic_name).into()),
+        TopicLookup::Absent => return Err(RocketmqError::no_topic(topic_name).into()),
+    };
+    if partitions.permissions & topic::READ == 0 {
+        let remark = format!("the topic[{topic_name}] peeking message is forbidden");
+        return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
+    }
+    let number = u32::try_from(queue).ok();
+    if number.unwrap_or(0) >= partitions.read {
+        let remark = illegal_queue(queue, topic_name, partitions.read);
+        return Err(RocketmqError::invalid(responder.version, remark).into());
+    }
+    let group = find(names, group_name, scope.shared.settings.auto_create_groups)?;
+    let tools = &scope.shared.tools;
+    tools.check_readable(caller.broker_group, group.id, topic_name)?;
+    if !scope.shared.configs.of(group).consume_enable {
+        let remark = format!("subscription group no permission, {group_name}");
+        return Err(RocketmqError::new(ResponseCode::NoPermission, remark).into());
+    }
+    let source = LeaseSource {
+        group: group.id,
+        first: PartitionId::new(address.id, caller.broker_group, number.unwrap_or(0)),
+        any_of: number.is_none().then_some(partitions.read),
+    };
+    Ok((source, Arc::clone(&address.spec.name)))
+}
+
+pub fn polling_info(
+    caller: &RocketmqCaller,
+    request: &Request<'_>,
+    scope: &mut RocketmqScope<'_, '_>,
+) -> Result<(), RequestError> {
+    let header = PollingInfo::parse(&request.command.ext)?;
+    let named = (&*header.consumer_group, &*header.topic, header.queue_id);
+    let (source, _) = pop_source(caller, request.responder, named, scope)?;
+    let continuation = RequestContinuation::Pop(PopContinuation::PollingInfo);
+    let command = |token| LeaseCommand::CountWaiting { token, source }.into();
+    Ok(scope.ask_broker(caller.rights(), request.responder, continuation, command)?)
 }
 
 pub(super) fn illegal_queue(queue: i32, topic: &str, count: u32) -> String {

@@ -1,0 +1,163 @@
+//! Who makes the current request of a connection, and at which broker group.
+
+use std::net::SocketAddr;
+
+use broker::id::{BrokerGroup, MessageRef, SessionId};
+use declarations::resource::Resource;
+use declarations::rocketmq::error::RocketmqError;
+use declarations::rocketmq::topic;
+use gateway::access::{Action, Denied};
+use gateway::frontend::{Context, EntryRefusal, Peer};
+use gateway::guard::{ChangePermit, Rights};
+use remoting::message::OffsetMessageId;
+use remoting::{CommandRef, ResponseCode, grpc};
+
+use super::identity::ClientIdentity;
+use super::responder::Responder;
+use super::{RocketmqScope, UNSENT_BYTES_MAX};
+use crate::coordinator::RocketmqCoordinator;
+
+pub(crate) struct RocketmqCaller {
+    pub session: SessionId,
+    /// The group whose port the client has dialled.
+    pub broker_group: BrokerGroup,
+    /// The broker's address as this client sees it.
+    pub host: SocketAddr,
+    pub identity: ClientIdentity,
+    /// The connection is counted in the namespace of the front end.
+    has_entered: bool,
+}
+
+impl RocketmqCaller {
+    pub fn new(
+        session: SessionId,
+        peer: Peer,
+        shared: &RocketmqCoordinator,
+        cx: &Context<'_>,
+    ) -> RocketmqCaller {
+        let broker_group = shared.groups.dialled(&peer);
+        let host = shared
+            .groups
+            .host_for(broker_group, &peer, &shared.settings);
+        let mut identity = ClientIdentity::new(session, peer, cx.access);
+        identity.is_grpc = cx.connections.listener(session).is_grpc;
+        RocketmqCaller {
+            session,
+            broker_group,
+            host: host.unwrap_or(peer.local),
+            identity,
+            has_entered: false,
+        }
+    }
+
+    /// The rights of the current request.
+    #[inline]
+    pub fn rights(&self) -> &Rights {
+        self.identity.rights()
+    }
+
+    /// Whether lists show a topic to the user of the current request. All clients need the broker's own topics.
+    pub fn sees_topic(&self, name: &str, cx: &Context<'_>) -> bool {
+        self.rights().may_list(Resource::Address(name), cx) || topic::is_system(cx.names, name)
+    }
+
+    /// Must be called before a request continues that may give further commands.
+    pub fn continue_request(&mut self, responder: Responder) {
+        self.select_broker_group(responder);
+        self.identity.continue_as(responder.identity);
+    }
+
+    /// The id by which this client can look a stored message up.
+    pub fn offset_id(&self, message: MessageRef) -> OffsetMessageId {
+        OffsetMessageId {
+            host: self.host,
+            physical_offset: message.as_u64() as i64,
+        }
+    }
+
+    /// A gRPC client has one connection for all broker groups. Must be called whenever a request begins or continues.
+    pub fn select_broker_group(&mut self, responder: Responder) {
+        if self.identity.is_grpc {
+            self.broker_group = BrokerGroup(grpc::broker_group_of(responder.opaque).into());
+        }
+    }
+
+    /// Checks the credentials of a request.
+    pub fn authenticate(
+        &mut self,
+        command: &CommandRef<'_>,
+        scope: &mut RocketmqScope<'_, '_>,
+    ) -> Result<(), RocketmqError> {
+        let was_known = self.identity.is_authenticated();
+        self.identity
+            .authenticate(command, scope.cx.access)
+            .map_err(|Denied| {
+                let remark = if command.access_key().is_none() {
+                    "no AccessKey in the request: clients from this address need credentials"
+                } else {
+                    "check signature failed: AccessKey or SecretKey is wrong"
+                };
+                RocketmqError::new(ResponseCode::NoPermission, remark)
+            })?;
+        self.identity
+            .log_unnamed_client(self.session, command, scope.cx);
+        if !was_known {
+            scope.cx.connections.set_authenticated(self.session);
+        }
+        // A connection above the limit stays open: its requests succeed when another one is closed.
+        if !self.has_entered
+            && let Some(user) = self.identity.user()
+        {
+            scope
+                .cx
+                .enter_own_namespace(self.session, user)
+                .map_err(entry_error)?;
+            scope.shared.connections.set_user(self.session, &user.name);
+            scope.shared.pending.set_user(self.session, &user.name);
+            self.has_entered = true;
+        }
+        if self.identity.has_refused_signer(scope.cx) {
+            return Err(entry_error(EntryRefusal::NoPermission));
+        }
+        Ok(())
+    }
+
+    /// Checks a permission of the current request's user.
+    pub fn authorize(
+        &self,
+        action: Action,
+        resource: Resource<'_>,
+        scope: &RocketmqScope<'_, '_>,
+    ) -> Result<(), RocketmqError> {
+        Ok(self.rights().check(action, resource, scope.cx)?)
+    }
+
+    pub fn require_administrator(
+        &self,
+        scope: &RocketmqScope<'_, '_>,
+    ) -> Result<ChangePermit, RocketmqError> {
+        let remark = "no permission: this request needs a user with the tag administrator";
+        let permit = self.rights().permit_administration(scope.cx);
+        permit.ok_or_else(|| RocketmqError::new(ResponseCode::NoPermission, remark))
+    }
+
+    /// Whether the client does not read its answers.
+    pub fn has_backlog(&self, scope: &RocketmqScope<'_, '_>) -> bool {
+        scope.cx.connections.unsent(self.session) > UNSENT_BYTES_MAX
+    }
+}
+
+fn entry_error(refusal: EntryRefusal) -> RocketmqError {
+    match refusal {
+        EntryRefusal::NoPermission => {
+            let remark = "no permission on this virtual host";
+            RocketmqError::new(ResponseCode::NoPermission, remark)
+        }
+        EntryRefusal::NamespaceLimit(max) => RocketmqError::busy(&format!(
+            "this virtual host is limited to {max} connections"
+        )),
+        EntryRefusal::UserLimit(max) => {
+            RocketmqError::busy(&format!("this user is limited to {max} connections"))
+        }
+    }
+}
